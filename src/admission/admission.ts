@@ -67,7 +67,7 @@ export interface AdmissionOptions {
   readonly engine: PolicyEngine;
   /** Returns the current operator policy; null = the runtime has none. */
   readonly operatorPolicy: () => CompiledPolicy | null;
-  /** Default: neither flag is set. */
+  /** Which cosign flags are set. Default: neither. */
   readonly signatureFlags?: SignatureFlags;
   /** Checks modules against signed manifests; null = signed manifests are not required. */
   readonly gate: Gate | null;
@@ -80,11 +80,14 @@ export type ChosenSource =
   | {
       readonly kind: "module";
       readonly source: ModuleSource;
-      /** The compositionPolicy; null when the Input has none and is not restricted. */
+      /**
+       * The compositionPolicy; null when the Input has none and the step does not use the
+       * restricted profile.
+       */
       readonly policy: CompiledPolicy | null;
       /**
-       * Checks redirect targets. Null when the Input names the module, because its author is
-       * trusted.
+       * Checks redirect targets. Null when the Input names the module, because the Composition
+       * author is trusted.
        */
       readonly redirectPolicy: RedirectPolicy | null;
       /** Null = no signature is required. */
@@ -123,7 +126,7 @@ export interface Admission {
    */
   readInput(input: JsonObject, replacesFrom?: boolean): AdmittedInput;
   /**
-   * Returns every validation error of an Input, starting with the one that {@link readInput}
+   * Returns every validation error of an Input. The first is the error that {@link readInput}
    * throws.
    */
   validationErrors(input: JsonObject): Promise<readonly AdmissionError[]>;
@@ -154,8 +157,9 @@ export interface Admission {
    */
   policyWarnings(input: AdmittedInput): Promise<readonly string[]>;
   /**
-   * Lists the effects of an XR-chosen module that neither policy layer restricts. Empty for a step
-   * without `module.from` or with the restricted profile.
+   * Lists the exposures (namespaces, required resources, conditions, context) of an XR-chosen
+   * module that neither policy layer restricts. Empty for a step without `module.from` or with the
+   * restricted profile.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   unrestrictedExposures(input: AdmittedInput): Promise<readonly Exposure[]>;
@@ -192,7 +196,7 @@ export interface Admission {
   ): Promise<readonly string[]>;
 }
 
-/** The policy of a restricted step that has no compositionPolicy. */
+/** The deny-all policy for a step that uses the restricted profile and has no compositionPolicy. */
 const DENY_ALL =
   '@id("restricted-profile") forbid (principal, action, resource);';
 
@@ -222,7 +226,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
     const layer = layerFor("composition", policy, xr, context);
     await authorizeChosenSource(source, pathText, layer);
     if (source.type === "OCI") return null;
-    // Downloads are shared between requests and can outlive this one.
+    // Not bound to this request's deadline, because downloads are shared between requests and can
+    // outlive it.
     const unscopedLayer = layerFor("composition", policy, xr, {
       ...context,
       scope: null,
@@ -233,7 +238,9 @@ export function createAdmission(options: AdmissionOptions): Admission {
     };
   }
 
-  /** Null when the step's responses are not checked. */
+  /**
+   * Returns the policy layers that check the step's responses; null when responses are not checked.
+   */
   function responseLayers(
     { compositionPolicy: composition, input, xr }: ResponsePolicyRequest,
     context: EvaluationContext,

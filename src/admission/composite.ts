@@ -23,7 +23,7 @@ export interface CompositeResource {
   readonly kind: string;
   /** The claim that the XR was created from; its fields are empty when there is none. */
   readonly claim: Claim;
-  /** Ignores inherited properties. A field set to null is `found`. */
+  /** Reads the field at `path`, ignoring inherited properties. A field set to null is `found`. */
   field(path: readonly PathSegment[]): FieldLookup;
 }
 
@@ -45,7 +45,7 @@ export function claimOf(
   return { namespace: read("namespace"), kind: read("kind") };
 }
 
-/** Returns the XR's namespace, falling back to its claim's; "" when neither has one. */
+/** Returns the XR's namespace, falling back to its claim's namespace; "" when neither has one. */
 export function tenantNamespaceOf(xr: CompositeResource): string {
   return xr.namespace || xr.claim.namespace;
 }

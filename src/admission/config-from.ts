@@ -56,7 +56,7 @@ export function requireConfig(
   );
 }
 
-/** Describes only the type, because a configuration may contain secrets. */
+/** Describes only a value's type, because a configuration may contain secrets. */
 function kindOf(value: JsonValue): string {
   return Array.isArray(value) ? "a list" : `a ${typeof value}`;
 }

@@ -8,9 +8,9 @@ export type AdmissionErrorCode =
   | "input-invalid"
   /** The Input has an unknown field. */
   | "field-unknown"
-  /** A field that earlier versions had; the message names its replacement. */
+  /** The Input uses a field that has been removed; the message names its replacement. */
   | "field-removed"
-  /** A limit above the ceiling the operator set. */
+  /** A limit in the Input exceeds the operator's ceiling. */
   | "limit-exceeded"
   /** The operator's flags do not allow this kind of source. */
   | "source-refused"
@@ -30,7 +30,7 @@ export type AdmissionErrorCode =
   | "policy-unavailable"
   /** The compositionPolicy does not permit the location the XR chose. */
   | "pull-refused"
-  /** The compositionPolicy does not permit the credential the XR chose to pull with. */
+  /** The compositionPolicy does not permit the pull credential that the XR chose. */
   | "spend-refused"
   /** The operator requires a signature that the module cannot have or the runtime cannot verify. */
   | "signature-unverifiable"
@@ -42,7 +42,7 @@ export type AdmissionErrorCode =
   | "authority-refused"
   /** The module's manifest cannot be read. */
   | "manifest-invalid"
-  /** The manifest's ABI version differs from the binary's. */
+  /** The ABI version in the module manifest differs from that of the module binary. */
   | "abi-mismatch"
   /** The module needs a newer runtime. */
   | "runtime-too-old"

@@ -9,7 +9,7 @@ import type { FieldLookup, PathSegment } from "./composite.js";
 import { type Fields, invalidAt, textField } from "./fields.js";
 
 const MAX_CHARS = 1024;
-/** Includes the leading `spec` or `status`. */
+/** The maximum number of path segments, including the leading `spec` or `status`. */
 const MAX_SEGMENTS = 32;
 const MAX_INDEX_DIGITS = 4;
 

@@ -115,8 +115,8 @@ export function describe(value: JsonValue): string {
 }
 
 /**
- * Like {@link describe}, but hides strings. Under `module` they may be URLs with a password or
- * signature.
+ * Like {@link describe}, but hides strings, because a string under `module` may be a URL with a
+ * password or signature.
  */
 export function describeWithoutText(value: JsonValue): string {
   return typeof value === "string" ? "a string" : describe(value);
@@ -154,8 +154,8 @@ export function ownField(
 }
 
 /**
- * Reports the alphabetically first unknown field. Uses a single pass, because an XR may have very
- * many.
+ * Refuses the alphabetically first unknown field. Uses a single pass, because an XR may have very
+ * many fields.
  */
 function refuseUnknown(
   object: JsonObject,

@@ -1,4 +1,7 @@
-/** Hints for Compositions that were written for guestfn. Its modules run here, but its Input differs. */
+/**
+ * Hints for Compositions that were written for guestfn. guestfn modules run on this runtime, but
+ * the Input format differs.
+ */
 import { quoted } from "../common/errors.js";
 import {
   isJsonObject,

@@ -35,25 +35,31 @@ export interface InputCeilings extends LimitCeilings, SourceCeilings {
 /** A validated Input, within the operator's ceilings. */
 export interface AdmittedInput {
   readonly apiVersion: string;
-  /** The apiVersion still works, and the author should move to the current one. */
+  /**
+   * Whether the Input's apiVersion is deprecated. It still works, but the author should move to the
+   * current version.
+   */
   readonly deprecated: boolean;
   readonly module: ModuleChoice;
   /** Cedar text, not yet compiled, at most 1 MiB and never blank; null = the Input has none. */
   readonly compositionPolicy: string | null;
   readonly limits: RunLimits;
-  /** Null = every call runs the module. */
+  /** The response cache settings; null = no caching, so every call runs the module. */
   readonly responseCache: { readonly maxAgeMs: number } | null;
-  /** Replaces the response's TTL. Absent = the module or the runtime sets it. */
+  /** Overrides the response TTL. Absent = the module or the runtime sets the TTL. */
   readonly ttlNanos?: bigint;
   /** Null = the configuration, if any, comes from the Input's `config`. */
   readonly configFrom: ConfigFrom | null;
-  /** Absent unless the Input or `--module-from-profile` selects it. */
+  /** The restricted profile. Absent unless the Input or `--module-from-profile` selects it. */
   readonly profile?: RestrictedProfile;
-  /** Set when a command replaced `module.from` with a module of its own. */
+  /** Set when a CLI command substituted its own module for the `module.from` source. */
   readonly replacesFrom?: true;
 }
 
-/** Whether the step's module is, or stands in for, one that the composite resource chooses. */
+/**
+ * Whether the composite resource chooses the step's module, or a CLI command substituted a module
+ * for that choice.
+ */
 export function isTenantStep({
   module,
   replacesFrom,

@@ -25,7 +25,7 @@ export interface LimitCeilings {
 export interface ResponseLimits {
   readonly resources: number;
   readonly addedBytes: number;
-  /** Resource and schema selectors together. */
+  /** The maximum number of resource and schema selectors combined. */
   readonly selectors: number;
 }
 

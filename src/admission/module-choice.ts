@@ -24,7 +24,7 @@ import {
   nonBlankText,
 } from "./source.js";
 
-/** Who chooses the module. */
+/** Whether the Input or the XR selects the module. */
 export type ModuleChoice =
   /** The Input names the module. */
   | { readonly kind: "static"; readonly source: ModuleSource }
@@ -44,7 +44,7 @@ export interface FromChoice {
   readonly manifestPath: string | null;
 }
 
-/** `OCI, HTTP or Path`. */
+/** The source types, formatted for messages: `OCI, HTTP or Path`. */
 const TYPES = Object.keys(FIELD_OF_TYPE)
   .join(", ")
   .replace(/, (?=\w+$)/u, " or ");
@@ -155,7 +155,10 @@ function refuseOtherSources(fields: Fields, type: ModuleSource["type"]): void {
     );
 }
 
-/** Only `true` requires `module.from`; `false` is the default and is always accepted. */
+/**
+ * Reads `allowEmpty`. Only `true` requires `module.from`; `false` is the default and is always
+ * accepted.
+ */
 function readAllowEmpty(fields: Fields): boolean {
   const allowEmpty = fields.get("allowEmpty") ?? false;
   if (typeof allowEmpty !== "boolean") {

@@ -18,7 +18,7 @@ import {
 export type ModuleFrom =
   /** The field is unset, and the Input sets `allowEmpty`. */
   | { readonly kind: "empty" }
-  /** Not yet checked against the compositionPolicy. */
+  /** The XR's source, not yet checked against the compositionPolicy. */
   | { readonly kind: "source"; readonly source: ModuleSource };
 
 /**
@@ -47,7 +47,8 @@ export function readModuleFrom(
 }
 
 /**
- * An XRD's `default: {}`, or a template that always writes the field, produces such empty values.
+ * Whether a value is empty, as produced by an XRD's `default: {}` or by a template that always
+ * writes the field.
  */
 function isEmpty(value: JsonValue): boolean {
   if (value === "") return true;
@@ -115,7 +116,8 @@ function withErrorPrefix<T>(subject: string, read: () => T): T {
     return read();
   } catch (cause) {
     if (!(cause instanceof AdmissionError)) throw cause;
-    // Keep `source-refused`: the operator's flags cause it, not the XR alone.
+    // Keep the `source-refused` code, because the operator's flags cause that error, not the XR
+    // alone.
     const code =
       cause.code === "source-refused" ? "source-refused" : "from-invalid";
     throw new AdmissionError(code, `${subject}: ${cause.message}`, { cause });

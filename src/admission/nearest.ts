@@ -1,4 +1,7 @@
-/** Longer names are not typos, and edit distance costs the product of the two lengths. */
+/**
+ * Longer names get no suggestion: they are not typos, and edit distance costs the product of the
+ * two lengths.
+ */
 const MAX_CHARS = 64;
 
 /**

@@ -37,7 +37,8 @@ export function readProfile(
   }
   if (name !== null)
     throw invalidAt("profile", `expected "restricted", got ${describe(name)}`);
-  // Ignoring one of these would silently drop a restriction.
+  // Refuse profile-only fields when no profile is set: ignoring them would silently drop a
+  // restriction.
   const [stray] = [
     ...(input.has("namePrefix") ? ["namePrefix"] : []),
     ...RESPONSE_FIELDS.filter((field) => limits.has(field)).map(

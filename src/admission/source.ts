@@ -29,14 +29,14 @@ export interface SourceCeilings {
  */
 export type Author = "input" | "xr";
 
-/** An OCI source whose shape is validated but whose strings are not yet parsed. */
+/** An OCI source whose structure is validated but whose strings are not yet parsed. */
 export interface RawOciSource {
   readonly ref: string;
   readonly expectedDigest: string | null;
   readonly credentials: string | null;
 }
 
-/** An HTTP source whose shape is validated but whose strings are not yet parsed. */
+/** An HTTP source whose structure is validated but whose strings are not yet parsed. */
 export interface RawHttpSource {
   readonly url: string;
   readonly digest: string;
@@ -44,7 +44,7 @@ export interface RawHttpSource {
 }
 
 const EXPECTED_REF = "registry/repository[:tag]@sha256:<64 hex digits>";
-/** Longer than any valid reference. */
+/** The truncation limit for messages, longer than any valid reference. */
 const MAX_SHOWN_CHARS = 1024;
 /** Helm charts and an XRD's `default: ""` produce blank strings for unset fields. */
 const BLANK = /^[\t-\r ]*$/u;
@@ -55,7 +55,7 @@ const BLANK = /^[\t-\r ]*$/u;
 const CREDENTIAL_NAME = /^[A-Za-z0-9](?:[A-Za-z0-9._-]{0,251}[A-Za-z0-9])?$/u;
 
 /**
- * Reads the shape of an OCI source.
+ * Validates an OCI source's structure.
  * @throws AdmissionError field-unknown, input-invalid
  */
 export function readRawOciSource(
@@ -85,7 +85,7 @@ export function readRawOciSource(
 }
 
 /**
- * Reads the shape of an HTTP source.
+ * Validates an HTTP source's structure.
  * @throws AdmissionError field-unknown, input-invalid
  */
 export function readRawHttpSource(
@@ -132,7 +132,7 @@ export function ociSource(
     );
   }
   const isPinned = ref.digest !== null || expectedDigest !== null;
-  // Tags are mutable.
+  // An unpinned tag is mutable, so the operator must opt in.
   if (!isPinned && !ceilings.allowUnpinnedTags) {
     const remedy = author === "input" ? `set ${expectedPath}, or ` : "";
     throw new AdmissionError(

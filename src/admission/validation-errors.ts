@@ -9,19 +9,24 @@ import {
 } from "../util/formats/json.js";
 
 export interface ValidationResult {
-  /** In validation order; the server reports only the first. Empty = the Input is valid. */
+  /**
+   * The errors in validation order; the server reports only the first. Empty = the Input is valid.
+   */
   readonly errors: readonly AdmissionError[];
   /** The Input with placeholders for its invalid fields; null = it could not be repaired. */
   readonly repaired: AdmittedInput | null;
 }
 
-/** Each pass finds one error. The limit bounds the work for a hostile Input with thousands. */
+/**
+ * Each pass finds one error. The limit bounds the work for a hostile Input with thousands of
+ * errors.
+ */
 const MAX_PASSES = 50;
 
 /**
- * Collects all validation errors of an Input, using the same validator that stops at the first.
- * After each error it removes the invalid field, or substitutes a placeholder for a required one,
- * and validates again until the Input passes.
+ * Collects all validation errors of an Input by repeatedly running the validator, which stops at
+ * the first error. After each error it removes the invalid field, or substitutes a placeholder for
+ * a required field, and validates again until the Input passes.
  * @param admit throws an AdmissionError that names the invalid field
  */
 export function findValidationErrors(
@@ -100,7 +105,10 @@ function rename(
   return true;
 }
 
-/** Replaces an invalid field, or failing that its parent. Returns false on reaching the root. */
+/**
+ * Replaces an invalid field, or its parent if the field cannot be replaced. Returns false on
+ * reaching the root.
+ */
 function replace(input: MutableObject, field: readonly string[]): boolean {
   if (field.length === 0) return false;
   const { object, name } = find(input, field);
@@ -152,13 +160,13 @@ const PLACEHOLDERS: ReadonlyMap<string, Placeholder> = placeholderMap([
   // Keep `config` set, so that a conflict with `configFrom` is still reported.
   ["config", () => ({})],
   ["compositionPolicy", () => "forbid (principal, action, resource);"],
-  // Without a profile, the fields that depend on it would be reported too.
+  // Keep a profile set, or the fields that depend on it would be reported too.
   ["profile", () => "restricted"],
   ["module", () => ({ type: "OCI", oci: { ref: REF } })],
   ["module.type", inferType],
   [
     "module.from",
-    // A placeholder path would appear in errors about the compositionPolicy.
+    // Use no placeholder path, because it would appear in errors about the compositionPolicy.
     (module, refused) =>
       inferType(module) === undefined || !isUnset(module, "allowEmpty")
         ? refused

@@ -3,10 +3,10 @@ import type { DetailedError, SourceLabel } from "@cedar-policy/cedar-wasm";
 const maxMessageChars = 600;
 
 /**
- * Formats a Cedar policy error on one line: `line <n>: <message> (<label>); <help>`. Of several
- * errors it picks the earliest in the text, because Cedar returns a rule's errors in arbitrary
- * order. It adds hints for common errors that Cedar does not explain.
- * @param text the policy; null = the error offsets do not refer to it
+ * Formats a Cedar policy error on one line: `line <n>: <message> (<label>); <help>`. If there are
+ * several errors, it picks the earliest in the text, because Cedar returns a rule's errors in
+ * arbitrary order. It adds hints for common errors that Cedar does not explain.
+ * @param text the policy text; null = the error offsets do not refer to the policy text
  * @param startByte the offset in `text` of the fragment that the errors refer to
  */
 export function cedarMessage(
@@ -39,8 +39,8 @@ function helpText(help: string | null): string {
 }
 
 /**
- * Policies written for other systems have user principals, for which Cedar would only suggest a
- * similar type name.
+ * Returns a hint for a user principal, as found in policies written for other systems. Cedar would
+ * only suggest a similar type name.
  */
 function principalHelp(message: string, text: string): string | null {
   const type = /unrecognized entity type `(?<type>[\w:]+)`/u.exec(message)
@@ -52,7 +52,10 @@ function principalHelp(message: string, text: string): string | null {
     : null;
 }
 
-/** @param message includes the offending character or label */
+/**
+ * Returns a hint for a common error that Cedar does not explain; otherwise null.
+ * @param message Cedar's message, including the offending character or label
+ */
 function ownHelp(message: string, text: string): string | null {
   if (/^\s*[[{]/u.test(text))
     return "this is JSON, expected rules in Cedar's own language";

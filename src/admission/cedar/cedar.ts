@@ -28,15 +28,15 @@ const pageBytes = 64 * 1024;
 export interface CedarLimits {
   readonly memoryBytes: number;
   /**
-   * The maximum size of one result, which may quote the policy and have an error for every
-   * character.
+   * The maximum size of one Cedar result. A result may quote the policy and contain an error for
+   * every character.
    */
   readonly resultBytes: number;
 }
 
 /**
- * Without these limits, 1 MB of `;` uses more than 2 GB, and a result too large for the thread's
- * heap crashes the whole process.
+ * Without these limits, a policy of 1 MB of `;` uses more than 2 GB of memory, and a result too
+ * large for the thread's heap crashes the whole process.
  */
 const defaultLimits: CedarLimits = {
   memoryBytes: 384 * mebibyte,
@@ -71,8 +71,8 @@ export async function loadCedar(limits = defaultLimits): Promise<LoadedCedar> {
 }
 
 /**
- * Limits the size of Cedar's results, which are JSON and all pass through the glue's `JSON.parse`
- * import.
+ * Limits the size of Cedar's results, which are JSON and all pass through the wasm-bindgen glue
+ * module's `JSON.parse` import.
  */
 function boundedParse(
   glue: Glue,

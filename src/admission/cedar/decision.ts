@@ -65,7 +65,7 @@ export function applyDenyList(
   };
 }
 
-/** The cache key of a decision: the policy, the whole principal and every part of the request. */
+/** The cache key of a decision: the policy, the whole principal and every field of the request. */
 export function decisionKey(
   { hash }: CompiledPolicy,
   principal: Principal,

@@ -58,7 +58,10 @@ function prefixesOf(policy: PolicyJson): Parsed<readonly string[]> {
   return prefixesOfCondition(condition.body);
 }
 
-/** Reads the tests from left to right. Iterative, because a long `||` chain is a deep tree. */
+/**
+ * Converts a condition's IP tests to CIDRs, from left to right. Iterative, because a long `||`
+ * chain is a deep tree.
+ */
 function prefixesOfCondition(condition: Expr): Parsed<readonly string[]> {
   const prefixes: string[] = [];
   const unread = [condition];
@@ -139,7 +142,10 @@ function networkOf(literal: string): Parsed<readonly string[]> {
   }
 }
 
-/** Rejects `127.1`, octal numbers and zones, which ipaddr.js accepts but Cedar does not. */
+/**
+ * Returns an address's IP family. Rejects `127.1`, octal numbers and IPv6 zone IDs, which ipaddr.js
+ * accepts but Cedar does not.
+ */
 function familyOf(address: string) {
   if (ipaddr.IPv4.isValidFourPartDecimal(address)) {
     return {

@@ -64,7 +64,8 @@ function entityIn(
 
 /**
  * The maximum number of segments in a location or labels in a host. No registry or DNS server
- * accepts that many, and each level gives Cedar another entity nearly as long as the whole name.
+ * accepts that many, and each level adds an ancestor entity whose ID is nearly as long as the whole
+ * name.
  */
 export const maxLevels = 128;
 

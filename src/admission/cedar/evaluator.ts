@@ -29,14 +29,18 @@ import {
 } from "./structure.js";
 import { validatePolicy } from "./validation.js";
 
-/** Runs one policy job synchronously and never throws. Unusable after a `trapped` reply. */
+/**
+ * Runs one policy job synchronously and never throws. The evaluator is unusable after a `trapped`
+ * reply.
+ */
 export type Evaluator = (job: PolicyJob) => JobReply;
 
 export function createEvaluator(cedar: Cedar): Evaluator {
   const preparsed = createPreparsedPolicies(cedar);
 
   function compile({ hash, text, layer }: JobOf<"compile">): JobReply {
-    // Check this first: for a rule truncated by a comment, Cedar reports only a missing token.
+    // Check for YAML folding first: for a rule truncated by a comment, Cedar reports only a missing
+    // token.
     const folded = foldedProblem(text, layer);
     if (folded !== null) return { kind: "refused", message: folded };
     const validated = validatePolicy(cedar, text);
@@ -164,7 +168,7 @@ function evaluate(cedar: Cedar, id: string, request: CedarRequest): Verdict {
   const result = cedar.statefulIsAuthorized({
     ...request,
     preparsedPolicySetId: id,
-    // See policySchema.
+    // Requests may lack attributes that the schema declares as required: see policySchema.
     validateRequest: false,
   });
   if (result.type === "failure")

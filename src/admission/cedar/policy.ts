@@ -11,7 +11,7 @@ export const maxPolicyBytes = 1024 * 1024;
 
 /** The Cedar principal: the observed XR. Its fields are empty when there is no XR. */
 export interface Principal {
-  /** The XR's namespace, falling back to its claim's. */
+  /** The XR's namespace, falling back to its claim's namespace. */
   readonly namespace: string;
   readonly xrKind: string;
   readonly claimKind: string;
@@ -29,7 +29,7 @@ export interface CompiledPolicy {
   /** Actions that at least one rule names as `action ==` or `action in`. */
   readonly scopedActions: ReadonlySet<ActionName>;
   readonly responseRules: ResponseRules;
-  /** The CIDR lists compiled from its `dialAddress` rules; `forbid` takes precedence. */
+  /** The CIDR lists compiled from the policy's `dialAddress` rules; `forbid` takes precedence. */
   readonly dialAddress: DialRules;
 }
 
@@ -62,8 +62,9 @@ export interface PolicyEngine {
    * Compiles a policy. Results, including failures, are cached by layer and text. Composition
    * policies have their own queue, shortest first, so they delay nothing else. An operator policy
    * goes to the front of its queue.
-   * @param layer default composition
-   * @param waiter the waiting request; null, the default, means no deadline
+   * @param layer default `composition`
+   * @param waiter the function request that waits for the result; null (the default) means no
+   * deadline
    * @throws AdmissionError policy-unavailable when Cedar cannot be started, its queue is full, or
    * the request ends first
    */
@@ -73,11 +74,11 @@ export interface PolicyEngine {
     waiter?: RequestScope | null,
   ): Promise<CompileResult>;
   /**
-   * Evaluates a request. It is allowed if a `permit` matches and no `forbid` matches or fails to
-   * evaluate. A request that Cedar cannot represent is denied. `requireSignature` fails closed: in
-   * that case, and when Cedar fails, the signature is required.
+   * Evaluates an authorization request. It is allowed if a `permit` matches and no `forbid` matches
+   * or fails to evaluate. A request that Cedar cannot represent is denied. `requireSignature` fails
+   * closed: if Cedar cannot represent the request or fails, the signature is required.
    * @param waiter as for `compile`
-   * @param mode default allow-list
+   * @param mode default `allow-list`
    * @throws AdmissionError policy-unavailable as for `compile`, and when Cedar returns no decision
    */
   decide(

@@ -24,14 +24,17 @@ const denyListActions = [
   "grantEgress",
 ] as const satisfies readonly ActionName[];
 
-/** An attribute that only one entity type has: a rule that reads it is about that type. */
+/**
+ * Attributes that only one entity type has. A rule that reads such an attribute is treated as
+ * targeting that type.
+ */
 const typeAttributes: Readonly<Record<string, string>> = {
   HostPattern: "host",
   Condition: "type",
   ContextKey: "key",
 };
 
-/** What a module's response can affect beyond its own XR's resources. */
+/** The areas that a module's response can affect beyond its own XR's resources. */
 export const exposures = [
   "namespaces",
   "required resources",
@@ -51,14 +54,14 @@ type ResourceAttribute = (typeof resourceAttributes)[number];
  */
 export interface ResponseRules {
   /**
-   * For each response action or capability that no rule names in its scope: the positions of the
-   * `forbid` rules with an unconstrained action that mention it or its resource type. Where the
-   * action is allowed by default, only those rules can deny it.
+   * Maps each response or capability action that no rule names in its scope to the positions of its
+   * deny-list rules: `forbid` rules with an unconstrained action that mention the action or its
+   * resource type. Where the action is allowed by default, only these rules can deny it.
    */
   readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
-  /** Which of the attributes that differ for each resource a `composeResource` rule may read. */
+  /** The per-resource attributes that a `composeResource` rule may read. */
   readonly reads: readonly ResourceAttribute[];
-  /** The `Kind` literals of the policy, by their lower-case form. */
+  /** The `Kind` literals of the policy, keyed by their lower-case form. */
   readonly kinds: ReadonlyMap<string, readonly string[]>;
   /**
    * The exposures that the policy restricts at least in part. Used for warnings, never for a
@@ -67,7 +70,10 @@ export interface ResponseRules {
   readonly restricted: readonly Exposure[];
 }
 
-/** @param rules in text order */
+/**
+ * Summarizes a policy's rules about module responses.
+ * @param rules in text order
+ */
 export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   const denyLists: Partial<Record<ActionName, number[]>> = {};
   for (const action of denyListActions) {

@@ -24,8 +24,8 @@ export interface Work<T> {
 export interface ResultCache<T> {
   /**
    * Returns the cached value for `key`, or computes it. Concurrent callers share one computation,
-   * which is cancelled if the last of them leaves before it starts. Failures are not cached.
-   * @param waiter the waiting request; null = no deadline
+   * which is cancelled if all callers stop waiting before it starts. Failures are not cached.
+   * @param waiter the function request that waits for the value; null = no deadline
    * @throws AdmissionError policy-unavailable when the waiter's request ends first
    */
   getOrCompute(
@@ -37,7 +37,7 @@ export interface ResultCache<T> {
 
 export interface CacheLimits<T> {
   readonly maxKeys: number;
-  /** The total size in UTF-16 code units of all keys, plus `charsOf` of all values. */
+  /** The maximum total size, in UTF-16 code units, of all keys plus `charsOf` of all values. */
   readonly maxChars: number;
   /** The size of a value; default 0. */
   readonly charsOf?: (value: T) => number;

@@ -22,8 +22,8 @@ export function policySchema(
 }
 
 /**
- * The schema for credentials without a repository. A rule that is impossible under
- * {@link policySchema} may apply here.
+ * The schema variant for credentials without a repository. A rule that can never match under
+ * {@link policySchema} may match under this schema.
  */
 export function policySchemaWithoutRepository(
   labelKeys: readonly string[],

@@ -18,10 +18,10 @@ export function isSignatureAction(action: string): action is SignatureAction {
 }
 
 /**
- * Selects the rules whose scope names a signature action, keyed by their Cedar IDs. Rules for every
- * action are meant for capabilities: such a `permit` must not trust every signer, and such a
- * `forbid` must not disable signature requirements. That `forbid` does still apply to
- * `trustSigner`.
+ * Selects the rules whose scope names a signature action, keyed by their Cedar IDs. Rules with an
+ * unconstrained action are meant for capabilities: an unconstrained `permit` must not trust every
+ * signer, and an unconstrained `forbid` must not disable signature requirements. An unconstrained
+ * `forbid` does still apply to `trustSigner`.
  */
 export function signatureRules(
   cedar: Cedar,
@@ -55,8 +55,8 @@ export function signatureProblem(policy: PolicyJson): string | null {
 }
 
 /**
- * A cheap prefilter for {@link signatureRules}. It has no false negatives, because only an escape
- * can hide a name.
+ * A cheap text prefilter for {@link signatureRules}. It has no false negatives, because only an
+ * escape sequence can hide an action name from a text search.
  */
 function mayDecide(rule: string, action: SignatureAction): boolean {
   return (

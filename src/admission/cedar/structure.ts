@@ -63,7 +63,7 @@ export function inTextOrder<T>(parts: readonly T[]): T[] {
   return ordered;
 }
 
-/** IDs are only logged, so they need not be unique. */
+/** Returns a rule's ID. IDs are only logged, so they need not be unique. */
 function ruleId({ annotations }: PolicyJson, position: number): string {
   // Cedar returns null for an annotation without a value.
   const id = annotations?.["id"] as string | null | undefined;

@@ -9,8 +9,8 @@ import { policySchema, policySchemaWithoutRepository } from "./schema.js";
 import { inTextOrder } from "./structure.js";
 
 /**
- * The maximum number of rules. Each costs Cedar about 1 ms, and 1 MB of typical rules stays below
- * the limit.
+ * The maximum number of rules in a policy. Each rule costs Cedar about 1 ms, and 1 MB of typical
+ * rules stays below the limit.
  */
 const maxRules = 10_000;
 
@@ -101,8 +101,8 @@ function labelKeysIn(cedar: Cedar, rules: readonly string[]): string[] {
 }
 
 /**
- * A cheap prefilter for rules that read labels. It has no false negatives, because only an escape
- * can hide a name.
+ * A cheap text prefilter for rules that read labels. It has no false negatives, because only an
+ * escape sequence can hide an attribute name from a text search.
  */
 function mayReadLabels(rule: string): boolean {
   return rule.includes("labels") || rule.includes("\\");

@@ -1,7 +1,10 @@
 import type { Failure } from "./failure.js";
 import type { Pattern } from "./pattern.js";
 
-/** About 50 ms of the slowest steps. A config with 10,000 fields uses a third of the budget. */
+/**
+ * The step limit of one validation: about 50 ms if every step is of the slowest kind. A config with
+ * 10,000 fields uses a third of it.
+ */
 const maxSteps = 150_000;
 /** The maximum nesting of schemas and values. Each level uses stack. */
 const maxDepth = 256;
@@ -39,7 +42,7 @@ export class Budget {
   }
 
   /**
-   * Charges steps of about 100 ns each.
+   * Charges steps to the budget. One step takes about 100 ns.
    * @throws WorkExceeded
    */
   spend(steps: number): void {

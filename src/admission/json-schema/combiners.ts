@@ -97,7 +97,7 @@ export const ifKeyword: Keyword = (use) => {
   };
 };
 
-/** `then` or `else`. Only compiled here; `if` applies them. */
+/** `then` or `else`. This keyword only compiles the subschema; `if` applies it. */
 export const branchKeyword: Keyword = (use) => {
   schemaIn(use);
   return null;

@@ -18,8 +18,8 @@ import type { Schema } from "./schema.js";
 const currentUrl = "https://json-schema.org/draft/2020-12/schema";
 
 /**
- * Subschemas are keyed by JSON pointer, so a long property name would be stored once per
- * descendant.
+ * Limits the length of JSON pointers. Subschemas are keyed by pointer, so a long property name
+ * would be stored once per descendant.
  */
 const maxPointerChars = 1024;
 const tooLong = `its JSON pointer is longer than ${String(maxPointerChars)} characters`;
@@ -33,9 +33,10 @@ export interface CompiledSchema {
 }
 
 /**
- * Compiles a JSON Schema. External documents and dynamic references are not supported. For the
- * purpose `run`, the schema follows the draft that it names. For `publish`, it must use draft
- * 2020-12 and only known keywords, because a misspelled keyword would silently check nothing.
+ * Compiles a JSON Schema. External documents and dynamic references are not supported. When
+ * `purpose` is `run`, the schema follows the draft that it names. When it is `publish`, the schema
+ * must use draft 2020-12 and only known keywords, because a misspelled keyword would silently check
+ * nothing.
  * @throws AdmissionError input-invalid
  */
 export function compileSchema(

@@ -5,7 +5,10 @@ import { pointerText, type InstanceLocation } from "./location.js";
 /** A validation failure. */
 export interface Failure {
   readonly at: InstanceLocation;
-  /** Lazy, because most failures belong to one of several alternatives and are never shown. */
+  /**
+   * Builds the message lazily, because most failures belong to one of several alternatives and are
+   * never shown.
+   */
   readonly text: () => string;
 }
 
@@ -53,7 +56,7 @@ export function numberText(value: number): string {
     : String(value);
 }
 
-/** `1 item`, `2 items`. */
+/** Formats a count with its noun: `1 item`, `2 items`. */
 export function counted(count: number, one: string, many: string): string {
   return `${numberText(count)} ${count === 1 ? one : many}`;
 }

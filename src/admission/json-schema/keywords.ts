@@ -45,7 +45,7 @@ import {
   typeKeyword,
 } from "./scalars.js";
 
-/** A keyword that validates nothing. In draft 2020-12, `format` is one. */
+/** An annotation keyword, which validates nothing. In draft 2020-12, `format` is an annotation. */
 const annotation: Keyword = () => null;
 
 /**
@@ -129,10 +129,7 @@ export const refusedKeywords: ReadonlyMap<string, string> = new Map(
   dynamicKeywords,
 );
 
-/**
- * Keywords that are refused when publishing a module. Authors know them from other drafts and
- * tools.
- */
+/** Keywords from other drafts and tools, which are refused when publishing a module. */
 export const unpublishableKeywords: ReadonlyMap<string, string> = new Map([
   ...dynamicKeywords,
   ["$anchor", "name the schema by its JSON pointer"],

@@ -40,7 +40,7 @@ export const additionalItemsKeyword: Keyword = (use) => {
 
 /**
  * `additionalItems` in 2020-12 has no effect. Next to `prefixItems` it is refused, because the
- * author expects one.
+ * author expects it to apply.
  */
 export const obsoleteAdditionalItemsKeyword: Keyword = (use) => {
   if (use.siblings["prefixItems"] === undefined) return null;
@@ -83,7 +83,7 @@ export const legacyContainsKeyword: Keyword = (use) => {
   );
 };
 
-/** `minContains` or `maxContains`. Only validated here; `contains` applies them. */
+/** `minContains` or `maxContains`. This keyword only validates the count; `contains` applies it. */
 export const containsCountKeyword: Keyword = (use) => {
   countIn(use);
   return null;

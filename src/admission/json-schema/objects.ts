@@ -154,7 +154,7 @@ function checkOthers(
   };
 }
 
-/** Reported at the parent object, where a misspelled name must be fixed. */
+/** Reports a disallowed property at its parent object, where a misspelled name must be fixed. */
 function notAllowed(name: string, location: InstanceLocation): Failure {
   return fail(
     location,

@@ -11,7 +11,7 @@ export interface Pattern {
    * An upper bound on the number of compiled instructions, and so on the cost per input character.
    */
   readonly size: number;
-  /** Whether it matches anywhere in `text`. */
+  /** Whether the pattern matches anywhere in `text`. */
   test(text: string): boolean;
 }
 
@@ -21,14 +21,16 @@ export interface Patterns {
   compile(source: string): Parsed<Pattern>;
 }
 
-/** RE2JS would translate `\k` to a literal k. */
+/** Detects a named backreference (`\k`), which RE2JS would translate to a literal k. */
 const NAMED_BACKREFERENCE = /(?<!\\)(?:\\\\)*\\k/u;
 const maxInstructions = 2000;
-/** The limit for all patterns of a schema together; compiling that much takes about 50 ms. */
+/** The compile cost limit for all patterns of a schema together, equal to about 50 ms. */
 const maxCost = 5000;
-/** A Unicode class expands to hundreds of ranges. */
+/** The compile cost of a Unicode class, which expands to hundreds of ranges. */
 const unicodeClassCost = 12;
-/** `(?i)` looks up every character of a range. */
+/**
+ * The compile cost per class character under `(?i)`, which case-folds every character of a range.
+ */
 const foldedClassCharCost = 150;
 /** The size of a pattern's DFA cache, which speeds up later matches. */
 const maxDfaCacheBytes = 64 * 1024;

@@ -6,7 +6,7 @@ import { rootLocation } from "../json-schema/location.js";
 import { Budget, WorkExceeded } from "../json-schema/budget.js";
 import { evaluate } from "../json-schema/schema.js";
 
-/** Each warning becomes an event on the composite resource. */
+/** Limits the number of warnings, because each becomes an event on the composite resource. */
 const maxWarnings = 10;
 
 const budgetExceededMessage =

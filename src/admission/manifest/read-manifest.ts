@@ -41,7 +41,7 @@ const FIELDS = [
   "snapshot",
   "config",
 ];
-/** guestfn's name for ABI v2: its world has the same types. */
+/** guestfn's name for ABI v2. Its WIT world has the same types. */
 const CONTRACT = "wasm@1.0";
 const MAX_DESCRIPTION_CHARS = 1024;
 const MAX_NAME_CHARS = 128;
@@ -50,7 +50,7 @@ const MAX_SOURCE_CHARS = 2048;
 
 /**
  * Parses and validates a module manifest. Unknown fields are refused, except at the top level of an
- * OCI layer, where a newer tool may have added them. For the purpose `run`, informational fields
+ * OCI layer, where a newer tool may have added them. When `purpose` is `run`, informational fields
  * may hold anything, because a manifest pinned by digest cannot be corrected.
  */
 export function readModuleManifest(
@@ -162,7 +162,10 @@ function optionalLine(
   return value === undefined ? null : lineOf(value, name, maxChars);
 }
 
-/** `minRuntime` affects admission, so it must be a valid version for both purposes. */
+/**
+ * `minRuntime` affects admission, so it must be a valid version both when running and when
+ * publishing.
+ */
 function readMinRuntime(
   fields: Fields,
   purpose: ManifestPurpose,
@@ -183,7 +186,10 @@ function readVersion(
   return version.value;
 }
 
-/** Also accepts booleans, because YAML 1.1 tools convert `on` and `off` to them. */
+/**
+ * Reads `snapshot`. Also accepts booleans, because YAML 1.1 tools convert `on` and `off` to
+ * booleans.
+ */
 function readSnapshot(value: JsonValue | undefined): boolean {
   const word = typeof value === "string" ? value.toLowerCase() : value;
   if (word === undefined || word === "on" || word === true) return true;

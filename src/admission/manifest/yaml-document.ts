@@ -29,7 +29,7 @@ export function parseYaml(text: string): JsonValue {
 }
 
 export interface YamlOptions {
-  /** Bounds parse time: each token costs a few microseconds. */
+  /** The token limit, which bounds parse time: each token costs a few microseconds. */
   readonly maxLexemes: number;
   /** Whether keys that look like numbers or booleans are read as strings. */
   readonly stringKeys: boolean;
@@ -73,7 +73,10 @@ function locatorIn(text: string): Locator {
   };
 }
 
-/** YAML 1.1 would change the meaning of `yes` and `0777`. */
+/**
+ * Refuses YAML versions other than 1.2, because YAML 1.1 would change the meaning of `yes` and
+ * `0777`.
+ */
 function refuseOtherVersion(
   { directives }: Document.Parsed,
   at: Locator,

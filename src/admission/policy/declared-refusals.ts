@@ -22,8 +22,9 @@ interface DeclaringStep {
 
 /**
  * Lists the manifest declarations that a policy layer would refuse, one line each. Names and labels
- * are unknown until the module runs, so the requests omit them. A declaration passes if any
- * combination of namespace, naming mode and API version mentioned in the policies is permitted.
+ * are unknown until the module runs, so the authorization requests omit them. A declaration passes
+ * if any combination of namespace, naming mode and API version mentioned in the policies is
+ * permitted.
  * @param module the module's description in messages
  */
 export async function declaredRefusals(
@@ -91,8 +92,8 @@ export async function declaredRefusals(
 }
 
 /**
- * A manifest declares no version, so this returns `v1` plus each version of the group that a policy
- * mentions.
+ * A manifest declares kinds without an API version, so this returns `v1` plus each version of the
+ * group that a policy mentions.
  */
 function apiVersionsOf(
   kind: ResourceKind,

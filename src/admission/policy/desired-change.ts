@@ -2,13 +2,13 @@ import type { ComposeResourceRequest, ResourceKind } from "../cedar/actions.js";
 
 /** An object in the cluster, as Crossplane will address it. */
 export interface ObjectIdentity {
-  /** Null = the resource does not specify one. */
+  /** Null = the resource does not specify a kind. */
   readonly kind: ResourceKind | null;
   /** `apiVersion`, `namespace` and `name` are "" when unset. */
   readonly apiVersion: string;
   readonly namespace: string;
   readonly name: string;
-  /** Whether `name` is only a prediction of the one that Crossplane will generate. */
+  /** Whether `name` is only a prediction of the name that Crossplane will generate. */
   readonly isNamePending: boolean;
   /** Whether Crossplane generated or will generate the name. */
   readonly nameGenerated: boolean;

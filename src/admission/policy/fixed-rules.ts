@@ -32,12 +32,15 @@ type Rule =
 
 export interface Violation {
   readonly rule: Rule;
-  /** Describes the module's action; follows the module's name in the message. */
+  /** Describes what the module did. In the error message, this text follows the module's name. */
   readonly what: string;
   readonly fix: string;
 }
 
-/** The body of a desired resource in the request and in the response; `{}` where it has none. */
+/**
+ * The body of a desired resource in the request and in the response; `{}` where the resource is
+ * absent.
+ */
 export interface ResourceBodies {
   readonly before: JsonObject;
   readonly after: JsonObject;
@@ -198,7 +201,10 @@ function* modificationViolations(
   yield* bodyViolations("changed", subject, { before, after });
 }
 
-/** SDKs copy the composite resource's identity to its desired state, where Crossplane ignores it. */
+/**
+ * Returns the previous body plus the XR identity fields that the response repeats. SDKs copy these
+ * fields to the XR's desired state, where Crossplane ignores them.
+ */
 function withOwnIdentity(
   { before, after }: ResourceBodies,
   { apiVersion, kind, name, namespace }: ObjectIdentity,
@@ -221,8 +227,8 @@ function withOwnIdentity(
 }
 
 /**
- * The API server serves the core group only as `v1`; otherwise Crossplane could never read or
- * delete the resource.
+ * Requires apiVersion `v1` for the core group. The API server serves no other version, so
+ * Crossplane could never read or delete the resource.
  */
 function* coreVersionViolations(
   subject: string,
@@ -261,7 +267,8 @@ function* bodyViolations(
         fix: "a module may set only labels and annotations, and the namespace of a resource that it adds",
       };
     }
-    // Crossplane would drop the whole map, including the keys that other steps set.
+    // With a non-string value, Crossplane would drop the whole map, including the keys that other
+    // steps set.
     if (!isStringMap(now[field] ?? {}))
       yield {
         rule: "metadata",
@@ -304,7 +311,10 @@ const CONNECTION_SECRET_FIELDS: ReadonlySet<string> = new Set([
   "publishConnectionDetailsTo",
 ]);
 
-/** Below these fields, providers read and write the Secrets of fields such as `passwordSecretRef`. */
+/**
+ * Fields under which providers read and write Secrets through references such as
+ * `passwordSecretRef`.
+ */
 const PROVIDER_FIELDS: ReadonlySet<string> = new Set([
   "forProvider",
   "initProvider",
@@ -343,14 +353,20 @@ function changedSecretReference(
   return null;
 }
 
-/** Treats null as absent, because Go's Kubernetes types write `creationTimestamp: null`. */
+/**
+ * Lists the keys whose values differ. Treats null as absent, because Go's Kubernetes types write
+ * `creationTimestamp: null`.
+ */
 function changedKeys(before: JsonObject, after: JsonObject): string[] {
   return keysOf(before, after).filter(
     (key) => !isDeepStrictEqual(member(before, key), member(after, key)),
   );
 }
 
-/** Sorted, because maps arrive in random order and the first refusal must always be the same. */
+/**
+ * Returns the keys of both objects, sorted, because maps arrive in random order and the reported
+ * refusal must be deterministic.
+ */
 function keysOf(a: JsonObject, b: JsonObject): string[] {
   return [...new Set([...Object.keys(a), ...Object.keys(b)])].sort();
 }

@@ -17,9 +17,9 @@ import {
 
 /** The policy layers that evaluate a request; null = that policy is not set. */
 export interface Layers {
-  /** Restricts only the actions that its rules target. */
+  /** The compositionPolicy, which restricts only the actions that its rules target. */
   readonly composition: Layer | null;
-  /** Denies by default. Without an operator policy, nothing is granted. */
+  /** The operator policy, which denies by default. Without it, nothing is granted. */
   readonly operator: Layer | null;
 }
 
@@ -76,7 +76,8 @@ export async function grantRequirements(
     ...requires.env.map(({ credential }) => credential),
     ...requires.credentials.filter((name) => name !== ANY_CREDENTIAL),
   ]);
-  // Sorted, because Crossplane's order is random and the response cache key includes it.
+  // Sorted, because Crossplane sends credentials in random order and the order is part of the
+  // response cache key.
   for (const name of takesAny ? offered().toSorted() : [])
     if (
       name !== pullCredential &&

@@ -33,11 +33,17 @@ export interface RequiredObject {
   readonly name: string;
   /** "" for a cluster-scoped object. */
   readonly namespace: string;
-  /** Returns the labels, sorted by key. Called only if no other selector is permitted. */
+  /**
+   * Returns the object's labels, sorted by key. Called only if neither a match-all selector nor a
+   * name selector is permitted.
+   */
   readonly labels: () => NonNullable<RequireResourceRequest["labels"]>;
 }
 
-/** Crossplane parses an OpenAPI document for each schema selector, and ignores its deadline meanwhile. */
+/**
+ * Schema selectors have a lower limit: Crossplane parses an OpenAPI document for each, and ignores
+ * its deadline while doing so.
+ */
 const MAX_SELECTORS = { schemas: 32, resources: 100 } as const;
 
 /**
@@ -59,9 +65,9 @@ export function limitSelectors(selectors: Selectors, module: string): void {
 }
 
 /**
- * Whether both policies permit some selector that matches an object. A request does not include the
- * selectors that Crossplane used, so this tries each form, starting with those that many objects
- * share.
+ * Whether both policies permit some selector that matches an object. A function request does not
+ * include the selectors that Crossplane used, so this tries each selector form, starting with the
+ * forms that many objects share.
  * @param tenantNamespace a selector for a cluster-scoped object may specify this namespace, which
  * has no effect
  */

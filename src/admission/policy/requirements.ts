@@ -5,14 +5,14 @@ import { ANY_CREDENTIAL, type Requirements } from "../manifest/manifest.js";
 /** One capability that a manifest requires, with the text for its refusal. */
 export interface Requirement {
   readonly request: AuthorizationRequest;
-  /** The text after `module <type> <location> requires `. */
+  /** The refusal text that follows `module <type> <location> requires `. */
   readonly description: string;
   /** The message parts used when the runtime has no operator policy. */
   readonly withoutPolicy: {
     readonly description: string;
     readonly purpose: string;
   };
-  /** The text after `does not permit`. */
+  /** The refusal text that follows `does not permit`. */
   readonly refusalSuffix:
     "" | " (setEnv)" | " (spendCredential)" | " for this request";
 }

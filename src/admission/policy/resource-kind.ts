@@ -1,6 +1,6 @@
 import type { ResourceKind } from "../cedar/actions.js";
 
-/** A valid group and kind total at most 316 characters. */
+/** A generous length limit: a valid group and kind total at most 316 characters. */
 const maxChars = 512;
 
 /**

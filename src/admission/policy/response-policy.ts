@@ -83,7 +83,10 @@ export const responseRefusalCodes = [
 const NEEDS_PERMIT =
   "; the restricted profile denies by default: remove it from the response, or have the Composition's author permit it";
 
-/** How the parts of a response are evaluated for one action. */
+/**
+ * Defines how one action is evaluated for each item in a response, such as a change, selector or
+ * condition.
+ */
 interface Check<Part> {
   readonly action: ResponseAction;
   request(part: Part, policy: CompiledPolicy): ResponseActionRequest;
@@ -93,7 +96,7 @@ interface Check<Part> {
 
 /**
  * Checks a module's response against the layers that have rules for it. The compositionPolicy
- * evaluates all parts first, because its author can most easily fix a refusal.
+ * evaluates all items first, because its author can most easily fix a refusal.
  * @param module the module's description in messages
  */
 export function createResponsePolicy(
@@ -191,8 +194,8 @@ export function createResponsePolicy(
             `composed resource${what} states no apiVersion or kind`,
           );
         }
-        // Crossplane would take the name from an annotation, and could generate another resource's
-        // name.
+        // Given an empty name, Crossplane would take the name from an annotation, and could
+        // generate another resource's name.
         if (name === "" && change !== "remove")
           throw cannotEvaluate(
             action,
@@ -241,8 +244,8 @@ export function createResponsePolicy(
 }
 
 /**
- * A request about one named resource rarely recurs in a response, so deduplicating it is wasted
- * work.
+ * Whether an authorization request names one resource. These rarely recur in a response, so they
+ * are not worth deduplicating.
  */
 function targetsOneResource(request: ResponseActionRequest): boolean {
   if (request.action !== "composeResource") return false;
@@ -250,7 +253,8 @@ function targetsOneResource(request: ResponseActionRequest): boolean {
 }
 
 /**
- * Cheaper than building a key, and covers the common case: similar resources have adjacent names.
+ * Whether an authorization request equals the previous one. This is cheaper than building a key,
+ * and covers the common case: similar resources have adjacent names.
  */
 function isRepeated<Q extends ResponseActionRequest>(
   request: Q,
@@ -262,8 +266,8 @@ function isRepeated<Q extends ResponseActionRequest>(
 }
 
 /**
- * Includes only the attributes that the policy reads, so that similar resources share one cached
- * decision.
+ * Builds a `composeResource` request with only the attributes that the policy reads, so that
+ * similar resources share one cached decision.
  */
 function composeRequest(
   { change, name, object }: DesiredChange,
@@ -287,8 +291,8 @@ function composeRequest(
 }
 
 /**
- * Describes a cause of refusal that the composition resource name does not show; "" when there is
- * none.
+ * Returns a hint when the cause of a refusal is not evident from the composition resource name;
+ * otherwise "".
  */
 function identityHint(
   { name, object, replacedBy, through }: DesiredChange,

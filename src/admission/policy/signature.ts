@@ -62,7 +62,8 @@ export async function signatureRequirementFor(
     key: `${policy.hash} ${location}`,
     location,
     trusts(signer) {
-      // Signature checks are shared between requests and can outlive this one.
+      // Not bound to this request's deadline, because signature checks are shared between requests
+      // and can outlive it.
       const unscoped = { ...context, scope: null };
       return createLayer("operator", policy, NO_PRINCIPAL, unscoped).permits({
         action: "trustSigner",

@@ -3,7 +3,7 @@ import type { HttpUrl, RemoteSource } from "../../common/ports.js";
 import { AdmissionError } from "../error.js";
 import type { Layer } from "./layer.js";
 
-/** A location can be as long as the field that it came from. */
+/** Matches the length limit of the field that a location comes from. */
 const MAX_SHOWN_CHARS = 4096;
 
 /**
@@ -57,13 +57,15 @@ export async function authorizeRedirect(
   throw new AdmissionError(
     "pull-refused",
     `cannot resolve module: module.from: ${field} of the composite resource names a url that redirects to another location, which the compositionPolicy does not permit (pullModule)`,
-    // The target stays out of the message, because a server may sign a different path each time.
+    // The redirect target is kept out of the message, because a server may sign a different path
+    // each time.
     { detail: `redirected to ${quoted(location, MAX_SHOWN_CHARS)}` },
   );
 }
 
 /**
- * Evaluated only after the pull is permitted, because the XR's author chooses the registry host.
+ * Checks the pull credential. Called only after the pull is permitted, because the XR's author
+ * chooses the registry host.
  */
 async function authorizePullCredential(
   credential: string,

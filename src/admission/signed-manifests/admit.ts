@@ -10,8 +10,8 @@ export interface Candidate {
 }
 
 /**
- * Decides whether a host applies a manifest: `accept` for a new one, `replay` for the one already
- * applied.
+ * Decides whether a host applies a signed manifest. Returns `accept` if it is new, and `replay` if
+ * it is already applied.
  * @param previous the manifest applied for this binding; null = none
  * @throws PresenceError wrong-host, applied-unusable, wrong-domain, stale-generation, withdrawn,
  * rewritten-generation

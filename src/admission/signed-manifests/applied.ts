@@ -16,7 +16,7 @@ import type { RecordName, Records } from "./records.js";
 /** Pinned keys, by ID. */
 export type Keys = ReadonlyMap<string, PinnedKey>;
 
-/** The state of one binding on this host. */
+/** The state of one binding (a named module instance) on this host. */
 export interface AppliedBinding {
   readonly binding: string;
   readonly generation: bigint;
@@ -36,7 +36,7 @@ export interface AppliedBinding {
 
 export type AppliedState = "live" | "unusable" | "untrusted" | "withdrawn";
 
-/** The manifests that one host has applied. */
+/** The signed manifests that one host has applied. */
 export interface Applied {
   /**
    * Loads the records that other processes wrote. Verifies all records again if the keys changed.
@@ -44,7 +44,7 @@ export interface Applied {
   refresh(keys: Keys): Promise<void>;
   /**
    * Applies a delivered manifest and records it on disk.
-   * @param carrier the signed bytes from which `candidate` was verified
+   * @param carrier the signed file (document and DSSE envelope) from which `candidate` was verified
    * @throws PresenceError if the manifest is refused; Error if it cannot be recorded, in which case
    * only a withdrawal takes effect, and only in this process
    */
@@ -53,14 +53,14 @@ export interface Applied {
     carrier: Uint8Array,
   ): Promise<"accept" | "replay">;
   /**
-   * Returns the cached verification of a carrier that is identical to a record signed by a pinned
-   * key.
+   * Returns the cached verification result if the signed file is identical to a record signed by a
+   * pinned key; otherwise null.
    */
   cachedVerification(carrier: Uint8Array): VerifiedManifest | null;
   all(): Iterable<AppliedBinding>;
   /**
-   * A counter that increases when a binding changes or is removed. Refused manifests may then be
-   * acceptable.
+   * A counter that increases when a binding changes or is removed. Previously refused manifests may
+   * then be acceptable.
    */
   changes(): number;
 }
@@ -68,7 +68,7 @@ export interface Applied {
 export interface AppliedOptions {
   readonly coordinate: string;
   readonly reservedAliases: readonly string[];
-  /** Null = behave as a new host without persistent state. */
+  /** The on-disk records; null = behave as a new host without persistent state. */
   readonly records: Records | null;
   /** Whether accepted manifests are recorded on disk; otherwise they are kept in memory only. */
   readonly writes: boolean;
@@ -78,9 +78,11 @@ export interface AppliedOptions {
 export function createApplied(options: AppliedOptions): Applied {
   const { coordinate, records, reservedAliases, writes } = options;
   const bindings = new Map<string, AppliedBinding>();
-  /** The verified carriers of live and withdrawn bindings, by hash. */
+  /**
+   * The verified manifests of live and withdrawn bindings, keyed by the hash of their signed file.
+   */
   const carriers = new Map<string, VerifiedManifest>();
-  /** Bindings whose last delivery could not be written to disk. */
+  /** Bindings whose most recently delivered manifest could not be written to disk. */
   const unrecorded = new Set<string>();
   let keysBefore: Keys | undefined;
   let changes = 0;

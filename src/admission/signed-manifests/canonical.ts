@@ -31,7 +31,7 @@ export function digestOf(canonical: Uint8Array): Digest {
   return `sha256:${createHash("sha256").update(canonical).digest("hex")}`;
 }
 
-/** Returns the size of a frontend's canonical encoding, in bytes. */
+/** Returns the size of the canonical encoding of a manifest's `frontend` section, in bytes. */
 export function frontendSize(frontend: Frontend): number {
   return Buffer.byteLength(encode(frontendObject(frontend)));
 }
@@ -145,7 +145,7 @@ function encode(value: Json): string {
   if (typeof value === "object" && !isList(value)) {
     const fields = Object.entries(value)
       .filter(([, field]) => !isAbsent(field))
-      // All names are ASCII.
+      // All field names are ASCII, so the default string order equals byte order.
       .sort(([a], [b]) => (a < b ? -1 : 1))
       .map(([name, field]) => `"${name}":${encode(field)}`);
     return `{${fields.join()}}`;

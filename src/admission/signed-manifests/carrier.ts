@@ -36,7 +36,8 @@ const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 
 /**
  * Signs a manifest.
- * @returns the carrier (the document and its DSSE envelope) as one line without a trailing newline
+ * @returns the signed file, or "carrier" (the document and its DSSE envelope), as one line without
+ * a trailing newline
  */
 export function signManifest(
   manifest: SignedManifest,
@@ -58,8 +59,8 @@ export function signManifest(
 }
 
 /**
- * Verifies a carrier's signature, and returns its manifest and key ID. Only JSON is parsed before
- * the signature is verified.
+ * Verifies a signed file (the document and its DSSE envelope), and returns its manifest and key ID.
+ * Only JSON is parsed before the signature is verified.
  * @throws PresenceError unsigned, schema, invalid, not-canonical, wrong-domain; messages never
  * include payload or signature bytes
  */
@@ -101,7 +102,7 @@ export function verifyCarrier(
 }
 
 /**
- * Reads a carrier that this host verified and recorded earlier, without checking its signature
+ * Reads a signed file that this host verified and recorded earlier, without checking its signature
  * against the current keys.
  * @throws PresenceError unsigned, schema, invalid, not-canonical
  */
@@ -180,9 +181,9 @@ function parseCarrier(bytes: Uint8Array) {
 }
 
 /**
- * Whether the carrier's `document` is byte-identical to the payload. The payload cannot match
- * inside a string, where its quotes would be escaped. Replacing the match with `null` must make
- * `document` null.
+ * Whether the signed file's `document` field is byte-identical to the DSSE payload. The payload
+ * cannot match inside a string, where its quotes would be escaped. Replacing the match with `null`
+ * must make `document` null.
  */
 function isDocument(text: string, payload: Buffer): boolean {
   const document = payload.toString();

@@ -5,7 +5,10 @@ import { type VerifiedManifest, verifyCarrier } from "./carrier.js";
 import { PresenceError } from "./error.js";
 import type { Inbox } from "./inbox.js";
 
-/** Verifies and applies the files in the inbox, and tracks the refused ones. */
+/**
+ * Verifies and applies the signed manifests in the inbox directory, and tracks the files that were
+ * refused.
+ */
 export function createDeliveries(
   inbox: Inbox,
   applied: Applied,
@@ -61,8 +64,8 @@ export function createDeliveries(
       const delivered = (
         await Promise.all([...files].map((file) => verify(file, keys)))
       ).flat();
-      // Apply in generation order: the inbox may hold several, and a later one would make earlier
-      // ones stale.
+      // Apply in generation order: the inbox may hold several generations, and a later one would
+      // make earlier ones stale.
       delivered.sort((a, b) => (generationOf(a) < generationOf(b) ? -1 : 1));
       for (const { candidate, carrier, file } of delivered) {
         try {

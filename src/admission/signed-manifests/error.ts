@@ -14,15 +14,15 @@ export type PresenceErrorCode =
   | "wrong-domain"
   /** The manifest is addressed to another host. */
   | "wrong-host"
-  /** A later generation was applied. */
+  /** A later generation of this binding was already applied. */
   | "stale-generation"
   /** The same generation was applied with different content. */
   | "rewritten-generation"
   /** The binding was permanently withdrawn. */
   | "withdrawn"
-  /** The host's own record of the binding cannot be used. */
+  /** The host's on-disk record of the binding cannot be used. */
   | "applied-unusable"
-  /** The alias is reserved, or another binding has it. */
+  /** The alias is reserved, or another binding uses it. */
   | "collision"
   /** The keys file is invalid; the manifest itself is not at fault. */
   | "keys-invalid";

@@ -33,7 +33,7 @@ export interface Gate {
   allows(source: ModuleSource, request: AuthorizationRequest): boolean;
 }
 
-/** The outcome of a gate check. */
+/** The outcome of checking a module against the signed manifests. */
 export type PresenceDecision =
   "authority-refused" | "module-absent" | "module-ambiguous" | "present";
 
@@ -80,7 +80,10 @@ export function createGate({ audit, onDecided, presence }: GateOptions): Gate {
     audit(refusal, logger);
   }
 
-  /** Returns null if the module is refused in audit mode. */
+  /**
+   * Returns the signed manifest that declares the module; null if the module is refused in audit
+   * mode.
+   */
   function find(
     source: ModuleSource,
     module: string,
@@ -139,7 +142,10 @@ export function createGate({ audit, onDecided, presence }: GateOptions): Gate {
   };
 }
 
-/** Only `headless` operations apply, because no user is present during a run. */
+/**
+ * Whether the signed manifest lists a permission. Only `headless` operations apply, because no user
+ * is present during a run.
+ */
 function listsAuthority(
   { authority }: SignedManifest,
   need: Authority,

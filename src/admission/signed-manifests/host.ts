@@ -20,7 +20,7 @@ import { openRecords, recordsIn } from "./records.js";
 /** The modules that signed manifests allow on this host. */
 export interface Presence {
   readonly coordinate: string;
-  /** An in-memory lookup; does no I/O. */
+  /** Finds the signed manifest that declares a source. In-memory only; does no I/O. */
   find(source: ModuleSource): PresenceLookup;
   /** Immediately rereads the inbox, the records and the keys file. Never rejects. */
   reload(): Promise<void>;
@@ -40,9 +40,12 @@ export interface PresenceOptions {
   readonly coordinate: string;
   readonly reservedAliases: readonly string[];
   readonly keysFile: string;
-  /** Null = there is no inbox. */
+  /** The directory to which signed manifests are delivered; null = none. */
   readonly inboxDir: string | null;
-  /** Null = behave as a new host without persistent state. */
+  /**
+   * The directory for records of applied manifests; null = behave as a new host without persistent
+   * state.
+   */
   readonly stateDir: string | null;
   /**
    * Whether accepted manifests are recorded. When false, read errors are thrown instead of logged
@@ -109,8 +112,8 @@ export async function openPresence(
       logOnce.forget("inbox");
     } catch (thrown) {
       const reason = errorText(thrown);
-      // At startup with nothing applied, the path is probably wrong, and a server would refuse
-      // every module.
+      // If this happens at startup with no manifest applied, the inbox path is probably wrong, and
+      // the server would refuse every module.
       const isMisconfigured = !hasStarted && [...applied.all()].length === 0;
       if (!options.writes || isMisconfigured)
         throw new Error(`--signed-manifest-dir: ${reason}`, { cause: thrown });
@@ -136,7 +139,8 @@ export async function openPresence(
     const found = new Map<string, SignedManifest[]>();
     for (const { manifest, state } of bindings) {
       if (manifest === null || state !== "live") continue;
-      // The manifest was applied when this host had a different coordinate.
+      // Skip a manifest that was applied when this host had a different coordinate (host
+      // identifier).
       if (manifest.host.coordinate !== coordinate) continue;
       for (const location of new Set(
         declaredLocations(manifest.endpoints, locations),

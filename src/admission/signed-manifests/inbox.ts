@@ -5,7 +5,10 @@ import path from "node:path";
 import { readUpTo } from "../../util/bounded-file.js";
 import { asUtf8 } from "../../util/formats/utf8.js";
 
-/** One byte more than the 3 MiB carrier limit, which is enough to detect an oversized file. */
+/**
+ * One byte more than the 3 MiB limit for a signed file, which is enough to detect an oversized
+ * file.
+ */
 const maxBytes = 3 * 1024 * 1024 + 1;
 
 /** The directory to which signed manifests are delivered. */

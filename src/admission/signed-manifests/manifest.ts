@@ -55,7 +55,7 @@ export interface Surface {
   readonly id: string;
   readonly client: string;
   readonly title: string;
-  /** Empty = none. */
+  /** "" = no description. */
   readonly description: string;
   readonly module: string;
   readonly contract: bigint;
@@ -69,7 +69,7 @@ export interface Authority {
   readonly queues: readonly string[];
   readonly namespaces: readonly string[];
   readonly resourceKinds: readonly string[];
-  /** Empty = undeclared. */
+  /** "" = no role is declared. */
   readonly installationRole: string;
   readonly edgeDependencies: readonly {
     readonly module: string;

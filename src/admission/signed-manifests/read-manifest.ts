@@ -18,7 +18,7 @@ import { readTree, type Tree, treeOfJson } from "./tree.js";
 import { Field, readUnique } from "./values.js";
 
 const schema = "codefly/module-manifest/v1";
-/** The earlier schemas that this document replaced. */
+/** The earlier schemas that the signed manifest schema replaces. */
 const replaced =
   /^codefly\/(?:solution-host-binding|solution-authority|endpoint-delivery)\//u;
 

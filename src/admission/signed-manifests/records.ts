@@ -6,7 +6,7 @@ import { errnoOf, errorText, quoted } from "../../common/errors.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
 import { PresenceError } from "./error.js";
 
-/** The file of one generation of one binding. */
+/** Identifies the record file for one generation of one binding. */
 export interface RecordName {
   readonly binding: string;
   readonly generation: bigint;
@@ -22,7 +22,7 @@ export interface Records {
   /** Returns the highest generation of each binding, based on file names only. */
   list(): Promise<ReadonlyMap<string, RecordName>>;
   read(name: RecordName): Promise<Buffer>;
-  /** Resolves to false if that generation is already recorded. */
+  /** Writes a record. Resolves to false if that generation is already recorded. */
   write(
     binding: string,
     generation: bigint,

@@ -29,9 +29,12 @@ export type Tree =
   string | boolean | Digits | readonly Tree[] | ReadonlyMap<string, Tree>;
 
 const maxBytes = 1024 * 1024;
-/** Every token takes at least one byte. */
+/** The token limit equals the byte limit, because every token takes at least one byte. */
 const maxLexemes = maxBytes;
-/** Limits the values after alias expansion. A document without aliases cannot exceed it. */
+/**
+ * Limits the number of values after alias expansion. A document without aliases cannot exceed the
+ * limit.
+ */
 const maxValues = maxBytes;
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true });
 

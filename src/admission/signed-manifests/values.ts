@@ -33,7 +33,7 @@ export class Field {
     return this.tree !== undefined;
   }
 
-  /** Absent, or an empty list. */
+  /** Whether the field is absent or an empty list. */
   get isEmpty(): boolean {
     return (
       !this.isPresent || (Array.isArray(this.tree) && this.tree.length === 0)

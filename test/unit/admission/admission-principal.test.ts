@@ -9,7 +9,10 @@ import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger } from "../function/fixtures.js";
 
-/** Shared by all rows, so that they also catch a decision that is cached across principals. */
+/**
+ * Shared by all test cases, so that they also catch a decision that is wrongly cached across
+ * principals.
+ */
 const engine = createTestPolicyEngine();
 afterAll(() => engine.close());
 

@@ -220,12 +220,12 @@ describe("admission/admission redirect policy", () => {
       { name: "namespace", step: { namespace: "team-b" } },
       { name: "XR kind", step: { kind: "XOther" } },
       {
-        name: "the module.from field, which the refusal names",
+        name: "the module.from field (named in the refusal)",
         step: { module: { type: "HTTP", from: "spec.other" } },
       },
-      { name: "the presence of a namespace", step: { namespace: "" } },
+      { name: "whether the XR has a namespace", step: { namespace: "" } },
       {
-        name: "swapping namespace and kind",
+        name: "swapped namespace and kind values",
         step: { namespace: "XApp", kind: "team-a" },
       },
       {

@@ -229,7 +229,7 @@ describe("admission/input", () => {
     });
   });
 
-  it("admits a bare tag with --allow-unpinned-tags", () => {
+  it("admits an unpinned tag with --allow-unpinned-tags", () => {
     const ceilings = { ...CEILINGS, allowUnpinnedTags: true };
     const module = oci({ ref: "ghcr.io/example/greeter:v1" });
 
@@ -270,9 +270,9 @@ describe("admission/input", () => {
         fields: { limits: { timeout: null, memory: null, concurrency: null } },
       },
       { name: "config and metadata", fields: { config: null, metadata: null } },
-      { name: "a null inside config", fields: { config: { a: null } } },
+      { name: "a field inside config", fields: { config: { a: null } } },
       {
-        name: "other sources",
+        name: "the unused source fields",
         fields: { module: { ...PATH_MODULE, oci: null, http: null } },
       },
       {
@@ -308,17 +308,17 @@ describe("admission/input", () => {
         same: http({}),
       },
       {
-        name: "oci, also when blank",
+        name: "module.oci (blank strings too)",
         module: oci({ credentials: "" }),
         same: oci({}),
       },
       {
-        name: "http, also when blank",
+        name: "module.http (blank strings too)",
         module: http({ manifestURL: " ", manifestDigest: "" }),
         same: http({}),
       },
       {
-        name: "a Path source, also when blank",
+        name: "a Path source (blank strings too)",
         module: { ...PATH_MODULE, manifestPath: "" },
         same: PATH_MODULE,
       },
@@ -493,7 +493,7 @@ describe("admission/input", () => {
       { name: "as module.oci.ref", module: oci({ ref: SECRET }) },
       { name: "as credentials", module: oci({ credentials: SECRET }) },
       {
-        name: "as user and password",
+        name: "as user:password in credentials",
         module: oci({ credentials: "u:hunter2" }),
       },
       { name: "as module.http", module: { type: "HTTP", http: SECRET } },
@@ -518,7 +518,7 @@ describe("admission/input", () => {
       },
     );
 
-    it("but does echo a string of the wrong type outside module", () => {
+    it("except as a wrongly typed string outside module, which is echoed", () => {
       expect(
         refusal(input({ module: PATH_MODULE, limits: SECRET })).message,
       ).toContain(SECRET);
@@ -534,13 +534,13 @@ describe("admission/input", () => {
         want: "apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got none",
       },
       {
-        name: "another apiVersion",
+        name: "an unsupported apiVersion",
         object: input({ apiVersion: "wasm.fn.crossplane.io/v2" }),
         code: "input-version",
         want: 'apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "wasm.fn.crossplane.io/v2"',
       },
       {
-        name: "another kind",
+        name: "an unsupported kind",
         object: input({ kind: "Inputs" }),
         code: "input-version",
         want: 'kind: expected Input, got "Inputs"',
@@ -648,37 +648,37 @@ describe("admission/input", () => {
         want: /^unknown field \(its name [a-z ]+\), expected one of /,
       },
       {
-        name: "an unknown field with the longest name that is shown",
+        name: "an unknown field whose name is at the length limit for display",
         object: input({ module: PATH_MODULE, ["a".repeat(64)]: {} }),
         code: "field-unknown",
         want: /^unknown field a{64}, /,
       },
       {
-        name: "the removed policy, set to null",
+        name: "the removed policy field, set to null",
         object: input({ module: PATH_MODULE, policy: null }),
         code: "field-removed",
         want: "the Input's policy field was removed: write the restriction as compositionPolicy",
       },
       {
-        name: "the removed policy",
+        name: "the removed policy field",
         object: input({ module: PATH_MODULE, policy: "permit(…)" }),
         code: "field-removed",
         want: "the Input's policy field was removed: write the restriction as compositionPolicy",
       },
       {
-        name: "the removed sandbox",
+        name: "the removed sandbox field",
         object: input({ module: PATH_MODULE, sandbox: {} }),
         code: "field-removed",
         want: "the Input's sandbox field was removed: a module asks for capabilities in its manifest's requires",
       },
       {
-        name: "allowEmpty without from",
+        name: "allowEmpty without module.from",
         object: input({ module: { ...PATH_MODULE, allowEmpty: true } }),
         code: "input-invalid",
         want: "module.allowEmpty is set but module.from is not",
       },
       {
-        name: "no type",
+        name: "a missing module.type",
         object: input({ module: { path: "a.wasm" } }),
         code: "input-invalid",
         want: "module.type is required, expected OCI, HTTP or Path",
@@ -714,7 +714,7 @@ describe("admission/input", () => {
         want: "module.path or module.from is required with module.type Path",
       },
       {
-        name: "a source of another type",
+        name: "a source that does not match module.type",
         object: input({ module: { type: "OCI", path: "a.wasm" } }),
         code: "input-invalid",
         want: "module.path is not allowed with module.type OCI, expected module.oci or module.from",
@@ -782,13 +782,13 @@ describe("admission/input", () => {
         want: /^module\.http\.digest: expected sha256:.* got "sha256:\w{64}\\u000a"$/,
       },
       {
-        name: "a digest of another algorithm",
+        name: "a digest with an unsupported algorithm",
         object: input({ module: http({ digest: "sha512:ab" }) }),
         code: "input-invalid",
         want: /^module\.http\.digest: .*"sha512" is not supported/,
       },
       {
-        name: "a URL of another scheme",
+        name: "a URL with an unsupported scheme",
         object: input({ module: http({ url: "ftp://example.com/a.wasm" }) }),
         code: "input-invalid",
         want: /^module\.http\.url: .* https, got "ftp"$/,
@@ -806,7 +806,7 @@ describe("admission/input", () => {
         want: "module.http.manifestDigest is set but module.http.manifestURL is not",
       },
       {
-        name: "a manifestURL beside a blank manifestDigest",
+        name: "a manifestURL with a blank manifestDigest",
         object: input({
           module: http({ manifestURL: URL, manifestDigest: "" }),
         }),
@@ -814,7 +814,7 @@ describe("admission/input", () => {
         want: "module.http.manifestURL is set but module.http.manifestDigest is not",
       },
       {
-        name: "a manifestDigest beside a blank manifestURL",
+        name: "a manifestDigest with a blank manifestURL",
         object: input({
           module: http({ manifestURL: " ", manifestDigest: DIGEST }),
         }),
@@ -822,7 +822,7 @@ describe("admission/input", () => {
         want: "module.http.manifestDigest is set but module.http.manifestURL is not",
       },
       {
-        name: "a blank expectedDigest beside a bare tag",
+        name: "a blank expectedDigest with an unpinned tag",
         object: input({
           module: oci({ ref: "a.example/b:v1", expectedDigest: "" }),
         }),
@@ -830,7 +830,7 @@ describe("admission/input", () => {
         want: /^module\.oci\.ref .*"a\.example\/b:v1" .* --allow-unpinned-tags: set module\.oci\.expectedDigest/,
       },
       {
-        name: "guestfn's Input",
+        name: "an Input written for guestfn",
         object: input({ apiVersion: "guestfn.crossplane.io/v1" }),
         code: "input-version",
         want: `apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "guestfn.crossplane.io/v1"; to migrate guestfn's Input, write apiVersion: wasm.fn.crossplane.io/v1, and configFrom: <path> in place of config: {from: <path>}`,
@@ -867,7 +867,7 @@ describe("admission/input", () => {
         want: 'module.oci.ref: "index.docker.io/library/greeter" has neither tag nor digest, expected registry/repository[:tag]@sha256:<64 hex digits>',
       },
       {
-        name: "a bare tag",
+        name: "an unpinned tag",
         object: input({ module: oci({ ref: "ghcr.io/example/greeter:v1" }) }),
         code: "source-refused",
         want: 'module.oci.ref is refused: "ghcr.io/example/greeter:v1" has a tag and no digest, which needs the runtime\'s --allow-unpinned-tags: set module.oci.expectedDigest, or pin it as registry/repository[:tag]@sha256:<64 hex digits>',
@@ -879,7 +879,7 @@ describe("admission/input", () => {
         want: `module.oci.expectedDigest: expected "${DIGEST}", which module.oci.ref is pinned to, got "${OTHER_DIGEST}"`,
       },
       {
-        name: "an expectedDigest of another algorithm",
+        name: "an expectedDigest with an unsupported algorithm",
         object: input({ module: oci({ expectedDigest: "sha512:ab" }) }),
         code: "input-invalid",
         want: /^module\.oci\.expectedDigest: .*"sha512" is not supported/,
@@ -891,7 +891,7 @@ describe("admission/input", () => {
         want: "module.oci.ref is required",
       },
       {
-        name: "an expectedDigest beside a URL",
+        name: "an expectedDigest on an HTTP source",
         object: input({ module: http({ expectedDigest: DIGEST }) }),
         code: "field-unknown",
         want: "unknown field module.http.expectedDigest, expected one of url, digest, manifestURL, manifestDigest",
@@ -909,31 +909,31 @@ describe("admission/input", () => {
         want: 'module.oci.credentials: expected the name of a step credential (letters and digits, with "-", "_" or "." between them, at most 253), got an invalid name',
       },
       {
-        name: "from beside a source of its type",
+        name: "module.from together with a static source of the same type",
         object: input({ module: { ...PATH_MODULE, from: "status.module" } }),
         code: "input-invalid",
         want: "module.path and module.from are both set, expected one of them",
       },
       {
-        name: "from beside a source of another type",
+        name: "module.from together with a static source of another type",
         object: input({ module: { ...oci({}), type: "HTTP", from: "spec.a" } }),
         code: "input-invalid",
         want: /^module\.oci .* module\.type HTTP/,
       },
       {
-        name: "from that is an object",
+        name: "a module.from that is an object",
         object: input({ module: { type: "Path", from: { field: "a" } } }),
         code: "input-invalid",
         want: "module.from: expected a string, got an object",
       },
       {
-        name: "from outside spec and status",
+        name: "a module.from path outside spec and status",
         object: input({ module: { type: "Path", from: "metadata.labels.a" } }),
         code: "input-invalid",
         want: 'module.from: expected spec.… or status.…, got "metadata.labels.a"',
       },
       {
-        name: "configFrom that is a URL",
+        name: "a configFrom that is a URL",
         object: input({
           module: PATH_MODULE,
           configFrom: "https://u:hunter2@h/x",
@@ -942,7 +942,7 @@ describe("admission/input", () => {
         want: "configFrom: expected spec.… or status.…, got a URL",
       },
       {
-        name: "from that is a URL",
+        name: "a module.from that is a URL",
         object: input({
           module: { type: "Path", from: "https://u:hunter2@h/x" },
         }),
@@ -964,7 +964,7 @@ describe("admission/input", () => {
         want: "module.manifestPath is not allowed with module.type OCI, expected module.type Path",
       },
       {
-        name: "manifestPath with HTTP from the XR",
+        name: "manifestPath with an XR-chosen HTTP source",
         object: input({
           module: { type: "HTTP", from: "spec.a", manifestPath: "wasmfn.yaml" },
           compositionPolicy: POLICY,
@@ -993,7 +993,7 @@ describe("admission/input", () => {
         want: "compositionPolicy is empty: add rules or omit the field",
       },
       {
-        name: "a blank compositionPolicy beside a Path from the XR",
+        name: "a blank compositionPolicy with an XR-chosen Path source",
         object: input({
           module: { type: "Path", from: "spec.a" },
           compositionPolicy: " \n\t",

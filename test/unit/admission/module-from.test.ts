@@ -101,7 +101,7 @@ describe("admission/module-from", () => {
       expect(result).toMatchObject({ kind: "source", source: want });
     });
 
-    it("a path, with the manifest the Input names", () => {
+    it("a path, with the manifestPath from the Input", () => {
       const choice = choose("Path", { manifestPath: "wasmfn.yaml" });
 
       expect(read(choice, { status: { module: "a.wasm" } })).toEqual({
@@ -118,7 +118,7 @@ describe("admission/module-from", () => {
       ).toMatchObject({ source: { path: "1.wasm" } });
     });
 
-    it("a bare tag with --allow-unpinned-tags", () => {
+    it("an unpinned tag with --allow-unpinned-tags", () => {
       const ceilings = { ...CEILINGS, allowUnpinnedTags: true };
       const xr = compositeFromJson({
         status: { module: { ref: "ghcr.io/example/greeter:v1" } },
@@ -266,7 +266,7 @@ describe("admission/module-from", () => {
         module: { ref: "", credentials: "registry" },
       },
     ])(
-      "does not include $name, which is refused even with allowEmpty",
+      "is distinguished from $name, which is refused even with allowEmpty",
       ({ module }) => {
         const choice = choose("OCI", { allowEmpty: true });
 
@@ -429,7 +429,7 @@ describe("admission/module-from", () => {
       },
     );
 
-    it("a bare tag, without suggesting expectedDigest to the XR's author", () => {
+    it("an unpinned tag, without suggesting expectedDigest to the XR's author", () => {
       const xr = { status: { module: { ref: "ghcr.io/example/greeter:v1" } } };
 
       const { code, message } = refusal(choose("OCI"), xr);
@@ -441,7 +441,7 @@ describe("admission/module-from", () => {
       expect(message).not.toContain("expectedDigest");
     });
 
-    it("to wrap an unexpected parser error, and rethrows it", () => {
+    it("by rethrowing an unexpected parser error unwrapped", () => {
       const broken = new TypeError("broken");
       const parsers = {
         ...sourceParsers,

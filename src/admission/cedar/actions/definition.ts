@@ -1,4 +1,4 @@
-/** The shape of an entry in the action table. */
+/** The types of an entry in the action table. */
 
 import type { CedarContext, CedarResource } from "../entities.js";
 import type { AuthorizationRequest } from "./requests.js";
@@ -16,7 +16,10 @@ export interface Action {
   readonly context: string | ((varying: VaryingContext) => string);
   /** The layers that evaluate the action. A rule in another layer produces a warning. */
   readonly layers: readonly PolicyLayer[];
-  /** One sample request of each form. New policies of those layers are test-evaluated with them. */
+  /**
+   * One sample request for each request variant. Every new policy in `layers` is test-evaluated
+   * against them.
+   */
   readonly sampleRequests: readonly AuthorizationRequest[];
 }
 
@@ -27,8 +30,8 @@ export interface VaryingContext {
   /** The labels that the policy reads in `requireResource`. */
   readonly labels: string;
   /**
-   * Whether `composeResource` has the identity attributes. False keeps rules valid that compare the
-   * whole context with a record.
+   * Whether the `composeResource` context declares the identity attributes. Omitting them keeps a
+   * rule valid if it compares the whole context with a record literal.
    */
   readonly hasIdentity: boolean;
 }
@@ -48,7 +51,10 @@ export interface EvaluatedAction<
    * @param field the manifest or response field that caused the request
    */
   describe(request: Q, field: string): string | null;
-  /** The authority that the module's signed manifest must list for this request; null = none. */
+  /**
+   * The permission that the module's signed manifest must list for this request; null = none is
+   * needed.
+   */
   authority(request: Q): Authority | null;
 }
 
@@ -57,7 +63,7 @@ export interface CedarRequestParts extends CedarResource {
   readonly context: CedarContext;
 }
 
-/** One operation of one binding in a signed manifest. */
+/** A permission in a signed manifest: one operation on one binding. */
 export interface Authority {
   readonly audience: string;
   readonly scope: string;

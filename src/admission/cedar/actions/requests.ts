@@ -52,13 +52,17 @@ export interface ComposeResourceRequest {
   readonly name: string;
   readonly target: "composite" | "composed";
   /**
-   * The name of the object that Crossplane applies. Absent when it has none, or no rule reads it.
+   * The name of the object that Crossplane applies. Absent when the object has no name, or when no
+   * rule reads this attribute.
    */
   readonly objectName?: string | undefined;
   readonly objectNamespace?: string | undefined;
-  /** Absent when no rule reads it. */
+  /** Whether Crossplane generates the object's name. Absent when no rule reads this attribute. */
   readonly nameGenerated?: boolean | undefined;
-  /** Includes the group, as written in the resource. Absent when no rule reads it. */
+  /**
+   * The resource's apiVersion as written, including the group. Absent when no rule reads this
+   * attribute.
+   */
   readonly apiVersion?: string | undefined;
 }
 
@@ -79,7 +83,7 @@ export interface RequireResourceRequest {
    * all three.
    */
   readonly name: string | null;
-  /** Sorted by key; empty for a list of all objects. */
+  /** The selector's labels, sorted by key; empty when the selector matches all objects. */
   readonly labels: readonly (readonly [key: string, value: string])[] | null;
   readonly namespace: string | null;
 }

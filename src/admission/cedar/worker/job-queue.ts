@@ -9,7 +9,7 @@ export interface JobLimits {
   readonly startMs: number;
   readonly compileMs: number;
   readonly decideMs: number;
-  /** Cedar's memory; a worker that exceeds it is replaced before the next job. */
+  /** The limit on Cedar's memory. A worker that exceeds it is replaced before the next job. */
   readonly workerMemoryBytes: number;
   /** The maximum number of queued jobs. */
   readonly maxWaiting: number;
@@ -91,7 +91,8 @@ export function createJobQueue(
       return;
     }
     listenTo(worker);
-    // An idle worker must not keep the process alive. While a job is pending, the timer does.
+    // An idle worker must not keep the process alive. While a job is pending, the timeout timer
+    // keeps it alive.
     worker.unref();
     startTimeout(limits.startMs);
   }

@@ -8,7 +8,7 @@ import type { PolicyRule } from "../structure.js";
 
 /** The result of analyzing a compiled policy. */
 export interface PolicyReport {
-  /** In text order. */
+  /** The policy's rules, in text order. */
   readonly rules: readonly PolicyRule[];
   readonly scopedActions: readonly ActionName[];
   /** See {@link CompiledPolicy.warnings}. */

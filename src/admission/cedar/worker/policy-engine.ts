@@ -47,7 +47,7 @@ export interface PolicyEngineOptions {
 
 const defaultLimits = {
   startMs: 30_000,
-  // The largest policy of typical rules takes half this long on two slow cores.
+  // Compiling a maximum-size policy of typical rules takes half this long on two slow cores.
   compileMs: 10_000,
   decideMs: 5_000,
   // Leaves two thirds of Cedar's memory limit for the next job.
@@ -60,7 +60,10 @@ const maxWaitingDecisions = 1024;
 /** The rank that puts a job at the front of the queue. */
 const urgentRank = -1;
 
-/** How long a crashed or timed-out job stays cached. The machine may just have been busy. */
+/**
+ * How long the failure of a crashed or timed-out job is cached. It expires because the cause may
+ * have been temporary machine load.
+ */
 const retryAfterMs = 120_000;
 
 /** A decision, or the reason why Cedar returned none. */
@@ -98,7 +101,10 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     sizeCalculation: (_, text) => text.length + 1,
   });
 
-  /** Cached, because a step sends the same text on every request and hashing 1 MB takes 1 ms. */
+  /**
+   * Runs and caches the pre-parse checks, because a step sends the same policy text on every
+   * request and hashing 1 MB takes 1 ms.
+   */
   function precheckCached(text: string): PolicyText {
     const known = texts.get(text);
     if (known !== undefined) return known;
@@ -230,7 +236,10 @@ function reasonOf(outcome: JobOutcome): string {
   return escaped(outcome.kind === "stopped" ? outcome.reason : outcome.kind);
 }
 
-/** A failed compile caches only its message, so the policy text does not add to its size. */
+/**
+ * Returns the cache size of a compile result. A failure stores only its message, so the policy text
+ * is not counted.
+ */
 function charsOfResult(result: CompileResult): number {
   return result.kind === "ok"
     ? result.policy.text.length
@@ -252,7 +261,8 @@ function withoutExpiry<T>(value: T): Cacheable<T> {
 }
 
 /**
- * An operator policy's timeout is not cached: the reload has its own retries, which may succeed.
+ * Returns how long a failed compile is cached. An operator policy's timeout is not cached, because
+ * the reload has its own retries, which may succeed.
  */
 function failureTtlMs(outcome: JobOutcome, layer: PolicyLayer): number {
   const wasSlow = outcome.kind === "stopped" && outcome.timedOut;

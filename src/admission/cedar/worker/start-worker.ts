@@ -35,8 +35,8 @@ export function startPolicyThread(
 }
 
 /**
- * Later versions may not recognize these flags and would warn on stderr. Only V8 11 is known to
- * need the first.
+ * The last V8 version known to recognize the flags below. Later versions might warn on stderr. Only
+ * V8 11 is known to need `noInlinedWasmCalls`.
  */
 const lastV8WithFlags = 14;
 
@@ -58,7 +58,7 @@ export function wasmFlags(v8Version: string): readonly string[] {
 const noInlinedWasmCalls = "--no-turbo-inline-js-wasm-calls";
 
 /**
- * By default, four background threads optimize Cedar's code while it parses the first policy. On
- * two cores, that doubled the parse time.
+ * Limits WebAssembly compilation to one thread. By default, four background threads optimize
+ * Cedar's code while it parses the first policy, which doubled the parse time on two cores.
  */
 const oneCompilerThread = "--wasm-num-compilation-tasks=1";

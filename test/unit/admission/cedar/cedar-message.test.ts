@@ -90,7 +90,7 @@ describe("admission/cedar/cedar-message", () => {
       expect(cedarMessage([given], "é\nb\nc", 3)).toBe("line 3: it is wrong");
     });
 
-    it("only when the policy text is given", () => {
+    it("only when the policy text is provided", () => {
       const given = error({ sourceLocations: [locationAt(2)] });
 
       expect(cedarMessage([given], null)).toBe("it is wrong");

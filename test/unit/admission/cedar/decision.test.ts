@@ -97,7 +97,7 @@ describe("admission/cedar/decision", () => {
         verdict: { allowed: false, deciding: [], failed: [NaN] },
         want: true,
       },
-    ])("signature required is $want when $name", ({ verdict, want }) => {
+    ])("returns $want for requireSignature when $name", ({ verdict, want }) => {
       const { allowed } = decisionOf(verdict, RULES, SIGNATURE);
 
       expect(allowed).toBe(want);

@@ -54,7 +54,7 @@ describe("admission/cedar/dial-address", () => {
         want: ["127.0.0.0/8", "::1/128"],
       },
       {
-        name: "||, from left to right",
+        name: "IP tests joined by ||, from left to right",
         when: '{ context.ip.isInRange(ip("10.0.0.0/8")) || (context.ip.isLoopback() || context.ip.isInRange(ip("192.0.2.0/24"))) || context.ip.isInRange(ip("198.51.100.0/24")) }',
         want: [
           "10.0.0.0/8",
@@ -83,8 +83,8 @@ describe("admission/cedar/dial-address", () => {
       });
     });
 
-    it("a chain of 100 tests", () => {
-      // 500 tests sometimes overflow this thread's stack before V8 has optimized Cedar's
+    it("a chain of 100 IP tests joined by ||", () => {
+      // 500 IP tests sometimes overflow this thread's stack before V8 has optimized Cedar's
       // WebAssembly. In production, policies are parsed on worker threads.
       const tests = Array.from(
         { length: 100 },
@@ -250,7 +250,7 @@ describe("admission/cedar/dial-address", () => {
         want: "an ip test may only test context.ip",
       },
       {
-        name: "a test of a literal",
+        name: "isLoopback on a literal instead of context.ip",
         rule: `${dialRule("permit")} when { ip("127.0.0.1").isLoopback() };`,
         want: "an ip test may",
       },
@@ -268,7 +268,7 @@ describe("admission/cedar/dial-address", () => {
       });
     });
 
-    // Cedar's validator refuses these first, so the test passes the rule as JSON.
+    // Cedar's validator would refuse these expressions first, so the test passes the rule as JSON.
     it.each([
       {
         name: "isLoopback with an argument",
@@ -296,7 +296,7 @@ describe("admission/cedar/dial-address", () => {
         { left: { Var: "principal" as const }, attr: "ip" },
         { left: { Value: "context" }, attr: "ip" },
       ].map((tested) => ({
-        name: `a test of ${JSON.stringify(tested)}`,
+        name: `isLoopback on the operand ${JSON.stringify(tested)}`,
         body: { isLoopback: [{ ".": tested }] },
         want: "an ip test may",
       })),

@@ -121,7 +121,7 @@ describe("admission/cedar/evaluator", () => {
     });
   });
 
-  it("denies a location with too many levels, even under a permit-all policy", () => {
+  it("denies a location with too many path segments, even under a permit-all policy", () => {
     const evaluate = createEvaluator(cedar);
     evaluate(compileJob(PERMIT_ALL));
     const location = `ghcr.io${"/a".repeat(200)}`;
@@ -193,7 +193,7 @@ describe("admission/cedar/evaluator", () => {
   });
 });
 
-/** Uses the text as its own hash. */
+/** Builds a compile job that uses the policy text as its hash. */
 function compileJob(text: string): PolicyJob {
   return { kind: "compile", hash: text, text, layer: "composition" };
 }

@@ -20,7 +20,7 @@ describe("admission/cedar/folded", () => {
     { name: "a second rule", text: `// ${A} ${B}` },
     { name: "a second comment", text: `// ${A} // ${B}` },
     {
-      name: "an unterminated rule before it",
+      name: "an unterminated rule before the comment",
       text: `//permit (x) ${B}`,
     },
     { name: "prose and an annotation", text: `// all @id("a//b") ${B}` },
@@ -37,7 +37,10 @@ describe("admission/cedar/folded", () => {
       name: "tabs instead of spaces",
       text: `${A}\t//\tno:\tforbid(principal,action,resource);`,
     },
-    { name: "further lines after it", text: `// all ${B}\n${A}\r// ${A}\r\n` },
+    {
+      name: "further lines after the comment",
+      text: `// all ${B}\n${A}\r// ${A}\r\n`,
+    },
   ])("detects a rule swallowed by a // comment with $name", ({ text }) => {
     expect(foldedProblem(text, "composition")).toMatch(
       /^line \d: a rule follows "\/\/" and is treated as a comment: the text was probably folded, write "compositionPolicy: \|"/,
@@ -114,7 +117,8 @@ describe("admission/cedar/folded", () => {
     const line = fc.oneof(
       rule.map((text) => ({ kind: "rule", text })),
       rule.map((text) => ({ kind: "commented out", text: `// ${text}` })),
-      // No empty comment: joined to a rule, it would look like a deliberately commented-out rule.
+      // Generate no empty comments: joined to a rule, an empty comment would look like a
+      // deliberately commented-out rule.
       fc
         .constantFrom("// who: ops; what", '// "', "// permit nothing;")
         .map((text) => ({ kind: "words", text })),

@@ -137,7 +137,7 @@ describe("admission/cedar/literals", () => {
     expect(refusalOf(rule("LAST"))).toContain("host must be lower case");
   });
 
-  it("warns only about a permit for every action", () => {
+  it("warns only about a permit with an unconstrained action", () => {
     const reply = createEvaluator(cedar)({
       kind: "compile",
       hash: "h",

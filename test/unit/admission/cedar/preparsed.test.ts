@@ -49,7 +49,7 @@ describe("admission/cedar/preparsed", () => {
   });
 });
 
-/** Uses a fake Cedar that records policy texts by ID. */
+/** Creates the cache with a fake Cedar that records policy texts by ID. */
 function open() {
   const kept: Record<string, unknown> = {};
   const preparsePolicySet: Cedar["preparsePolicySet"] = (

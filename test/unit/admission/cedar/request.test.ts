@@ -183,7 +183,10 @@ describe("admission/cedar/request", () => {
         port: 443,
       },
     },
-  ])("returns null for $name with too many levels", ({ request }) => {
-    expect(cedarRequest(XR, request)).toBeNull();
-  });
+  ])(
+    "returns null for $name with too many path segments or DNS labels",
+    ({ request }) => {
+      expect(cedarRequest(XR, request)).toBeNull();
+    },
+  );
 });

@@ -82,7 +82,7 @@ describe("admission/cedar/result-cache", () => {
         },
         want: CANCELLED,
       },
-    ])("rejects only that request's wait if $name", async ({ end, want }) => {
+    ])("rejects only for that request if $name", async ({ end, want }) => {
       const { memory: cache, now } = open();
       const { begin, drop, finish } = slowWork();
       const scope = createRequestScope({ deadlineAtMs: now() + 1_000 });

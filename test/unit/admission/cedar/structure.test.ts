@@ -74,7 +74,7 @@ describe("admission/cedar/structure", () => {
   });
 
   describe("rules", () => {
-    it("have their effect and are in text order", () => {
+    it("report their effect (permit or forbid) and are listed in text order", () => {
       const { rules } = readStructure(
         policiesOf(`permit (principal, action, resource);
           forbid (principal, action, resource);`),

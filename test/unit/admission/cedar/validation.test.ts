@@ -21,12 +21,12 @@ describe("admission/cedar/validation", () => {
         rules: 0,
       },
       {
-        name: "a rule for every action",
+        name: "a rule with an unconstrained action",
         text: "permit (principal, action, resource);",
         rules: 1,
       },
       {
-        name: "a rule for every action that reads the principal",
+        name: "a rule with an unconstrained action that reads the principal",
         text: 'permit (principal, action, resource) when { principal.namespace == "a" && principal.xrKind == "X" };',
         rules: 1,
       },
@@ -70,7 +70,7 @@ describe("admission/cedar/validation", () => {
         rules: 6,
       },
       {
-        name: "a rule for every action that tests the principal's type and reads its attributes",
+        name: "a rule with an unconstrained action that tests the principal's type and reads its attributes",
         text: 'permit (principal is Request, action, resource) when { principal.namespace == "a" };',
         rules: 1,
       },
@@ -254,7 +254,7 @@ describe("admission/cedar/validation", () => {
         want: "failed to parse policy from string: expected a static policy, got a template containing the slot ?resource; try removing the template slot(s) from this policy",
       },
       {
-        name: "a slot in a condition",
+        name: "a template slot in a condition",
         text: "permit (principal, action, resource) when { ?resource == resource };",
         want: "line 1: found template slot ?resource in a `when` clause; slots are currently unsupported in `when` clauses",
       },
@@ -265,7 +265,7 @@ describe("admission/cedar/validation", () => {
       });
     });
 
-    it("a rule with many errors, always reporting the same one", () => {
+    it("a rule with many errors, always reporting the same error", () => {
       const text = "permit (principal, action, resource) when { context.x };";
       const messages = Array.from({ length: 20 }, () =>
         validatePolicy(cedar, text),

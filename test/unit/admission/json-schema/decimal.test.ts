@@ -21,9 +21,12 @@ describe("admission/json-schema/decimal", () => {
     { value: 1, divisor: 5e-324, want: true },
     { value: 7.5e-10, divisor: 2.5e-10, want: true },
     { value: 7.5e-10, divisor: 1e-9, want: false },
-  ])("$value is a multiple of $divisor: $want", ({ value, divisor, want }) => {
-    expect(isMultiple(value, divisor)).toBe(want);
-  });
+  ])(
+    "returns $want for whether $value is a multiple of $divisor",
+    ({ value, divisor, want }) => {
+      expect(isMultiple(value, divisor)).toBe(want);
+    },
+  );
 
   it("agrees with the % operator for integers", () => {
     fc.assert(

@@ -136,7 +136,7 @@ describe("admission/json-schema/pattern", () => {
     { name: "a backreference", source: "(a)\\1", reason: "`\\\\1`" },
     { name: "an unclosed group", source: "(a", reason: "missing closing )" },
     {
-      name: "a repetition from 2 to 1",
+      name: "a repetition whose minimum exceeds its maximum",
       source: "a{2,1}",
       reason: "`{2,1}`",
     },

@@ -219,13 +219,13 @@ describe("admission/manifest/config-schema", () => {
         want: '/: property name "B": does not match pattern "^[a-z]$"',
       },
       {
-        name: "no item that matches contains",
+        name: 'no item that matches "contains"',
         schema: { properties: { a: { contains: { type: "string" } } } },
         config: { a: [1] },
         want: "/a: expected at least 1 item matching contains, got 0",
       },
       {
-        name: "too many items that match contains",
+        name: 'too many items that match "contains"',
         schema: {
           properties: { a: { contains: { type: "string" }, maxContains: 1 } },
         },
@@ -337,10 +337,18 @@ describe("admission/manifest/config-schema", () => {
 
   describe("accepts", () => {
     it.each<{ name: string; schema: JsonValue; config: JsonValue }>([
-      { name: "anything for true", schema: true, config: { a: 1 } },
-      { name: "anything for {}", schema: {}, config: { a: 1 } },
       {
-        name: "an integer written as a fraction",
+        name: "any config when the schema is true",
+        schema: true,
+        config: { a: 1 },
+      },
+      {
+        name: "any config when the schema is {}",
+        schema: {},
+        config: { a: 1 },
+      },
+      {
+        name: "an integer written with a decimal point",
         schema: { type: "integer" },
         config: 1.0,
       },
@@ -412,7 +420,7 @@ describe("admission/manifest/config-schema", () => {
         config: { a: 1, b: 2 },
       },
       {
-        name: "items that contains evaluated",
+        name: 'items evaluated by the "contains" keyword',
         schema: { contains: { type: "string" }, unevaluatedItems: false },
         config: ["a", "b"],
       },
@@ -662,7 +670,7 @@ describe("admission/manifest/config-schema", () => {
         want: 'config.schema: keyword "$dynamicRef" is not supported: use $ref',
       },
       {
-        name: "another draft",
+        name: "a draft other than 2020-12",
         schema: { $schema: "http://json-schema.org/draft-07/schema#" },
         want: 'config.schema/$schema: expected "https://json-schema.org/draft/2020-12/schema", got "http://json-schema.org/draft-07/schema#"',
       },
@@ -796,8 +804,8 @@ describe("admission/manifest/config-schema", () => {
     });
   });
 
-  describe("the schema of an already published module", () => {
-    it("may have unknown keywords, which are ignored", () => {
+  describe("for the schema of an already published module", () => {
+    it("ignores unknown keywords", () => {
       const check = checkerOf({
         "x-own": { type: "nothing" },
         properties: {
@@ -818,7 +826,7 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ a: null })).toBe("/a: got null, want string");
     });
 
-    it("may use draft-07 and its keyword semantics", () => {
+    it("supports draft-07 and its keyword semantics", () => {
       const check = checkerOf({
         $schema: "http://json-schema.org/draft-07/schema#",
         $ref: "#/definitions/config",
@@ -852,7 +860,7 @@ describe("admission/manifest/config-schema", () => {
       "http://json-schema.org/draft-07/schema",
       "https://json-schema.org/draft/2019-09/schema",
       "https://json-schema.org/draft/2020-12/schema",
-    ])("may declare %s, also in a subschema", ($schema) => {
+    ])("accepts the draft %s, also in a subschema", ($schema) => {
       const check = checkerOf({
         $schema,
         properties: { a: { $schema, type: "string" } },
@@ -861,7 +869,7 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ a: 1 })).toBe("/a: got number, want string");
     });
 
-    it("may use $id and $anchor", () => {
+    it("supports $id and $anchor", () => {
       const check = checkerOf({
         $id: "https://example.com/config",
         $defs: {
@@ -897,7 +905,7 @@ describe("admission/manifest/config-schema", () => {
       expect(check({ d: 1 })).toBe("/d: got number, want string");
     });
 
-    it("may use a draft-07 anchor or a JSON pointer as $id", () => {
+    it("accepts a draft-07 anchor or a JSON pointer as $id", () => {
       const check = checkerOf({
         $schema: "http://json-schema.org/draft-07/schema#",
         definitions: { text: { $id: "#text", type: "string" } },
@@ -919,7 +927,7 @@ describe("admission/manifest/config-schema", () => {
         want: 'config.schema/$schema: expected draft 2020-12, 2019-09, 07 or 06 of JSON Schema, got "http://json-schema.org/draft-04/schema#"',
       },
       {
-        name: "two drafts",
+        name: "two different drafts in one document",
         schema: {
           items: { $schema: "http://json-schema.org/draft-07/schema#" },
         },
@@ -960,7 +968,7 @@ describe("admission/manifest/config-schema", () => {
         schema: { $id: "https://a.example/b", $ref: "c" },
         want: /^config\.schema\/\$ref: expected a reference .*, got "c"$/,
       },
-    ])("may not have $name", ({ schema, want }) => {
+    ])("refuses $name", ({ schema, want }) => {
       expect(() => compileConfigSchema(schema)).toThrow(want);
     });
   });

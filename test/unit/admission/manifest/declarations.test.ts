@@ -57,7 +57,7 @@ describe("admission/manifest/declarations", () => {
       want: "requires.resources: expected a list, got an object",
     },
   ])(
-    "refuses when publishing, but ignores when running: $want",
+    "refuses an invalid declaration when publishing, but ignores it when running: $want",
     ({ document, want }) => {
       const bytes = bytesOf(document);
 

@@ -45,7 +45,10 @@ describe("admission/manifest/document", () => {
 
   it.each([
     { name: "a truncated UTF-8 sequence", bytes: Uint8Array.of(0x61, 0xc3) },
-    { name: "a surrogate", bytes: Uint8Array.of(0xed, 0xa0, 0x80) },
+    {
+      name: "an encoded UTF-16 surrogate",
+      bytes: Uint8Array.of(0xed, 0xa0, 0x80),
+    },
     { name: "truncated UTF-16", bytes: Uint8Array.of(0xff, 0xfe, 0x61) },
   ])("refuses $name", ({ bytes }) => {
     expect(() => readDocument("file", bytes)).toThrow("it is not UTF-8: ");

@@ -83,7 +83,7 @@ describe("admission/manifest/host", () => {
         hint: PORT_HINT,
       },
       {
-        name: "a user",
+        name: "a host with userinfo",
         text: "user@example.com",
         hint: ": a host has no user",
       },
@@ -93,7 +93,7 @@ describe("admission/manifest/host", () => {
         hint: ": a wildcard belongs in hostPattern",
       },
       {
-        name: "a zone",
+        name: "an IPv6 zone ID",
         text: "fe80::1%eth0",
         hint: ": an address has no zone",
       },
@@ -108,7 +108,7 @@ describe("admission/manifest/host", () => {
         hint: ASCII_HINT,
       },
       {
-        name: "a short IPv4",
+        name: "a shortened IPv4 address",
         text: "127.1",
         hint: IPV4_HINT,
       },
@@ -118,21 +118,21 @@ describe("admission/manifest/host", () => {
         hint: IPV4_HINT,
       },
       {
-        name: "a hexadecimal IPv4",
+        name: "a hexadecimal IPv4 address",
         text: "0x7f.0.0.1",
         hint: IPV4_HINT,
       },
       {
-        name: "an octal IPv4",
+        name: "an octal IPv4 address",
         text: "0177.0.0.1",
         hint: IPV4_HINT,
       },
       {
-        name: "an IPv4 out of range",
+        name: "an out-of-range IPv4 address",
         text: "1.2.3.256",
         hint: IPV4_HINT,
       },
-      { name: "an IPv6 too long", text: "1:2:3:4:5:6:7:8:9", hint: "" },
+      { name: "an overlong IPv6 address", text: "1:2:3:4:5:6:7:8:9", hint: "" },
       { name: "an unclosed bracket", text: "[::1", hint: "" },
       { name: "an unopened bracket", text: "::1]", hint: "" },
       { name: "brackets around IPv4", text: "[127.0.0.1]", hint: "" },
@@ -140,7 +140,7 @@ describe("admission/manifest/host", () => {
       { name: "a leading dot", text: ".example.com", hint: "" },
       { name: "a leading hyphen", text: "-a.example", hint: "" },
       { name: "a trailing hyphen", text: "a-.example", hint: "" },
-      { name: "a label too long", text: `${LONGEST_LABEL}a`, hint: "" },
+      { name: "an overlong label", text: `${LONGEST_LABEL}a`, hint: "" },
       { name: "a space", text: "exa mple.com", hint: "" },
       { name: "invalid punycode", text: "xn--a.example", hint: "" },
     ])("refuses $name", ({ text, hint }) => {
@@ -152,16 +152,16 @@ describe("admission/manifest/host", () => {
 
     it.each([
       { name: "mapped", text: "::ffff:127.0.0.1" },
-      { name: "mapped, in hex", text: "::FFFF:7f00:1" },
-      { name: "mapped, in brackets", text: "[::ffff:10.0.0.1]" },
-      { name: "mapped, in full", text: "0:0:0:0:0:ffff:a00:1" },
+      { name: "IPv4-mapped, in hex", text: "::FFFF:7f00:1" },
+      { name: "IPv4-mapped, in brackets", text: "[::ffff:10.0.0.1]" },
+      { name: "IPv4-mapped, uncompressed", text: "0:0:0:0:0:ffff:a00:1" },
       { name: "compatible", text: "::127.0.0.1" },
-      { name: "compatible, next to loopback", text: "::2" },
+      { name: "IPv4-compatible, adjacent to loopback", text: "::2" },
       { name: "translated", text: "::ffff:0:127.0.0.1" },
-      { name: "by NAT64", text: "64:ff9b::169.254.169.254" },
-      { name: "by a local NAT64", text: "64:ff9b:1::a9fe:a9fe" },
+      { name: "NAT64", text: "64:ff9b::169.254.169.254" },
+      { name: "local-use NAT64", text: "64:ff9b:1::a9fe:a9fe" },
       { name: "by 6to4", text: "2002:7f00:1::1" },
-      { name: "by Teredo", text: "2001:0:a00:1::1" },
+      { name: "Teredo", text: "2001:0:a00:1::1" },
     ])("refuses an IPv4 address embedded in IPv6 ($name)", ({ text }) => {
       expect(parseHost(text)).toEqual({
         kind: "error",
@@ -209,12 +209,15 @@ describe("admission/manifest/host", () => {
       { name: "a bare *", text: "*" },
       { name: "nothing after the dot", text: "*." },
       { name: "a name without a wildcard", text: "example.com" },
-      { name: "a wildcard inside", text: "api.*.com" },
+      { name: "a wildcard in the middle", text: "api.*.com" },
       { name: "two wildcards", text: "*.*.com" },
       { name: "a wildcard at the end of a label", text: "api*.example.com" },
       { name: "a wildcard at the start of a label", text: "*api.example.com" },
       { name: "IPv4", text: "*.0.0.1" },
-      { name: "a whole IPv4", text: "*.127.0.0.1" },
+      {
+        name: "a wildcard followed by a complete IPv4 address",
+        text: "*.127.0.0.1",
+      },
       { name: "IPv6", text: "*.::1" },
       { name: "a port", text: "*.example.com:443" },
     ])("refuses $name", ({ text }) => {

@@ -32,7 +32,7 @@ describe("admission/manifest/json-document", () => {
       want: 'an object has the field "abi" twice',
     },
     {
-      name: "a duplicate key that is escaped once",
+      name: "a duplicate key with one occurrence escaped",
       text: '{"abi": 1, "\\u0061bi": 2}',
       want: 'an object has the field "abi" twice',
     },

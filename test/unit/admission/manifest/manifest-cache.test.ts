@@ -20,7 +20,7 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(1);
   });
 
-  it("caches a failure too", () => {
+  it("caches a parse failure", () => {
     const { cache, read } = countingCache();
     const broken = { ...manifest(1), bytes: utf8("{}") };
 

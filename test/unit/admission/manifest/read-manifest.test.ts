@@ -201,12 +201,15 @@ describe("admission/manifest/read-manifest", () => {
         text: "abi: 2\n__proto__: {name: x}",
         want: "unknown field __proto__, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, snapshot, config",
       },
-    ])("refuses an unknown field $name of a file", ({ text, want }) => {
-      expect(readModuleManifest("file", utf8(text))).toEqual({
-        kind: "error",
-        message: want,
-      });
-    });
+    ])(
+      "refuses a manifest file with an unknown field $name",
+      ({ text, want }) => {
+        expect(readModuleManifest("file", utf8(text))).toEqual({
+          kind: "error",
+          message: want,
+        });
+      },
+    );
 
     it("ignores an unknown top-level field of a layer, which a newer tool may have written", () => {
       expect(manifestWith({ later: { any: 1 } })).toEqual(manifestWith({}));
@@ -241,16 +244,19 @@ describe("admission/manifest/read-manifest", () => {
         fields: { config: { schema: true, defaults: {} } },
         want: "unknown field config.defaults, expected one of schema",
       },
-    ])("refuses an unknown field in $name of a layer", ({ fields, want }) => {
-      expect(refusalOf(fields)).toBe(want);
-    });
+    ])(
+      "refuses an OCI layer manifest with an unknown field in $name",
+      ({ fields, want }) => {
+        expect(refusalOf(fields)).toBe(want);
+      },
+    );
   });
 
   describe("refuses to publish", () => {
     it.each([
       { name: "no abi", manifest: {}, want: "abi is required" },
       {
-        name: "another abi",
+        name: "an unsupported abi",
         manifest: { abi: 3 },
         want: "abi: expected 1 or 2, got 3",
       },
@@ -260,7 +266,7 @@ describe("admission/manifest/read-manifest", () => {
         want: 'contract: expected wasm@1.0, got "wasm@2.0"',
       },
       {
-        name: "a contract beside an abi",
+        name: "both contract and abi",
         manifest: { abi: 2, contract: "wasm@1.0" },
         want: "abi and contract are both set, expected one of them",
       },
@@ -270,7 +276,7 @@ describe("admission/manifest/read-manifest", () => {
         want: 'abi: expected 1 or 2, got "2"',
       },
       {
-        name: "a list",
+        name: "a list as the document root",
         manifest: [],
         want: "expected an object, got a list",
       },
@@ -322,7 +328,7 @@ describe("admission/manifest/read-manifest", () => {
         want: "version: expected a string, got 1.5: put it in quotes",
       },
       {
-        name: "a version of two numbers",
+        name: "a version with only two components",
         manifest: { abi: 2, version: "1.0" },
         want: expect.stringMatching(
           /^version: .* semantic version .* got "1\.0"$/,
@@ -401,7 +407,7 @@ describe("admission/manifest/read-manifest", () => {
       });
     });
 
-    it("the same values in a wasmfn.yaml", () => {
+    it("non-string version and description values in a wasmfn.yaml", () => {
       const text = "abi: 2\nversion: 1.10\ndescription: 7";
 
       expect(readModuleManifest("file", utf8(text))).toEqual({
@@ -417,12 +423,12 @@ describe("admission/manifest/read-manifest", () => {
       { minRuntime: "v1", want: "1.0.0" },
       { minRuntime: "2", want: "2.0.0" },
       { minRuntime: "v1.2.3-rc.1", want: "1.2.3-rc.1" },
-    ])("may be $minRuntime", ({ minRuntime, want }) => {
+    ])("accepts $minRuntime", ({ minRuntime, want }) => {
       expect(manifestWith({ minRuntime }).minRuntime).toBe(want);
     });
 
     it.each(["latest", ">=1.0.0", "1.x", "01", "1.2.3.4", "v", "2024.08.01"])(
-      "may not be %s",
+      "refuses %s",
       (minRuntime) => {
         const refusal = refusalOf({ minRuntime });
 

@@ -104,7 +104,7 @@ describe("admission/manifest/requirements", () => {
       want: 'requires.env[0].fromCredential: expected an object, got "db"',
     },
     {
-      name: "a key too long",
+      name: "an overlong credential key",
       requires: {
         env: [
           { name: "A", fromCredential: { name: "n", key: "k".repeat(254) } },
@@ -125,7 +125,7 @@ describe("admission/manifest/requirements", () => {
       ) as string,
     },
     {
-      name: "a variable too long",
+      name: "an overlong variable name",
       requires: { env: [{ ...BINDING, name: "A".repeat(129) }] },
       want: "requires.env[0].name is 129 characters long, expected at most 128",
     },
@@ -145,7 +145,7 @@ describe("admission/manifest/requirements", () => {
       want: "requires.credentials[0] is empty",
     },
     {
-      name: "a credential name too long",
+      name: "an overlong credential name",
       requires: { credentials: ["c".repeat(254)] },
       want: "requires.credentials[0] is 254 characters long, expected at most 253",
     },
@@ -192,12 +192,12 @@ describe("admission/manifest/requirements", () => {
         want: { methods: METHODS.split(", ").reverse() },
       },
       {
-        name: "a pattern",
+        name: "a hostPattern",
         rule: { hostPattern: "*.Example.com", methods: ["GET"] },
         want: { host: "*.example.com" },
       },
       {
-        name: "a host beside a pattern that is null",
+        name: "a host together with a null hostPattern",
         rule: { ...RULE, hostPattern: null },
         want: { host: "example.com" },
       },
@@ -276,7 +276,7 @@ describe("admission/manifest/requirements", () => {
         want: '.methods[1]: "GET" is in requires.egress.http[0].methods[0] already',
       },
       {
-        name: "more methods than there are",
+        name: "more entries than there are supported methods",
         rule: { ...RULE, methods: Array<string>(8).fill("GET") },
         want: ".methods: expected at most 7 items, got 8",
       },
@@ -286,12 +286,12 @@ describe("admission/manifest/requirements", () => {
         want: /\[0\]\.pathPrefix: .* got "\/a\/\.\.\/b": .* segment/,
       },
       {
-        name: "an empty prefix",
+        name: "an empty pathPrefix",
         rule: { ...RULE, pathPrefix: "" },
         want: ".pathPrefix is empty",
       },
       {
-        name: "a prefix too long",
+        name: "an overlong pathPrefix",
         rule: { ...RULE, pathPrefix: `/${"a".repeat(1024)}` },
         want: ".pathPrefix is 1025 characters long, expected at most 1024",
       },
@@ -301,7 +301,7 @@ describe("admission/manifest/requirements", () => {
         want: '.scheme: expected https or http, got "HTTPS"',
       },
       {
-        name: "another scheme",
+        name: "an unsupported scheme",
         rule: { ...RULE, scheme: "ftp" },
         want: '.scheme: expected https or http, got "ftp"',
       },

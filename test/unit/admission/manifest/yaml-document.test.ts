@@ -106,7 +106,7 @@ describe("admission/manifest/yaml-document", () => {
       want: 'line 4: duplicate key "c"',
     },
     {
-      name: "a duplicate key that is quoted once",
+      name: "a duplicate key with one occurrence quoted",
       text: 'a: 1\n"a": 2',
       want: 'line 2: duplicate key "a"',
     },
@@ -152,7 +152,7 @@ describe("admission/manifest/yaml-document", () => {
       want: "line 1: -.inf is out of the range of a number",
     },
     {
-      name: "not a number",
+      name: "NaN",
       text: "a: .nan",
       want: "line 1: .nan is out of",
     },
@@ -161,7 +161,7 @@ describe("admission/manifest/yaml-document", () => {
       text: "a: 1e999",
       want: "line 1: 1e999 is out of",
     },
-    { name: "an open bracket", text: "a: [1", want: "line 1: " },
+    { name: "an unclosed bracket", text: "a: [1", want: "line 1: " },
     {
       name: "65 levels of lists",
       text: "[".repeat(65) + "]".repeat(65),
@@ -175,7 +175,7 @@ describe("admission/manifest/yaml-document", () => {
     // Each of these would overflow the stack of a recursive parser.
     { name: "5000 open brackets", text: "[".repeat(5000), want: deep },
     {
-      name: "30 000 closed brackets",
+      name: "30 000 balanced brackets",
       text: "[".repeat(30_000) + "]".repeat(30_000),
       want: deep,
     },

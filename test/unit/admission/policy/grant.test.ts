@@ -39,7 +39,7 @@ const everyAction = [
 
 const permitsAll = () => fakeLayer(() => true);
 
-/** The authorization requests for `all`, in order. */
+/** The authorization requests for the `all` requirements fixture, in order. */
 const requests: AuthorizationRequest[] = [
   { action: "usePrivateTmp" },
   {

@@ -100,7 +100,7 @@ describe("admission/policy/operator-policy", () => {
       want: [],
     },
   ])(
-    "with $signatureFlags and rules for $scoped, warns $want",
+    "checks rules for $scoped against the cosign flags $signatureFlags (warnings: $want)",
     ({ scoped, signatureFlags, want }) => {
       const policy = compiledPolicy("permit (1);", scoped);
 

@@ -153,7 +153,7 @@ describe("admission/signed-manifests/carrier", () => {
     ["padding", { sig: D1.replaceAll("=", "") }, "unsigned"],
     ["base64", { sig: ` ${D1}` }, "unsigned"],
   ] satisfies [string, Parts, string][])(
-    "[%s] verifies a carrier with %j",
+    "[%s] accepts or refuses a signed file with %j, as specified",
     (_id, parts, want) => {
       expect(codeOf(carrier(parts))).toBe(want);
     },
@@ -191,7 +191,7 @@ describe("admission/signed-manifests/carrier", () => {
     ["YAML", (original: string) => `document: 1 # ${original}`],
     ["size", (original: string) => original + " ".repeat(3 * 1024 * 1024)],
   ])(
-    "[%s] refuses a carrier with extra members, extra data or not exactly one signature: %#",
+    "[%s] refuses a signed file with extra members, extra data or not exactly one signature: %#",
     (_id, change) => {
       expect(codeOf(change(carrier()))).toBe("unsigned");
     },
@@ -231,7 +231,7 @@ describe("admission/signed-manifests/carrier", () => {
     }
   });
 
-  it("refuses a carrier with any single character changed", () => {
+  it("refuses a signed file with any single character changed", () => {
     const original = carrier();
     const change = fc.tuple(
       fc.nat(original.length - 1),

@@ -3,7 +3,7 @@ import { readSignedManifest } from "../../../../src/admission/signed-manifests/r
 /** The raw fields of a signed manifest. */
 export type Fields = Readonly<Record<string, unknown>>;
 
-/** The smallest live manifest. */
+/** A minimal valid manifest that is not a withdrawal. */
 export const wiki: Fields = {
   schema: "codefly/module-manifest/v1",
   binding: "acme.local.wiki",

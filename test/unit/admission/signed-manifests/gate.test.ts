@@ -112,7 +112,7 @@ describe("admission/signed-manifests/gate", () => {
         'module Path m.wasm is declared by more than one signed module manifest on host "example-org/prod": acme.prod.a, acme.prod.b',
     },
   ])(
-    "refuses with $code, or logs it once in audit mode",
+    "refuses a module with $code, or logs the refusal once in audit mode",
     ({ lookup, code, message }) => {
       const enforced = gateOf(lookup);
       expect(refusal(enforced.admit)).toEqual({ code, message });

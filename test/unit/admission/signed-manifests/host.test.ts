@@ -96,7 +96,7 @@ const source = oci("ghcr.io/a/greeter:v1");
 const kindOf = (presence: Presence, of = source) => presence.find(of).kind;
 
 describe("admission/signed-manifests/host", () => {
-  it("keeps a delivered module present after the inbox is removed and after a restart", async () => {
+  it("still allows a delivered module after the inbox is removed and after a restart", async () => {
     const first = await open();
     expect(kindOf(first)).toBe("absent");
     writeFileSync(at("greeter"), signer.sign(greeter));
@@ -159,11 +159,14 @@ describe("admission/signed-manifests/host", () => {
     ["ghcr.io/a/greeter@sha256:" + "0".repeat(64), "present"],
     ["ghcr.io/a/greeter-other:v1", "absent"],
     ["ghcr.io/a/greeter/sub:v1", "absent"],
-  ])("matches the exact repository: %s is %s", async (ref, want) => {
-    writeFileSync(at("greeter"), signer.sign(greeter));
+  ])(
+    "matches only the exact repository: reports %s as %s",
+    async (ref, want) => {
+      writeFileSync(at("greeter"), signer.sign(greeter));
 
-    expect(kindOf(await open(), oci(ref))).toBe(want);
-  });
+      expect(kindOf(await open(), oci(ref))).toBe(want);
+    },
+  );
 
   it("matches Path and HTTP addresses, but not OCI addresses with a tag or without a scheme", async () => {
     const addresses = [
@@ -280,7 +283,7 @@ describe("admission/signed-manifests/host", () => {
     syncBuiltinESMExports();
     await presence.reload();
     expect(kindOf(presence, oci("ghcr.io/a/new:v1"))).toBe("present");
-    // The withdrawal is now recorded, so it holds without the inbox.
+    // The withdrawal is now recorded, so it stays in effect without the inbox.
     expect(kindOf(await open({ inboxDir: null }), source)).toBe("absent");
   });
 
@@ -305,7 +308,7 @@ describe("admission/signed-manifests/host", () => {
     expect(kindOf(one)).toBe("present");
   });
 
-  it("refuses a binding with a corrupt record without falling back, and keeps other bindings", async () => {
+  it("refuses a binding with a corrupt record without falling back to an older generation, and keeps other bindings", async () => {
     writeFileSync(at("greeter"), signer.sign(greeter));
     const other = declaring("oci://ghcr.io/a/other", {
       binding: "other",

@@ -168,7 +168,7 @@ describe("admission/cedar/worker/job-queue", () => {
       },
     );
 
-    it("has its late events ignored", async () => {
+    it("cannot affect later jobs with late events", async () => {
       const { queue, workers } = open();
       const bad = run(queue, compileJob("bad"));
       const good = run(queue, compileJob("good"));
@@ -323,7 +323,7 @@ describe("admission/cedar/worker/job-queue", () => {
         want: "it takes longer than 30 s",
       },
     ])(
-      "fails the current job when it $name, and the next job starts a new worker",
+      "fails the current job when the worker $name, and the next job starts a new worker",
       async (row) => {
         const { queue, workers } = open();
         const failed = run(queue, compileJob("a"));
@@ -385,7 +385,7 @@ describe("admission/cedar/worker/job-queue", () => {
     await expect(Promise.all(taken)).resolves.toHaveLength(4);
   });
 
-  it("runs jobs with a lower rank first", async () => {
+  it("runs higher-priority (lower-rank) jobs first", async () => {
     const { queue, workers } = open();
 
     const ranks = { current: 9, a: 2, b: 1, urgent: -1 };
@@ -404,7 +404,7 @@ describe("admission/cedar/worker/job-queue", () => {
     ]);
   });
 
-  it("refuses the job with the highest rank when full, even if it arrived earlier", async () => {
+  it("refuses the lowest-priority job when the queue is full, even if it arrived earlier", async () => {
     const { queue, workers } = open();
 
     const outcomes = [0, 5, 7, 6, 1].map(
@@ -482,7 +482,7 @@ describe("admission/cedar/worker/job-queue", () => {
       ]);
     });
 
-    it("is sent to the replacement when the worker exceeds its memory limit", async () => {
+    it("is sent to the replacement worker after a worker exceeds its memory limit", async () => {
       const { queue, workers } = open();
       const outcome = run(queue, decideJob("a"));
       workers[0]?.ready();

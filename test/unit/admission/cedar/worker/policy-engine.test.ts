@@ -118,7 +118,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       );
     });
 
-    it("derives no scoped actions or address ranges from a rule for every action", async () => {
+    it("derives no scoped actions or address ranges from a rule with an unconstrained action", async () => {
       const { scopedActions, dialAddress } = await compiled(PERMIT_ALL);
 
       expect(scopedActions.size).toBe(0);
@@ -516,13 +516,13 @@ describe("admission/cedar/worker/policy-engine", () => {
           want: false,
         },
         {
-          name: "requireSignature with only a permit for every action",
+          name: "requireSignature with only a permit whose action is unconstrained",
           policy: PERMIT_ALL,
           request: signature("ghcr.io/open/a"),
           want: false,
         },
         {
-          name: "requireSignature despite a forbid for every action",
+          name: "requireSignature despite a forbid whose action is unconstrained",
           policy: `${scoped("requireSignature", 'in Repository::"ghcr.io/secure"')}
             forbid (principal, action, resource) unless { principal.namespace like "prod-*" };`,
           request: signature("ghcr.io/secure/a"),
@@ -557,7 +557,7 @@ describe("admission/cedar/worker/policy-engine", () => {
           want: true,
         },
         {
-          name: "requireSignature for a location with too many levels",
+          name: "requireSignature for a location with too many path segments",
           policy: scoped("requireSignature", 'in Repository::"ghcr.io/secure"'),
           request: signature(`ghcr.io${"/a".repeat(200)}`),
           want: true,
@@ -583,7 +583,7 @@ describe("admission/cedar/worker/policy-engine", () => {
           want: false,
         },
         {
-          name: "trustSigner with only a permit for every action",
+          name: "trustSigner with only a permit whose action is unconstrained",
           policy: PERMIT_ALL,
           request: signer("me"),
           want: false,
@@ -596,14 +596,14 @@ describe("admission/cedar/worker/policy-engine", () => {
           want: false,
         },
         {
-          name: "trustSigner when a forbid for every action matches",
+          name: "trustSigner when a forbid with an unconstrained action matches",
           policy: `permit (principal, action == Action::"trustSigner", resource);
             forbid (principal, action, resource in Repository::"ghcr.io/secure");`,
           request: signer("me"),
           want: false,
         },
         {
-          name: "trustSigner despite a forbid for every action that reads the principal",
+          name: "trustSigner despite an unconstrained-action forbid that reads the principal",
           policy: `permit (principal, action == Action::"trustSigner", resource);
             forbid (principal, action, resource) unless { principal.namespace like "prod-*" };`,
           request: signer("me"),
@@ -617,7 +617,7 @@ describe("admission/cedar/worker/policy-engine", () => {
           want: false,
         },
       ])(
-        "returns $want for $name",
+        "returns allowed=$want for $name",
         async ({ policy, principal, request, want }) => {
           const { allowed } = await engine.decide(
             await compiled(policy),
@@ -644,7 +644,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         });
       });
 
-      it("uses the right policy when there are more than the worker caches", async () => {
+      it("uses the right policy when there are more policies than the worker caches", async () => {
         const policies = await Promise.all(
           Array.from({ length: 20 }, (_, i) =>
             compiled(
@@ -743,7 +743,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         expect(workersStarted).toBe(after);
       });
 
-      it("one policy, without failing the policies queued behind it", async () => {
+      it("a deeply nested policy, without failing the policies queued behind it", async () => {
         const bad = when(`${"[".repeat(5_000)}1${"]".repeat(5_000)} == [1]`);
 
         const results = await Promise.all([
@@ -851,7 +851,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       vi.useRealTimers();
     });
 
-    it("compiles a text once for 100 concurrent callers", async () => {
+    it("compiles a policy once for 100 concurrent callers", async () => {
       const { engine, worker } = open();
 
       const all = Array.from({ length: 100 }, () => engine.compile("a"));
@@ -1080,7 +1080,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         await expect(Promise.all(waiting)).resolves.toHaveLength(64);
       });
 
-      it("refuses the 1025th queued decision, and evicts one for an operator policy", async () => {
+      it("refuses the 1025th queued decision, and evicts a queued decision to admit an operator policy", async () => {
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
         const decide = (i: number) =>
@@ -1276,7 +1276,7 @@ function when(condition: string): string {
   return `permit (principal, action == Action::"pullModule", resource) when { ${condition} };`;
 }
 
-/** A row of the truth table. */
+/** One test case for `decide`. */
 interface Row {
   readonly name: string;
   readonly policy: string;
@@ -1336,8 +1336,8 @@ function spend(
 }
 
 /**
- * Creates an engine with scripted workers. If a compositionPolicy is compiled first, worker 0
- * serves those.
+ * Creates an engine with scripted workers. If a compositionPolicy is compiled first, worker 0 is
+ * the compositionPolicy worker.
  */
 function open() {
   const { workers, startWorker } = createScriptedWorkers();

@@ -58,7 +58,7 @@ describe("admission/cedar/worker/policy-worker", () => {
   });
 });
 
-/** Uses the text as its own hash. */
+/** Builds a compile job that uses the policy text as its hash. */
 function compileJob(text: string): PolicyJob {
   return { kind: "compile", hash: text, text, layer: "composition" };
 }

@@ -9,11 +9,17 @@ describe("admission/cedar/worker/start-worker", () => {
     { name: "Node 26", version: "14.6.202.34-node.40", want: true },
     // A newer V8 may have removed the flags, and would warn on stderr.
     { name: "an unknown newer V8", version: "15.0.1", want: false },
-  ])("sets flags for $name: $want", ({ version, want }) => {
-    expect(wasmFlags(version)).toEqual(
-      want
-        ? ["--no-turbo-inline-js-wasm-calls", "--wasm-num-compilation-tasks=1"]
-        : [],
-    );
-  });
+  ])(
+    "returns V8 flags only for known versions ($name: $want)",
+    ({ version, want }) => {
+      expect(wasmFlags(version)).toEqual(
+        want
+          ? [
+              "--no-turbo-inline-js-wasm-calls",
+              "--wasm-num-compilation-tasks=1",
+            ]
+          : [],
+      );
+    },
+  );
 });
