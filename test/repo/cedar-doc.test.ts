@@ -59,17 +59,20 @@ describe("docs/cedar-policy.md", () => {
     );
   });
 
-  it.each(DECISIONS)("decides $request as $decision", async (row) => {
-    const [principal, request] = parseRequest(row.request);
+  it.each(DECISIONS)(
+    "evaluates the example $request to $decision",
+    async (row) => {
+      const [principal, request] = parseRequest(row.request);
 
-    const { allowed } = await engine.decide(
-      await compiled(row.policy),
-      principal,
-      request,
-    );
+      const { allowed } = await engine.decide(
+        await compiled(row.policy),
+        principal,
+        request,
+      );
 
-    expect(allowed ? "permit" : "deny").toBe(row.decision);
-  });
+      expect(allowed ? "permit" : "deny").toBe(row.decision);
+    },
+  );
 
   it("lists the prefixes that the dialAddress example compiles to", async () => {
     const example = EXAMPLES.find(({ action }) => action === "dialAddress");

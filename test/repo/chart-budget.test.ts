@@ -71,7 +71,7 @@ describe("chart defaults", () => {
     ).toBeLessThanOrEqual(maxBytes);
   });
 
-  it("fit six real Go functions in memory, and on disk together with a new version of one", () => {
+  it("fit six real Go functions in the memory cache, and those six plus one upgrade in the disk cache", () => {
     const cacheMb = flag("max-cache-size");
 
     expect(GO.count * (GO.cacheMb - GO.moduleMb)).toBeLessThanOrEqual(

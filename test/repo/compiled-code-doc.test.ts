@@ -25,7 +25,7 @@ function optionsOf(name: string): string[] {
 }
 
 describe("docs/compiled-code.md", () => {
-  it("documents the precompilation options, and the CLI reference documents the others", () => {
+  it("documents the precompilation options, and docs/cli.md documents the other options of module compile", () => {
     const ofPush = optionsOf("push");
     const own = optionsOf("compile").filter((name) => !ofPush.includes(name));
 

@@ -38,7 +38,7 @@ const CONSTRUCT: Readonly<
   LoaderError: (code) => new LoaderError(code as LoaderErrorCode, ""),
 };
 
-/** The classes whose codes each request phase may list, in the order of the page. */
+/** The error classes allowed in each request phase's section, in the order of docs/errors.md. */
 const PHASES: Readonly<Record<string, readonly string[]>> = {
   "Input validation": ["FunctionError", "AdmissionError"],
   "Module selection": ["AdmissionError"],
@@ -50,7 +50,7 @@ const PHASES: Readonly<Record<string, readonly string[]>> = {
   "Response checks": ["AdmissionError", "FunctionError"],
 };
 
-/** The phases, followed by the sections for errors that no XR shows. */
+/** All sections: the request phases, then those for errors that never appear on an XR. */
 const SECTIONS: Readonly<Record<string, readonly string[]>> = {
   ...PHASES,
   Startup: ["ConfigError", "FunctionError", "AdmissionError", "LoaderError"],
@@ -102,7 +102,7 @@ describe("docs/errors.md", () => {
   });
 
   it.each(REQUEST_ROWS)(
-    "$section $code is marked transient exactly if the runtime treats it so",
+    "$section $code is marked transient if and only if the runtime treats it as transient",
     (row) => {
       const error = CONSTRUCT[classOf(row)]?.(row.code);
 
@@ -115,7 +115,7 @@ describe("docs/errors.md", () => {
   );
 
   it.each(ROWS.filter(({ section }) => !(section in PHASES)))(
-    "$section $code has no Transient column, because it never becomes a result",
+    "$section $code has no Transient column, because it is never returned as a function result",
     ({ transient }) => {
       expect(transient).toBe("");
     },

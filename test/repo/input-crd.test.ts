@@ -41,7 +41,7 @@ const CONSTRAINTS = constraintsOf(
 );
 const REFUSAL = expect.stringMatching(/^refused: ./) as unknown;
 
-/** Operator limits that no row exceeds. */
+/** Operator limits that no test Input exceeds. */
 const CEILINGS: InputCeilings = {
   timeoutMs: Infinity,
   timeoutText: "unlimited",
@@ -60,7 +60,7 @@ const REDUNDANT = new Set([
   ...[" required apiVersion", "apiVersion type", "apiVersion enum"],
   ...[" required kind", "kind type", "kind enum"],
   ...["module.type type", "profile type"],
-  // A CEL rule already fails without these.
+  // A CEL rule already fails when `module` or its `type` is missing.
   ...[" required module", "module required type"],
   ...["module.http.manifestURL type", "module.http.manifestDigest type"],
   // The pattern bounds the length.
@@ -131,35 +131,40 @@ describe(FILE, () => {
   });
 
   it.each(CONSTRAINTS.filter(({ name }) => !REDUNDANT.has(name)))(
-    "needs the constraint $name to refuse at least one row",
+    "admits at least one invalid Input if the constraint $name is removed",
     (constraint) => {
       expect(admittedWithout(constraint)).not.toEqual([]);
     },
   );
 
   it.each(CONSTRAINTS.filter(({ name }) => REDUNDANT.has(name)))(
-    "refuses the same rows without the redundant constraint $name",
+    "still refuses every invalid Input if the redundant constraint $name is removed",
     (constraint) => {
       expect(admittedWithout(constraint)).toEqual([]);
     },
   );
 
   describe.each(VERSIONS)("compared with the runtime, for %s", (version) => {
-    it.each(admittedRows)("both admit $name", (row) => {
+    it.each(admittedRows)("the CRD and the runtime both admit $name", (row) => {
       expect(byCrd(version, row)).toBe("admitted");
       expect(byRuntime(version, row)).toBe("admitted");
     });
 
-    it.each(REFUSED)("both refuse $name", (row) => {
+    it.each(REFUSED)("the CRD and the runtime both refuse $name", (row) => {
       expect(byCrd(version, row)).toEqual(REFUSAL);
       expect(byRuntime(version, row)).toEqual(REFUSAL);
       expect(byRuntime(version, row)).toContain(row.wantMessage);
     });
 
-    it.each(runtimeOnlyRows)("only the runtime refuses $name", (row) => {
-      expect(byCrd(version, row)).toBe("admitted");
-      expect(byRuntime(version, row, row.ceilings)).toContain(row.wantMessage);
-    });
+    it.each(runtimeOnlyRows)(
+      "the CRD admits and the runtime refuses $name",
+      (row) => {
+        expect(byCrd(version, row)).toBe("admitted");
+        expect(byRuntime(version, row, row.ceilings)).toContain(
+          row.wantMessage,
+        );
+      },
+    );
   });
 
   it.each([{ name: "apiVersion" }, { name: "kind" }])(
@@ -244,7 +249,7 @@ describe(FILE, () => {
     expect([...seen].sort()).toEqual(["admitted", "refused"]);
   });
 
-  it("is tested with at least the expected number of rows and constraints", () => {
+  it("is tested with at least the expected number of Inputs and constraints", () => {
     expect(admittedRows.length).toBeGreaterThan(100);
     expect(REFUSED.length).toBeGreaterThan(250);
     expect(CONSTRAINTS.length).toBeGreaterThan(60);
@@ -292,7 +297,7 @@ function kindOf(verdict: string): string {
   return verdict.split(":")[0] ?? "";
 }
 
-/** Generates one of `first`, followed by up to five of `parts`. */
+/** Generates a string: one element of `first`, followed by up to five elements of `parts`. */
 function textOfParts(from: {
   readonly first: readonly string[];
   readonly parts: readonly string[];
@@ -305,7 +310,7 @@ function textOfParts(from: {
     .map(([first, parts]) => first + parts.join(""));
 }
 
-/** Lists the refused rows that the CRD would admit without the constraint. */
+/** Lists the invalid Inputs that the CRD would admit without the constraint. */
 function admittedWithout({ remove }: Constraint): string[] {
   const crd = structuredClone(CRD);
   for (const { schema } of crd.spec.versions) remove(schema.openAPIV3Schema);

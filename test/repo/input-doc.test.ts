@@ -85,7 +85,7 @@ function isDirectlyIn(field: string, object: string): boolean {
 
 /**
  * Reads an object's known fields from the error for an unknown field. Omits `limits`, which has no
- * row of its own.
+ * row in the documented table.
  */
 function knownFields(object: string): string[] {
   const unknown = { qqqqqqqqqqqq: 1 };

@@ -23,9 +23,12 @@ describe("repo/native", () => {
     { name: "48.0.11", want: 0 },
     { name: "48.0.12", want: 1 },
     { name: "9.99.99", want: -1 },
-  ])("compares version $name with the minimum", ({ name, want }) => {
-    expect(compareVersions(name, OLDEST_SAFE_WASMTIME)).toBe(want);
-  });
+  ])(
+    "compares version $name with the minimum safe wasmtime version",
+    ({ name, want }) => {
+      expect(compareVersions(name, OLDEST_SAFE_WASMTIME)).toBe(want);
+    },
+  );
 
   it.each([
     {

@@ -54,7 +54,7 @@ const RUN_SECONDS = "function_wasm_module_run_duration_seconds_count";
 const QUEUE_SECONDS = "function_wasm_module_queue_duration_seconds_bucket";
 const MINUTES = 120;
 
-/** A server with traffic and too few failures to alert. */
+/** Series of a healthy server: it has traffic, and its failures stay below the alert thresholds. */
 const healthy: Series = {
   'function_wasm_module_runs_in_flight{job="fn",instance="a"}': `1x${MINUTES}`,
   'function_wasm_module_requests_total{job="fn",outcome="ok"}': `0+600x${MINUTES}`,
@@ -307,7 +307,7 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
     },
   );
 
-  it("has a firing case for every alert", () => {
+  it("has a test case that fires each alert", () => {
     expect(firings.map(({ alert }) => alert)).toEqual(alertNames());
   });
 });

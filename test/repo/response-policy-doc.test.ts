@@ -33,7 +33,7 @@ const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = [
   "Forbid Secrets and RBAC objects",
   "Limit reads to the tenant's namespace",
 ].map((title) => blocks(section(title), "cedar")[0]);
-// Skips the first policy, the tenant hook, which the restricted profile's tests cover.
+// Skips the cookbook's first policy ("Tenant hook"), which the restricted profile's tests cover.
 const [, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
   .filter((text) => text.includes("compositionPolicy"))
   .map(
@@ -41,7 +41,8 @@ const [, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
       parseAllDocuments(text)[0].toJS().spec.pipeline.at(-1).input
         .compositionPolicy,
   );
-// The changelog has a condition to append to a permit, followed by a rule.
+// The changelog's Cedar block starts with a condition for an existing permit, so prepend such a
+// permit.
 const UPGRADED = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
   when { context.change == "add" } ${blocks(textOf("CHANGELOG.md"), "cedar")[0]}`;
 
@@ -189,7 +190,7 @@ describe("the documented policies", () => {
 
   describe.each([
     {
-      name: "the changelog's rules",
+      name: "the changelog's upgrade rules",
       policy: UPGRADED,
       isComplete: true,
       ...addOnly("v1", "ConfigMap"),
@@ -201,7 +202,7 @@ describe("the documented policies", () => {
       ...addOnly("policy/v1", "PodDisruptionBudget"),
     },
     {
-      name: "the policy gate",
+      name: "the cookbook's policy gate",
       policy: GATE,
       isComplete: true,
       permitted: [{ response: { results: fatal } }],
@@ -215,7 +216,7 @@ describe("the documented policies", () => {
       ],
     },
     {
-      name: "per-team modules",
+      name: "the cookbook's per-team modules",
       policy: TEAMS,
       isComplete: true,
       permitted: [

@@ -55,7 +55,7 @@ describe("docs/signatures.md", () => {
     expect(scopedActions).toContain("requireSignature");
   });
 
-  it("quotes only reasons that exist in the source", () => {
+  it("quotes only refusal reasons that exist in the source", () => {
     const source = committedFiles()
       .filter((file) => file.startsWith("src/loader/signatures/"))
       .map(textOf)

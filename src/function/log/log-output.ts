@@ -18,7 +18,9 @@ export interface LogOutput extends DestinationStream {
   end(): void;
 }
 
-/** Buffer size for a slow reader or a full disk. Further lines are dropped. */
+/**
+ * Maximum bytes buffered while the reader is slow or the disk is full. Further lines are dropped.
+ */
 const MAX_BUFFERED_BYTES = 1024 * 1024;
 const RETRY_MS = 100;
 const FINAL_FLUSH_ATTEMPTS = 50;
@@ -101,7 +103,7 @@ function openTerminal(fd: number): number {
   try {
     return openSync(`/dev/fd/${fd}`, O_WRONLY | O_NONBLOCK | O_NOCTTY);
   } catch {
-    // Another user's terminal cannot be reopened, so use it as it is.
+    // Another user's terminal cannot be reopened, so keep the blocking descriptor.
     return fd;
   }
 }

@@ -60,8 +60,8 @@ function readableSink(destination: DestinationStream, clock: Clock): Sink {
 type BoundFields = Parameters<Logger["child"]>[0];
 
 /**
- * Merges bound fields only when a line is written, because every request has a child logger and
- * most log nothing.
+ * Merges a child logger's fields only when a line is written, because every request has a child
+ * logger and most log nothing.
  */
 class BoundLogger implements Logger {
   readonly #sink: Sink;

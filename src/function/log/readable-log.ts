@@ -63,7 +63,7 @@ function jsonOf(value: unknown): string | undefined {
   try {
     return JSON.stringify(value);
   } catch {
-    // A circular, too deeply nested or bigint value. Logging must never throw.
+    // The value is circular, too deeply nested or a bigint. Logging must never throw.
     return JSON.stringify(inspect(value));
   }
 }

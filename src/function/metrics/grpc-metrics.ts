@@ -103,9 +103,9 @@ export function addGrpcMetrics(registry: Registry): GrpcMetrics {
 type Call = Parameters<ServerInterceptor>[1];
 
 /**
- * Patches the call in place, because interceptor responders do not see statuses that grpc-js sends
- * on its own. It uses `call` instead of `bind`, which would take four times as long as the rest of
- * this function.
+ * Counts a call's messages and status. Patches the call in place, because interceptor responders do
+ * not see statuses that grpc-js generates itself. Uses `Function.prototype.call`, because `bind`
+ * would take four times as long as the rest of this function.
  */
 function countCall(call: Call, counters: MethodCounters): void {
   // eslint-disable-next-line @typescript-eslint/unbound-method -- called with the original receiver

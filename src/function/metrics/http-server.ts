@@ -76,13 +76,16 @@ function pathOf(request: IncomingMessage): string {
   return end === -1 ? target : target.slice(0, end);
 }
 
-/** Also closes the connection, or Node would read the whole request body. */
+/**
+ * Sends an error response. Also closes the connection, so that Node does not read the whole request
+ * body.
+ */
 function refuse(response: ServerResponse, status: number, text: string): void {
   response.setHeader("connection", "close");
   send(response, status, "text/plain; charset=utf-8", `${text}\n`);
 }
 
-/** Node omits the body for HEAD requests. */
+/** Sends a response. Node omits the body for HEAD requests. */
 function send(
   response: ServerResponse,
   status: number,

@@ -11,8 +11,8 @@ export interface MetricDefinition<L extends string> {
 export type SeriesLabels<L extends string> = Readonly<Record<L, string>>;
 
 /**
- * Returns factories for a registry's metrics. Each factory returns a function that creates a
- * series, which is exposed from then on, and returns the function that updates it.
+ * Returns factories for a registry's metrics. A factory registers a metric and returns a series
+ * constructor. That constructor exposes one series and returns its update function.
  *
  * Counters and gauges are plain numbers that the registry collects at scrape time. prom-client
  * builds a key and validates every label on each update, which is too slow for the request path.

@@ -2,10 +2,10 @@
 export type MetricsFormat = "openmetrics" | "text";
 
 /**
- * Negotiates the format from an Accept header. Classic text wins with a higher q, or with the same
- * q and a more specific range. Otherwise it is OpenMetrics, even if neither is acceptable, because
- * any response is more useful than a 406. Parameters other than q, including `version`, are
- * ignored.
+ * Negotiates the format from an Accept header. Chooses classic text if it has a higher q value, or
+ * the same q value and a more specific media range. Otherwise chooses OpenMetrics, even if neither
+ * format is acceptable, because any response is more useful than a 406. Parameters other than q,
+ * including `version`, are ignored.
  * @see https://www.rfc-editor.org/rfc/rfc9110#section-12.5.1
  */
 export function chooseMetricsFormat(accept: string | undefined): MetricsFormat {
@@ -25,10 +25,14 @@ interface Preference {
   readonly specificity: number;
 }
 
-/** `q=0` excludes a type, which ranks below not listing it. */
+/**
+ * The weight for `q=0`, which excludes a media type. An excluded type ranks below an unlisted one.
+ */
 const excluded = -1;
 
-/** Only the most specific matching range applies. */
+/**
+ * Returns the client's preference for a media type, from the most specific matching media range.
+ */
 function preferenceFor(
   mediaType: string,
   weights: ReadonlyMap<string, number>,

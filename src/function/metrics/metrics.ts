@@ -32,8 +32,8 @@ export interface MetricsPage {
 export type Exposition = (accept: string | undefined) => Promise<MetricsPage>;
 
 /**
- * Bucket bounds in seconds. Runs range from a tiny guest to Crossplane's longest deadline; compiles
- * and fetches range from a small module to their timeouts.
+ * Histogram bucket bounds in seconds. Run buckets span a tiny guest's run time to Crossplane's
+ * longest deadline. Compile and fetch buckets span a small module's time to the respective timeout.
  */
 const runBuckets = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,

@@ -21,14 +21,14 @@ const MAX_NAME_CHARS = 300;
 const OTHER = "other";
 
 /**
- * Bucket bounds in seconds. They are few because each of up to 100 modules has a series per bucket,
- * but enough to distinguish occasional from constant slowness.
+ * Bucket bounds in seconds. There are only four, because each bucket adds a series for each of up
+ * to 100 modules. Four are enough to distinguish occasional from constant slowness.
  */
 const BUCKETS = [0.01, 0.1, 1, 10];
 
 /**
- * Adds the per-module run duration histogram, labelled by location. The returned function records
- * one run.
+ * Adds the per-module run duration histogram, labelled by the module's source location. The
+ * returned function records one run.
  */
 export function addModuleDurations(
   make: ReturnType<typeof metricFactories>,

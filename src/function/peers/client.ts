@@ -12,7 +12,10 @@ import {
   TLS_OPTIONS,
 } from "./protocol.js";
 
-/** A response must finish, or average at least 1 MiB per second, in each window of this length. */
+/**
+ * Throughput check interval. In each interval, a response must finish or average at least 1 MiB per
+ * second.
+ */
 const WINDOW_MS = 5_000;
 const MIN_WINDOW_BYTES = 5 * 1024 * 1024;
 
@@ -50,7 +53,8 @@ export async function download(
     checkServerIdentity: () => new Error("it presented a certificate"),
   };
   const request = get(options);
-  // The awaits below report errors. A later one must not end the process.
+  // The awaits below report errors. This listener keeps a later error event from crashing the
+  // process.
   request.on("error", () => undefined);
   let [bytes, windowStartBytes] = [0, 0];
   const tooSlow = new AbortController();

@@ -14,8 +14,9 @@ interface CachedModule {
 }
 
 /**
- * Orders files for a replica that may have time or room for only some. Modules in use come first, in the
- * reverse order of eviction, so one tenant cannot crowd out the others. The rest follows, newest first.
+ * Orders files by priority, because the receiving replica may lack the time or cache space for all
+ * of them. Modules in use come first, in reverse eviction order, so that one tenant cannot crowd
+ * out the others. Unused modules follow, newest first.
  */
 export function inCopyOrder(
   files: readonly ArtifactFile[],
@@ -40,7 +41,8 @@ export function inCopyOrder(
   for (const { atMs, digest, tenant } of usesSince(nowMs - KEEP_MS)) {
     const module = modules.get(digest);
     if (module === undefined) continue;
-    // A sweep updates the modification time of all modules in use together, so the use log is more exact.
+    // Prefer the usage log to file modification times, which a cache sweep updates for all modules
+    // in use together.
     if (module.users.size === 0) module.ageMs = Infinity;
     module.users.add(tenant);
     module.ageMs = Math.min(module.ageMs, nowMs - atMs);
@@ -53,7 +55,7 @@ export function inCopyOrder(
     .reverse()
     .flatMap(({ ageMs, files }) =>
       files
-        // The shorter name is the code, which must come before its snapshot.
+        // The compiled code has the shorter file name, and must be copied before its snapshot.
         .sort((a, b) => a.name.length - b.name.length)
         .map(({ name, sizeBytes }) => ({
           name,

@@ -23,18 +23,18 @@ import {
 const DNS_TIMEOUT_MS = 2_000;
 const MAX_PEERS = 8;
 /**
- * Tolerates a few failures, because a healthy peer may have evicted or replaced a file after
- * listing it.
+ * Failures after which a peer is skipped. A few are tolerated, because a healthy peer may have
+ * evicted or replaced a file after listing it.
  */
 const MAX_FAILURES = 3;
 
 export interface CopyOptions {
-  /** Each name may resolve to several replicas. */
+  /** Each hostname may resolve to several replicas. */
   readonly peers: readonly PeerAddress[];
-  /** From `peerKey`. */
+  /** The TLS pre-shared key, derived by `peerKey`. */
   readonly key: Buffer;
   readonly timeoutMs: number;
-  /** Aborts the copy at shutdown. */
+  /** Aborts the cache transfer from peers at shutdown. */
   readonly signal: AbortSignal;
   readonly files: ArtifactFiles;
   /** Null = the cache has no size limit. */
@@ -55,8 +55,8 @@ interface Peer {
 type Offers = { readonly peer: Peer; readonly file: OfferedFile }[];
 
 /**
- * Copies the compiled code that this process lacks, until the time limit. It evicts nothing. A module that
- * is not copied is compiled on first use. Never rejects.
+ * Copies missing compiled code from peers into the local cache, until `timeoutMs` elapses. Never
+ * evicts cached files, and never rejects. A module that is not copied is compiled on first use.
  */
 export async function copyFromPeers(given: CopyOptions): Promise<void> {
   const { clock, logger, metrics } = given;
@@ -141,7 +141,10 @@ async function readIndex(
   }
 }
 
-/** The files to copy, by module. Each replica has served other calls, so their indexes are interleaved. */
+/**
+ * Lists the files to copy, grouped by module. The peers' indexes are interleaved by rank, because
+ * each peer has served different calls.
+ */
 function missingModules(
   peers: readonly Peer[],
   present: ReadonlySet<string>,
@@ -155,7 +158,8 @@ function missingModules(
     const { digest, name, sizeBytes } = offer.file;
     const files = modules.get(digest) ?? new Map<string, Offers>();
     const sources = files.get(name) ?? [];
-    // A snapshot is better than another replica's empty file, which means that it could not take one.
+    // Prefer a real snapshot to an empty file, which means that its replica could not take a
+    // snapshot.
     if (sources[0]?.file.sizeBytes === 0 && sizeBytes > 0)
       sources.unshift(offer);
     else sources.push(offer);
@@ -164,7 +168,7 @@ function missingModules(
   return Array.from(modules.values(), (files) => [...files.values()]);
 }
 
-/** Returns `skipped` if time or cache space ran out. */
+/** Copies one module's files. Returns `skipped` if time or cache space ran out. */
 async function copyModule(
   files: readonly Offers[],
   options: CopyOptions,
@@ -189,7 +193,8 @@ async function copyFile(
   for (const { file, peer } of offers) {
     if (peer.failures >= MAX_FAILURES || signal.aborted) continue;
     const { ageMs, name, sizeBytes: maxBytes } = file;
-    // The modification time carries the order of use to the next replica, and to the sweeper.
+    // Preserve the last-use time as the modification time, which the cache sweeper and later
+    // replicas use to order files.
     const modifiedAtMs = Math.max(0, clock.nowMs() - ageMs);
     try {
       await files.add({ name, modifiedAtMs }, async (destination) => {

@@ -1,5 +1,5 @@
 /**
- * Copying compiled code between replicas: a peer is a read-only second copy of the artifact store.
+ * Cache transfer between replicas: each peer serves its compiled artifacts read-only.
  *
  * Owns: the protocol, its authentication and limits, and the order in which code is copied.
  * Never: decides whether a module may run. Copied code is used like any other cached code.

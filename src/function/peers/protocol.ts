@@ -22,7 +22,7 @@ export const TLS_OPTIONS = {
 } as const;
 
 export const MAX_INDEX_FILES = 4096;
-/** An entry has at most 250 bytes. */
+/** An index entry is at most 250 bytes. */
 export const MAX_INDEX_BYTES = 256 * MAX_INDEX_FILES;
 
 export interface PeerAddress {
@@ -40,7 +40,10 @@ export interface PeerIndex {
 export interface IndexEntry {
   readonly name: string;
   readonly sizeBytes: number;
-  /** Time since its module was last used. It is relative, because the clocks of nodes differ. */
+  /**
+   * Time since the file's module was last used. It is a duration, not a timestamp, because node
+   * clocks differ.
+   */
   readonly ageMs: number;
 }
 
@@ -48,13 +51,20 @@ export interface OfferedFile extends IndexEntry {
   readonly digest: Digest;
 }
 
-/** The PSK. Pods of different package revisions never share one, even with the same artifact key. */
+/**
+ * Derives the PSK. Pods of different package revisions get different PSKs, even with the same
+ * artifact key.
+ */
 export function peerKey(artifactKey: Uint8Array, revision: string): Buffer {
   const info = "function-wasm peer PSK 1";
   return Buffer.from(hkdfSync("sha256", artifactKey, revision, info, 32));
 }
 
-/** @throws Error if the index is malformed, or its code cannot run here */
+/**
+ * Parses a peer's index.
+ * @throws Error if the index is malformed, or the peer's code is for other CPU features or engine
+ * settings
+ */
 export function parseIndex(
   text: string,
   compatibilityHash: string,

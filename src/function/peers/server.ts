@@ -21,7 +21,7 @@ import {
 } from "./protocol.js";
 
 export interface PeerServerParts {
-  /** From `peerKey`. */
+  /** The TLS pre-shared key, derived by `peerKey`. */
   readonly key: Buffer;
   readonly files: ArtifactFiles;
   readonly usesSince: (atMs: number) => Iterable<DigestUse>;
@@ -61,7 +61,7 @@ async function respond(
   response: ServerResponse,
   { clock, files, usesSince }: PeerServerParts,
 ): Promise<void> {
-  // One request per connection, and its body is never read.
+  // Serve one request per connection, and never read the request body.
   response.setHeader("connection", "close");
   if (method !== "GET") {
     response.writeHead(405, { allow: "GET" }).end();

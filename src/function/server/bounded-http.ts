@@ -6,13 +6,13 @@ import { errorText } from "../../common/errors.js";
 import type { Logger } from "../../common/ports.js";
 import { bind, type ListenAddress } from "./listen-address.js";
 
-/** Options for `createServer`. A legitimate client needs far less than any of these. */
+/** Timeouts and size limits for `createServer`. Legitimate clients stay far below them. */
 export const HTTP_LIMITS = {
   maxHeaderSize: 8192,
   headersTimeout: 5000,
   requestTimeout: 10_000,
   keepAliveTimeout: 5000,
-  // How often the first two timeouts are checked; the default is 30 s.
+  // How often `headersTimeout` and `requestTimeout` are checked; the default is 30 s.
   connectionsCheckingInterval: 1000,
 } as const;
 
@@ -40,7 +40,7 @@ export async function listenBounded(
   flag: string,
   logger: Logger,
 ): Promise<HttpListener> {
-  // A client that does not read its responses must not keep them in memory.
+  // Time out a client that does not read, so that its responses do not stay in memory.
   server.timeout = 10_000;
   server.maxHeadersCount = 64;
   // This also limits how many responses one client can have pending.
@@ -61,13 +61,16 @@ export async function listenBounded(
   };
 }
 
-/** Closes an older connection for each one over the limit, so that idle ones cannot lock out the kubelet or a peer. */
+/**
+ * Closes an older connection for each new connection above the limit, so that idle connections
+ * cannot lock out the kubelet or a peer.
+ */
 function boundConnections(server: Server): Connections {
   const open: Connections = new Map();
   server.on("connection", (socket: Socket) => {
     if (open.size >= MAX_CONNECTIONS) {
       const victim = chooseVictim(open);
-      // Remove it now, because its `close` event comes later.
+      // Remove the evicted connection now, because its `close` event fires later.
       if (victim !== undefined) open.delete(victim);
       victim?.destroy();
     }
@@ -75,7 +78,8 @@ function boundConnections(server: Server): Connections {
     socket.once("close", () => open.delete(socket));
   });
   server.on("request", (request: IncomingMessage, response: ServerResponse) => {
-    // With TLS, a request's socket wraps the one that was accepted.
+    // Match by address, because with TLS a request's socket is a wrapper around the accepted TCP
+    // socket.
     const { remoteAddress, remotePort } = request.socket;
     const socket = [...open.keys()].find(
       (one) =>
@@ -96,8 +100,8 @@ function boundConnections(server: Server): Connections {
 }
 
 /**
- * Picks a connection from the IP address with the most connections: its oldest idle one, or else
- * its oldest.
+ * Picks the connection to evict. Of the IP address with the most connections, that is the oldest
+ * idle connection, or the oldest if none is idle.
  */
 function chooseVictim(open: ReadonlyMap<Socket, number>): Socket | undefined {
   const perAddress = new Map<string | undefined, number>();

@@ -74,8 +74,8 @@ const goawayFrame = Buffer.from("0000080700000000007fffffff00000000", "hex");
  * is under 256 KB. So we write the frame ourselves; nghttp2 is unaware of it and keeps responding.
  */
 export function sendGoaway(connection: Duplex): void {
-  // HTTP/2 writes all pending frames synchronously, so this lands between frames and after the
-  // connection preface.
+  // Node's HTTP/2 writes all pending frames synchronously, so the GOAWAY is written between frames
+  // and after the connection preface.
   setImmediate(() => {
     if (connection.writable) connection.write(goawayFrame);
   });
@@ -85,14 +85,14 @@ export function sendGoaway(connection: Duplex): void {
 const goawayGraceMs = 1_000;
 
 /**
- * Frees enough descriptors for retries, without letting a flood of refused clients evict all
- * others.
+ * Maximum idle connections that are closing at one time. It frees enough file descriptors for
+ * retries, without letting a flood of refused clients evict all other clients.
  */
 const maxClosing = 8;
 
 /**
- * Sends GOAWAY on one idle connection and then closes it. Prefers the oldest connection that never
- * carried a call, then the oldest.
+ * Sends GOAWAY on one idle connection and then closes it. Picks the oldest connection that never
+ * carried a call, or else the oldest idle connection.
  */
 export function closeIdle(connections: Iterable<Connection>): void {
   const open = [...connections];
@@ -148,9 +148,9 @@ export interface OpenStreams<T extends Duplex> {
 }
 
 /**
- * We track open streams ourselves. grpc-js reports shutdown as soon as Node marks its sessions
- * closed, which Node 24 does while calls are still in progress. grpc-js also never closes injected
- * connections.
+ * Tracks open streams, because grpc-js reports shutdown too early: as soon as Node marks its
+ * sessions closed, which Node 24 does while calls are still in progress. grpc-js also never closes
+ * injected connections.
  */
 export function createOpenStreams<T extends Duplex>(): OpenStreams<T> {
   const open = new Set<T>();

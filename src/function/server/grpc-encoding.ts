@@ -19,6 +19,6 @@ export function refuseCompression(headers: IncomingHttpHeaders): void {
 /** The status details that grpc-js returns for a compressed message. */
 export const compressedDetails = `Received message compressed with unsupported encoding "${unsupported}"`;
 
-/** The status details that we return instead. */
+/** The status details that replace {@link compressedDetails}. */
 export const expectedEncoding =
   "grpc-encoding: expected messages that are not compressed";

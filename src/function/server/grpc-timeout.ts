@@ -20,7 +20,7 @@ const maxMs = 2 ** 31 - 1;
 /** Prefix of the status details that grpc-js returns for {@link invalidTimeout}. */
 export const invalidTimeoutDetails = "Invalid grpc-timeout value";
 
-/** The status details that we return instead. */
+/** The status details that replace {@link invalidTimeoutDetails}. */
 export const expectedTimeout =
   "grpc-timeout: expected up to 8 digits and one of H, M, S, m, u and n";
 
@@ -30,7 +30,7 @@ const invalidTimeout = "invalid";
 /** Internal header that carries the deadline. A value sent by a client is overwritten. */
 const deadlineHeader = "function-wasm-deadline";
 
-/** The most time that is reserved for sending the response. */
+/** Upper bound on the time reserved for sending the response before the caller's deadline. */
 const maxResponseMarginMs = 500;
 
 /**

@@ -13,17 +13,20 @@ import {
 } from "../tls/index.js";
 
 /**
- * Limits the resources that unauthenticated connections can use. Only one of them feeds data to TLS
- * per event loop turn, so calls from authenticated clients keep making progress.
+ * Limits the resources that unauthenticated connections can use. TLS processes data from only one
+ * of them per event-loop iteration, so calls from authenticated clients keep making progress.
  */
 export interface Handshakes {
   /** Closes the oldest unauthenticated connection. Returns false if there is none. */
   dropOldest(): boolean;
   /** Starts a connection's TLS handshake with `server`. */
   begin(socket: Socket, server: TlsServer): void;
-  /** Marks the connection whose data TLS processed last as authenticated. */
+  /**
+   * Marks the current connection as authenticated. The current connection is the one whose data TLS
+   * processed last.
+   */
   succeeded(): void;
-  /** Closes the connection whose data TLS processed last. */
+  /** Closes the current connection, which is the one whose data TLS processed last. */
   failed(refusal: Refusal): void;
 }
 
@@ -74,7 +77,10 @@ export function createHandshakes(
     return false;
   }
 
-  /** A client that sent more than the usual bytes may present a long chain, so it goes last. */
+  /**
+   * Feeds one queued chunk to TLS. Clients that sent more than `usualHandshakeBytes` go last,
+   * because they may present a long certificate chain.
+   */
   function processNext(): void {
     const waiting = [...queuedChunks];
     const next =

@@ -49,7 +49,7 @@ async function bindAllInterfaces(server: Server, port: number): Promise<void> {
   }
 }
 
-/** `once` rejects when the server emits `error` first. */
+/** Listens on one host. Rejects if the server emits `error` before it is listening. */
 async function bindHost(
   server: Server,
   host: string,

@@ -20,7 +20,9 @@ import {
 
 /** TLS settings of a listener. */
 export interface ListenTls {
-  /** Called once per connection, which keeps the returned certificates. */
+  /**
+   * Returns the current certificates. Called once per connection, which uses them for its lifetime.
+   */
   readonly identity: () => TlsIdentity;
   /** Called when a connection is closed before it is authenticated. */
   readonly onRefused: (refusal: ClientRefusal) => void;
@@ -42,8 +44,8 @@ export interface Acceptor {
 }
 
 /**
- * Listens on `address` and passes connections to `acceptor`: only authenticated ones with `tls`,
- * otherwise all of them in plaintext.
+ * Listens on `address` and passes connections to `acceptor`. With `tls`, it passes only
+ * authenticated connections; without, it passes every connection in plaintext.
  * @throws FunctionError start-refused
  */
 export async function listen(
@@ -149,13 +151,14 @@ function createHandshakeServer(
   });
   server.on("tlsClientError", (error: Error) => {
     const refusal = handshakeRefusal(error);
-    // Other errors are disconnects, and may belong to a different connection than the current one.
+    // Ignore non-OpenSSL errors: they are disconnects, and may not belong to the handshake being
+    // processed.
     if (refusal !== null) handshakes.failed(refusal);
   });
   return server;
 }
 
-/** If the limit is unknown, no descriptors are reserved. */
+/** The file descriptor limit. If it is unknown, no descriptors are reserved. */
 function maxDescriptors(): number {
   try {
     return maxFileDescriptors();

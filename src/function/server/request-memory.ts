@@ -3,16 +3,23 @@ import type { Duplex } from "node:stream";
 /** Limits the total size of requests in progress, by applying backpressure. */
 export interface RequestMemory {
   /**
-   * Pauses a call after its length prefix until the request fits, first in, first out. The memory
-   * is released when the call closes. Must be called before anything else reads the stream.
+   * Reads a call's length prefix, then pauses the call until its request fits in the memory limit.
+   * Calls resume in FIFO order, and release their memory when they close. Must be called before
+   * anything else reads the stream.
    */
   admit(call: Duplex): void;
 }
 
 export interface RequestMemoryOptions {
-  /** Limit for all requests whose responses are not sent yet. A larger request runs alone. */
+  /**
+   * Limit on the total size of requests that await a response. A request above this limit is
+   * processed alone.
+   */
   readonly maxBytes: number;
-  /** Larger requests are not counted, because the server refuses them from their length prefix. */
+  /**
+   * Requests above this size bypass the memory limit, because the server refuses them on reading
+   * their length prefix.
+   */
   readonly maxRequestBytes: number;
   /** Called when a request has to wait. */
   readonly onWait: () => void;
@@ -24,8 +31,8 @@ export interface RequestMemoryOptions {
 }
 
 /**
- * Requests up to this size arrive in a call's first frames and are short-lived, so they are not
- * counted.
+ * Requests up to this size bypass the memory limit, because they arrive in a call's first frames
+ * and are short-lived.
  */
 const smallBytes = 64 * 1024;
 /** A gRPC message starts with a 1-byte compression flag and a 4-byte length. */
@@ -73,7 +80,10 @@ export function createRequestMemory(
     });
   }
 
-  /** The second condition covers steady traffic, where some large request is always in progress. */
+  /**
+   * Whether enough memory was released to call `onQuiet`. The comparison with the peak covers
+   * steady traffic, where some large request is always in progress.
+   */
   function isQuiet(): boolean {
     if (usedBytes === 0) return freedBytes >= minFreedBytes;
     return peakBytes >= burstBytes && usedBytes <= peakBytes / 8;

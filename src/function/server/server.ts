@@ -46,7 +46,7 @@ export interface ServerOptions {
   /** Holds tls.crt, tls.key and ca.crt; `null` = plaintext. */
   readonly tlsCertsDir: string | null;
   readonly maxReceiveBytes: number;
-  /** Limit for all requests in progress. Further requests wait before they are read. */
+  /** Memory limit for all requests in progress. Further requests wait before they are read. */
   readonly maxRequestMemoryBytes: number;
   /** Called after a large amount of request memory is released. */
   readonly onMemoryFreed: () => void;
@@ -55,7 +55,7 @@ export interface ServerOptions {
    * discovers new pods; 0 = never.
    */
   readonly maxConnectionAgeMs: number;
-  /** How long calls may continue on a connection after that GOAWAY. */
+  /** How long calls may continue after a connection gets GOAWAY for reaching its maximum age. */
   readonly maxConnectionAgeGraceMs: number;
   /** Called with the result of each certificate reload. */
   readonly onTlsReload: (result: "error" | "ok") => void;
@@ -169,7 +169,7 @@ export async function startServer(
       : { identity: () => tls.current(), onRefused: options.onClientRefused },
     {
       accept(socket) {
-        // The handshake began before the drain.
+        // A TLS handshake that began before the drain can finish during it.
         if (draining) {
           socket.destroy();
           return;

@@ -82,8 +82,8 @@ interface DerValue {
 }
 
 /**
- * Parses consecutive DER values. Returns none if the bytes are malformed or use a form that X.509
- * does not.
+ * Parses consecutive DER values. Returns an empty list if the bytes are malformed or use an
+ * encoding that X.509 does not use.
  */
 function parseDerValues(bytes: Buffer = Buffer.alloc(0)): readonly DerValue[] {
   const values: DerValue[] = [];

@@ -101,7 +101,7 @@ function parseAuthorities(pem: Buffer): readonly X509Certificate[] {
   );
 }
 
-/** The issuer of a new certificate may have a clock that is ahead of ours. */
+/** Clock skew tolerance, because the clock of a new certificate's issuer may be ahead of ours. */
 const clockSkewMs = 300_000;
 
 /**
@@ -111,7 +111,7 @@ const clockSkewMs = 300_000;
  */
 const maxSubjectBytes = 60_000;
 
-/** Each subject in that list has a length prefix. */
+/** Size of the length prefix of each CA subject in the handshake. */
 const lengthBytes = 2;
 
 /** Refuses well-formed certificates with which no client could connect. */

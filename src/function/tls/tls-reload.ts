@@ -40,7 +40,9 @@ export async function watchTls(options: WatchTlsOptions): Promise<WatchedTls> {
   const first = await readTlsFiles(directory);
   let identity = parseTlsIdentity(first, clock.nowMs());
   warnOfExpiry(identity);
-  /** The state found by the last poll, and the last state that was parsed. */
+  /**
+   * `seen` is the directory state at the last poll; `attempted` is the last state that was parsed.
+   */
   let seen = first.fingerprint;
   let attempted = first.fingerprint;
   let failure: Failure | null = null;
@@ -55,7 +57,8 @@ export async function watchTls(options: WatchTlsOptions): Promise<WatchedTls> {
     const found = await readState(directory);
     if (isClosed) return;
     timer = schedulePoll();
-    // A file that just changed may be half written, so wait until two polls agree.
+    // A file that just changed may be half written, so wait until two consecutive polls read the
+    // same contents.
     if (found.state === seen && isDue(found)) reload(found);
     seen = found.state;
     warnOfExpiry(identity);

@@ -20,7 +20,7 @@ export function createTlsServer(identity: TlsIdentity): Server {
     rejectUnauthorized: false,
     ALPNProtocols: ["h2"],
     minVersion: "TLSv1.2",
-    // A resumed session would not present its certificate again.
+    // Disable session resumption, because a resuming client does not present its certificate again.
     secureOptions: constants.SSL_OP_NO_TICKET,
   });
 }

@@ -46,7 +46,7 @@ describe("peers: copying compiled code", () => {
     expect(next.lines(FINISHED)).toMatchObject([{ peers: 2, failed: 0 }]);
   });
 
-  it("copies before --warm-modules loads, and passes the code on to the next replica", async () => {
+  it("copies code before it loads --warm-modules, and serves that code to the next replica", async () => {
     const first = await start();
     const { step } = await publish("one");
     await first.call(step);
@@ -203,7 +203,7 @@ describe("peers: copying compiled code", () => {
     [["--peers", ":9444"], "--peers: expected name:port"],
     [["--peers", "a:1,b:0"], "--peers: expected name:port"],
     [["--peer-timeout", "0"], "--peer-timeout: expected a duration"],
-  ])("refuses %j", async (flags, want) => {
+  ])("refuses to start with the flags %j", async (flags, want) => {
     const { code, stderr } = await programs.startExpectingExit(flags);
 
     expect(code).toBe(2);

@@ -21,8 +21,8 @@ describe("peers: a missing, slow or faulty peer", () => {
   const { launch, publish, start } = useReplicas();
 
   /**
-   * Starts a healthy replica with two modules, and returns helpers for faulty peers that offer the
-   * first.
+   * Starts a healthy replica with two modules, and returns helpers that start faulty peers offering
+   * the first module.
    */
   async function setUp() {
     const healthy = await start();
@@ -47,7 +47,7 @@ describe("peers: a missing, slow or faulty peer", () => {
     return { healthy, module, code, otherCode, index, offering };
   }
 
-  /** For tests that need only faulty peers, and can reuse the files of a stopped replica. */
+  /** A cached setup. Tests that need only faulty peers reuse the files of its stopped replica. */
   let lastSetUp: ReturnType<typeof setUp> | undefined;
   const faultyOnly = () => (lastSetUp ??= setUp());
 
@@ -110,7 +110,7 @@ describe("peers: a missing, slow or faulty peer", () => {
     expect(blamed.sort()).toEqual(faulty.sort());
   });
 
-  it("copies nothing from a peer with another kind of CPU", async () => {
+  it("copies nothing from a peer with different CPU features", async () => {
     const peer = await scriptedPeer((_, response) =>
       response.end(JSON.stringify({ compatibilityHash: "other", files: [] })),
     );
@@ -147,7 +147,7 @@ describe("peers: a missing, slow or faulty peer", () => {
     expect(readdirSync(next.codeDir)).toEqual([]);
   });
 
-  it("aborts the copy on SIGTERM, and leaves no temporary file", async () => {
+  it("aborts the cache transfer on SIGTERM, and leaves no temporary file", async () => {
     const { offering } = await faultyOnly();
     const peer = await offering((response) => response.write("x"));
     const next = await launch(["--peers", peer]);

@@ -41,7 +41,7 @@ describe("peers: --peer-address", () => {
     expect((await start()).peer).toMatch(/^127\.0\.0\.1:/u);
   });
 
-  it("lets only a client with the key list or read code", async () => {
+  it("lets only a client with the PSK list or download compiled code", async () => {
     const { file, replica } = await withModule();
 
     for (const path of ["/v1/code/", `/v1/code/${file}`]) {

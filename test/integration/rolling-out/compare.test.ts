@@ -107,7 +107,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "changes that use the recorded time in both modules",
+      name: "changed timestamps with both modules' clocks set to the recorded time",
       recorded: { spec: { does: "time" } },
       code: 1,
       want: [
@@ -117,13 +117,13 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "no change from the different times of the snapshots",
+      name: "no change when the modules' snapshots were taken at different times",
       recorded: { spec: { does: "start" } },
       code: 0,
       want: ["the same"],
     },
     {
-      name: "no change from random numbers, which both modules share",
+      name: "no change for random output, because both modules get the same seed",
       recorded: { spec: { does: "random" } },
       code: 0,
       want: [
@@ -132,7 +132,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "unstable map order as inconclusive, alongside a real change",
+      name: "unstable map iteration order as inconclusive, alongside a real change",
       recorded: { spec: { does: "map", region: "eu" } },
       code: 2,
       want: [
@@ -143,7 +143,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "output that varies with a fixed seed as nondeterministic, not as needing a secret",
+      name: "output that varies despite a fixed seed as nondeterministic, not as secret-dependent",
       recorded: { ...WITH_SECRETS, spec: { does: "stopwatch" } },
       code: 2,
       want: [
@@ -165,7 +165,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       want: [NEEDS_PASSWORD, REGION],
     },
     {
-      name: "the redacted secret without which the module fails",
+      name: "a redacted secret that the module needs to succeed",
       recorded: { ...WITH_SECRETS, spec: { does: "key" } },
       code: 2,
       want: [NEEDS_PASSWORD],
@@ -193,13 +193,13 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "no change when the recording meets the requirements",
+      name: "no change when the recording contains the required resources",
       recorded: WITH_SETTINGS,
       code: 0,
       want: ["the same"],
     },
     {
-      name: "unmet requirements as inconclusive",
+      name: "missing required resources as inconclusive",
       recorded: { spec: { does: "require" } },
       code: 2,
       want: [
@@ -207,7 +207,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "a new requirement without reporting the pending resources as deleted",
+      name: "a newly required resource, without listing resources not yet composed as deleted",
       recorded: { spec: { does: "require-new" } },
       code: 1,
       want: [
@@ -221,7 +221,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "changes after --required-resources meets the requirements",
+      name: "changes once --required-resources supplies the required resources",
       recorded: { spec: { does: "require", region: "eu" } },
       args: "--required-resources settings.yaml",
       code: 1,
@@ -422,7 +422,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       code: 1,
       want: 'has no key "other"',
     },
-  ])("reports when $name", async ({ recorded, args, code, want }) => {
+  ])("reports the cause when $name", async ({ recorded, args, code, want }) => {
     write("unrelated.yaml", { ...SETTINGS, metadata: { name: "unrelated" } });
     write("env.yaml", {
       abi: 1,
@@ -648,7 +648,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ]);
     });
 
-    it("adds a note when the only step names neither module", async () => {
+    it("notes that it assumes the only step runs the old module when that step names neither module", async () => {
       const { stdout } = await compareXrs(
         composition({ a: { module: { type: "Path", path: "other.wasm" } } }),
         [xr("a/one")],

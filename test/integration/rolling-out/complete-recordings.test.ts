@@ -20,7 +20,7 @@ import { useInProcessWorkspace } from "./in-process.js";
 
 const POLL_OPTIONS = { timeout: 120_000, interval: 100 };
 
-describe("a server's recording, through module recorded and module compare", () => {
+describe("server recordings, read by module recorded and module compare", () => {
   const { at, record, run, write } = useInProcessWorkspace();
   beforeAll(async () => {
     const small = desiring({ class: "small" });
@@ -118,7 +118,7 @@ describe("a server's recording, through module recorded and module compare", () 
     ]);
   });
 
-  it("does not redact ordinary values that also occur in connection details", async () => {
+  it("does not redact non-secret spec values that also occur in connection details", async () => {
     const { call } = await start();
     await call(xr("a/orders", { engine: "postgres" }), {
       details: { username: "postgres", password: "hunter2-pass" },
@@ -252,11 +252,11 @@ describe("a server's recording, through module recorded and module compare", () 
     expect(stdout).toMatch(
       /a\/large +could not be compared: not recorded: the server's queue was full/u,
     );
-    // On a slow machine, the server may have written it before it stopped.
+    // On a slow machine, the server may have written the last request before it stopped.
     expect(stdout).toMatch(/a\/last +(?:the same|.* had not written it yet)/u);
   });
 
-  it("reports an empty gaps file, which a full disk leaves behind", async () => {
+  it("reports unrecorded requests when a full disk left an empty gaps-*.jsonl file", async () => {
     record("recorded/one.json", {});
     write("recorded/gaps-0123456789abcdef.jsonl", "");
 

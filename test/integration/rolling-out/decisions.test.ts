@@ -190,7 +190,7 @@ describe("integration/module explain", () => {
   const explain = (args: string) =>
     run(`module explain --module-dir . ${args}`);
 
-  it("prints which policy granted and which refused, with the rule IDs", async () => {
+  it("prints which policy granted or refused a request, with the rule IDs", async () => {
     const { code, stdout } = await explain(
       "pods --only XBucket/team-c/invoices --sandbox-policy-file policy.cedar",
     );

@@ -59,7 +59,7 @@ describe("pin with Kustomize and Helm", () => {
   });
 
   it.each(["repo", "repo/base", "repo/base/composition.yaml"])(
-    "refuses to break an overlay, names the patch and suggests tag@digest: pin %s",
+    "pin %s refuses to break an overlay, names the patch and suggests tag@digest",
     async (location) => {
       const before = base();
 
@@ -117,7 +117,7 @@ describe("pin with Kustomize and Helm", () => {
         );
       },
     ],
-  ])("detects a ref that is replaced by %s", async (_, arrange) => {
+  ])("detects a module ref that is overridden by %s", async (_, arrange) => {
     arrange();
 
     expect(await run("pin repo/base")).toMatchObject({
@@ -145,7 +145,7 @@ describe("pin with Kustomize and Helm", () => {
       { patches: [{ target: { name: "other" }, path: "module.yaml" }] },
     ],
     ["is for another base", { resources: [], patches: inline(replace) }],
-  ])("pins when the patch %s", async (_, fields) => {
+  ])("pins the module when the overlay's patch %s", async (_, fields) => {
     writeOverlay(fields);
 
     expect((await run("pin repo")).code).toBe(0);
@@ -183,7 +183,7 @@ describe("pin with Kustomize and Helm", () => {
     });
   });
 
-  it("module push --pin publishes nothing that would break an overlay", async () => {
+  it("module push --pin publishes nothing if pinning would break an overlay", async () => {
     expect(
       await run(`module push m.wasm ${ref} --pin repo/base`),
     ).toMatchObject({

@@ -30,7 +30,7 @@ const XRS = [
   xr("team-b/pictures", { region: "eu" }),
 ];
 
-/** A fake kubectl: the pod is a local server. */
+/** A fake kubectl that treats a local server as the pod. */
 const KUBECTL = `#!/bin/sh
 case $1 in
   exec) shift 7; exec function-wasm "$1" "$2" "pod$3" ;;
@@ -44,7 +44,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
   () => {
     const { at, build, run, sh, write } = useWorkspace();
 
-    it("runs the page's commands against a recording server and a registry", async () => {
+    it("runs the documented commands against a recording server and a registry", async () => {
       const registry = await startDockerRegistry();
       onTestFinished(() => registry.stop());
       write("out/wasmfn.yaml", TMP_MANIFEST);

@@ -101,7 +101,7 @@ describe("render, module run and module compare", () => {
     );
   };
 
-  it("send no marker when no input contains it", async () => {
+  it("omit the test's marker value from the request when no input file or flag contains it", async () => {
     expect(await all("")).toEqual(["0 small", "0 small", "0 the same"]);
   });
 
@@ -113,11 +113,11 @@ describe("render, module run and module compare", () => {
     `--context engine=${MARK}`,
     `--context-values engine=${MARK}`,
     "--context-files a=context.json",
-  ])("all put %s into the request", async (args) => {
+  ])("each add the data from %s to the request", async (args) => {
     expect(await all(args)).toEqual(["0 large", "0 large", "1 large"]);
   });
 
-  it("all select an XR with --xr-name", async () => {
+  it("each select an XR with --xr-name", async () => {
     write(
       "xrs.yaml",
       listOf(fromGit("a/one"), fromGit("a/two", { engine: MARK })),
@@ -135,7 +135,7 @@ describe("render, module run and module compare", () => {
     ]);
   });
 
-  it("all take step credentials from --function-credentials", async () => {
+  it("each read step credentials from --function-credentials", async () => {
     const module = { type: "Path", path: "old.wasm", manifestPath: "db.yaml" };
     write("with-db.yaml", composition({ a: { module } }, { credentials }));
     const flags =
@@ -247,7 +247,7 @@ describe("render, module run and module compare", () => {
     it.each([
       ["the controller's name", ownedBy("two")],
       ["the composite label", { labels: { "crossplane.io/composite": "two" } }],
-    ])("assigns an observed resource by %s", async (_, metadata) => {
+    ])("matches an observed resource to its XR by %s", async (_, metadata) => {
       write(
         "observed.yaml",
         listOf(
@@ -271,7 +271,7 @@ describe("render, module run and module compare", () => {
         "expected composed resources of the XRs in --xrs, got only Instance a/db",
       ],
     ])(
-      "refuses observed resources that it cannot assign (%#)",
+      "refuses observed resources that it cannot match to an XR (%#)",
       async (metadata, want) => {
         write("observed.yaml", observed(metadata));
 
@@ -289,7 +289,7 @@ describe("render, module run and module compare", () => {
       compositionRevisionRef: { name: "c-1" },
     };
 
-    it("lists the XRs that a rollout does not reach separately", async () => {
+    it("separately lists the XRs that a rollout would not affect", async () => {
       const spec = { engine: MARK };
       write(
         "many.yaml",
@@ -340,7 +340,7 @@ describe("render, module run and module compare", () => {
       ).toBe(1);
     });
 
-    it("compares a Manual XR that chooses its own module, and exits with 2 if nothing is compared", async () => {
+    it("compares an XR with compositionUpdatePolicy Manual that chooses its own module, and exits with 2 if nothing is compared", async () => {
       write(
         "manual.yaml",
         fromGit("a/one", {

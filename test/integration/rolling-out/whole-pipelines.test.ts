@@ -61,7 +61,7 @@ describe("pipelines with other functions", () => {
     return server;
   }
 
-  it("render runs function-wasm steps in-process with an ordinary Functions file", async () => {
+  it("render runs function-wasm steps in-process when the Functions file names no development target", async () => {
     expect(await render("ours.yaml functions.yaml")).toEqual(
       await render("ours.yaml"),
     );
@@ -77,7 +77,7 @@ describe("pipelines with other functions", () => {
     );
   });
 
-  it("render and compare combine a running function with function-wasm steps", async () => {
+  it("render and compare run a pipeline that mixes a remote function with function-wasm steps", async () => {
     const server = await serve();
     write(
       "dev.yaml",
@@ -96,7 +96,7 @@ describe("pipelines with other functions", () => {
   });
 
   it.each(["mixed.yaml", "mixed.yaml functions.yaml"])(
-    "render %s runs a converted module with the step's input as its config",
+    "render %s runs a function converted to a module, with the step's input as its config",
     async (files) => {
       expect(
         await render(`${files} --function-module function-other=other/fn.wasm`),
@@ -166,7 +166,7 @@ describe("pipelines with other functions", () => {
       });
   });
 
-  it("compare is inconclusive without an earlier step, and finds the change with its module", async () => {
+  it("compare is inconclusive when it cannot run an earlier step, and finds the change once --function-module supplies that step", async () => {
     expect(await compare("")).toMatchObject({
       code: 2,
       stdout: expect.stringMatching(

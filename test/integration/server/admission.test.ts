@@ -260,7 +260,7 @@ describe("integration/server/admission", () => {
     ]);
   });
 
-  it("checks an XR-chosen OCI module against the policy by its canonical location", async () => {
+  it("evaluates the policy against the canonical repository of an XR-chosen OCI module", async () => {
     const digest = `sha256:${"a".repeat(64)}`;
     const input = {
       module: { type: "OCI", from: "spec.module" },

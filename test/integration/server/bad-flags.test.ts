@@ -25,7 +25,10 @@ const isPath = ({ unit }: Flag) => unit === "file" || unit === "dir";
 const isCheckedLate = (flag: Flag) =>
   isPath(flag) || flag.name === "warm-modules";
 
-/** Runs `serve` in this process. The host has only an environment, so startup cannot get past the flags. */
+/**
+ * Runs `serve` in this process and expects a flag parsing error. The fake `ServeHost` has only
+ * `env`, so startup cannot continue past parsing.
+ */
 async function expectParseError(name: string, args: readonly string[]) {
   const program = new Command()
     .exitOverride()
@@ -79,9 +82,9 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
   );
 
   it.each((flags as readonly Flag[]).filter(isCheckedLate))(
-    "refuses an unusable --$name",
+    "refuses a --$name value that parses but fails at startup",
     async (flag) => {
-      // Nothing can exist below a device file.
+      // No path can exist under a device file.
       const value = isPath(flag) ? "/dev/null/x" : "Obin//x";
       const { name } = flag;
 

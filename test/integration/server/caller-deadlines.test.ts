@@ -83,8 +83,8 @@ describe.skipIf(missingTool("go"))(
       Promise.all(Array.from({ length: CALLS }, work));
 
     /**
-     * The responses that beat the client's own deadline. The server reserves a tenth of it for the
-     * response, which a busy machine can exceed for some calls.
+     * Returns the responses that arrived before the client's deadline. The server reserves 10% of
+     * the timeout for responding, which may be too little for some calls on a busy machine.
      */
     function inTime(responses: readonly string[]): string[] {
       const received = responses.filter(
@@ -94,7 +94,7 @@ describe.skipIf(missingTool("go"))(
       return received;
     }
 
-    /** The number of runs that hold a slot. */
+    /** The number of runs that occupy a concurrency slot. */
     async function running(program: Program): Promise<number | undefined> {
       const { metricsAddress } = await program.logged("listening");
       const response = await fetch(`http://${String(metricsAddress)}/metrics`);
@@ -102,7 +102,7 @@ describe.skipIf(missingTool("go"))(
       return sampleOf(page, "function_wasm_module_runs_in_flight");
     }
 
-    /** The error codes that the log has for refused and failed requests. */
+    /** The logged error codes of refused and failed requests. */
     const loggedCodes = (program: Program) =>
       [
         ...program.lines("request refused"),
@@ -152,7 +152,7 @@ describe.skipIf(missingTool("go"))(
       expect(logged.length).toBeGreaterThanOrEqual(received.length);
     });
 
-    it("names the wait for a run slot when the deadline passes in the queue", async () => {
+    it("reports the wait for a run slot when the deadline passes while the request is queued", async () => {
       const program = await start(
         "--max-concurrent-runs",
         "1",

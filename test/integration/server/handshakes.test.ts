@@ -126,8 +126,8 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
   }
 
   /**
-   * Reconnects after every refusal. The returned function stops it, and returns the number of
-   * refusals.
+   * Starts a client that reconnects after every refusal. The returned function stops the client and
+   * returns the number of refusals.
    */
   function floodHandshakes(secureContext: SecureContext): () => number {
     let socket: TLSSocket | undefined;
@@ -155,7 +155,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     let pendingCalls = 0;
     const timer = setInterval(() => {
       const client = clients[responses.length % clients.length];
-      // Limit the pending calls, so that a busy machine makes fewer.
+      // Limit the pending calls, so that the call rate drops on a busy machine.
       if (client === undefined || pendingCalls === 10) return;
       pendingCalls += 1;
       responses.push(call(client).finally(() => (pendingCalls -= 1)));
@@ -259,7 +259,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     expect(Math.max(...refused)).toBeGreaterThan(0);
   });
 
-  it("closes the oldest silent connections above 1,024, and still serves valid clients", async () => {
+  it("closes the oldest connections when more than 1,024 send no data, and still serves valid clients", async () => {
     await serve();
     const client = contextOf("old");
     const authenticated = secureSocket(client).resume();

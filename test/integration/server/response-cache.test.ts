@@ -178,7 +178,7 @@ describe("the response cache", () => {
     ["its own", { meta: { tag: "own", ttl: { seconds: 300n } } }, 300n],
     ["no", {}, 60n],
   ])(
-    "skips the run of a module with %s meta, and returns the current tag",
+    "serves a cached response with the current request's tag when the module sets %s meta field",
     async (_, response, seconds) => {
       const { call, metric } = await start(moduleOf(response));
 
@@ -196,7 +196,7 @@ describe("the response cache", () => {
     },
   );
 
-  it("runs the module again for every change that it can observe, even with the same tag", async () => {
+  it("runs the module again after any change that the module can observe, even with the same request tag", async () => {
     const env = [
       { name: "PASSWORD", fromCredential: { name: "db", key: "password" } },
     ];
@@ -251,7 +251,7 @@ describe("the response cache", () => {
     }
   });
 
-  it("ignores a credential that the module does not receive", async () => {
+  it("still hits when a credential that the module does not receive changes", async () => {
     const { call } = await start(moduleOf({}), { isShared: true });
 
     const { run } = await call({ credentials: credentials("hunter2-a") });
@@ -295,17 +295,20 @@ describe("the response cache", () => {
         }),
     ],
     ["egress", () => moduleOf({}, "http://127.0.0.1:1/not-granted")],
-  ])("does not store a run for the reason %s", async (reason, module) => {
-    const { call, metric } = await start(module());
+  ])(
+    "does not cache a response, and reports the reason %s",
+    async (reason, module) => {
+      const { call, metric } = await start(module());
 
-    await call();
-    await call();
+      await call();
+      await call();
 
-    expect(await metric("uncacheable_total", { reason })).toBe(2);
-    expect(await metric("bytes")).toBe(0);
-  });
+      expect(await metric("uncacheable_total", { reason })).toBe(2);
+      expect(await metric("bytes")).toBe(0);
+    },
+  );
 
-  it("does not store a run whose HTTP request succeeded", async () => {
+  it("does not cache the response of a run that made a successful HTTP request", async () => {
     let requests = 0;
     const upstream = createServer((_, response) =>
       response.end(`${++requests}`),
@@ -327,7 +330,7 @@ describe("the response cache", () => {
     expect(requests).toBe(2);
   });
 
-  it("runs the module for a request that is nested too deeply", async () => {
+  it("bypasses the cache for a request that is nested too deeply", async () => {
     const { call, metric } = await start(moduleOf({}));
     let context = {};
     for (let level = 0; level < 140; level++) context = { a: context };

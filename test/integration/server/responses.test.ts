@@ -130,8 +130,8 @@ describe("integration/server/responses", () => {
         expect((await digestsOf("sorted", 100)).size).toBe(1);
       });
 
-      // The pitfall that docs/module-authors.md describes. It also proves that the test above can
-      // fail.
+      // docs/module-authors.md describes this pitfall. This test also proves that the sorted-keys
+      // test can fail.
       it("returns different bytes when it does not sort the keys", async () => {
         expect((await digestsOf("as-it-comes", 10)).size).toBeGreaterThan(1);
       });
@@ -146,12 +146,12 @@ describe("integration/server/responses", () => {
       wantSeconds: 0n,
     },
     {
-      name: "an empty result for it",
+      name: "an empty result for the required resource",
       carried: { config: {} },
       wantSeconds: 60n,
     },
     {
-      name: "that resource",
+      name: "the required resource",
       carried: { config: { items: [{ resource: { kind: "ConfigMap" } }] } },
       wantSeconds: 60n,
     },

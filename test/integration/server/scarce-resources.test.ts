@@ -122,7 +122,7 @@ describe("integration/server in a pod with scarce resources", () => {
   });
 
   it("exits on SIGTERM while a libuv thread hangs in a file system call", async () => {
-    // Opening a FIFO without a writer blocks like a dead file system.
+    // Opening a FIFO without a writer blocks, which simulates a hung file system.
     const pipe = join(programs.dir(), "pipe");
     execFileSync("mkfifo", [pipe], { stdio: "pipe" });
     const hang = join(programs.dir(), "hang.mjs");

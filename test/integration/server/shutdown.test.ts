@@ -62,7 +62,8 @@ describe.concurrent("integration/server/shutdown", () => {
 
   function startFastForwarded(): Promise<ServerProcess> {
     vi.stubEnv("NODE_OPTIONS", `--import=${join(dir, "fast-forward.mjs")}`);
-    // The process is spawned synchronously, so concurrent tests do not inherit the variable.
+    // The process is spawned synchronously, so servers of concurrent tests do not inherit
+    // NODE_OPTIONS.
     const starting = start();
     vi.unstubAllEnvs();
     return starting;

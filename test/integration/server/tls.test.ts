@@ -146,7 +146,8 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
   const fingerprint = (file: string) =>
     new X509Certificate(readFileSync(file)).fingerprint256;
 
-  // These connections open before all tests and are checked last, so that the wait overlaps the others.
+  // These connections open before all tests and are checked last, so that their timeout elapses
+  // while the other tests run.
   let silentServer: ServerProcess;
   let silentLifetimesMs: Promise<number[]>;
   beforeAll(async () => {
@@ -241,7 +242,7 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
         )?.groups?.["kb"],
       );
 
-    it("are all served and use bounded memory, with 1,000 open", async () => {
+    it("are all served, with bounded memory, when 1,000 are open", async () => {
       const beforeKb = residentKb();
       const opened: ClientHttp2Session[] = [];
       while (opened.length < 1_000) {

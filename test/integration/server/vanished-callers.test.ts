@@ -26,7 +26,7 @@ const modules = [
   ["hello.wasm", "v1/hello"],
 ] as const;
 
-/** A module loops in the only run slot, and its caller disconnects. */
+/** Tests a caller that disconnects while its module loops forever in the only run slot. */
 describe("integration/server/vanished-callers", () => {
   const programs = usePrograms("suite");
 

@@ -20,7 +20,7 @@ const WHOLE_INPUTS: readonly InputRow[] = [
   { name: "an OCI module", fields: ociModule() },
   { name: "an HTTP module", fields: httpModule() },
   {
-    name: "every field that a Path has",
+    name: "a Path module with every field set",
     fields: {
       metadata: { name: "greeter", labels: { a: "b" } },
       ...pathModule({ manifestPath: "wasmfn.yaml", allowEmpty: false }),
@@ -32,14 +32,14 @@ const WHOLE_INPUTS: readonly InputRow[] = [
     },
   },
   {
-    name: "every field that an OCI module has",
+    name: "an OCI module with every field set",
     fields: {
       ...ociModule({ expectedDigest: DIGEST, credentials: "registry" }),
       compositionPolicy: POLICY,
     },
   },
   {
-    name: "every field that an HTTP module has",
+    name: "an HTTP module with every field set",
     fields: {
       ...httpModule({ manifestURL: MODULE_URL, manifestDigest: OTHER_DIGEST }),
       compositionPolicy: POLICY,
@@ -103,7 +103,7 @@ const NULLS: readonly InputRow[] = [
     fields: { ...pathModule(), config: null, configFrom: "spec.config" },
   },
   {
-    name: "null for every other field of a Path",
+    name: "null for every optional field of a Path module",
     fields: pathModule({
       oci: null,
       http: null,

@@ -37,7 +37,7 @@ const BY_FLAGS: readonly RuntimeRow[] = [
     wantMessage: "the runtime has no --module-dir",
   })),
   {
-    name: "a tag alone without --allow-unpinned-tags",
+    name: "a bare tag without --allow-unpinned-tags",
     fields: taggedModule(),
     wantMessage: "--allow-unpinned-tags",
   },

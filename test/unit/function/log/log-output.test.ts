@@ -81,7 +81,7 @@ describe("function/log/log-output", () => {
     expect(lost).toEqual([]);
   });
 
-  it("drops lines when the buffer is full, and reports their count in their place", async () => {
+  it("drops lines when the buffer is full, and logs the number of dropped lines instead", async () => {
     const output = openLogOutput(pipe, ({ lines, errno }) => {
       output.write(`lost ${lines} by ${errno}\n`);
     });

@@ -27,7 +27,7 @@ describe("function/log/logger", () => {
     );
   });
 
-  it("keeps its own message when a field is an error", () => {
+  it("keeps the log message when a field holds an error", () => {
     const { logger, lines } = record(false);
 
     logger.error({ err: new Error("inner") }, "outer");
@@ -43,7 +43,7 @@ describe("function/log/logger", () => {
   it.each([
     { debug: false, want: ["info", "warn", "error"] },
     { debug: true, want: ["debug", "info", "warn", "error"] },
-  ])("writes $want when debug is $debug", ({ debug, want }) => {
+  ])("writes the levels $want when debug is $debug", ({ debug, want }) => {
     const { logger, lines } = record(debug);
 
     logger.debug({}, "m");
@@ -78,7 +78,7 @@ describe("function/log/logger", () => {
     },
     { debug: true, time: { time: "22:13:20.250" } },
   ])(
-    "merges ancestor fields, with the nearest value winning, when debug is $debug",
+    "merges parent loggers' fields, with the child's value taking precedence, when debug is $debug",
     ({ debug, time }) => {
       const { logger, lines } = record(debug);
       const child = logger.child({ tag: "t", step: "a" });

@@ -170,7 +170,7 @@ describe("function/metrics/http-server", () => {
     });
 
     it.runIf(process.platform === "linux")(
-      "closes only connections from the IP address that has the most",
+      "closes only connections from the IP address with the most connections",
       async () => {
         const { server } = await serve();
         const alone = await open(server, "127.0.0.2");

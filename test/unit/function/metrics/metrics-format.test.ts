@@ -69,17 +69,17 @@ describe("function/metrics/metrics-format", () => {
       want: "openmetrics",
     },
     {
-      name: "both with equal q",
+      name: "text and OpenMetrics with equal q",
       accept: "text/plain, application/openmetrics-text",
       want: "openmetrics",
     },
     {
-      name: "both with OpenMetrics preferred",
+      name: "OpenMetrics preferred to text",
       accept: "text/plain;q=0.4, application/openmetrics-text;q=0.5",
       want: "openmetrics",
     },
     {
-      name: "both with text preferred",
+      name: "text preferred to OpenMetrics",
       accept: "application/openmetrics-text;q=0.4, text/plain;q=0.5",
       want: "text",
     },
@@ -90,7 +90,7 @@ describe("function/metrics/metrics-format", () => {
       want: "openmetrics",
     },
     {
-      name: "one version excluded",
+      name: "one OpenMetrics version excluded",
       accept:
         "application/openmetrics-text;version=2.0.0;q=0, application/openmetrics-text, text/plain;q=0.5",
       want: "openmetrics",
@@ -138,7 +138,7 @@ describe("function/metrics/metrics-format", () => {
       want: "text",
     },
     {
-      name: "both excluded by name",
+      name: "text and OpenMetrics both excluded by name",
       accept: "text/plain;q=0, application/openmetrics-text;q=0",
       want: "openmetrics",
     },
@@ -175,11 +175,11 @@ describe("function/metrics/metrics-format", () => {
         want: "openmetrics",
       }),
     ),
-  ])("chooses $want for $name", ({ accept, want }) => {
+  ])("negotiates the format $want for $name", ({ accept, want }) => {
     expect(chooseMetricsFormat(accept)).toBe(want);
   });
 
-  it("ignores the order of the ranges", () => {
+  it("ignores the order of the media ranges", () => {
     const range = fc
       .tuple(
         fc.constantFrom(

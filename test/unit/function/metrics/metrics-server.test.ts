@@ -134,17 +134,17 @@ describe("function/metrics/metrics-server", () => {
     { name: "*/*", accept: "*/*", want: openMetrics },
     { name: "text", accept: "text/plain", want: classic },
     {
-      name: "text and OpenMetrics",
+      name: "an Accept header with text and OpenMetrics",
       accept: "text/plain,application/openmetrics-text",
       want: openMetrics,
     },
     {
-      name: "text, not OpenMetrics",
+      name: "an Accept header that excludes OpenMetrics",
       accept: "application/openmetrics-text;q=0,text/plain;q=0.1",
       want: classic,
     },
     {
-      name: "two headers",
+      name: "two Accept headers",
       accept: ["*/*;q=0.1", "text/plain;q=0.5"],
       want: classic,
     },
@@ -194,7 +194,7 @@ describe("function/metrics/metrics-server", () => {
     { name: "a path with the same prefix", path: "/metricsandmore" },
     { name: "an upper-case path", path: "/METRICS" },
     { name: "a percent-encoded path", path: "/%6detrics" },
-    { name: "the path in the query", path: "/?/metrics" },
+    { name: "/metrics in the query string", path: "/?/metrics" },
     { name: "an absolute URL", path: "http://localhost/metrics" },
     { name: "a POST to the root", path: "/", method: "POST" },
   ])("returns 404 for $name", async ({ path, method = "GET" }) => {
@@ -231,7 +231,7 @@ describe("function/metrics/metrics-server", () => {
       status: 431,
     },
     {
-      name: "a target that is too long",
+      name: "a request target that is too long",
       sent: `GET /${"hunter2".repeat(2000)} HTTP/1.1\r\nHost: h\r\n\r\n`,
       status: 431,
     },
@@ -273,7 +273,7 @@ describe("function/metrics/metrics-server", () => {
     });
     afterEach(() => vi.useRealTimers());
 
-    /** An exposition whose body is the number of times it has been called. */
+    /** A fake metrics renderer whose output is the number of times it has been called. */
     function numbered() {
       let count = 0;
       return vi.fn<Exposition>(() =>

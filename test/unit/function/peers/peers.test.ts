@@ -39,7 +39,7 @@ describe("peers: copy order", () => {
     ).toEqual(["a", "b", "new", "old"]);
   });
 
-  it("does not let a tenant with many recent modules crowd out the others", () => {
+  it("does not let a tenant with many recent modules crowd out other tenants", () => {
     const flood = Array.from({ length: 30 }, (_, i) => [`x${i}`, "noisy", i]);
 
     const names = order(...flood, ["p", null, 900], ["q", "quiet", 800]);

@@ -14,7 +14,10 @@ import { realClock, recordingLogger } from "../fixtures.js";
 const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const MB = 1_000_000;
 
-/** Requests that the server has read, by their first byte. Calling the value sends the response. */
+/**
+ * Maps the first byte of each request that the server has read to a function that sends its
+ * response.
+ */
 const read = new Map<number, () => void>();
 let onMemoryFreed = vi.fn<() => void>();
 let log: ReturnType<typeof recordingLogger>;

@@ -472,7 +472,7 @@ describe("function/server/server connections", () => {
     });
 
     it.each([{ maxConnectionAgeMs: 0 }, { maxConnectionAgeMs: 1e12 }])(
-      "keeps a connection open with %j",
+      "does not close a connection for its age with %j",
       async (options) => {
         const port = await serve(emptyResponse, options);
         const session = open(port);

@@ -187,7 +187,7 @@ const echoEngine = () =>
 
 describe("function/server/server", () => {
   it.each([{ path: v1 }, { path: v1beta1 }])(
-    "returns the module's bytes on $path",
+    "returns the module's response bytes on $path",
     async ({ path }) => {
       const client = clientOf(await serve(echoEngine()));
       const bytes = requestBytes();
@@ -291,7 +291,7 @@ describe("function/server/server", () => {
 
   it.each([
     { name: "is correct", aheadMs: 0 },
-    // By the wall clock, the deadline then passed an hour ago.
+    // After this jump, the wall clock is an hour past the deadline.
     { name: "jumps forward", aheadMs: 2 * HOUR_MS },
   ])(
     "passes the deadline to the run when the wall clock $name",
@@ -528,7 +528,7 @@ describe("function/server/server", () => {
       },
     );
 
-    it("describes the beta service in its own package", async () => {
+    it("describes the v1beta1 service in its own protobuf package", async () => {
       const symbol = "apiextensions.fn.proto.v1beta1.FunctionRunnerService";
 
       const response = await reflect("v1", fileContainingSymbol(symbol));

@@ -67,20 +67,23 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-expiry", () => {
       nowMs: endMs + 1,
       want: ["certificate has expired"],
     },
-  ])("logs $want for tls.crt $name", ({ nowMs, want }) => {
-    const { warn, lines } = at(nowMs);
+  ])(
+    "logs the warnings $want when tls.crt is checked $name",
+    ({ nowMs, want }) => {
+      const { warn, lines } = at(nowMs);
 
-    warn(identity(leaf, authority));
+      warn(identity(leaf, authority));
 
-    expect(lines.map((line) => line.message)).toEqual(want);
-    for (const { level, fields } of lines) {
-      expect(level).toBe("warn");
-      expect(fields).toEqual({
-        file: "tls.crt",
-        notAfter: "2030-01-31T00:00:00.000Z",
-      });
-    }
-  });
+      expect(lines.map((line) => line.message)).toEqual(want);
+      for (const { level, fields } of lines) {
+        expect(level).toBe("warn");
+        expect(fields).toEqual({
+          file: "tls.crt",
+          notAfter: "2030-01-31T00:00:00.000Z",
+        });
+      }
+    },
+  );
 
   it("checks every CA in ca.crt", () => {
     const { warn, lines } = at(endMs - dayMs);

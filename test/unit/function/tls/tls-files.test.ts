@@ -22,8 +22,8 @@ import { missingTool } from "../../../support/tools.js";
 import { createCertificateMaker } from "../certificates.js";
 
 /**
- * The longest OU that OpenSSL allows. Each takes 75 bytes in a subject, which adds 6 bytes in
- * total.
+ * The longest organizational unit (OU) that OpenSSL allows. A subject takes 75 bytes per OU, plus 6
+ * bytes of overhead.
  */
 const unit = "u".repeat(64);
 const noKey =
@@ -325,7 +325,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
     { name: "an expired CA", names: ["old-ca", "ca"] },
     { name: "a non-CA certificate", names: ["server", "ca"] },
     {
-      name: "56,358 bytes of subjects",
+      name: "56,358 bytes of CA subjects",
       names: ["ca", ...new Array<string>(5).fill("long-name")],
     },
   ])("accepts $name in ca.crt alongside a valid CA", async ({ names }) => {

@@ -139,7 +139,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
     expect(results).toContain("ok");
   });
 
-  it("keeps the last valid set, logs each failure once, and loads the next valid set", async () => {
+  it("keeps the last valid certificate set, logs each failure once, and loads the next valid set", async () => {
     const { directory, swap, swapTo } = mountedSecret();
     const { lines, results, shown } = await watch(directory);
 
@@ -198,7 +198,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
       };
     };
 
-    it("keeps the last valid set", async () => {
+    it("keeps the last valid certificate set", async () => {
       const { directory, swap } = mountedSecret();
       const { lines, results, shown } = await watch(directory);
 
@@ -212,7 +212,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
       expect(lines[0]?.fields["reason"]).toMatch(/^tls\.crt of .* valid now/);
     });
 
-    it("loads it once it becomes valid, and logs the failure only once", async () => {
+    it("loads the certificate once it becomes valid, and logs the failure only once", async () => {
       const { directory, swap } = mountedSecret();
       let aheadMs = 0;
       const { lines, results, tls } = await watch(directory, {
@@ -275,7 +275,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
     await expect.poll(() => results).toEqual(["error", "ok"]);
   });
 
-  it("ignores a file that changes between polls", async () => {
+  it("does not load a file that is still changing between polls", async () => {
     const { directory } = mountedSecret();
     rmSync(join(directory, "tls.crt"));
     copyFileSync(fileOf("old", "tls.crt"), join(directory, "tls.crt"));
@@ -284,7 +284,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
     // Every poll sees different partial contents.
     const writeUntilMs = performance.now() + pollAfterMs * 10;
     for (let i = 0; performance.now() < writeUntilMs; i++) {
-      // Replace it atomically, or two polls could both see the empty file.
+      // Replace the file atomically, or two polls could both see it empty.
       writeFileSync(join(directory, "next"), `half ${i}`);
       renameSync(join(directory, "next"), join(directory, "tls.crt"));
       await delay(1);

@@ -382,7 +382,8 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
     {
       name: "a non-CA certificate in ca.crt, when OpenSSL can verify the chain",
       client: "named-of-signing",
-      // Omit "ca": it has the same subject, and OpenSSL tries only the first match.
+      // Omit the authority named "ca": it has the same subject, and OpenSSL tries only the first
+      // match.
       authorities: ["signing", "renamed"],
       // The reason depends on the OpenSSL version.
       reason: expect.stringMatching(/^client certificate: \w/) as string,
@@ -425,7 +426,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       reason: "the CA in ca.crt is expired or not valid yet",
     },
   ])(
-    "refuses $name by its own date check",
+    "refuses $name by checking validity dates itself, not through OpenSSL",
     async ({ client, nowMs, reason }) => {
       const port = await start({ ...realClock, nowMs: () => nowMs });
 
@@ -560,7 +561,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
   });
 
   describe("when the certificates change", () => {
-    /** Starts a listener that trusts the first CA; `change` switches it to the second. */
+    /** Starts a listener that trusts the first CA; `change` switches it to the second CA. */
     async function startChangeable() {
       const old = await identityOf(directoryWith(pairOf("server"), ["ca"]));
       const next = await identityOf(
@@ -601,7 +602,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
       expect(received).toBe("hello");
     });
 
-    it("does not resume a session from before the change", async () => {
+    it("does not resume a session that was created with the old certificates", async () => {
       const { port, change } = await startChangeable();
       const maxVersion = "TLSv1.2";
       const { session } = await call(port, "client", { maxVersion });
