@@ -52,7 +52,7 @@ export type LoaderErrorCode =
   | "token-realm-refused"
   /** A pull credential or the Docker config is malformed or unusable. */
   | "pull-credential-invalid"
-  /** The step lacks the pull credential that its Input names. */
+  /** The pull credential that the Input names is missing from the step's credentials. */
   | "pull-credential-missing"
   /** A response exceeds its size limit. */
   | "answer-too-large"
@@ -64,7 +64,7 @@ export type LoaderErrorCode =
   | "expected-digest-mismatch"
   /** The OCI artifact contains no module that this runtime supports. */
   | "artifact-invalid"
-  /** The module is cached, but there is no proof that this request is allowed to pull it. */
+  /** The module is cached, but this request's permission to pull it could not be verified. */
   | "access-unproven"
   /** The operator requires a signature, and the module has none. */
   | "signature-missing"
@@ -78,15 +78,16 @@ export type LoaderErrorCode =
   | "cache-unwritable"
   /** The module does not fit into --max-cache-size, after all possible evictions. */
   | "cache-full"
-  /** Too many downloads of one tenant are queued. */
+  /** The tenant has too many queued downloads. */
   | "download-queue-full"
   /** The process that decompresses zstd layers could not start, crashed or was killed. */
   | "load-failed";
 
 /**
- * The error type of `src/loader/`. The message becomes a result, and a changed result triggers a
- * reconcile, so it must be the same on every call and replica. Anything that can vary goes in
- * `detail`: text from a server, times, redirect targets, and the state of this replica's cache.
+ * The error type of `src/loader/`. The message becomes a function result, and a changed result
+ * triggers a reconcile, so the message must be the same on every call and replica. Anything that
+ * can vary goes in `detail`: text from a server, times, redirect targets, and the state of this
+ * replica's cache.
  */
 export class LoaderError extends WasmFunctionError<LoaderErrorCode> {
   override readonly name = "LoaderError";
@@ -135,7 +136,9 @@ export function refuse(
   });
 }
 
-/** A copy of the error with more text for the log and the CLI. Empty strings are ignored. */
+/**
+ * Returns a copy of the error with more detail for the log and the CLI. Empty strings are ignored.
+ */
 export function withDetail(
   error: LoaderError,
   ...more: readonly string[]
@@ -150,15 +153,18 @@ export function withDetail(
   });
 }
 
-/** The message of anything thrown, followed by a LoaderError's detail. Never put it in a result. */
+/**
+ * Returns the message of a thrown value, followed by the detail if it is a LoaderError. Never put
+ * this text in a function result.
+ */
 export function textWithDetail(thrown: unknown): string {
   const detail = thrown instanceof LoaderError ? thrown.detail : undefined;
   return appendDetail(errorText(thrown), detail);
 }
 
 /**
- * The error for a server that did not respond before a deadline. Several timers race to report it,
- * so they share one message.
+ * The error for a server that did not respond before a deadline. Several timers can fire first, so
+ * they all use the same message.
  * @param detail which limit was reached
  */
 export function timedOut(
@@ -173,8 +179,8 @@ export function timedOut(
 }
 
 /**
- * Adds the redirect target's host to the detail. It stays out of the message because storage and
- * CDN hosts differ between requests.
+ * Adds the redirect target's host to the error's detail. The host stays out of the message because
+ * storage and CDN hosts differ between requests.
  * @param host null if there was no redirect
  */
 export function withRedirect(

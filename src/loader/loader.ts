@@ -59,9 +59,9 @@ export interface LoaderOptions extends SchemeOptions, MirrorOptions {
   /** Contains `blobs/`, `manifests/`, `refs/`, `access/` and `signatures/`. Created if missing. */
   readonly cacheDir: string;
   /**
-   * HMAC key for the stored digests of large files under `moduleDir`, which avoid rehashing them
-   * after a restart. An empty key means that the cache directory is trusted. Without a key, no
-   * digests are stored.
+   * HMAC key for the stored digests of large files under `moduleDir`. Storing them avoids rehashing
+   * the files after a restart. An empty key means that the cache directory is trusted. Without a
+   * key, no digests are stored.
    */
   readonly fileDigestKey?: Uint8Array | null;
   readonly tags: TagOptions;
@@ -72,8 +72,8 @@ export interface LoaderOptions extends SchemeOptions, MirrorOptions {
   /** Path of the runtime's own Docker config, or null. */
   readonly dockerConfigFile: string | null;
   /**
-   * The environment: locates other credential files, configures proxies, and is passed to
-   * credential helpers.
+   * Environment variables, used to locate other credential files and configure proxies, and passed
+   * to credential helpers.
    */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -281,7 +281,7 @@ export function createLoader(
   );
   const manifestFiles = createModuleManifestFiles(moduleDir, clock);
 
-  /** Hot path: most requests hit the path cache and need no timer. */
+  /** Hot path: most requests hit the path cache and need no deadline timer. */
   async function resolvePath(
     { path, manifestPath }: Extract<ModuleSource, { type: "Path" }>,
     scope: RequestScope,
@@ -332,8 +332,8 @@ export function createLoader(
   }
 
   /**
-   * Resolves a remote source and prefixes errors with its description. Path errors already include
-   * it.
+   * Resolves a remote source and prefixes errors with its description. Errors for Path sources
+   * already include the description.
    */
   async function resolveRemoteWithPrefix(
     source: RemoteSource,
@@ -378,7 +378,7 @@ export function createLoader(
   };
 }
 
-/** Logs the proxy configuration at startup. Proxy names contain no password. */
+/** Logs the proxy configuration at startup. The logged proxy addresses contain no password. */
 function logProxies(
   { forHttps, forHttp, noProxy }: Proxies,
   logger: Logger,

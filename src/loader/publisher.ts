@@ -154,8 +154,8 @@ export interface PublisherOptions extends SchemeOptions, MirrorOptions {
   /** The path returned by `dockerConfigFileOf`, or null. */
   readonly dockerConfigFile: string | null;
   /**
-   * The environment: locates other credential files, configures proxies, and is passed to
-   * credential helpers.
+   * Environment variables, used to locate other credential files and configure proxies, and passed
+   * to credential helpers.
    */
   readonly env: Readonly<Record<string, string | undefined>>;
 }
@@ -224,7 +224,10 @@ export function createPublisher(
 
   const mirrorRefOf = createMirrorLookup(options, isPlainHttp);
 
-  /** Reads from the mirror, then from the registry if that fails or its result is not `isEnough`. */
+  /**
+   * Reads from the mirror first. Falls back to the upstream registry if that read fails or
+   * `isEnough` returns false for its result.
+   */
   async function readMirrored<T>(
     ref: OciReference,
     scope: RequestScope,

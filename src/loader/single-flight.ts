@@ -8,8 +8,9 @@ import { refuse, withDetail } from "./error.js";
 export interface SingleFlight<T> {
   /**
    * Joins the running work for `key`, or starts it. The work has its own timeout and continues
-   * after all callers have left, so that the next request benefits from it. Its log lines carry the
-   * fields of the request that started it. A failure is cached briefly and thrown to later callers.
+   * after all callers have stopped waiting, so that the next request benefits from it. Its log
+   * lines carry the fields of the request that started it. A failure is cached briefly and thrown
+   * to later callers.
    * @throws any error from `work`; LoaderError resolve-cancelled, still-resolving
    */
   share(

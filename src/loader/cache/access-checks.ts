@@ -2,7 +2,7 @@ import { LRUCache } from "lru-cache";
 import type { Clock, Digest } from "../../common/ports.js";
 import type { AccessStore } from "../store/access-store.js";
 
-/** An identity's request for a digest at a location. */
+/** A request by one identity to pull a digest from a location. */
 export interface AccessRequest {
   /** A canonical repository location or a URL. The same digest may exist at several locations. */
   readonly location: string;
@@ -11,31 +11,33 @@ export interface AccessRequest {
   readonly identity: string;
 }
 
-/** The status of the proof for an access request. */
+/** The result of looking up the cached access check for a request. */
 export type ProofStatus =
   /** Cached content may be served without contacting the server. */
   | "proved"
   /**
-   * The proof has expired. Check again, and serve cached content only if the server is unreachable.
+   * The cached access check has expired. Check again, and serve cached content only if the server
+   * is unreachable.
    */
   | "stale"
   | "unproved";
 
 /**
- * Records which identities have proved that they can pull cached content, so that a step cannot use
- * a module only because another step cached it. Proofs are per location, because policies allow
- * locations, and per identity, because private repositories serve only some clients.
+ * Caches successful access checks. Each access record ("proof") shows that an identity was able to
+ * pull a digest, so that a step cannot use a module only because another step cached it. Records
+ * are per location, because policies allow locations, and per identity, because private
+ * repositories serve only some clients.
  */
 export interface AccessProofs {
   statusOf(access: AccessRequest): Promise<ProofStatus>;
-  /** Whether access was ever proved, regardless of the proof's age. */
+  /** Whether an access record exists, regardless of its age. */
   wasProved(access: AccessRequest): Promise<boolean>;
   /**
    * Records a successful pull.
    * @param isPublic whether the location served the content without a credential
    */
   prove(access: AccessRequest, isPublic: boolean): Promise<void>;
-  /** Deletes the proof, after the location denied access. */
+  /** Deletes the access record after the location denied access. */
   disprove(access: AccessRequest): Promise<void>;
   /**
    * Whether the location's last response to this identity was a refusal. Persists across restarts.
@@ -48,20 +50,26 @@ export interface AccessProofs {
 export type TagAccessRequest = Omit<AccessRequest, "digest">;
 
 export const ANONYMOUS = "anonymous";
-/** The maximum age of a stale proof that is still accepted while its location is unreachable. */
+/**
+ * The maximum age of a stale access record that is still accepted while its location is
+ * unreachable.
+ */
 const MAX_STALE_MS = 7 * 24 * 3_600_000;
 const MAX_CACHED = 10_000;
 const DAY_MS = 86_400_000;
 
 interface CachedProof {
   readonly provedAtMs: number;
-  /** The last store access, on `Clock.monotonicMs`. The store removes records that go unused. */
+  /**
+   * When the store was last read or written for this record, on `Clock.monotonicMs`. The store
+   * removes records that go unused.
+   */
   readonly accessedAtMs: number;
 }
 
 /**
- * Anonymous proofs never expire, because content that was public cannot become secret again. A
- * proof for a credential is valid for `recheckIntervalMs`.
+ * Anonymous access records never expire, because content that was public cannot become secret
+ * again. A credential's access record is valid for `recheckIntervalMs`.
  */
 export function createAccessProofs(
   store: AccessStore,
@@ -81,7 +89,7 @@ export function createAccessProofs(
       return cached.provedAtMs;
     const before = changes;
     const stored = await store.provedAt(access);
-    // Do not cache a proof that was deleted during the read.
+    // Do not cache a record that was deleted during the read.
     if (stored !== null && before === changes)
       known.set(key, { provedAtMs: stored, accessedAtMs });
     return stored;
@@ -105,10 +113,12 @@ export function createAccessProofs(
       const anonymous = { ...access, identity: ANONYMOUS };
       if (access.identity === ANONYMOUS)
         return (await provedAt(anonymous)) === null ? "unproved" : "proved";
-      // Check the identity's own proof first, because it is in memory for frequent requests.
+      // Check the identity's own record before the anonymous one, because it is in memory for
+      // frequent requests.
       const atMs = await provedAt(access);
       const ageMs = atMs === null ? Infinity : clock.nowMs() - atMs;
-      // A negative age means that the clock was set back, which must not refresh a proof.
+      // A negative age means that the clock was set back, which must not make an old record valid
+      // again.
       if (ageMs >= 0 && ageMs < recheckIntervalMs) return "proved";
       if ((await provedAt(anonymous)) !== null) return "proved";
       return ageMs < MAX_STALE_MS ? "stale" : "unproved";
@@ -152,7 +162,10 @@ export function accessKey({
 
 const NO_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
-/** Stores a refusal as an ordinary record, under a prefix that no real location can have. */
+/**
+ * Returns the key under which a refusal is stored as an ordinary access record. No real location
+ * can have its prefix.
+ */
 function refusalOf({ location, identity }: TagAccessRequest): AccessRequest {
   return { location: `refused ${location}`, digest: NO_DIGEST, identity };
 }

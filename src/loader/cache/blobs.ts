@@ -29,11 +29,11 @@ export interface BlobOrigin {
    * shared.
    */
   readonly key: string;
-  /** Absent when the source does not state it. */
+  /** The blob's size; absent if the source does not report it. */
   readonly sizeBytes?: number;
   /**
-   * Whether the blob must be downloaded even if it is cached, because access to this origin is not
-   * yet proved. Checked again inside the shared download.
+   * Whether the blob must be downloaded even if it is cached, because the requester's access to
+   * this origin has not been verified yet. Checked again inside the shared download.
    */
   mustDownload(): Promise<boolean>;
   /**
@@ -49,9 +49,9 @@ export interface Download {
   readonly chunks: AsyncIterable<Uint8Array>;
   /** The escaped host that the request was redirected to, or null. */
   readonly redirectedTo: string | null;
-  /** Describes the received content, for digest mismatch errors. */
+  /** Describes the received content, for use in digest mismatch errors. */
   readonly describe?: () => Received;
-  /** Call this once the content has matched the digest. */
+  /** Call this after the content has been verified against the digest. */
   verified(): Promise<void>;
   /** Discards any unread content. Never rejects. */
   discard(): Promise<void>;
@@ -90,7 +90,7 @@ export function createBlobs(
     origin: BlobOrigin,
     scope: RequestScope,
   ): Promise<StoredBlob> {
-    // A required download is treated as a cache miss.
+    // If the origin requires a download, treat the blob as a cache miss.
     const found = (await origin.mustDownload())
       ? null
       : await store.find(digest, scope.signal);
@@ -213,8 +213,8 @@ export function toDownloadError(thrown: unknown, response: Download): unknown {
 }
 
 /**
- * Removes the digest and size of content served by a redirect target, so that a registry cannot use
- * redirects to probe other servers.
+ * Removes the digest and size of a redirect target's content from an error, so that a registry
+ * cannot use redirects to probe other servers.
  */
 export function hideRedirectedContent(
   thrown: unknown,

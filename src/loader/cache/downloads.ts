@@ -15,7 +15,7 @@ import type { UseLog } from "./use-log.js";
 
 const MAX_PER_TENANT = 2;
 /**
- * Above this many concurrent downloads, each tenant is limited to one. Slow downloads therefore
+ * Once this many downloads are running, each tenant is limited to one. Slow downloads therefore
  * never block another tenant.
  */
 const MAX_BUSY = 16;
@@ -29,7 +29,7 @@ export type WithinQuota = (
 /** Schedules the jobs that write a module to the cache: downloads and layer extractions. */
 export interface Downloads {
   /**
-   * Calls `write` in the tenant's turn.
+   * Calls `write` once the tenant has a free download slot.
    * @param expectedBytes cache space to reserve before starting; 0 if unknown
    * @throws LoaderError cache-full, download-queue-full, resolve-cancelled; any error from `write`
    */

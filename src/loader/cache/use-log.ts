@@ -1,11 +1,11 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest, Tenant } from "../../common/ports.js";
 
-/** The last time that a tenant, or the platform, used some content. */
+/** When a tenant, or the platform, last used a digest. */
 export interface DigestUse {
   readonly digest: Digest;
   readonly tenant: Tenant;
-  /** On the monotonic clock. */
+  /** The time of use, on the monotonic clock. */
   readonly atMs: number;
 }
 
@@ -14,7 +14,10 @@ export interface DigestUse {
  * running step needs.
  */
 export interface UseLog {
-  /** @param tenant default: the platform */
+  /**
+   * Records a use of the digest.
+   * @param tenant defaults to the platform
+   */
   used(digest: Digest, tenant?: Tenant): void;
   /** The digests used at or after `atMs` on the monotonic clock. */
   since(atMs: number): Iterable<Digest>;

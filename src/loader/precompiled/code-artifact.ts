@@ -13,8 +13,8 @@ export const CODE_ARTIFACT = "application/vnd.wasmfn.compiled.v1";
 export const STATEMENT = "io.wasmfn.compiled.statement";
 
 /**
- * The artifact annotation with its comma-separated compatibility hashes, used to filter referrer
- * lists.
+ * The annotation that lists an artifact's compatibility hashes, comma-separated. Used to filter
+ * referrer lists.
  */
 export const COMPATIBILITY = "io.wasmfn.compiled.compatibility";
 
@@ -26,7 +26,7 @@ export interface CodeLayer {
   /** The digest of the compressed file. */
   readonly digest: Digest;
   readonly sizeBytes: number;
-  /** The envelope returned by `signStatement`. */
+  /** The DSSE envelope returned by `signStatement`. */
   readonly statement: string;
   readonly compatibilityHash: string;
 }
@@ -39,7 +39,7 @@ export interface CodeArtifact {
   readonly config: { readonly bytes: Uint8Array; readonly digest: Digest };
 }
 
-/** Deterministic: the same layers produce the same OCI manifest. */
+/** Builds the artifact deterministically: the same layers produce the same OCI manifest. */
 export function buildCodeArtifact(
   subject: Pick<Descriptor, "digest" | "mediaType" | "sizeBytes">,
   layers: readonly CodeLayer[],

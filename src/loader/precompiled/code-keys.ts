@@ -53,7 +53,7 @@ export async function watchCodeKeys(
         { file, keys: next.length },
         "reloaded the public keys for precompiled code",
       );
-      // Deferred, because the new keys take effect only after this callback returns.
+      // Defer `onChange`, because the new keys take effect only after this callback returns.
       queueMicrotask(onChange);
     },
     onFailure(thrown) {

@@ -31,8 +31,8 @@ import {
 /** Looks up precompiled code among a module's referrers. */
 export interface CodeFinder {
   /**
-   * Returns the first code that matches a compatibility hash and is signed by a trusted key. Never
-   * rejects.
+   * Returns the first precompiled code that matches a compatibility hash and is signed by a trusted
+   * key. Never rejects.
    * @param subject the digest that the module's reference resolves to
    * @param repositories the repositories to query, in order
    */
@@ -173,7 +173,7 @@ export async function listCode(
         for (const referrer of page) {
           const { artifactType, digest } = referrer;
           hasCode ||= artifactType === CODE_ARTIFACT;
-          // `skopeo sync` drops artifactType from the index under the tag.
+          // `skopeo sync` drops artifactType from the index at the referrers tag.
           if (artifactType === CODE_ARTIFACT || artifactType === null)
             artifacts.set(digest, referrer);
         }

@@ -78,8 +78,8 @@ export async function missingCode<
 }
 
 /**
- * Pushes precompiled code as a referrer of a module. If the referrers API does not list it, adds it
- * to the referrers tag.
+ * Pushes precompiled code as a referrer of a module. If the referrers API does not list the new
+ * artifact, adds it to the index at the referrers tag.
  * @throws LoaderError
  */
 export async function pushCode(
@@ -215,7 +215,7 @@ function entriesIn(bytes: Uint8Array): readonly JsonValue[] {
   try {
     index = JSON.parse(Buffer.from(bytes).toString()) as JsonValue;
   } catch {
-    // Reported below.
+    // Invalid JSON is reported below.
   }
   const list = isJsonObject(index) ? member(index, "manifests") : null;
   if (Array.isArray(list)) return list as readonly JsonValue[];

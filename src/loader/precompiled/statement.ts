@@ -15,7 +15,7 @@ import {
   member,
 } from "../../util/formats/json.js";
 
-/** The signed description of precompiled code. */
+/** Signed metadata that describes one build of precompiled code. */
 export interface CodeStatement {
   /** The digest of the WebAssembly module itself. */
   readonly module: Digest;

@@ -7,8 +7,8 @@ const SCHEME = /^(?<scheme>[a-z][a-z0-9+.-]*):\/\//iu;
 /** A URL parser silently drops or rewrites these characters. */
 const NOT_ALLOWED = /[\s\p{C}\\]/u;
 /**
- * Characters that need no escaping in a path. `+` stays escaped, because some servers treat it as a
- * space.
+ * Percent-encoded characters that need no escaping in a path. `+` stays escaped, because some
+ * servers treat it as a space.
  */
 const NEEDLESSLY_ENCODED = /%(?:24|26|2C|3A|3B|3D|40)/gu;
 
@@ -50,7 +50,7 @@ export function parseHttpUrl(
   return { kind: "ok", value: { href, location } };
 }
 
-/** Checks the raw string. If this finds no problem, `new URL` accepts it. */
+/** Checks the URL's syntax before parsing. `new URL` accepts every string that passes. */
 function findSyntaxProblem(text: string): string | undefined {
   const scheme = SCHEME.exec(text)?.groups?.["scheme"];
   if (scheme === undefined)

@@ -75,7 +75,7 @@ export function parseReference(
   });
 }
 
-/** Checks the raw string before it is split into parts. */
+/** Checks the reference's syntax before it is split into registry, repository, tag and digest. */
 function findSyntaxProblem(text: string): string | undefined {
   if (text.length > MAX_CHARS)
     return `the reference is ${text.length} characters long, at most ${MAX_CHARS} are allowed`;
@@ -154,7 +154,7 @@ function parseRepository(path: string, registry: string): Parsed<string> {
   return ok(repository);
 }
 
-/** @param texts the colon-separated parts after the repository */
+/** @param texts the colon-separated segments after the repository */
 function parseTag(texts: readonly string[]): Parsed<string | null> {
   if (texts.length === 0) return none;
   const text = texts.join(":");

@@ -29,7 +29,7 @@ export function createIsPlainHttp({
   };
 }
 
-/** The default without flags: plain HTTP only for loopback hosts. */
+/** The default when no flags are set: only loopback hosts use plain HTTP. */
 export const plainOnLoopback = createIsPlainHttp({
   insecureHosts: [],
   registryCas: new Map(),

@@ -16,9 +16,11 @@ import {
   member,
 } from "../../util/formats/json.js";
 
-/** The current trust material for signature verification. */
+/**
+ * The current trust material for signature verification: public keys and the Sigstore trusted root.
+ */
 export interface Trust {
-  /** Cache key: the same keys and root produce the same value. */
+  /** A cache key that identifies this set of public keys and trusted root. */
   readonly key: string;
   /** Null if --cosign-key is not set. */
   readonly keys: readonly TrustedKey[] | null;
@@ -138,13 +140,19 @@ function verifyPayload(
     : invalid(OTHER_DIGEST);
 }
 
-/** Reads a field as cosign does with Go's encoding/json: case-insensitively, and the last one wins. */
+/**
+ * Reads a field as cosign does with Go's encoding/json: names are case-insensitive, and the last
+ * duplicate wins.
+ */
 function goField(value: JsonValue, name: string): JsonValue {
   const entries = Object.entries(objectOf(value) ?? {});
   return entries.findLast(([key]) => key.toLowerCase() === name)?.[1] ?? null;
 }
 
-/** Cosign up to 2.5 uses SHA-256 for every key. A KMS key has a fixed hash, which may be any of these. */
+/**
+ * Cosign up to 2.5 uses SHA-256 for every key. A KMS key has a fixed hash algorithm, which may be
+ * any in this list.
+ */
 const HASHES = ["sha256", "sha384", "sha512"];
 
 /** Finds the trusted key that signed these bytes. */

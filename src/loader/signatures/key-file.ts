@@ -19,8 +19,8 @@ export async function readFlagFile(
   maxBytes: number,
 ): Promise<string> {
   const { file, flag } = flagFile;
-  // Cosign accepts the key itself in a variable of the same name. Later messages would print it as
-  // a file name.
+  // Cosign accepts the key itself, not only a path, in an environment variable of the same name.
+  // Refuse that here, or later error messages would print the key as a file name.
   if (file.includes("-----BEGIN"))
     throw refuse(
       "signature-trust-invalid",

@@ -32,17 +32,23 @@ export type SearchResult =
   /** The registry was unavailable or denied access, so more signatures may exist. */
   | { readonly kind: "unavailable"; readonly error: LoaderError };
 
-/** Allows 100 other referrers in addition to the valid signature. */
+/** Enough for a valid signature plus 100 other referrers. */
 const MAX_BUNDLES = 101;
 const MAX_EVIDENCE_BYTES = 256 * 1024;
 const CONCURRENCY = 8;
-/** Cosign appends the new signature to those of the .sig tag, so the last ones are read. */
+/**
+ * Cosign appends a new signature after the existing ones from the .sig tag, so only this many of a
+ * referrer's last layers are read.
+ */
 const MAX_PAYLOADS_PER_REFERRER = 8;
 
 const BUNDLE = "application/vnd.dev.sigstore.bundle.v0.3+json";
 /** Some registries report this type for every artifact with an empty config, including bundles. */
 const EMPTY = "application/vnd.oci.empty.v1+json";
-/** With `--registry-referrers-mode oci-1-1`, the layers of a .sig tag are in a referrer of this type. */
+/**
+ * With `--registry-referrers-mode oci-1-1`, cosign stores .sig-format layers in a referrer of this
+ * type.
+ */
 const COSIGN_SIGNATURE = "application/vnd.dev.cosign.artifact.sig.v1+json";
 const SIMPLE_SIGNING = "application/vnd.dev.cosign.simplesigning.v1+json";
 
@@ -77,8 +83,8 @@ export async function* findEvidence(
 }
 
 /**
- * Fetches the first item alone, because it is usually the valid one, and the rest in concurrent
- * batches.
+ * Fetches the first item on its own, because it is usually the valid signature, and the rest in
+ * concurrent batches.
  */
 async function* inBatches<T>(
   items: readonly T[],
@@ -91,7 +97,10 @@ async function* inBatches<T>(
   }
 }
 
-/** Sort order for referrers, most likely signature first. List metadata affects only the order. */
+/**
+ * Sort order for referrers, most likely signature first. Metadata from the referrers list affects
+ * only the order.
+ */
 function rankOf({ annotations, artifactType }: Referrer): number {
   const predicate = annotations.get("dev.sigstore.bundle.predicateType");
   if (predicate === SIGNATURE_PREDICATE || artifactType === COSIGN_SIGNATURE)
@@ -107,7 +116,7 @@ async function signaturesIn(
   return await attempt(UNREADABLE, async () => {
     const manifest = await readReferrer(repo, digest);
     if (manifest === null) return [invalid(UNREADABLE)];
-    // A signature has one bundle layer, so any further ones are ignored.
+    // A signature has one bundle layer, so any further layers are ignored.
     const layer = manifest.layers.find(({ mediaType }) => mediaType === BUNDLE);
     if (layer === undefined) {
       const payloads = manifest.layers

@@ -59,7 +59,10 @@ const BUDGET_MS = 10_000;
 const MAX_ACCEPTED = 10_000;
 const MAX_REASONS = 5;
 const DAY_MS = 86_400_000;
-/** How long a record without a repository is accepted before the registry is tried again. */
+/**
+ * How long a legacy record, which names no repository, is accepted during an outage before the
+ * registry is tried again.
+ */
 const OUTAGE_RETRY_MS = 300_000;
 
 export function createSignatures(deps: SignaturesDeps): Signatures {
@@ -69,7 +72,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
    * trust material.
    */
   const accepted = new LRUCache<string, number>({ max: MAX_ACCEPTED });
-  /** When a record without a repository was accepted during an outage, by the same key. */
+  /** When each legacy record was accepted during an outage. Uses the same keys as `accepted`. */
   const acceptedInOutage = new LRUCache<string, number>({ max: MAX_ACCEPTED });
   const flights = createSingleFlight<undefined>(
     { budgetMs: BUDGET_MS, failureTtlMs: FAILURE_TTL_MS },
@@ -147,9 +150,9 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   }
 
   /**
-   * Falls back to a record from an earlier release, which names no repository. It is accepted only
-   * during an outage, and only until the repository has responded once. The caller still has to
-   * prove that the repository served the module.
+   * Falls back to a legacy record: one written by an earlier release, which names no repository. It
+   * is accepted only during an outage, and only until the repository has responded once. The caller
+   * still has to verify that the repository served the module.
    */
   async function hasValidLegacyRecord(
     target: SignatureCheck,
@@ -243,7 +246,8 @@ function refusalFor(
 }
 
 /**
- * In order of precedence: an unavailable repository may have the signature that the others lack.
+ * Error codes in order of precedence. An unavailable repository ranks first, because it may have
+ * the signature that the other repositories lack.
  */
 const CODES = [
   "signature-unchecked",

@@ -23,8 +23,8 @@ export interface TrustFiles {
 const MAX_ROOT_BYTES = 1024 * 1024;
 
 /**
- * Reads the files and reloads them when they change. An invalid update keeps the last valid
- * version.
+ * Reads the key and trusted root files, and reloads them when they change. After an invalid update,
+ * the last valid version stays in use.
  * @throws LoaderError signature-trust-invalid
  */
 export async function watchTrust(
@@ -60,7 +60,7 @@ export async function watchTrust(
 }
 
 /**
- * Reads the files once.
+ * Reads the key and trusted root files once.
  * @throws LoaderError signature-trust-invalid; the message never includes file contents
  */
 export async function readTrust({ keys, root }: TrustFiles): Promise<Trust> {

@@ -259,8 +259,8 @@ function keyOf({ url, digest }: Target): string {
 }
 
 /**
- * The proof location for a redirected download. It cannot collide with a URL, which never contains
- * a space.
+ * The location under which access is recorded for a redirected download. It cannot collide with a
+ * URL, which never contains a space.
  */
 function redirectedLocation({ href }: HttpUrl): string {
   return `${href} redirected`;

@@ -18,7 +18,7 @@ import { detachedScope } from "../../common/request-scope.js";
 import { createLogOnce } from "../../util/log-once.js";
 
 export interface MirroredModulesDeps {
-  /** Resolves a source at the registry that it names. */
+  /** Resolves a source at the registry in its reference, without mirror lookup. */
   readonly modules: OciModules;
   /**
    * Like `modules`, but never falls back to a tag's last known digest, because the upstream
@@ -37,8 +37,8 @@ const MAX_SKIPPED = 2_000;
 
 /**
  * Resolves modules at their registry's mirror first. A mirror is a separate location with its own
- * access proofs, and is accessed with the runtime's own credential for it. The result keeps the
- * reference that the step specified.
+ * access records, and is accessed with the runtime's own credential for that mirror. The result
+ * keeps the reference that the step specified.
  */
 export function createMirroredModules(
   options: MirrorOptions,

@@ -199,7 +199,7 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
     return found.unpacked;
   }
 
-  /** Proves that the puller may access a layer, downloading it if necessary. */
+  /** Verifies that the requester may pull a layer, by downloading it if necessary. */
   async function proveLayerAccess(
     layer: Layer,
     puller: Puller,
@@ -275,7 +275,10 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
   };
 }
 
-/** Fails before any request: a missing credential must not fall back to anonymous access. */
+/**
+ * Looks up the step's pull credential. Throws before any request if it is missing, because a
+ * missing credential must not fall back to anonymous access.
+ */
 function stepCredential(
   name: string,
   credentialOf: CredentialReader,

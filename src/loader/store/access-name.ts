@@ -2,7 +2,7 @@ import { createHmac, scrypt } from "node:crypto";
 import { LRUCache } from "lru-cache";
 import type { Digest } from "../../common/ports.js";
 
-/** Identifies an access proof: a location served a digest to an identity. */
+/** The key of an access record, which states that a location served a digest to an identity. */
 export interface AccessKey {
   /** A canonical repository location, or a full URL whose query string may be a secret. */
   readonly location: string;
@@ -55,7 +55,7 @@ export function createAccessName(salt: Uint8Array): AccessName {
       Buffer.from(digest),
       identityBytes,
     ]) {
-      // Length prefixes keep the boundaries between the parts unambiguous.
+      // Length prefixes keep the boundaries between the key's fields unambiguous.
       const length = Buffer.alloc(8);
       length.writeBigUInt64BE(BigInt(part.length));
       hmac.update(length).update(part);

@@ -20,7 +20,7 @@ export function openSalt(directory: string): Buffer {
   try {
     writeFileAtomicSync(filePath, randomBytes(SALT_BYTES), { exclusive: true });
   } catch (error) {
-    // Another process created it first.
+    // EEXIST means that another process created the salt first.
     if (errnoOf(error) !== "EEXIST") throw error;
   }
   const made = readSalt(filePath);

@@ -15,11 +15,11 @@ import { tidyStore } from "./tidy-store.js";
 
 /** Persists when a location last served a digest to an identity. */
 export interface AccessStore {
-  /** Unix time in ms, or null if there is no valid record. */
+  /** When access was last verified, as Unix time in ms, or null if there is no valid record. */
   provedAt(key: AccessKey): Promise<number | null>;
   /**
-   * Ignores a time earlier than the one that this process already has. If the write fails, the
-   * record is kept only in memory.
+   * Records a successful access. Ignores a time earlier than the one already cached in this
+   * process. If the write fails, the record is kept only in memory.
    */
   record(key: AccessKey, atMs: number): Promise<void>;
   /** Deletes the record. */
@@ -61,8 +61,8 @@ export function createAccessStore(
   }
 
   /**
-   * Returns null on failure. The store then works only in memory, because no other process could
-   * derive the file names.
+   * Opens the salt, or returns null on failure. The store then works only in memory, because no
+   * other process could derive the file names.
    */
   function attemptSalt(): Buffer | null {
     try {

@@ -256,10 +256,13 @@ function unwritable(reason: string, cause: unknown): LoaderError {
 }
 
 function ignore(): void {
-  // The content is not needed.
+  // Discard the content; only the verification result is needed.
 }
 
-/** Aborting stops only the wait. The work is short, and other callers may share it. */
+/**
+ * Waits for `work`. Aborting stops only the wait, because the work is short and other callers may
+ * share it.
+ */
 function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
   return new Promise((resolve, reject) => {
     const onAbort = (): void => {

@@ -12,7 +12,7 @@ const OTHERS_WRITE_BITS = 0o022;
  * Returns the absolute path of `<cacheDir>/<name>`, creating it and its parents if necessary.
  *
  * The directory must be owned by this user and private, because anyone who can write to it could
- * forge tag resolutions and access proofs. It need not be writable: a warm cache on a read-only
+ * forge tag resolutions and access records. It need not be writable: a warm cache on a read-only
  * volume is still useful.
  * @throws LoaderError cache-unwritable
  */
@@ -32,7 +32,10 @@ export function openCacheDir(cacheDir: string, name: string): string {
   return directory;
 }
 
-/** The parent's owner could replace the directory, so only this user and root are accepted. */
+/**
+ * Requires `cacheDir` to be owned by this user or root, because its owner could replace its
+ * subdirectories.
+ */
 function checkOwner(cacheDir: string): void {
   const { uid } = attempt(
     () => statSync(cacheDir),
@@ -48,7 +51,8 @@ function makePrivate(directory: string, mode: number): void {
     chmodSync(directory, PRIVATE_MODE);
   } catch (cause) {
     const errno = errnoOf(cause);
-    // On a read-only mount, it is enough that other users cannot write through another mount.
+    // The mode cannot be changed on a read-only mount. Accept the directory if other users could
+    // not write to it through another mount.
     if (errno === "EROFS" && (mode & OTHERS_WRITE_BITS) === 0) return;
     const reason = `is accessible to other users and its mode cannot be changed (${errno})`;
     throw cannotOpen(directory, reason, cause);

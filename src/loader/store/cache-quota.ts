@@ -18,7 +18,10 @@ import {
   type SweeperOptions,
 } from "./sweeper.js";
 
-/** Other replicas may write to the same volume, and a compile may write more than it reserved. */
+/**
+ * How often to rescan the cache size. Other replicas may write to the same volume, and a compile
+ * may write more than it reserved.
+ */
 const RESCAN_AFTER_MS = 10_000;
 /**
  * The placeholder tenant for files used by an earlier process or another replica. It is not a valid

@@ -25,8 +25,8 @@ const MIN_BYTES = 1024 * 1024;
 const SECOND_NS = 1_000_000_000n;
 
 /**
- * Opens `<cacheDir>/refs`. These records share the directory with tag pointers and are swept with
- * them.
+ * Opens `<cacheDir>/refs`. File digest records share that directory with cached tag resolutions and
+ * are swept with them.
  * @param key HMAC key for the records. Compiled code is looked up by digest, so a forged record
  * would run a different module.
  * @throws LoaderError cache-unwritable if the directory cannot be opened
@@ -82,8 +82,8 @@ function isCacheable({ ctimeNs, size }: BigIntStats): boolean {
 }
 
 /**
- * Uses the same name format as tag pointers. Processes with different keys do not overwrite each
- * other's records.
+ * Uses the same file name format as cached tag resolutions. Processes with different keys do not
+ * overwrite each other's records.
  */
 function fileNameOf(state: string, key: Uint8Array): string {
   const hmac = createHmac("sha256", key);

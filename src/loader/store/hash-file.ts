@@ -59,7 +59,7 @@ export async function hashFile(
 /** The stat fields that change when a file is modified or replaced. */
 const STATE = ["dev", "ino", "size", "mtimeNs", "ctimeNs"] as const;
 
-/** A key that identifies one state of one file. */
+/** A cache key that changes whenever the file is modified or replaced. */
 export function fileStateKey(stats: BigIntStats): string {
   return STATE.map((name) => stats[name]).join(":");
 }
@@ -89,7 +89,8 @@ async function hashContent(
 
 function openOrReadFailed(cause: unknown, stats: BigIntStats): HashResult {
   const errno = errnoOf(cause);
-  // `lstat` just found a regular file, so it has been removed or replaced by a link.
+  // `lstat` just found a regular file here, so these errors mean that it was removed or replaced by
+  // a link.
   if (errno === "ENOENT" || errno === "ELOOP") return CHANGED;
   const why = errno === "EACCES" ? `: ${describePermissions(stats)}` : "";
   const reason = `the file cannot be read (${errno})${why}`;

@@ -10,7 +10,7 @@ import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
 import { tidyStore } from "./tidy-store.js";
 
-/** A tag's last resolved digest. */
+/** A cached tag resolution: the digest that a tag last resolved to. */
 export interface Pointer {
   readonly digest: Digest;
   /** Unix time in ms. */

@@ -22,13 +22,18 @@ export interface SignedSubject {
 }
 
 /**
- * Caches signatures that were valid once. The records are not trusted: each signature is verified
- * again.
+ * Caches signatures that passed verification earlier. The records are not trusted: each signature
+ * is verified again.
  */
 export interface SignatureStore {
-  /** Newest first; null if there is no readable record. Never rejects. */
+  /**
+   * Returns the stored signatures, newest first, or null if there is no readable record. Never
+   * rejects.
+   */
   read(subject: SignedSubject): Promise<readonly Evidence[] | null>;
-  /** Adds a signature, or with null only creates the record. Never rejects. */
+  /**
+   * Adds a signature to the record. If `evidence` is null, only creates the record. Never rejects.
+   */
   keep(subject: SignedSubject, evidence: Evidence | null): Promise<void>;
   /** Marks a record as in use, so that it is not removed. Never rejects. */
   touch(subject: SignedSubject): Promise<void>;

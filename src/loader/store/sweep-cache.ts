@@ -38,7 +38,7 @@ export interface SweepOptions {
 /** Space that a sweep must free below `maxBytes`, even if it has to evict files that are in use. */
 export interface RequiredSpace {
   readonly bytes: number;
-  /** Returns the remaining files that may be evicted, in eviction order. */
+  /** Selects which of the remaining files may be evicted, in eviction order. */
   readonly evictInUse: (files: readonly FoundFile[]) => readonly FoundFile[];
 }
 
@@ -145,7 +145,8 @@ export async function sweepCache(
   async function filesOfVersion(
     swept: SweptDirectory,
   ): Promise<readonly FoundFile[]> {
-    // Read the directory's time first, because removing leftovers updates it.
+    // Read the directory's modification time first, because removing leftover temporary files
+    // updates it.
     const stats = await statsOf(swept.directory, logger);
     const current = options.currentCompiledDir;
     const isCurrent =
@@ -163,7 +164,7 @@ export async function sweepCache(
     return remaining;
   }
 
-  /** Returns the files that remain. */
+  /** Evicts files to meet the size limit, and returns the files that remain. */
   async function makeRoom(
     files: readonly FoundFile[],
   ): Promise<readonly FoundFile[]> {
@@ -188,7 +189,10 @@ export async function sweepCache(
     return remaining;
   }
 
-  /** Returns the files that remain. Evicts nothing if the new file would not fit anyway. */
+  /**
+   * Evicts in-use files, and returns the files that remain. Evicts nothing if the new file would
+   * not fit anyway.
+   */
   async function evictInUse(
     files: readonly FoundFile[],
     surplusBytes: number,

@@ -108,8 +108,8 @@ export async function sweepOnce(
         clock,
         logger,
       );
-    // Skip records when freeing space: a download is waiting, and records do not count towards the
-    // limit.
+    // Skip access records and tag resolutions when freeing space: a download is waiting, and they
+    // do not count towards the limit.
     for (const name of room ? [] : ["access", "refs"])
       await sweepRecords(path.join(cacheDir, name), logger);
     for (const kind of ["blob", "compiled-disk"] as const) {
@@ -126,7 +126,8 @@ export async function sweepOnce(
 }
 
 /**
- * The file name prefix shared by all files of one module, given its digest or one of those names.
+ * Returns the file name prefix shared by all files of one module, given its digest or one of its
+ * file names.
  */
 export function namePrefixOf(digestOrName: string): string {
   return digestOrName.slice(0, NAME_CHARS).replace(":", "-");
@@ -137,7 +138,7 @@ const UNBOUNDED = 0;
 const NAME_CHARS = "sha256-".length + 64;
 
 /**
- * Tag pointers and access proofs are small, but any tenant can create them by naming new
+ * Cached tag resolutions and access records are small, but any tenant can create more by using new
  * references.
  */
 const MAX_RECORDS = 20_000;

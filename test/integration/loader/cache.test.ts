@@ -35,7 +35,8 @@ describe("integration/loader/cache", () => {
   let registry: ScriptedRegistry;
   let moduleDir: string;
 
-  // Written up front, so that the file is old enough when its tests run.
+  // Write the large module up front, so that it is old enough for its digest to be stored when the
+  // tests run.
   beforeAll(async () => {
     moduleDir = await mkdtemp(join(tmpdir(), "cache-modules-"));
     await writeFile(join(moduleDir, "large.wasm"), padded(2));
@@ -71,7 +72,7 @@ describe("integration/loader/cache", () => {
 
   async function start(...flags: readonly string[]): Promise<Program> {
     const keyFile = join(programs.dir(), "key");
-    // All servers in a test share one key.
+    // All servers in a test share one artifact key.
     await writeFile(keyFile, "hunter2".padEnd(32), { flag: "wx" }).catch(
       () => null,
     );
@@ -193,7 +194,7 @@ describe("integration/loader/cache", () => {
     const module = registry.addModule(REPOSITORY, { wasm: padded(2) });
     const first = await start();
     await first.call(step(module));
-    // An unused file that the sweep always removes, so that it logs when it is done.
+    // Add an unused file for the sweep to remove, so that the sweep always logs its completion.
     await writeFile(join(blobsDir(), fileNameOf(UNUSED)), "unused");
     await ageAll();
     // Eviction depends on the last use, not on the download time.

@@ -13,7 +13,7 @@ import {
   type RunFunctionResponse,
 } from "../../../src/gen/run_function_pb.js";
 
-/** The parts of a Composition step and its XR that make up a request. */
+/** The fields of a Composition step and its XR from which a request is built. */
 export interface Step {
   readonly module: JsonObject;
   readonly compositionPolicy?: string;

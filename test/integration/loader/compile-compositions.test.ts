@@ -111,7 +111,7 @@ describe.skipIf(missingTool("docker-registry"))(
       expect(server.lines("compiled")).toEqual([]);
     });
 
-    it("compiles the module of expectedDigest after its tag has moved", async () => {
+    it("compiles the module that expectedDigest identifies after its tag has moved", async () => {
       const pinned = await push("moved");
       const [tag, digest] = pinned.split("@");
       await push("moved", "newer");

@@ -175,7 +175,7 @@ describe.skipIf(!haveDockerRegistry())(
       });
     }
 
-    it("is used by servers with empty caches instead of compiling", async () => {
+    it("a server with an empty cache uses precompiled code instead of compiling", async () => {
       const ref = await pushOriginal();
       for (const cacheDir of ["a", "b"]) {
         const program = await startTrusting("--cache-dir", at(cacheDir));
@@ -187,7 +187,7 @@ describe.skipIf(!haveDockerRegistry())(
       }
     });
 
-    it("is compiled once for several repositories, and again if the local copy is corrupt", async () => {
+    it("compiles once when pushing to several repositories, and again if the local copy is corrupt", async () => {
       const env = { XDG_CACHE_HOME: at("cache-home") };
       const publish = async (repository: string) => {
         const { code, stderr, stdout } = await runIn(
@@ -214,7 +214,7 @@ describe.skipIf(!haveDockerRegistry())(
       expect(await publish("third")).toMatchObject({ wasCompiled: true });
     });
 
-    it("is published only once for an existing module", async () => {
+    it("publishes precompiled code only once for an existing module", async () => {
       const target = `${registry.authority}/later:v1`;
       const ref = await copy("later", false);
       const compile = () =>
@@ -235,7 +235,7 @@ describe.skipIf(!haveDockerRegistry())(
       expect(await call(await startTrusting(), ref)).toEqual([GREETING]);
     });
 
-    it("is added without removing the module's other referrers", async () => {
+    it("adds precompiled code without removing the module's other referrers", async () => {
       const ref = await copy("shared", false);
       const digest = ref.split("@")[1] ?? "";
       const theirs = {
@@ -257,17 +257,17 @@ describe.skipIf(!haveDockerRegistry())(
 
     const refused = [
       {
-        name: "none is published",
+        name: "no precompiled code is published",
         prepare: () => copy("none", false),
         line: NONE,
       },
       {
-        name: "it is signed by an untrusted key",
+        name: "the precompiled code is signed by an untrusted key",
         prepare: () => push("untrusted", "untrusted.pem"),
         line: REFUSED,
       },
       {
-        name: "it is for another runtime",
+        name: "the precompiled code is for another runtime",
         prepare: async () => {
           const ref = await copy("versions");
           await change(ref, (manifest) => {
@@ -280,7 +280,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: NONE,
       },
       {
-        name: "its statement was re-signed by an untrusted key",
+        name: "the code's statement was re-signed by an untrusted key",
         prepare: async () => {
           const ref = await copy("changed");
           await change(ref, (manifest) => {
@@ -291,7 +291,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: REFUSED,
       },
       {
-        name: "its content does not match the signed digest",
+        name: "the code does not match the signed digest",
         prepare: async () => {
           const ref = await copy("bytes");
           await change(ref, (manifest) => {
@@ -303,7 +303,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: REFUSED,
       },
       {
-        name: "its statement specifies the wrong module kind",
+        name: "the code's statement specifies the wrong module kind",
         prepare: async () => {
           const ref = await copy("kinds");
           await change(ref, (manifest) => {
@@ -314,7 +314,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: REFUSED,
       },
       {
-        name: "its statement is for another module",
+        name: "the code's statement is for another module",
         prepare: async () => {
           const ref = await copy("modules");
           await change(ref, (manifest) => {
@@ -327,7 +327,7 @@ describe.skipIf(!haveDockerRegistry())(
       },
     ];
     it.each(refused)(
-      "is skipped, and the module compiled locally, when $name",
+      "compiles the module locally when $name",
       async ({ line, prepare }) => {
         const ref = await prepare();
         const program = await startTrusting();
@@ -341,7 +341,7 @@ describe.skipIf(!haveDockerRegistry())(
       },
     );
 
-    it("is removed from memory and disk when its key is no longer trusted", async () => {
+    it("removes precompiled code from memory and disk when its key is no longer trusted", async () => {
       const ref = await pushOriginal();
       const program = await startTrusting();
       expect(await call(program, ref)).toEqual([GREETING]);
@@ -360,7 +360,7 @@ describe.skipIf(!haveDockerRegistry())(
       expect(program.lines("compiled")).toHaveLength(1);
     });
 
-    it("is not loaded from disk after a restart without --compiled-code-public-key", async () => {
+    it("does not load precompiled code from disk after a restart without --compiled-code-public-key", async () => {
       const ref = await pushOriginal();
       const flags = ["--trust-cache-dir"];
       const before = await startTrusting(...flags);

@@ -168,7 +168,7 @@ describe("integration/loader/http", () => {
     expect(paths()).toEqual([]);
   });
 
-  it("applies the same policy to redirect targets", async () => {
+  it("applies the composition policy to redirect targets", async () => {
     redirects.set(`${root}/modules/moved.wasm`, urlOf("/private/hello.wasm"));
     const moved = source(
       "/modules/moved.wasm",
@@ -179,8 +179,8 @@ describe("integration/loader/http", () => {
 
     expect(await runFromXr(moved, "/modules")).toBe(refused);
     expect(paths()).toEqual(["/modules/moved.wasm"]);
-    // A request that may follow the redirect succeeds, and caching its download does not help the
-    // others.
+    // A request whose policy permits the redirect succeeds. Stricter policies still refuse the
+    // cached download.
     expect(await runFromXr(moved, "/modules", "/private")).toBe("hello world");
     expect(await runFromXr(moved, "/modules")).toBe(refused);
     expect(await runFromInput(moved)).toBe("hello world");

@@ -136,7 +136,8 @@ interface Child {
 function spawnProgram([command = "", ...args]: readonly string[]): Child {
   const child: ChildProcess = spawn(command, args, {
     stdio: ["ignore", "ignore", "pipe"],
-    // Do not inherit flag variables or a Docker config from the user who runs the tests.
+    // Do not inherit configuration environment variables or a Docker config from the user who runs
+    // the tests.
     env: { PATH: process.env["PATH"] },
   });
   let stderr = "";

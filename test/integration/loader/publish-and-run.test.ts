@@ -108,7 +108,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
     it("runs a private module with the exact commands and step from the documentation", async () => {
       const { digest } = await push("v1/hello", "documented");
       const ref = `${registry.authority}/example/greeter@${digest}`;
-      // Substitute the values that a reader would: the registry, the login and the digest.
+      // Fill in the documentation's placeholders: the registry, the login and the digest.
       const { step, secret } = privateRegistryOf(
         DOC.replaceAll("ghcr.io/example/greeter@sha256:2f1d…", ref)
           .replaceAll("ghcr.io", registry.authority)

@@ -28,7 +28,7 @@ export interface Publisher {
   close(): Promise<void>;
 }
 
-/** Its methods reject if the registry returns an error status. */
+/** The publisher's methods reject if the registry returns an error status. */
 export function createPublisher({
   authority,
   caPem,

@@ -78,7 +78,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       const policyFile = join(programs.dir(), "policy.cedar");
       const keyFile = join(programs.dir(), "key");
       await writeFile(policyFile, "permit (principal, action, resource);");
-      // All servers in a test share one key.
+      // All servers in a test share one artifact key.
       await writeFile(keyFile, "hunter2".padEnd(32), { flag: "wx" }).catch(
         () => null,
       );

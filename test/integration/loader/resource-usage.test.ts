@@ -39,7 +39,7 @@ describe("integration/loader/resource-usage", () => {
     const keyFile = join(programs.dir(), "key");
     await mkdir(moduleDir, { recursive: true });
     await writeFile(join(moduleDir, "hello.wasm"), await guest("v1/hello"));
-    // All servers in a test share one key.
+    // All servers in a test share one artifact key.
     await writeFile(keyFile, "hunter2".padEnd(32), { flag: "wx" }).catch(
       () => null,
     );
@@ -106,7 +106,7 @@ describe("integration/loader/resource-usage", () => {
     await registry.stop();
 
     const program = await start();
-    // Warm up, so that files that every call needs are already read.
+    // Warm up first, so that the measurement excludes files that any first call reads.
     await program.call({ module: { type: "Path", path: "hello.wasm" } });
     const before = bytesReadBy(program.pid);
     const { messages } = await program.call(step);

@@ -159,7 +159,7 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     expect((await program.call(moduleOf("p256"))).messages).toEqual([GREETING]);
   });
 
-  it("accepts a legacy record during an outage only for a repository that served the module", async () => {
+  it("accepts a legacy signature record during an outage only for a repository that served the module", async () => {
     const own = await startDockerRegistry();
     onTestFinished(() => own.stop());
     const repository = signed.get("p256");
@@ -188,7 +188,7 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
     ]);
   });
 
-  it("validate --resolve applies the same signature checks", async () => {
+  it("validate --resolve applies the same signature checks as the server", async () => {
     const key = ["--cosign-key", keyFile(keyOf("p256"))];
     const validate = async (name: string) => {
       const file = join(programs.dir(), "input.json");

@@ -60,7 +60,7 @@ describe("tenants", () => {
     expect(results).toEqual(Array(300).fill(HELLO));
   });
 
-  it("lets four calls wait for a slow download, and gives the rest a stable, retryable result", async () => {
+  it("lets four calls wait for a slow download, and returns a stable, retryable result to the other calls", async () => {
     const { gate, release } = createGate();
     const wasm = await guest("v1/hello");
     // Send the first byte immediately, so that the registry is not treated as unreachable.
@@ -132,7 +132,7 @@ describe("tenants", () => {
     ).toHaveLength(1);
   });
 
-  it("stays within --max-cache-size when a tenant cycles through large modules, without evicting another tenant's", async () => {
+  it("stays within --max-cache-size when a tenant cycles through large modules, without evicting another tenant's modules", async () => {
     const program = await programs.start([
       "--max-cache-size=32",
       "--no-enable-memory-cache",
@@ -159,7 +159,7 @@ describe("tenants", () => {
     { stage: "download", sizeMiB: 9, downloads: 0 },
     { stage: "compile", sizeMiB: 3, downloads: 1 },
   ])(
-    "refuses a module that cannot fit in the cache before its $stage",
+    "refuses a module that cannot fit in the cache before the $stage starts",
     async ({ sizeMiB, downloads }) => {
       const program = await programs.start(["--max-cache-size=8"]);
 

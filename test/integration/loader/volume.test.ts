@@ -24,8 +24,8 @@ const FALLBACK_USED =
   "cannot write to the cache directory, artifacts go to a temporary one";
 
 /**
- * Runs as the pod's user. It keeps read access to all files, because the checkout and Node may be
- * readable only by root.
+ * A wrapper command that runs the server as the pod's user. The server keeps read access to all
+ * files, because the checkout and Node may be readable only by root.
  */
 const AS_POD = [
   ...["setpriv", `--reuid=${ID}`, `--regid=${ID}`, `--groups=${ID}`],

@@ -72,7 +72,7 @@ describe("integration/loader/warm", () => {
     const warm = program.lines("module is warm").map(({ module }) => module);
     // The modules can finish loading in any order.
     expect(warm.sort()).toEqual([`OCI ${pinned}`, "Path hello.wasm"]);
-    // Both were loaded during warm-up, and not again for the calls.
+    // Both modules were loaded during warm-up, and not again for the calls.
     expect(program.lines("module loaded")).toHaveLength(2);
   });
 

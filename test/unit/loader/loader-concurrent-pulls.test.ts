@@ -114,7 +114,7 @@ describe("loader: concurrent pulls", () => {
     expect(alice.bytes).toEqual(WASM);
     expect(mallory.code).toBe("registry-auth-failed");
     expect(mallory.message).not.toContain("sha256:");
-    // Mallory's pull was refused at the tag, before any blob request.
+    // Mallory's pull was refused during tag resolution, before any blob request.
     const blobs = requestKinds(registry).filter((each) =>
       each.endsWith(" blobs"),
     );

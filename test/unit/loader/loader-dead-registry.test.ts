@@ -120,7 +120,7 @@ describe("loader: an unavailable registry", () => {
     return { source, digest };
   }
 
-  it("rechecks a credential's access to cached content at most once a minute", async () => {
+  it("rechecks a credential's access to cached content at most once a minute during the outage", async () => {
     const { source } = publish();
     const loading = rig.loader();
     await pull(loading, source, credentialOf());
@@ -145,7 +145,7 @@ describe("loader: an unavailable registry", () => {
     expect([checks(), warnings()]).toEqual([2, 2]);
   });
 
-  it("fails a repeated pull of a pinned image without a request for 5 s", async () => {
+  it("fails fast for 5 s when a failed pull of a pinned image is repeated", async () => {
     const { source } = publish();
     const loading = rig.loader();
     let isDown = true;
@@ -167,7 +167,7 @@ describe("loader: an unavailable registry", () => {
     expect((await pull(loading, source, credentialOf())).bytes).toEqual(WASM);
   });
 
-  it("fails pulls from all its repositories without a request for 5 s after a connection failure", async () => {
+  it("fails fast for 5 s for all of the registry's repositories after a connection failure", async () => {
     const sources = ["a/b", "c/d"].map((repository) => {
       const { manifestDigest } = registry.addModule(repository, { wasm: WASM });
       return pinned(`${registry.authority}/${repository}`, manifestDigest);

@@ -10,7 +10,7 @@ import {
 } from "./oci/tag-world.js";
 
 describe("loader: cache integrity", () => {
-  it("downloads a modified module again, and refuses it while offline", async () => {
+  it("downloads a module again if its cached file was modified, and refuses it while offline", async () => {
     const world = await openTagWorld();
     const { layerDigest, manifestDigest } = world.publish("one");
     await world.open().load();
@@ -32,7 +32,7 @@ describe("loader: cache integrity", () => {
     ]);
   });
 
-  it("downloads a swapped OCI manifest again, and refuses it while offline", async () => {
+  it("downloads an OCI manifest again if its cached file was swapped, and refuses it while offline", async () => {
     const world = await openTagWorld();
     const { manifestDigest: other } = world.publish("evil");
     await world.open().load();
@@ -98,7 +98,7 @@ describe("loader: cache integrity", () => {
     expect(Object.keys(world.cached()).join()).not.toContain("blobs/");
   });
 
-  it("pulls successfully and warns once when a tag pointer cannot be written", async () => {
+  it("pulls successfully and warns once when a tag resolution cannot be written to disk", async () => {
     const world = await openTagWorld();
     world.publish("one");
     const loader = world.open();

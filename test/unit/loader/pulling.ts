@@ -19,7 +19,7 @@ import { digestOf } from "./store/store-content.js";
 
 export const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 
-/** One test's registries, loaders and cache directory. */
+/** A test fixture that holds one test's registries, loaders and cache directory. */
 export interface Rig {
   readonly cacheDir: string;
   registry(

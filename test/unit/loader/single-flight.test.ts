@@ -184,7 +184,7 @@ describe("loader/single-flight", () => {
     expect(await other).toBe("result");
   });
 
-  it("also caches an AdmissionError", async () => {
+  it("caches an AdmissionError failure", async () => {
     const refusal = new AdmissionError("pull-refused", "not permitted");
     const { share, works } = flights({ failureTtlMs: 5_000 });
 
@@ -212,7 +212,7 @@ describe("loader/single-flight", () => {
     expect(works).toHaveLength(2);
   });
 
-  it("causes no unhandled rejection when work fails after all callers have left", async () => {
+  it("causes no unhandled rejection when work fails after all callers have stopped waiting", async () => {
     const { share, works, clock } = flights();
 
     await expect(share("a", within(clock, 0))).rejects.toThrow("still being");

@@ -99,26 +99,29 @@ describe("loader: a failure has the same message on every call and replica", () 
     { kind: "digest", path: "/manifests/" },
     { kind: "digest", path: "/blobs/" },
     { kind: "url", path: "/m.wasm" },
-  ] as const)("source $kind, $path", ({ kind, path }) => {
-    it.each(Object.entries(FAILURES))(
-      "responds with %s",
-      async (_name, respond) => {
-        const source = publish()[kind];
-        let id = "1";
-        registry.intercept((request) =>
-          request.path.includes(path) ? respond(id) : "pass",
-        );
+  ] as const)(
+    "for source kind $kind, when requests to $path fail",
+    ({ kind, path }) => {
+      it.each(Object.entries(FAILURES))(
+        "keeps the same message when the server responds with %s",
+        async (_name, respond) => {
+          const source = publish()[kind];
+          let id = "1";
+          registry.intercept((request) =>
+            request.path.includes(path) ? respond(id) : "pass",
+          );
 
-        const first = await failureOf(pull(newReplica(), source));
-        id = "234";
-        const second = await failureOf(pull(newReplica(), source));
+          const first = await failureOf(pull(newReplica(), source));
+          id = "234";
+          const second = await failureOf(pull(newReplica(), source));
 
-        expect(second.message).toBe(first.message);
-      },
-    );
-  });
+          expect(second.message).toBe(first.message);
+        },
+      );
+    },
+  );
 
-  it("puts the token server's request ID in the detail", async () => {
+  it("puts the token server's request ID in the error detail, not the message", async () => {
     const { tag } = publish();
     registry.requireBearer(null);
     registry.intercept(({ path }) =>
@@ -131,7 +134,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     expect(detail).toContain("CorrelationId: 4711");
   });
 
-  it("does not change when the circuit breaker opens", async () => {
+  it("keeps the same message when the circuit breaker opens", async () => {
     const { url } = publish();
     const replica = newReplica();
     await registry.stop();
@@ -147,7 +150,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     expect(second.message).toBe(first.message);
   });
 
-  it("does not depend on the age or presence of an earlier tag resolution", async () => {
+  it("keeps the same message regardless of the age or presence of an earlier tag resolution", async () => {
     const { tag } = publish();
     const warm = newReplica();
     await pull(warm, tag);
@@ -180,7 +183,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     expect(cached.message).toBe(cold.message);
   });
 
-  it("does not depend on whether a pinned layer's manifest is cached", async () => {
+  it("keeps the same message for a reference pinned to a layer digest, whether or not its image's manifest is cached", async () => {
     const { digest } = publish();
     const warm = newReplica();
     await pull(warm, digest);
@@ -192,7 +195,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     expect(cached.message).toBe(cold.message);
   });
 
-  it("also applies to the stale tag warning", async () => {
+  it("keeps the stale tag warning's text the same as the cached resolution ages", async () => {
     const { tag } = publish();
     const replica = newReplica();
     await pull(replica, tag);

@@ -22,7 +22,7 @@ export interface DigestCache {
     stats: BigIntStats,
     scope: RequestScope,
   ): Promise<HashResult>;
-  /** Whether the digest for this file state is cached. */
+  /** Whether a digest is cached for a file with this `lstat` result. */
   has(stats: BigIntStats): boolean;
 }
 

@@ -33,11 +33,12 @@ interface Entry {
 /**
  * Creates a cache of up to 1024 paths.
  *
- * An entry is valid while its path reaches the same, unchanged file. That check detects a
- * retargeted link, a new release, and a replaced or removed file. It misses a path that reaches the
- * same file by another route: a renamed parent directory, or a link retargeted to a hard link
- * outside --module-dir. The bytes are then still the admitted ones, and readers verify their
- * digest. Only the cached file path can be out of date, so entries expire after one second.
+ * An entry is valid while its path resolves to the same, unchanged file. That check detects a
+ * retargeted link, a new release, and a replaced or removed file. It does not detect a path that
+ * now resolves to the same file differently: through a renamed parent directory, or a link
+ * retargeted to a hard link outside --module-dir. In that case the content is still the content
+ * that was admitted, and readers verify its digest. Only the cached file path can be out of date,
+ * so entries expire after one second.
  */
 export function createPathCache(clock: Clock): PathCache {
   const known = new LRUCache<string, Entry>({ max: MAX_ENTRIES });

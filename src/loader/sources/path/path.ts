@@ -75,7 +75,7 @@ export function createPathSource(
   };
 }
 
-/** Creates an error about one file from a code and a reason. */
+/** Creates a LoaderError for the requested file from an error code and a reason. */
 type Refuse = (
   code: LoaderErrorCode,
   reason: string,

@@ -63,13 +63,13 @@ describe("loader/cache/access-checks", () => {
     clock = manualClock();
   });
 
-  /** Opens the proofs on the same directory; a second call simulates a restart. */
+  /** Opens the access check cache on the test's directory; a second call simulates a restart. */
   function open() {
     const store = createAccessStore(dir, clock, recordingLogger().logger);
     return createAccessProofs(store, RECHECK_MS, clock);
   }
 
-  it("reads a cached proof from the store once a day, so that its record does not expire", async () => {
+  it("rereads an in-memory access record from the store once a day, so that it does not expire", async () => {
     const store = createAccessStore(dir, clock, recordingLogger().logger);
     let reads = 0;
     const countingStore: AccessStore = {
@@ -93,9 +93,12 @@ describe("loader/cache/access-checks", () => {
   it.each([
     { name: "a credential", claim: byCredential },
     { name: "an anonymous caller", claim: anonymous },
-  ])("is unproved for $name before any pull", async ({ claim }) => {
-    expect(await open().statusOf(claim)).toBe("unproved");
-  });
+  ])(
+    "reports unverified access for $name before any pull",
+    async ({ claim }) => {
+      expect(await open().statusOf(claim)).toBe("unproved");
+    },
+  );
 
   it.each([
     { ageMs: 0, want: "proved" },
@@ -104,7 +107,7 @@ describe("loader/cache/access-checks", () => {
     { ageMs: 7 * DAY_MS - 1, want: "stale" },
     { ageMs: 7 * DAY_MS, want: "unproved" },
   ])(
-    "a credential's proof is $want after $ageMs ms, also after a restart",
+    "a credential's cached access check has status $want after $ageMs ms, also after a restart",
     async ({ ageMs, want }) => {
       const proofs = open();
       await proofs.prove(byCredential, false);
@@ -115,7 +118,7 @@ describe("loader/cache/access-checks", () => {
     },
   );
 
-  it("a newer proof resets the age, also after a restart", async () => {
+  it("a new successful access check resets the record's age, also after a restart", async () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
     clock.advance(RECHECK_MS);
@@ -131,16 +134,19 @@ describe("loader/cache/access-checks", () => {
     { name: "digest", other: { digest: digestOf("another") } },
     { name: "credential", other: { identity: "e".repeat(64) } },
     { name: "identity (anonymous)", other: { identity: "anonymous" } },
-  ])("a proof does not apply to another $name", async ({ other }) => {
-    const proofs = open();
-    await proofs.prove(byCredential, false);
+  ])(
+    "a cached access check does not apply to another $name",
+    async ({ other }) => {
+      const proofs = open();
+      await proofs.prove(byCredential, false);
 
-    expect(await proofs.statusOf({ ...byCredential, ...other })).toBe(
-      "unproved",
-    );
-  });
+      expect(await proofs.statusOf({ ...byCredential, ...other })).toBe(
+        "unproved",
+      );
+    },
+  );
 
-  it("a public proof applies to every identity and never expires", async () => {
+  it("a cached access check for public content applies to every identity and never expires", async () => {
     const proofs = open();
     await proofs.prove(byCredential, true);
 
@@ -155,7 +161,7 @@ describe("loader/cache/access-checks", () => {
       expect(await reopened.statusOf(claim)).toBe("proved");
   });
 
-  it("a public proof takes precedence over a credential's stale proof", async () => {
+  it("a record of public access takes precedence over a credential's stale access record", async () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
     clock.advance(RECHECK_MS);
@@ -165,7 +171,7 @@ describe("loader/cache/access-checks", () => {
     expect(await proofs.statusOf(byCredential)).toBe("proved");
   });
 
-  it("a deleted proof stays deleted after a restart", async () => {
+  it("a deleted access record stays deleted after a restart", async () => {
     const proofs = open();
     const others = { ...byCredential, identity: "e".repeat(64) };
     await proofs.prove(byCredential, false);
@@ -177,7 +183,7 @@ describe("loader/cache/access-checks", () => {
     expect(await proofs.statusOf(others)).toBe("proved");
   });
 
-  it("a deleted proof can be recorded again", async () => {
+  it("access can be recorded again after its record was deleted", async () => {
     const proofs = open();
     await proofs.prove(byCredential, false);
     await proofs.disprove(byCredential);
@@ -188,14 +194,14 @@ describe("loader/cache/access-checks", () => {
   });
 
   it.each([{ backMs: 1 }, { backMs: RECHECK_MS }, { backMs: 365 * DAY_MS }])(
-    "treats a proof as stale after the clock is set back by $backMs ms",
+    "treats a cached access check as stale after the clock is set back by $backMs ms",
     async ({ backMs }) => {
       const proofs = open();
       await proofs.prove(byCredential, false);
       clock.advance(-backMs);
 
       expect(await proofs.statusOf(byCredential)).toBe("stale");
-      // A new proof is valid for the usual interval from now.
+      // A new access record is valid for the usual interval from now.
       await proofs.prove(byCredential, false);
       expect(await proofs.statusOf(byCredential)).toBe("proved");
       clock.advance(RECHECK_MS);
@@ -203,7 +209,7 @@ describe("loader/cache/access-checks", () => {
     },
   );
 
-  it("ignores a proof with a future timestamp after a restart", async () => {
+  it("ignores an access record with a future timestamp after a restart", async () => {
     await open().prove(byCredential, false);
     clock.advance(-DAY_MS);
 
@@ -218,7 +224,7 @@ describe("loader/cache/access-checks: concurrent store reads", () => {
     identity: "f".repeat(64),
   };
 
-  it("does not restore a deleted proof from a read that started earlier", async () => {
+  it("does not restore a deleted access record from a read that started earlier", async () => {
     const { proofs, finishRead } = slowAccess();
     const pending = proofs.statusOf(claim);
 
@@ -230,7 +236,10 @@ describe("loader/cache/access-checks: concurrent store reads", () => {
     expect(await proofs.wasProved(claim)).toBe(false);
   });
 
-  /** Proofs backed by a store with one record, whose reads block until `finishRead` is called. */
+  /**
+   * An access check cache backed by a store with one record, whose reads block until `finishRead`
+   * is called.
+   */
   function slowAccess() {
     const clock = manualClock();
     let isThere = true;
@@ -290,7 +299,7 @@ describe("loader/cache/access-checks: a recorded refusal", () => {
     expect(await proofs.wasRefused({ ...tag, ...other })).toBe(false);
   });
 
-  it("is not mistaken for an access proof", async () => {
+  it("is not mistaken for a successful access check", async () => {
     const proofs = open();
     await proofs.setRefused(tag, true);
 
@@ -373,7 +382,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       ]);
     });
 
-    it("is rechecked with a manifest HEAD when the proof has expired", async () => {
+    it("is rechecked with a manifest HEAD when the cached access check has expired", async () => {
       guard();
       const source = publish("a/b");
       const test = open();
@@ -468,7 +477,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     });
   });
 
-  it("uses a stale proof and logs a warning when the registry is unreachable", async () => {
+  it("uses an expired access check and logs a warning when the registry is unreachable", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open();
@@ -492,7 +501,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     ]);
   });
 
-  it("refuses a seven-day-old proof even during an outage", async () => {
+  it("refuses a cached module after seven days without a successful access check, even during an outage", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open();
@@ -511,7 +520,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     });
   });
 
-  it("restarts the seven-day limit with each successful recheck", async () => {
+  it("restarts the seven-day outage allowance with each successful access check", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const test = open();
@@ -525,7 +534,7 @@ describe("loader/cache/access-checks, through the loader", () => {
     expect(await load(test, source, OWNER)).toEqual(WASM);
   });
 
-  it("keeps proofs and their age across restarts", async () => {
+  it("keeps cached access checks and their age across restarts", async () => {
     registry.requireBasic(OWNER);
     const source = publish("a/b");
     const first = open();

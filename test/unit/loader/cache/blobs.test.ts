@@ -198,7 +198,7 @@ describe("loader/cache/blobs", () => {
     });
   });
 
-  it("does not try a third time", async () => {
+  it("gives up after two failed download attempts", async () => {
     const again = refuse("registry-unreachable", "h.test: it broke again");
     const from = origin([
       { chunks: ["\0asm"], failure: lost },
@@ -246,7 +246,7 @@ describe("loader/cache/blobs", () => {
       want: { message: "x is undefined" },
     },
   ] satisfies { name: string; once: Attempt; want: object }[])(
-    "does not retry or record a proof after $name",
+    "does not retry or record a successful access check after $name",
     async ({ once, want }) => {
       const from = origin([once, {}]);
 
@@ -341,7 +341,7 @@ describe("loader/cache/blobs", () => {
     expect((await staying).digest).toBe(DIGEST);
   });
 
-  it("performs a required download only once", async () => {
+  it("downloads only once when the origin requires a download", async () => {
     await seedCache();
     let isProved = false;
     const from = origin([{}], {

@@ -113,7 +113,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     expect(good.seen).toEqual(["fetch", "verified"]);
   });
 
-  it("refuses a digest mismatch without caching it or recording a proof", async () => {
+  it("refuses a digest mismatch without caching the content or recording a successful access check", async () => {
     const from = origin(["{}", CONTENT]);
 
     await expect(textFrom(from)).rejects.toMatchObject({

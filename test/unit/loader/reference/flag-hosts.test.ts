@@ -16,7 +16,7 @@ describe("loader/reference/flag-hosts", () => {
     { text: "h.test:1, [::1]:65535", want: ["h.test:1", "[::1]:65535"] },
     { text: "[FD00:0::1]", want: ["[fd00::1]"] },
     { text: "10.0.0.1:80,a", want: ["10.0.0.1:80", "a"] },
-  ])("parses the hosts $text", ({ text, want }) => {
+  ])("parses the insecure host list $text", ({ text, want }) => {
     expect(parseInsecureHosts(text)).toEqual({ kind: "ok", value: want });
   });
 
@@ -39,7 +39,7 @@ describe("loader/reference/flag-hosts", () => {
       text: "ok,127.1",
       want: 'host "127.1" is another spelling of 127.0.0.1, write that',
     },
-  ])("refuses the hosts $text", ({ text, want }) => {
+  ])("refuses the insecure host list $text", ({ text, want }) => {
     expect(parseInsecureHosts(text)).toMatchObject({
       kind: "error",
       message: expect.stringContaining(want) as string,
@@ -62,7 +62,7 @@ describe("loader/reference/flag-hosts", () => {
         { host: "a:1", file: "1" },
       ],
     },
-  ])("parses the CAs $text", ({ text, want }) => {
+  ])("parses the registry CA list $text", ({ text, want }) => {
     expect(parseRegistryCas(text)).toEqual({ kind: "ok", value: want });
   });
 
@@ -75,7 +75,7 @@ describe("loader/reference/flag-hosts", () => {
     { text: "a:0=1", want: 'port "0" is not from 1 to 65535' },
     { text: "a b=1", want: invalidHost("a b") },
     { text: "a=1,A=2", want: "a is listed twice, put its CAs into one file" },
-  ])("refuses the CAs $text", ({ text, want }) => {
+  ])("refuses the registry CA list $text", ({ text, want }) => {
     expect(parseRegistryCas(text)).toEqual({ kind: "error", message: want });
   });
 
@@ -103,7 +103,7 @@ describe("loader/reference/flag-hosts", () => {
       text: "docker.io=a.test,index.docker.io=b.test",
       want: "index.docker.io is listed twice",
     },
-  ])("refuses the mirrors $text", ({ text, want }) => {
+  ])("refuses the mirror list $text", ({ text, want }) => {
     expect(parseMirrors(text)).toMatchObject({
       kind: "error",
       message: expect.stringContaining(want) as string,

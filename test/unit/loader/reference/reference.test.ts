@@ -546,7 +546,7 @@ describe("loader/reference/reference", () => {
         isPlain: false,
       },
     ])(
-      "$text with insecure $insecureHosts and CAs for $cas",
+      "canonicalizes $text with insecure hosts $insecureHosts and CAs for $cas",
       ({ text, want, isPlain, insecureHosts = [], cas = [] }) => {
         const isPlainHttp = createIsPlainHttp({
           insecureHosts,

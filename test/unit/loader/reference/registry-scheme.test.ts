@@ -28,7 +28,11 @@ describe("loader/reference/registry-scheme", () => {
       want: false,
       why: "subdomains do not match",
     },
-    { authority: "port.test:5000", want: true, why: "the listed port" },
+    {
+      authority: "port.test:5000",
+      want: true,
+      why: "the host and port are listed as insecure",
+    },
     {
       authority: "port.test",
       want: false,
@@ -39,7 +43,11 @@ describe("loader/reference/registry-scheme", () => {
       want: false,
       why: "only the listed port matches",
     },
-    { authority: "[fd00::1]:5000", want: true, why: "a listed IPv6 host" },
+    {
+      authority: "[fd00::1]:5000",
+      want: true,
+      why: "the IPv6 host is listed as insecure",
+    },
     { authority: "both.test", want: false, why: "a CA forces TLS" },
     {
       authority: "both.test:5000",
@@ -48,14 +56,14 @@ describe("loader/reference/registry-scheme", () => {
     },
     { authority: "localhost", want: true, why: "loopback" },
     { authority: "127.0.0.1:5000", want: true, why: "loopback" },
-    { authority: "localhost:5001", want: false, why: "it has a CA" },
+    { authority: "localhost:5001", want: false, why: "the registry has a CA" },
     {
       authority: "localhost:5002",
       want: true,
       why: "the CA is for another port",
     },
-    { authority: "127.0.0.2:5000", want: false, why: "it has a CA" },
-    { authority: "[::1]:5000", want: false, why: "it has a CA" },
+    { authority: "127.0.0.2:5000", want: false, why: "the registry has a CA" },
+    { authority: "[::1]:5000", want: false, why: "the registry has a CA" },
   ])(
     "isPlainHttp returns $want for $authority: $why",
     ({ authority, want }) => {

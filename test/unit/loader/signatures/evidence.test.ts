@@ -79,7 +79,7 @@ describe("loader/signatures/evidence", () => {
       got: '"https://slsa.dev/provenance/v1"',
     },
     {
-      name: "a statement of no type",
+      name: "a statement without a predicate type",
       statement: statementFor(ours).replace("predicateType", "type"),
       got: '""',
     },

@@ -131,7 +131,8 @@ describe("loader/signatures/keyless", () => {
     const { payloadType, signatures } = bundle.dsseEnvelope;
     const signed = preAuthEncoding("something else", payloadType);
     const digest = createHash("sha256").update(signed).digest("base64");
-    // The library checks `messageSignature` first. This one is complete except for the signed file.
+    // The library checks `messageSignature` first. This message signature is valid, but the bundle
+    // does not include the content that it signs.
     const messageSignature = {
       messageDigest: { algorithm: "SHA2_256", digest },
       signature: signatures[0]?.sig,
@@ -143,8 +144,8 @@ describe("loader/signatures/keyless", () => {
     );
   });
 
-  // Up to 4.1.1, the library used the name as a regular expression. This name would take years to
-  // match.
+  // Up to 4.1.1, the Sigstore library used the signature's name as a regular expression. This name
+  // would take years to match.
   it("refuses a checkpoint signature whose name is a ReDoS pattern", async () => {
     const bundle = await redosSigstore.sign(statement, signer);
     const text = JSON.stringify(bundle);

@@ -153,7 +153,7 @@ describe("loader/signatures: finds a valid signature", () => {
     expect(await createChecks().verdict()).toEqual(verdict);
   });
 
-  it("first if it is annotated as a signature, among 200 other referrers", async () => {
+  it("among 200 other referrers, by reading the one annotated as a signature first", async () => {
     const others = Array.from({ length: 200 }, (_, at) => attestation(at));
     const referrers = [...others, attach(registry, good, SIGNATURE)];
     listReferrers(registry, { referrers });
@@ -188,7 +188,7 @@ describe("loader/signatures: refuses a module", () => {
     });
   });
 
-  it("with at most five distinct reasons for its invalid signatures", async () => {
+  it("with invalid signatures, and reports at most five distinct reasons", async () => {
     const broken = [{ text: "{" }, { text: "[" }];
     const others = [1, 2, 3, 4].map((n) => attestationBy(`type ${n}`));
     const bundles = [foreign, ...broken, foreign, ...others];
@@ -225,7 +225,7 @@ describe("loader/signatures: refuses a module", () => {
   });
 
   it.each([400, 405, 501])(
-    "as unsigned when the referrers API returns %i",
+    "with signature-missing when the referrers API returns %i",
     async (status) => {
       respondWith({ status }, "/referrers/");
 
@@ -270,19 +270,22 @@ describe("loader/signatures: refuses a module", () => {
       want: "no response in time",
       responseTimeoutMs: 100,
     },
-  ])("as unchecked when the registry fails with $name", async (row) => {
-    await row.fail();
-    const checks = createChecks(trustIn(ours), row.responseTimeoutMs);
+  ])(
+    "with signature-unchecked when the registry fails with $name",
+    async (row) => {
+      await row.fail();
+      const checks = createChecks(trustIn(ours), row.responseTimeoutMs);
 
-    expect(await checks.verdict()).toEqual({
-      code: "signature-unchecked",
-      message: expect.stringContaining(
-        `its signature could not be checked: ${registry.authority}: ${row.want}`,
-      ) as string,
-    });
-  });
+      expect(await checks.verdict()).toEqual({
+        code: "signature-unchecked",
+        message: expect.stringContaining(
+          `its signature could not be checked: ${registry.authority}: ${row.want}`,
+        ) as string,
+      });
+    },
+  );
 
-  it("with the highest-ranked error of two repositories: unchecked, then invalid, then missing", async () => {
+  it("with the highest-priority error from two repositories: signature-unchecked, then signature-invalid, then signature-missing", async () => {
     const mirror = await rig.registry();
     const registries = [mirror, registry];
     listReferrers(registry, { referrers: [attach(registry, foreign)] });
@@ -542,7 +545,7 @@ describe("loader/signatures: a legacy record keyed only by digest", () => {
     expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
   });
 
-  it("is migrated by the next verification, and left in place for a rollback", async () => {
+  it("is migrated to the per-repository format by the next verification, and left in place for a rollback", async () => {
     listReferrers(registry, { referrers: [attach(registry, good)] });
 
     expect(await createChecks().verdict()).toEqual(IN_BUNDLE);

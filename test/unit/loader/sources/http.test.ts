@@ -142,7 +142,7 @@ describe("loader/sources/http", () => {
       },
       { name: "an empty body", body: "", want: "an empty response" },
     ])(
-      "that serves $name is identified as such in the digest mismatch error",
+      "that serves $name fails with a digest mismatch error that describes the content",
       async ({ body, want }) => {
         serve("/m", { status: 200, body });
 
@@ -186,7 +186,7 @@ describe("loader/sources/http", () => {
       expect(requestLines()).toEqual(["GET /m", "GET /m"]);
     });
 
-    it("may serve exactly --max-module-size bytes", async () => {
+    it("that serves exactly --max-module-size bytes is accepted", async () => {
       serve("/m", { status: 200, body: WASM });
 
       expect(
@@ -320,20 +320,23 @@ describe("loader/sources/http", () => {
     it.each([
       { name: "another path", other: "/other" },
       { name: "another query", other: "/m?v=2" },
-    ])("does not replace the first download from $name", async ({ other }) => {
-      serve("/m", { status: 200, body: WASM });
-      serve("/other", { status: 200, body: WASM });
-      const test = open();
-      await load(test, at("/m"));
+    ])(
+      "is not reused for $name until that URL has served the content itself",
+      async ({ other }) => {
+        serve("/m", { status: 200, body: WASM });
+        serve("/other", { status: 200, body: WASM });
+        const test = open();
+        await load(test, at("/m"));
 
-      await load(test, at(other));
-      await load(test, at(other));
-      await load(test, at("/m"));
+        await load(test, at(other));
+        await load(test, at(other));
+        await load(test, at("/m"));
 
-      expect(requestLines()).toEqual(["GET /m", `GET ${other}`]);
-    });
+        expect(requestLines()).toEqual(["GET /m", `GET ${other}`]);
+      },
+    );
 
-    it("from an OCI registry does not replace the first download from a URL", async () => {
+    it("from an OCI registry is not reused for a URL until that URL has served the content itself", async () => {
       serve("/m", { status: 200, body: WASM });
       const { manifestDigest } = server.addModule("a/b", { wasm: WASM });
       const test = open();
@@ -546,7 +549,7 @@ describe("loader/sources/http", () => {
       expect(other.requests.map(({ path: to }) => to)).toEqual(["/x"]);
     });
 
-    it("chain may have five hops, but not six", async () => {
+    it("chain is followed for five hops, and refused at six", async () => {
       for (let hop = 0; hop < 5; hop++) redirect(`/${hop}`, `/${hop + 1}`);
       serve("/5", { status: 200, body: WASM });
       redirect("/six", "/0");
@@ -736,7 +739,7 @@ describe("loader/sources/http", () => {
       expect(requestLines()).toEqual(["GET /m", "GET /hop", "GET /end"]);
     });
 
-    it("is followed once more after a restart, but only for requests with a policy", async () => {
+    it("is followed again after a restart, but only for requests with a redirect policy", async () => {
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: WASM });
       const first = open();
@@ -755,7 +758,7 @@ describe("loader/sources/http", () => {
       expect(requestLines()).toEqual([...delivery, ...delivery]);
     });
 
-    it("stays recorded after a direct response with the wrong content", async () => {
+    it("to a refused target still blocks the cached copy after the URL directly serves the wrong content", async () => {
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: WASM });
       const first = open();
@@ -772,7 +775,7 @@ describe("loader/sources/http", () => {
       await expect(load(second, at("/m"), strict)).rejects.toThrow("expected");
     });
 
-    it("is attributed to the correct download when two run concurrently", async () => {
+    it("is recorded for the correct download when two downloads of one URL run concurrently", async () => {
       const gate = createGate();
       redirect("/m", "/hop");
       serve("/hop", { status: 200, body: gate.body(WASM) });
@@ -841,7 +844,7 @@ describe("loader/sources/http", () => {
     ];
     expect(output.join("\n")).not.toMatch(/hunter2/i);
     const files = filesIn(dir);
-    // The salt, three access proofs, the module and its manifest.
+    // The salt, three access records, the module and its manifest.
     expect(files).toHaveLength(6);
     for (const file of files)
       expect(file + readFileSync(path.join(dir, file), "latin1")).not.toMatch(
@@ -954,7 +957,7 @@ async function* endlessly(bytes: Uint8Array) {
   }
 }
 
-/** The cached files, excluding access proofs and their salt. */
+/** The cached files, excluding access records and their salt. */
 function cachedFiles(): string[] {
   return filesIn(dir).filter(
     (file) => file !== path.join("access", "salt") && !isProof(file),

@@ -184,7 +184,7 @@ describe("loader/sources/mirrors", () => {
     expect(mirror.requests).toEqual([]);
   });
 
-  it("does not treat a pull from the mirror as proof of access to the upstream registry", async () => {
+  it("does not treat a pull from the mirror as an access check for the upstream registry", async () => {
     const { manifestDigest } = publish(WASM);
     origin.requireBasic(ORIGIN_LOGIN);
     const source = pinned(location(), manifestDigest);

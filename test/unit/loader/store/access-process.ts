@@ -8,7 +8,7 @@ import { limitFileSize, stopAtStep } from "./disk-steps.js";
 export interface AccessJob {
   readonly cacheDir: string;
   readonly key: AccessKey;
-  /** The proof times to record, in order. */
+  /** The access times to record, in order. */
   readonly timesMs: readonly number[];
   readonly forgets: boolean;
   /** See {@link stopAtStep}. */

@@ -45,7 +45,7 @@ const THIRD_MS = FIRST_MS + 2000;
 /**
  * The file system steps of a process that starts on an empty volume, records twice and deletes the
  * record. Each row also gives the state after a kill just before that step: whether a salt exists,
- * the proof time after a restart, and whether a temporary file remains.
+ * the recorded access time after a restart, and whether a temporary file remains.
  */
 const STEPS = [
   ["mkdirSync cache", "no salt", null, "nothing"],
@@ -135,7 +135,7 @@ describe("loader/store/access-store after a process was killed", () => {
     );
   });
 
-  it("covers every file system step of the process", () => {
+  it("the table of kill points lists every file system step that the process performs", () => {
     expect(steps).toEqual(STEPS.map(([step]) => step));
   });
 
@@ -148,7 +148,7 @@ describe("loader/store/access-store after a process was killed", () => {
       left,
     })),
   )(
-    "recovers from a kill before step $at ($step), which leaves $salt and $left",
+    "recovers from a kill before step $at ($step), with $salt on disk (temporary files: $left)",
     async ({ at, salt, provedAtMs, left }) => {
       const { saltPath, open, leftovers, lines } = volume(`killed-${at}`);
       const saltBefore = existsSync(saltPath) ? readFileSync(saltPath) : null;
@@ -201,7 +201,7 @@ describe("loader/store/access-store with two concurrent processes", () => {
     expect(await open().provedAt(key)).toBe(SECOND_MS);
     const { provedAtMs, warnings } = await endOf(slow);
 
-    // Keeping the older proof only causes an earlier recheck.
+    // Keeping the older access time only causes an earlier recheck.
     expect(await open().provedAt(key)).toBe(FIRST_MS);
     expect(await quick.provedAt(key)).toBe(SECOND_MS);
     expect(provedAtMs).toBe(FIRST_MS);

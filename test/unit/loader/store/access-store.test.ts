@@ -282,7 +282,7 @@ describe("loader/store/access-store salt", () => {
     },
   );
 
-  it("falls back to memory only when it cannot be created", async () => {
+  it("makes the store work only in memory if the salt file cannot be created", async () => {
     mkdirSync(at("salt"), { recursive: true });
     const store = open();
 
@@ -331,7 +331,7 @@ describe("loader/store/access-store sweep", () => {
     { name: "older than a day", ageMs: DAY_MS + 1000, isRenewed: true },
     { name: "newer than a day", ageMs: DAY_MS - 1000, isRenewed: false },
   ])(
-    "reading a record $name updates its modification time: $isRenewed",
+    "updates a record's modification time on read only if it is over a day old (record $name, updated: $isRenewed)",
     async ({ ageMs, isRenewed }) => {
       await open().record(key, nowMs);
       setTime(onlyRecord(), nowMs - ageMs);

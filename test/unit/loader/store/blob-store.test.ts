@@ -146,7 +146,7 @@ describe("loader/store/blob-store writes", () => {
     expect(readFileSync(at(fileNameOf("module")), "utf8")).toBe("module");
   });
 
-  it("creates the final name only after the content is synced", async () => {
+  it("renames a file to its final name only after its content is synced", async () => {
     const seen: [string, boolean][] = [];
     const store = open("blobs", (step) => {
       seen.push([step, existsSync(at(fileNameOf("module")))]);
@@ -319,7 +319,7 @@ describe("loader/store/blob-store reads", () => {
     { name: "find", lookup: (store: BlobStore) => store.find(digest, null) },
     { name: "read", lookup: (store: BlobStore) => store.read(digest, 100) },
   ])(
-    "$name removes a file that does not match its digest",
+    "$name() removes a file that does not match its digest",
     async ({ lookup }) => {
       const store = open();
       writeFileSync(at(fileNameOf("module")), "eludom");
@@ -366,7 +366,7 @@ describe("loader/store/blob-store reads", () => {
     expect(storedNames("manifests")).toEqual([fileNameOf("module")]);
   });
 
-  it("returns only the fallback's valid content after reading a corrupt file", async () => {
+  it("returns the valid copy from the fallback directory when the cache directory's copy is corrupt", async () => {
     const store = open();
     breakDirectory();
     await store.write(digest, chunksOf("module"));

@@ -56,7 +56,7 @@ function open() {
 }
 
 describe("cache quota", () => {
-  it("a tenant that cycles through 30 modules evicts only its own", async () => {
+  it("a tenant that cycles through 30 modules evicts only its own modules", async () => {
     const { files, store } = open();
     await store(1, null, 20);
     await store(2, "victim", 20);

@@ -48,7 +48,7 @@ describe("loader/store/file-digests: digests of files across restarts", () => {
     { name: "no key", key: null },
     { name: "another key", key: Buffer.from("other".padEnd(32)) },
     {
-      name: "a key, if they were written in a trusted directory",
+      name: "a key, if the records were written without one in a trusted directory",
       before: TRUSTED,
       key: KEY,
     },

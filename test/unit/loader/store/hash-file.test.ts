@@ -148,7 +148,7 @@ describe("loader/store/hash-file", () => {
 
 describe("loader/store/hash-file fileStateKey", () => {
   it.each(["dev", "ino", "size", "mtimeNs", "ctimeNs"] as const)(
-    "depends on %s",
+    "changes when the stat field %s changes",
     (field) => {
       const before = lstatSync(tmpdir(), { bigint: true });
       const after = Object.assign(Object.create(before) as BigIntStats, {

@@ -57,7 +57,7 @@ describe("loader/store/pointer-store reads", () => {
     expect(log.lines).toEqual([]);
   });
 
-  it("reads a pointer that an earlier store wrote with mode 0600", async () => {
+  it("reads a tag resolution that an earlier store instance wrote with mode 0600", async () => {
     expect(await open().write(KEY, a, NOW_MS)).toBe("written");
 
     expect(await open().read(KEY)).toEqual({ digest: a, resolvedAtMs: NOW_MS });
@@ -186,18 +186,21 @@ describe("loader/store/pointer-store writes", () => {
       ms: -10_000,
       want: "kept",
     },
-  ])("returns $want for $name", async ({ digest, ms, want }) => {
-    await open().write(KEY, a, NOW_MS);
+  ])(
+    "reports $want when a stored tag resolution is updated with $name",
+    async ({ digest, ms, want }) => {
+      await open().write(KEY, a, NOW_MS);
 
-    expect(await open().write(KEY, digest, NOW_MS + ms)).toBe(want);
+      expect(await open().write(KEY, digest, NOW_MS + ms)).toBe(want);
 
-    expect(await open().read(KEY)).toEqual(
-      want === "written"
-        ? { digest, resolvedAtMs: NOW_MS + ms }
-        : { digest: a, resolvedAtMs: NOW_MS },
-    );
-    expect(readdirSync(refs())).toEqual([FILE_NAME]);
-  });
+      expect(await open().read(KEY)).toEqual(
+        want === "written"
+          ? { digest, resolvedAtMs: NOW_MS + ms }
+          : { digest: a, resolvedAtMs: NOW_MS },
+      );
+      expect(readdirSync(refs())).toEqual([FILE_NAME]);
+    },
+  );
 
   it("serializes writes of one tag, and writes different tags concurrently", async () => {
     const steps: string[] = [];
@@ -221,7 +224,7 @@ describe("loader/store/pointer-store writes", () => {
     expect(steps.lastIndexOf("created")).toBeLessThan(steps.indexOf("renamed"));
   });
 
-  it("does not overwrite a newer pointer that another process wrote during the write", async () => {
+  it("does not overwrite a newer tag resolution that another process stored during the write", async () => {
     const slow = open(async (step) => {
       if (step === "synced") await open().write(KEY, b, NOW_MS + 1);
     });

@@ -24,7 +24,7 @@ describe("loader/store/signature-store", () => {
     const store = open();
 
     for (let n = 0; n < 64; n++) await store.keep(copy(n), large);
-    // The remaining 5 KiB fit one small record, which counts as 4 KiB.
+    // The remaining 5 KiB have room for one small record, which counts as 4 KiB.
     await store.keep(copy(64), null);
     expect(lines).toEqual([]);
     await store.keep(copy(65), null);

@@ -15,8 +15,8 @@ export const STEPS = ["created", "written", "synced", "renamed"] as const;
 export type Command = { readonly cacheDir: string } & (
   | {
       /**
-       * For each write step, starts a blob and a pointer named after the step and pauses them
-       * there.
+       * For each write step, starts writing a blob and a tag resolution named after the step, and
+       * pauses both writes at that step.
        */
       readonly do: "stop-at-every-step";
     }

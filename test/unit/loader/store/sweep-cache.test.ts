@@ -222,7 +222,7 @@ describe("loader/store/sweep-cache by size", () => {
   });
 });
 
-describe("loader/store/sweep-cache of leftovers", () => {
+describe("loader/store/sweep-cache with leftover files and directories", () => {
   it("removes temporary files older than an hour, even without a size limit", async () => {
     for (const dir of ["blobs", "compiled", "compiled/current"]) {
       put(`${dir}/.tmp-old`, 10, HOUR_MS + 1000);
@@ -314,7 +314,7 @@ describe("loader/store/sweep-cache with incremental cache files", () => {
     { maxBytes: 80, left: ["sha256-artifact", "sha256-new.incremental"] },
     { maxBytes: 50, left: ["sha256-artifact"] },
   ])(
-    "evicts them before older artifacts at a limit of $maxBytes bytes",
+    "evicts incremental cache files before older artifacts at a limit of $maxBytes bytes",
     async ({ maxBytes, left }) => {
       await sweep({ maxBytes });
 

@@ -32,7 +32,7 @@ describe("loader/store/sweeper sweepRecords", () => {
     expect(readdirSync(dir).sort()).toEqual([NAMES[0], NAMES[1], "salt"]);
   });
 
-  it("counts tag pointers as records", async () => {
+  it("counts cached tag resolutions as records", async () => {
     put(`${"e".repeat(64)}.json`, 50);
 
     expect(await sweepRecords(dir, log.logger, 4)).toBe(1);

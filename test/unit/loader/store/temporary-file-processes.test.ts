@@ -102,7 +102,7 @@ describe("loader/store with several processes", () => {
       expect(digestOf(readFileSync(filePathOf(text)))).toBe(digestOf(text));
   });
 
-  it("keeps the most recently resolved pointer, regardless of write order", async () => {
+  it("keeps the most recent tag resolution, regardless of write order", async () => {
     const cacheDir = path.join(root, "pointers");
     const key = "ghcr.io/acme/greeter:v1";
     const atMs = Date.now();
@@ -146,7 +146,7 @@ describe("loader/store with several processes", () => {
 });
 
 describe("loader/store when the disk fills up during a write", () => {
-  it("fails that write, removes the partial file, and uses the fallback directory for the next", async () => {
+  it("fails the write, removes the partial file, and uses the fallback directory for the next write", async () => {
     const cacheDir = path.join(root, "full");
 
     const [failed, stored] = (await two.send({
@@ -179,7 +179,7 @@ describe("loader/store after a process was killed during a write", () => {
   });
 
   it.each(STEPS.map((step) => ({ step, isThere: step === "renamed" })))(
-    "after a kill at the step $step, the content exists: $isThere",
+    "finds the content only if the rename completed (killed at step $step, found: $isThere)",
     async ({ step, isThere }) => {
       const { logger, lines } = recordingLogger();
       const options = { cacheDir, kind: "blobs" } as const;
@@ -194,7 +194,7 @@ describe("loader/store after a process was killed during a write", () => {
       const sizeBytes = step.length;
       expect(blob).toEqual(isThere ? { digest, filePath, sizeBytes } : null);
       expect(pointer?.digest ?? null).toBe(isThere ? digest : null);
-      // No partial blob or pointer was found.
+      // No partial blob or tag resolution was found.
       expect(lines).toEqual([]);
     },
   );

@@ -77,7 +77,7 @@ describe("loader/store durability across a power failure", () => {
         ),
     },
   ])(
-    "in $directory, syncs the file before the rename and the directory after it",
+    "syncs a file in $directory before renaming it, and syncs the directory afterwards",
     async ({ directory, write }) => {
       await write(makeDir());
 

@@ -95,7 +95,7 @@ describe("loader/sources/path/digest-cache", () => {
     expect(hashed).toEqual([0.25]);
   });
 
-  it("has() is true only for a cached file state", async () => {
+  it("has() is true only if a digest is cached for the file's current stat result", async () => {
     const settled = writeFile("a");
     expect(cache.has(settled)).toBe(false);
     await cache.digestOf(file, settled, caller());

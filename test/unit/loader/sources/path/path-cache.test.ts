@@ -40,13 +40,13 @@ describe("loader/sources/path/path-cache", () => {
     rmSync(dir, { recursive: true });
   });
 
-  it("misses for an unknown path", () => {
+  it("returns no entry for an unknown path", () => {
     addEntry("a.wasm");
 
     expect(cache.get("b.wasm")).toBeUndefined();
   });
 
-  it("hits while the file is unchanged, also through symbolic links", () => {
+  it("returns the entry while the file is unchanged, also through symbolic links", () => {
     const plain = addEntry("a.wasm");
     const linked = addEntry("data/a.wasm", "v1/a.wasm");
 
@@ -106,7 +106,7 @@ describe("loader/sources/path/path-cache", () => {
         nowMs += 1_000;
       },
     },
-  ])("misses when $name", async ({ change }) => {
+  ])("returns no entry when $name", async ({ change }) => {
     addEntry("data/a.wasm", "v1/a.wasm");
     // Longer than one tick of the file system's clock.
     await sleep(20);
@@ -126,7 +126,7 @@ describe("loader/sources/path/path-cache", () => {
     expect(cache.get("a.wasm")).toBeUndefined();
   });
 
-  it("misses for a path that is not a regular file", () => {
+  it("returns no entry for a path that is not a regular file", () => {
     const stats = lstatSync(at("v1"), { bigint: true });
     addEntry("v1", "v1", stats);
 
