@@ -1,6 +1,6 @@
 import type { Demand, RequestScope, Tenant } from "./ports.js";
 
-/** The {@link Demand} of a single request. It lasts until {@link end} is called. */
+/** Tracks a single request's need for a job. The job is needed until {@link end} is called. */
 export class RequestDemand implements Demand {
   readonly tenant: Tenant;
   #endedAtMs = Infinity;
@@ -22,13 +22,11 @@ export class RequestDemand implements Demand {
   }
 }
 
-/**
- * The combined {@link Demand} of all requests that share one job, such as a download or compile.
- */
+/** Tracks the need of all requests that share one job, such as a download or compile. */
 export class SharedDemand implements Demand {
   readonly tenant: Tenant;
   readonly #members = new Set<Demand>();
-  /** Requests that have ended are reduced to their tenants and their latest end time. */
+  /** For requests that have ended, only their tenants and the latest end time are kept. */
   readonly #pastTenants = new Set<Tenant>();
   #pastUntilMs = -Infinity;
 
@@ -39,7 +37,7 @@ export class SharedDemand implements Demand {
 
   join(demand: Demand): void {
     for (const member of this.#members) {
-      // Keep nested shared demands: a new request can join them later.
+      // Keep a nested SharedDemand, because a new request can join it later.
       if (member instanceof SharedDemand) continue;
       const untilMs = member.neededUntilMs();
       if (untilMs === Infinity) continue;
@@ -63,7 +61,9 @@ export class SharedDemand implements Demand {
   }
 }
 
-/** Demand for work that belongs to no tenant: CLI commands and the server's own tasks. */
+/**
+ * The {@link Demand} for work that belongs to no tenant: CLI commands and the server's own tasks.
+ */
 export const PLATFORM_DEMAND: Demand = new RequestDemand(null);
 
 export function demandOf(scope: Pick<RequestScope, "demand">): Demand {
@@ -71,7 +71,8 @@ export function demandOf(scope: Pick<RequestScope, "demand">): Demand {
 }
 
 /**
- * A demand that never ends, so that queues do not drop background work that no request waits for.
+ * Returns a {@link Demand} that never expires, so that queues do not drop background work that no
+ * request waits for.
  */
 export function lastingDemand({ tenant }: Demand): Demand {
   return new RequestDemand(tenant);

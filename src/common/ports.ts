@@ -80,8 +80,8 @@ export interface ModuleHandle {
   /** See {@link ModuleFile.description}. */
   readonly description: string;
   /**
-   * The module's OCI repository or HTTP location; absent for a local file. Only modules with the
-   * same value share incrementally compiled code.
+   * The module's OCI repository or HTTP location; absent for a local file. Only modules from the
+   * same repository or location share incrementally compiled code.
    */
   readonly repository?: string;
   /**
@@ -103,7 +103,7 @@ export interface PolicyDecision {
   readonly layer: "composition" | "operator";
   readonly request: { readonly action: string };
   readonly allowed: boolean;
-  /** IDs of the determining rules; empty if no rule matched. */
+  /** IDs of the rules that determined the decision; empty if no rule matched. */
   readonly rules: readonly string[];
 }
 
@@ -113,7 +113,7 @@ export interface PolicyDecision {
  */
 export type CacheTier = "memory" | "disk" | "published" | "compiled";
 
-/** Receives the decisions made for a request that is being explained. */
+/** Receives the decisions made for a request, in order to build its explanation (trace). */
 export interface RequestObserver {
   /** Called with the selected source, before any policy check. */
   sourceSelected(source: ModuleSource): void;
@@ -121,7 +121,10 @@ export interface RequestObserver {
   loaded(from: CacheTier): void;
 }
 
-/** The unit of scheduling: `principal.namespace` of a `module.from` step. Null is the platform. */
+/**
+ * The unit of fair scheduling: `principal.namespace` of a `module.from` step. Null stands for the
+ * platform, which owns all work that has no tenant.
+ */
 export type Tenant = string | null;
 
 /** Tracks which tenants need a job and until when. Queues use it for fair scheduling. */
@@ -159,9 +162,12 @@ export interface CacheQuota {
 export interface RequestScope {
   /** Fields that identify the request in every log line about it. */
   readonly logFields: LogFields;
-  /** Set only when the request is being explained. */
+  /** Set only when an explanation (trace) of the request is being collected. */
   readonly observer?: RequestObserver | undefined;
-  /** Absent for CLI commands and the server's own tasks. */
+  /**
+   * Tracks the request's tenant for fair scheduling. Absent for CLI commands and the server's own
+   * tasks.
+   */
   readonly demand?: Demand | undefined;
   /** On `Clock.monotonicMs`; `Infinity` when the caller set no deadline. */
   readonly deadlineAtMs: number;
@@ -217,7 +223,7 @@ export type ModuleSource =
   | {
       readonly type: "Path";
       readonly path: string;
-      /** Only the Input can set this. */
+      /** Path of the module manifest. Only the Input can set this, not the XR. */
       readonly manifestPath: string | null;
     }
   | {
@@ -280,7 +286,7 @@ export interface SignatureRequirement {
 
 /** A warning that is reported once, alongside a response. */
 export interface Warning {
-  /** One line, the same on every call and replica. */
+  /** The warning message: one line, identical on every call and replica. */
   readonly text: string;
   /** Variable details, such as an age. Shown by the CLI, never included in a result. */
   readonly detail?: string;
@@ -334,8 +340,8 @@ export interface EgressRequest {
   /** In the module's order. Each character of a value represents one byte. */
   readonly headers: readonly (readonly [name: string, value: string])[];
   /**
-   * A function reads the body from the module: call it at most once, after the request is
-   * admitted. It resolves to `null` if the run ends first.
+   * The body, or a function that reads it from the module. Call the function at most once, after
+   * the request is admitted. It resolves to `null` if the run ends first.
    */
   readonly body: Uint8Array | (() => Promise<Uint8Array | null>);
   /** When false, a redirect is returned to the module as the response. Default: true. */
@@ -365,7 +371,7 @@ export type EgressResult =
       readonly status: number;
       readonly headers: readonly (readonly [name: string, value: string])[];
       readonly body: Uint8Array;
-      /** Frees `body` immediately, which is empty afterwards. */
+      /** Frees the memory of `body` immediately. `body` is empty afterwards. */
       readonly release?: () => void;
     }
   | ({ readonly kind: "refused" } & RequestFailure);
@@ -377,7 +383,7 @@ export interface RequestFailure {
    * IP address.
    */
   readonly error: string;
-  /** `error` without any text that the module or a server chose. */
+  /** The same message as `error`, without any text that the module or a server controls. */
   readonly summary: string;
   /** Whether the request failed while the runtime followed a redirect. */
   readonly afterRedirect: boolean;
@@ -476,8 +482,8 @@ export const RECORD_OUTCOMES = [
 export type RecordOutcome = (typeof RECORD_OUTCOMES)[number];
 
 /**
- * Metrics recorder. Label values are constants: never a host or digest, and a module only if the
- * operator opts in.
+ * Metrics recorder. Label values are constants: they never contain a host or digest, and name a
+ * module only if the operator opts in.
  */
 export interface Metrics {
   requestEnded(outcome: RequestOutcome): void;
@@ -495,7 +501,7 @@ export interface Metrics {
   compileEnded(seconds: number): void;
   /** Records whether an attempt to snapshot a module succeeded. */
   snapshotEnded(outcome: "taken" | "none"): void;
-  /** A Go module ran without a snapshot. */
+  /** Records that a Go module ran without a snapshot. */
   snapshotMissed(reason: SnapshotMiss): void;
   /** Records the outcome of a precompiled code lookup. Called only if a signing key is trusted. */
   codeObtained(outcome: CodeOutcome): void;
@@ -522,7 +528,10 @@ export interface Metrics {
     outcome:
       "authority-refused" | "module-absent" | "module-ambiguous" | "present",
   ): void;
-  /** Sets the number of bindings in a state or, for `refused`, the number of refused files. */
+  /**
+   * Sets the number of signed-manifest bindings in a state or, for `refused`, the number of refused
+   * manifest files.
+   */
   signedManifests(
     state: "live" | "refused" | "untrusted" | "unusable" | "withdrawn",
     count: number,
@@ -536,7 +545,7 @@ export interface Metrics {
   /** Records why a response was not stored after a cache miss. */
   responseNotCached(reason: UncacheableReason): void;
   responseCacheBytes(bytes: number): void;
-  /** A call, download or compile was refused in order to protect other tenants. */
+  /** Records that a call, download or compile was refused in order to protect other tenants. */
   tenantThrottled(reason: ThrottleReason): void;
 }
 
@@ -572,7 +581,7 @@ export type UncacheableReason = (typeof UNCACHEABLE_REASONS)[number];
 
 /** SHA-256 hashes of a request with its maps sorted, as opaque strings. */
 export interface RequestHashes {
-  /** Covers the caller's context and the whole request except `meta.tag`. */
+  /** Covers the `context` argument of `hashRequest` and the whole request except `meta.tag`. */
   readonly key: string;
   readonly observed: string;
   readonly input: string;

@@ -8,7 +8,7 @@ import type {
 
 /** A request scope that its creator can cancel. */
 export interface CancellableScope extends RequestScope {
-  /** Idempotent. */
+  /** Cancels the request. Idempotent. */
   cancel(): void;
 }
 
@@ -42,7 +42,8 @@ export function withLogFields(
 
 /**
  * Returns a scope for work that outlives the request: it has no deadline and is never cancelled. It
- * keeps the request's log fields and demand. Use it only for work that has its own timeout.
+ * keeps the request's log fields and its `demand` (tenant scheduling state). Use it only for work
+ * that has its own timeout.
  */
 export function detachedScope({
   demand,

@@ -158,7 +158,7 @@ export type Environment = Readonly<Record<string, string | undefined>>;
 
 const allNames: readonly FlagName[] = flags.map(({ name }) => name);
 
-/** The flags whose environment variables each command reads. */
+/** For each command, the flags that it also reads from environment variables. */
 const envFlags = new WeakMap<Command, readonly FlagName[]>();
 
 /**
@@ -390,7 +390,10 @@ export function isGiven(
   return flag !== undefined && explicitValue(flag, command, env) !== undefined;
 }
 
-/** The command-line value, or else the environment variable if the command reads it. */
+/**
+ * Returns a flag's command-line value, or else its environment variable if the command reads that
+ * variable.
+ */
 function explicitValue(
   flag: Flag,
   command: Command,

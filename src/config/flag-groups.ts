@@ -3,7 +3,10 @@ import type { FlagName } from "./flags.js";
 /** The flags of `serve` that another command accepts. */
 export interface CommandFlags {
   readonly names: readonly FlagName[];
-  /** Further flags, whose environment variables the command ignores. */
+  /**
+   * Additional flags that the command accepts only on the command line, ignoring their environment
+   * variables.
+   */
   readonly commandLineOnly?: readonly FlagName[];
 }
 
@@ -48,10 +51,11 @@ const LIKE_SERVER: CommandFlags = {
 };
 
 /**
- * Two groups are read from the command line only in some commands:
- * - Signatures, where a command runs modules under development. In the same CI job, `COSIGN_KEY` is
- *   usually the private key for `cosign sign`.
- * - Mirrors, where a command's result is pinned or published. A mirror's tags may be stale.
+ * The shared flags of each command. Some commands ignore the environment variables of two flag
+ * groups:
+ * - Signature flags, in commands that run modules under development. In the same CI job,
+ *   `COSIGN_KEY` is usually the private key for `cosign sign`.
+ * - Mirror flags, in commands whose result is pinned or published. A mirror's tags may be stale.
  */
 export const commandFlags = {
   validate: LIKE_SERVER,

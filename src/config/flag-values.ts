@@ -29,11 +29,17 @@ export interface Size {
 export const parsePath: FlagParser<string> = (text) =>
   text === "" || text.includes("\0") ? expected("a path") : ok(resolve(text));
 
-/** `--host-coordinate`: a value that no manifest can contain would refuse every manifest. */
+/**
+ * Parses `--host-coordinate`. A value that is invalid in a signed module manifest is an error,
+ * because every manifest would be refused.
+ */
 export const parseCoordinate: FlagParser<string> = (text) =>
   nameSyntax.pattern.test(text) ? ok(text) : expected(nameSyntax.expected);
 
-/** `--reserved-alias`: a value that no manifest can contain would reserve nothing. */
+/**
+ * Parses `--reserved-alias`. An alias that is invalid in a signed module manifest is an error,
+ * because reserving it would have no effect.
+ */
 export const parseAliases: FlagParser<readonly string[]> = (text) => {
   const list = parseList(text);
   if (list.kind === "error") return list;

@@ -7,9 +7,7 @@ export interface UnsupportedFlag {
   readonly name: string;
   /** `null` = no environment variable. */
   readonly env: string | null;
-  /**
-   * The one accepted value, which requests nothing unsupported; `null` = every value is refused.
-   */
+  /** The only accepted value, which turns the feature off; `null` = every value is refused. */
   readonly off: string | null;
   /** Follows "not supported: " in the error message. */
   readonly why: string;

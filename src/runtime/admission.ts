@@ -41,7 +41,10 @@ interface OpenAdmission {
   readonly stopWatching: () => void;
 }
 
-/** Reads the operator policy, the keys and the signed manifests, and reloads them if the profile has a watcher. */
+/**
+ * Reads the operator policy, the keys and the signed manifests, and reloads them if the runtime
+ * profile has a file watcher.
+ */
 export async function openAdmission(
   settings: Settings,
   { audit, grantsAll, logger, metrics, watcher }: Profile,
@@ -158,7 +161,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
 }
 
 /**
- * Wraps the policy engine so that the placeholder permits everything except trusting keyless
+ * Wraps the policy engine so that the placeholder policy permits everything except trusting keyless
  * signers.
  */
 function withGrantAll(

@@ -49,7 +49,10 @@ export interface Runtime {
   readonly loader: () => Loader;
   /** @throws EngineError load-failed, engine-fault; ConfigError */
   readonly engine: () => Engine;
-  /** Starts every component. By default nothing is recorded and the runtime's responses have TTL 0. */
+  /**
+   * Starts every component and returns the RunFunction handler. By default, requests are not
+   * recorded and responses that the runtime generates have TTL 0.
+   */
   createFunction(overrides?: Partial<RunFunctionOptions>): RunFunction;
   /** The cache entries in use, which a sweep must keep. */
   cacheUse(): CacheUse;
@@ -98,7 +101,8 @@ export async function createRuntime(
 
   async function close(alsoUsed?: readonly Digest[]): Promise<void> {
     await policies.close();
-    // An abandoned snapshot would keep a command's process alive. The server forces its own exit.
+    // Wait for pending snapshots, which would otherwise keep a CLI process alive. The server forces
+    // its own exit.
     if (profile.watcher === null) await started.engine?.snapshotsSettled();
     await started.engine?.close();
     await started.egress?.close();
@@ -124,7 +128,7 @@ export async function createRuntime(
       (options ??= {
         ...engineOptions(settings),
         trustedCodeKeys: codeKeys && (() => fingerprintsOf(codeKeys.current())),
-        // Outside a cluster, compiled code goes to the user's cache instead.
+        // The quota does not apply outside a cluster, where compiled code goes to the user's cache.
         quota: profile.engine.cacheDir === undefined ? quota : null,
         ...profile.engine,
       });

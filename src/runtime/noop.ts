@@ -1,6 +1,6 @@
 import type { Logger, Metrics } from "../common/ports.js";
 
-/** For commands that print only their result. */
+/** A no-op logger, for CLI commands that print only their result. */
 export const silentLogger: Logger = {
   debug: () => undefined,
   info: () => undefined,
@@ -9,7 +9,7 @@ export const silentLogger: Logger = {
   child: () => silentLogger,
 };
 
-/** For commands, which export no metrics. */
+/** A no-op metrics recorder, for CLI commands, which export no metrics. */
 export const noMetrics: Metrics = {
   requestEnded: () => undefined,
   moduleFetched: () => undefined,

@@ -19,15 +19,15 @@ export interface Watcher {
   readonly watchFile: (file: string, listener: () => void) => () => void;
 }
 
-/** The differences between the server's runtime and a command's. */
+/** The runtime settings that differ between the server and CLI commands. */
 export interface Profile {
   readonly logger: Logger;
   readonly metrics: Metrics;
   /** Null = files are read once, and no signed-manifest state is written. */
   readonly watcher: Watcher | null;
-  /** Receives what `--signed-manifests=enforce` would refuse in audit mode. */
+  /** In audit mode, receives the refusals that `--signed-manifests=enforce` would make. */
   readonly audit: Audit;
-  /** Grants every requirement when there is no operator policy. */
+  /** Grants every permission that a module requires when there is no operator policy. */
   readonly grantsAll: boolean;
   /** `engine` and `loader` override the options derived from flags. */
   readonly engine: Partial<EngineOptions>;
@@ -65,7 +65,7 @@ const SEQUENTIAL = {
   maxConcurrentRuns: 1,
 };
 
-/** Engine settings by how often a command runs a module. */
+/** Engine presets, by how many times a command runs a module. */
 export const WORKLOADS = {
   compileOnly: SEQUENTIAL,
   /** Favors a short cold start. */
@@ -87,7 +87,9 @@ export const WORKLOADS = {
 export interface CliOptions extends Partial<
   Pick<Profile, "audit" | "engine" | "grantsAll" | "loader" | "logger">
 > {
-  /** Null = `--cache-dir`, which may be a server's and is therefore not swept. */
+  /**
+   * Null = use `--cache-dir` without evicting anything, because a server may own that directory.
+   */
   readonly cache: CommandCache | null;
 }
 

@@ -15,14 +15,20 @@ import type { Runtime } from "./create.js";
 import { noMetrics } from "./noop.js";
 
 export interface ReplayOptions extends Replay {
-  /** Replaces the Input's module, and is admitted as `source`. The module still reads the original Input. */
+  /**
+   * A module to run instead of the Input's module. Admission checks `source` in place of the
+   * Input's `module` field, but the module still receives the original Input.
+   */
   readonly module?: {
     readonly found: ResolvedModule;
     readonly source: JsonObject;
   };
   /** Whether to initialize the module on every run, even if it has a snapshot. */
   readonly skipsSnapshot?: boolean;
-  /** Keeps crash text in the result even if the request has secrets, to distinguish failures. */
+  /**
+   * Keeps a crash's error message in the result even if the request has secrets, so that failures
+   * can be distinguished.
+   */
   readonly keepsCrashText?: boolean;
 }
 
@@ -108,8 +114,8 @@ export async function replay(
 }
 
 /**
- * The names of the requirements in a response that the request does not fulfill, so that the
- * cluster's data for them is unknown.
+ * Returns the names of the resources and schemas that a response requires but the request lacks.
+ * The cluster's data for them is unknown.
  * @param completed the request plus resources found in local files; a resource missing from those
  * files may still exist in the cluster
  */
@@ -153,7 +159,10 @@ export function unmetRequirements(
   ];
 }
 
-/** The rules for a tenant's module also apply to the one that replaces it. */
+/**
+ * Whether the Input uses `module.from`. If so, the rules for tenant modules also apply to the
+ * replacement module.
+ */
 function hasModuleFrom({ module }: JsonObject): boolean {
   return isJsonObject(module) && member(module, "from") !== null;
 }

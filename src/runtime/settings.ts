@@ -259,7 +259,10 @@ export function loaderOptions(
 /** The modules of --warm-modules. */
 export interface WarmModules {
   readonly sources: readonly ModuleSource[];
-  /** A warning for each reference without a digest. Skipping it only slows its first request. */
+  /**
+   * A warning for each reference that is skipped because it has no digest. Skipping a module only
+   * slows its first request.
+   */
   readonly unpinned: readonly string[];
 }
 

@@ -39,7 +39,10 @@ export type CacheUse = Pick<
 >;
 
 export interface CommandCache extends UserCache {
-  /** Sweeps the cache down to its size limit, or deletes it if it is temporary. */
+  /**
+   * Evicts entries until the cache is within its size limit, or deletes the cache if it is
+   * temporary.
+   */
   readonly close: (use: CacheUse) => Promise<void>;
 }
 
@@ -49,9 +52,9 @@ export interface CommandCache extends UserCache {
  */
 const MAX_BYTES = 4 * 1024 ** 3;
 /**
- * Entries used within this time are never evicted. It exceeds the ten-minute interval at which a
- * server marks its entries as used, and is short because each rebuild of a large module adds an
- * entry.
+ * Entries used within this time are never evicted. The value exceeds the ten-minute interval at
+ * which a server marks its entries as used, but is kept short because each rebuild of a large
+ * module adds an entry.
  */
 const KEEP_MS = 15 * 60_000;
 const KEY_BYTES = 32;

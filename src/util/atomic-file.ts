@@ -27,7 +27,7 @@ export interface WriteOptions {
    * possible. `strict` fails if the directory cannot be flushed; `none` flushes nothing.
    */
   readonly fsync?: "none" | "strict";
-  /** Called just before publishing; false cancels the write. */
+  /** Called just before the file gets its final name. Returning false cancels the write. */
   readonly shouldPublish?: () => Promise<boolean>;
   readonly onStep?: OnStep | undefined;
 }
@@ -38,7 +38,10 @@ export interface TemporaryFile {
   chmod(mode: number): Promise<void>;
   /** Flushes and closes the file. `publish` does this if the caller has not. */
   finish(): Promise<void>;
-  /** Gives the file its final path in the same directory. False if `shouldPublish` cancelled it. */
+  /**
+   * Gives the file its final path in the same directory. Returns false if `shouldPublish` cancelled
+   * the write.
+   */
   publish(filePath: string): Promise<boolean>;
   /** Removes the temporary file. Call it whether or not the file was published. Never rejects. */
   discard(): Promise<void>;
@@ -46,7 +49,10 @@ export interface TemporaryFile {
 
 /** Cache sweepers, including those of other versions, recognise temporary files by this prefix. */
 const PREFIX = ".tmp-";
-/** Another process may still be writing to a newer file. */
+/**
+ * The minimum age of an abandoned temporary file. Another process may still be writing to a newer
+ * one.
+ */
 const LEFTOVER_AGE_MS = 3_600_000;
 const PRIVATE_MODE = 0o600;
 const OPEN_FLAGS =
@@ -98,7 +104,10 @@ export async function createTemporaryFile(
   };
 }
 
-/** Writes a file atomically. False if `shouldPublish` cancelled it. Throws system errors. */
+/**
+ * Writes a file atomically. Returns false if `shouldPublish` cancelled the write. Throws system
+ * errors.
+ */
 export async function writeFileAtomic(
   filePath: string,
   content: string | Uint8Array,

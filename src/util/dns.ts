@@ -12,7 +12,10 @@ export type Lookup = (
   options: LookupOptions,
 ) => Promise<readonly LookupAddress[]>;
 
-/** Runs a lookup when it has a slot. Hostnames that are not known to be fast run one at a time. */
+/**
+ * Runs a DNS lookup when a concurrency slot is free. Hostnames that are not known to resolve
+ * quickly are looked up one at a time.
+ */
 export type DnsQueue = <T>(
   isFast: boolean,
   run: () => Promise<T>,
@@ -25,7 +28,7 @@ export interface DnsResolver {
   isPending(host: string): boolean;
 }
 
-/** The lookup was dropped because it was queued for longer than its caller waits. */
+/** The lookup was dropped because it was queued for longer than its caller's timeout. */
 export class DnsQueueTimeout extends Error {
   readonly code = "EAI_AGAIN";
 }
@@ -34,8 +37,9 @@ const MAX_HOSTS = 1_000;
 const FAST_MS = 1_000;
 
 /**
- * libuv runs lookups on half of its threads, rounded up, and keeps the rest for file I/O. Modules get
- * half of those slots, even for hostnames that were fast, so registries always have the others.
+ * Creates the DNS queues for modules and registries. libuv runs lookups on half of its threads,
+ * rounded up, and keeps the rest for file I/O. Modules get half of the lookup threads, even for
+ * hostnames that resolved quickly before, so the others are always available for registries.
  * @param threadPoolSize the value of UV_THREADPOOL_SIZE
  */
 export function createDnsQueues(

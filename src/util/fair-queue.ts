@@ -1,9 +1,10 @@
 /**
- * Orders waiting items round-robin by group, and by arrival within a group. An item may wait in several
- * groups, and then takes the earliest turn. Runs, compiles and downloads are all scheduled with it.
+ * Orders waiting items round-robin by group, and FIFO within a group. An item may wait in several
+ * groups, and is then dequeued by the first group that reaches it. Runs, compiles and downloads all
+ * use this queue.
  */
 export class FairQueue<Group, Item> {
-  /** Insertion order is the order of turns. */
+  /** The map's insertion order is the round-robin order. */
   readonly #groups = new Map<Group, Set<Item>>();
   readonly #groupsOf = new Map<Item, Set<Group>>();
 
@@ -16,7 +17,7 @@ export class FairQueue<Group, Item> {
     return this.#groups.get(group)?.size ?? 0;
   }
 
-  /** A group that had no waiting item gets the last turn. */
+  /** Enqueues an item. A group that had no waiting items joins the end of the round-robin order. */
   add(item: Item, group: Group): void {
     this.#groups.set(
       group,
@@ -37,7 +38,7 @@ export class FairQueue<Group, Item> {
     this.#groupsOf.delete(item);
   }
 
-  /** Moves a group behind all others. */
+  /** Moves a group to the end of the round-robin order. */
   endTurn(group: Group): void {
     const items = this.#groups.get(group);
     if (items === undefined) return;
@@ -49,7 +50,10 @@ export class FairQueue<Group, Item> {
     return [...this.#groupsOf.keys()];
   }
 
-  /** Removes and returns the first item that `admits` starts, and ends its group's turn. */
+  /**
+   * Dequeues the first item for which `admits` returns `start`, and moves its group to the end of
+   * the round-robin order.
+   */
   take(
     admits: (item: Item, group: Group) => Admittance,
   ): readonly [Item, Group] | null {
@@ -68,7 +72,7 @@ export class FairQueue<Group, Item> {
 }
 
 /**
- * What happens to the item whose turn it is. `skip` lets later items pass. `block` does not, so that a
- * large item does not starve behind small ones.
+ * The scheduling decision for the next item. `skip` lets later items overtake it. `block` does not,
+ * so that a large item does not starve behind small ones.
  */
 export type Admittance = "start" | "skip" | "block";

@@ -1,7 +1,10 @@
-/** Decides whose entries a full cache evicts. */
+/** Fair-share cache eviction: selects the tenant whose entries a full cache evicts. */
 import type { Tenant } from "../common/ports.js";
 
-/** The user with the largest share. That is the platform only if it has more than all tenants together. */
+/**
+ * Returns the tenant with the highest usage. Returns the platform (null) only if it uses more than
+ * all tenants combined.
+ */
 export function largestUser(
   usage: Iterable<readonly [Tenant, number]>,
 ): Tenant | undefined {
@@ -25,18 +28,19 @@ export function largestUser(
 
 /** An entry of a cache. */
 export interface SharedEntry {
-  /** Not empty. */
+  /** The tenants that use the entry; never empty. */
   readonly users: ReadonlySet<Tenant>;
   readonly size: number;
   readonly isEvictable: boolean;
 }
 
 /**
- * The evictable entries in the order of eviction: always the least recently used one of the largest user.
- * A shared entry belongs to the platform or else to its smallest user, so that a tenant cannot get
- * another's entry evicted by using it too.
+ * Yields the evictable entries in eviction order: always the least recently used entry of the
+ * tenant with the highest usage. A shared entry is charged to the platform if the platform uses it,
+ * and otherwise to the sharing tenant with the lowest usage. A tenant therefore cannot get another
+ * tenant's entry evicted by also using it.
  * @param entries least recently used first
- * @param adding counts towards its tenant's share
+ * @param adding the entry about to be added, which counts towards its tenant's usage
  */
 export function* evictionOrder<Entry extends SharedEntry>(
   entries: readonly Entry[],

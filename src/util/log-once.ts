@@ -8,7 +8,10 @@ export interface LogOnce {
   forget(key?: string): void;
 }
 
-/** Tenants control some keys, so both their number and their length count against this limit. */
+/**
+ * Limits the memory for tracked keys. Tenants control some keys, so both their number and their
+ * length count against this limit.
+ */
 const MAX_CHARS = 1024 * 1024;
 const ENTRY_OVERHEAD_CHARS = 128;
 

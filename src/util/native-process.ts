@@ -23,9 +23,11 @@ export interface ExitStatus {
 
 /** A child process with piped stdout and stderr. */
 export interface NativeProcess {
-  /** Its streams may be missing if it could not start. */
+  /** The child's streams may be missing if it could not start. */
   readonly child: ChildProcess;
-  /** Resolves once it has exited and its streams are closed. Rejects if it could not start. */
+  /**
+   * Resolves once the child has exited and its streams are closed. Rejects if it could not start.
+   */
   readonly ended: Promise<ExitStatus>;
 }
 
@@ -51,7 +53,10 @@ export function startNativeProcess(
   return { child, ended };
 }
 
-/** Keeps the first {@link MAX_OUTPUT_BYTES} of a stream; a child that could not start has none. */
+/**
+ * Collects the first {@link MAX_OUTPUT_BYTES} of a stream. The stream is missing if the child could
+ * not start.
+ */
 export function collectText(
   stream: Readable | null | undefined,
   onText?: (text: string) => void,

@@ -53,7 +53,10 @@ export function readProxies(
   };
 }
 
-/** Returns a test for URLs that bypass a proxy: loopback literals, and those that NO_PROXY matches. */
+/**
+ * Returns a predicate for URLs that bypass the proxy: loopback literals, and URLs that NO_PROXY
+ * matches.
+ */
 export function readProxyBypass(
   env: Readonly<Record<string, string | undefined>>,
 ): (url: URL) => boolean {

@@ -56,8 +56,9 @@ export function createTrustContext(
 }
 
 /**
- * OpenSSL stops at an expired intermediate CA that it trusts, even if the server sends the renewed one.
- * A bundle without a current certificate is kept, so that the error reports the expiry.
+ * Drops expired certificates, because OpenSSL fails on an expired intermediate CA that it trusts,
+ * even if the server sends the renewed one. If all have expired, they are kept, so that the error
+ * reports the expiry.
  */
 function preferCurrent(certificates: string[], nowMs: number): string[] {
   const current = certificates.filter((certificate) => {

@@ -6,7 +6,7 @@ const UNNEEDED_MS = 120_000;
 const CHECK_INTERVAL_MS = 1_000;
 const MAX_QUEUED = { platform: 256, tenant: 64 };
 
-/** Work that has started, in a tenant's turn. */
+/** A running job, and the tenant that it was scheduled for. */
 export interface Running<Work> {
   readonly work: Work;
   readonly tenant: Tenant;
@@ -14,7 +14,7 @@ export interface Running<Work> {
 
 /** Whether queued work has started, or was rejected or dropped. */
 export type Turn =
-  /** `end` is idempotent. */
+  /** The job may run. Call `end` when it finishes; `end` is idempotent. */
   | { readonly kind: "started"; readonly end: () => void }
   | { readonly kind: "full" | "dropped" };
 
@@ -47,7 +47,10 @@ export class WorkQueue<Work> {
     return this.#waiters.items().map(({ work }) => work);
   }
 
-  /** Waits for the turn of any tenant that needs the work. Never rejects. */
+  /**
+   * Enqueues a job under every tenant that needs it, and waits until it starts or is refused or
+   * dropped. Never rejects.
+   */
   enter(work: Work, demand: Demand): Promise<Turn> {
     const { tenant } = demand;
     const maxQueued = MAX_QUEUED[tenant === null ? "platform" : "tenant"];
@@ -59,11 +62,15 @@ export class WorkQueue<Work> {
     });
   }
 
-  /** Starts what can start. Call it when something that `admits` depends on has changed. */
+  /**
+   * Starts every queued job that `admits` allows. Call it when something that `admits` depends on
+   * has changed.
+   */
   advance(): void {
     const nowMs = this.#clock.monotonicMs();
     for (const waiter of this.#waiters.items()) {
-      // Otherwise a tenant could delay another's module by naming its digest first.
+      // Queue the job under every tenant that needs it. Otherwise a tenant could delay another
+      // tenant's module by requesting its digest first.
       for (const tenant of waiter.demand.tenants())
         this.#waiters.add(waiter, tenant);
       if (nowMs - waiter.demand.neededUntilMs() < UNNEEDED_MS) continue;
@@ -94,7 +101,8 @@ export class WorkQueue<Work> {
     const end = () => {
       if (!this.#running.includes(started)) return;
       this.#running = this.#running.filter((other) => other !== started);
-      // A tenant that arrived meanwhile waits for this one job, and not for the next as well.
+      // Move this tenant to the back, so that a tenant that arrived meanwhile does not also wait
+      // for this tenant's next job.
       this.#waiters.endTurn(tenant);
       this.advance();
     };

@@ -36,7 +36,7 @@ describe('requires.credentials: ["*"]', () => {
     writeFileSync(at("policy.cedar"), PERMIT_ALL + forbid("admin"));
   });
 
-  /** The credentials that reach a module under `serve`, or the fatal result. */
+  /** Returns the credentials that reach a module under `serve`, or the fatal result. */
   async function received(
     flags: readonly string[],
     requested: readonly string[],
@@ -74,16 +74,16 @@ describe('requires.credentials: ["*"]', () => {
     return seen;
   }
 
-  it("forwards what both policies permit, and never the pull credential", async () => {
+  it("forwards the credentials that both policies permit, but never the pull credential", async () => {
     expect(await received(operatorPolicy(), ["*"])).toEqual(["db"]);
   });
 
-  it("needs no credential and no operator policy, and forwards nothing without one", async () => {
+  it("runs without forwarding anything when there are no credentials or no operator policy", async () => {
     expect(await received(operatorPolicy(), ["*"], ["pull"])).toEqual([]);
     expect(await received([], ["*"])).toEqual([]);
   });
 
-  it("still requires a credential that it also names", async () => {
+  it("still requires a credential that the manifest also lists by name", async () => {
     expect(await received(operatorPolicy(), ["*", "db"], ["pull"])).toContain(
       'requires.credentials[1]: the request carries no credential "db"',
     );
@@ -95,7 +95,7 @@ describe('requires.credentials: ["*"]', () => {
       manifest: 'abi: 1\nrequires: {credentials: ["*"]}',
       want: "does not permit them credentials=admin",
     },
-  ])("the warning $want", ({ manifest, want }) => {
+  ])("the withheld-credentials warning ($want)", ({ manifest, want }) => {
     const names = ["admin", "db"];
     const write = (name: string, ...documents: object[]) =>
       writeFileSync(

@@ -117,7 +117,10 @@ beforeAll(async () => {
 });
 afterAll(() => Promise.all([origin.stop(), mirror.stop()]));
 
-/** Publishes the module under a new repository. The reference always names the origin. */
+/**
+ * Publishes the module under a new repository. The returned reference always names the origin
+ * registry, not the mirror.
+ */
 function publish({ to = origin, signed = false } = {}) {
   const id = `m${++count}`;
   const repository = `acme/${id}`;
@@ -207,7 +210,7 @@ const signedManifestFlags = (mode: string) => [
 ];
 
 describe("shared flags", () => {
-  it("the table lists every command", async () => {
+  it("the test table covers every command", async () => {
     const commandsOf = async (group: string) => {
       const { stdout } = await desk.run(`${group}--help`);
       const [, section = ""] =
@@ -274,13 +277,16 @@ describe("mirrors", () => {
       ...row,
       reads: false,
     })),
-  ])("$name reads REGISTRY_MIRROR: $reads", async (row) => {
-    const published = publish();
-    const env = `REGISTRY_MIRROR=${origin.authority}=${mirror.authority}`;
+  ])(
+    "$name applies or ignores REGISTRY_MIRROR (applies: $reads)",
+    async (row) => {
+      const published = publish();
+      const env = `REGISTRY_MIRROR=${origin.authority}=${mirror.authority}`;
 
-    expect(await use(row, published, [], env)).toMatchObject({ ok: true });
-    expect(published.requestsAt(mirror).length > 0).toBe(row.reads);
-  });
+      expect(await use(row, published, [], env)).toMatchObject({ ok: true });
+      expect(published.requestsAt(mirror).length > 0).toBe(row.reads);
+    },
+  );
 
   it.runIf(haveDockerRegistry())(
     "module compile pulls from the mirror and publishes to the registry, for the digest that it pulled",
@@ -329,7 +335,7 @@ describe("mirrors", () => {
 });
 
 describe("a slow registry", () => {
-  it("every command but serve waits longer than a request's 5 s", async () => {
+  it("every command except serve waits for the registry longer than the server's 5 s timeout", async () => {
     const results = await Promise.all(
       pulling
         .filter(({ name }) => name !== "serve")
@@ -382,7 +388,7 @@ describe("signatures", () => {
     });
   });
 
-  it("module compare reports a required signature that it has no key for", async () => {
+  it("module compare reports an error when a signature is required but no key is configured", async () => {
     const [compare] = named("module compare");
 
     expect(await use(compare, publish(), [policyFlag()])).toEqual({
@@ -391,7 +397,7 @@ describe("signatures", () => {
     });
   });
 
-  it("module compare checks the signatures of references only", async () => {
+  it("module compare checks the signatures of OCI references, but not of local files", async () => {
     const row = {
       ...named("module compare")[0],
       args: "$REF hello.wasm --xrs xr.json --composition $ID.composition",

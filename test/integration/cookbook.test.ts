@@ -21,7 +21,7 @@ const [hook, labels, gate, environment, teams, cached, lookup] = sections.map(
   recipeOf,
 ) as [...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe]];
 
-/** A section of the page. */
+/** A section of docs/cookbook.md. */
 interface Recipe {
   readonly title: string;
   readonly composition: string;
@@ -65,7 +65,7 @@ describe.concurrent("integration/cookbook", () => {
     },
   );
 
-  it("refuses another team's module, and admits an XR without a hook", async () => {
+  it("the hook recipe refuses another team's module, and admits an XR without a hook", async () => {
     const foreign = teams.xr.replace("acme/team-a/", "acme/team-b/");
     const none = hook.xr.replace(/^spec:.*/msu, "spec: {}");
 
@@ -76,7 +76,7 @@ describe.concurrent("integration/cookbook", () => {
     expect(admitted.output).toContain("\n1 admitted, 0 refused, ");
   });
 
-  it("lets the hook add a ConfigMap, and refuses any other change", async () => {
+  it("the hook recipe may add a ConfigMap, but any other change is refused", async () => {
     const bucket = stateWithBucket("eu-west-1");
     const other = stateWithBucket("us-east-1");
 
@@ -91,7 +91,7 @@ describe.concurrent("integration/cookbook", () => {
     expect((await render(hook, changed)).output).toContain(hook.message);
   });
 
-  it("labels every resource, and requires a cost center", async () => {
+  it("the labelling recipe labels every resource, and requires a cost center", async () => {
     const desired = stateWithBucket("eu-west-1");
 
     const labelled = await runRecipe(labels, { desired });
@@ -106,7 +106,7 @@ describe.concurrent("integration/cookbook", () => {
     expect(refused.results).toMatchObject([{ message: labels.message }]);
   });
 
-  it("lets the gate accept only European regions, and refuses any change by it", async () => {
+  it("the gate recipe accepts only European regions, and may not change the desired state", async () => {
     const european = stateWithBucket("eu-west-1");
     const american = stateWithBucket("us-east-1");
 
@@ -135,13 +135,13 @@ describe.concurrent("integration/cookbook", () => {
     expect(refused.results).toMatchObject([{ message: environment.message }]);
   });
 
-  it("has no recipe or YAML block that these tests skip", () => {
+  it("covers every recipe and YAML block of the cookbook", () => {
     expect(sections.map((each) => recipeOf(each).otherYaml.length)).toEqual([
       1, 0, 0, 0, 0, 0, 1,
     ]);
   });
 
-  it("has an XRD fragment that declares the hook's field", async () => {
+  it("shows an XRD fragment that declares spec.hook", async () => {
     const input = {
       ...lastInput(hook.composition),
       module: { type: "Path", path: "0.wasm" },
@@ -166,7 +166,7 @@ describe.concurrent("integration/cookbook", () => {
     expect(properties).toHaveProperty("hook.properties.ref.type", "string");
   });
 
-  it("has a --context option that module run accepts", async () => {
+  it("shows a --context option that module run accepts", async () => {
     const [, value = ""] = /`--context '(.+?)'`/u.exec(sections.join("")) ?? [];
     const module = await moduleWithResponse(create(RunFunctionResponseSchema));
 
@@ -180,7 +180,7 @@ describe.concurrent("integration/cookbook", () => {
     expect(result).toMatchObject({ code: 0 });
   });
 
-  it("grants egress and a credential only with both rules", async () => {
+  it("grants egress and a credential only if the policy has a rule for each", async () => {
     const { command, composition, xr, otherYaml, policy } = lookup;
     const module = await guest("v2/echo");
     const validate = (rules: string) =>

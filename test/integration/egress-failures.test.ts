@@ -67,7 +67,7 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
     { abi: 2, isGranted: false, want: NO_GRANT },
     { abi: 2, isGranted: true, want: NO_RULE },
   ] as const)(
-    "adds the reason to the result of a failed run: ABI v$abi, granted $isGranted",
+    "adds the HTTP failure reason to a failed run's result (ABI v$abi, egress granted: $isGranted)",
     async ({ abi, isGranted, want }) => {
       const module =
         abi === 1
@@ -107,13 +107,13 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
     });
   });
 
-  it("adds nothing when the module handles the failure", async () => {
+  it("adds no result when the module handles the HTTP failure", async () => {
     const module = await coreModule([{ url: servers.denied }], EMPTY);
 
     expect(await report(module, 1)).toMatchObject({ results: [], log: [] });
   });
 
-  it("adds nothing for an error status", async () => {
+  it("adds no failure reason for an HTTP error status", async () => {
     const url = `${servers.https}/status/500`;
 
     const { results, log } = await report(
@@ -162,7 +162,8 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
   });
 
   it("keeps the URL out of the result when the request has secrets", async () => {
-    // Not a planted secret: the report prints the context that it was given.
+    // Avoid the PLANTED_SECRET marker here, because the report prints the context that it was
+    // given.
     const secret = "{apiVersion: v1, kind: Secret, stringData: {a: b}}";
 
     const { fatal } = await report(

@@ -16,7 +16,10 @@ import { createCertificateAuthorities } from "../unit/loader/transport/certifica
 import { createServers } from "../unit/loader/transport/servers.js";
 import { usePrograms } from "./loader/program.js";
 
-/** TEST-NET-1, which is never routed. As long as `api.example.com/`, which it replaces in the guest. */
+/**
+ * A TEST-NET-1 address, which is never routed. The string has the same length as
+ * `api.example.com/`, which it replaces in the guest.
+ */
 const TARGET = "192.0.2.1/flags/";
 const POLICY = `
 permit (principal, action == Action::"grantEgress", resource);
@@ -79,7 +82,7 @@ describe.skipIf(missingTool("openssl"))("integration/egress-flags", () => {
     expect(proxy.logins.at(-1)).toBe("me:hunter2");
   });
 
-  it("module run takes the same flags, and a certificate error names --egress-ca", async () => {
+  it("module run accepts --egress-proxy and --egress-ca, and a certificate error names --egress-ca", async () => {
     const args = [at("http.wasm"), "--manifest", at("wasmfn.yaml"), ...flags];
 
     const output = async (env: NodeJS.ProcessEnv) => {

@@ -229,7 +229,7 @@ describe("integration/example-typescript/helpers", () => {
     { parts: ["my_app", "Bucket"], name: "my-app-bucket-3a5680d8" },
     { parts: ["-"], name: "x-280c9438" },
     { parts: [""], name: "x-811c9dc5" },
-  ])("names a child $name", ({ parts, name }) => {
+  ])("generates a composed resource's name: $name", ({ parts, name }) => {
     const label = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 
     expect(childName(...parts)).toBe(name);

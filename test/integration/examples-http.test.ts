@@ -149,7 +149,10 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
     );
   }
 
-  /** A project from before the template had an HTTP client is the template without that client. */
+  /**
+   * Tests a project generated before the template had an HTTP client, by using the current template
+   * without that client.
+   */
   function itRunsEarlierProjects(
     language: Language,
     abiFile: string,
@@ -363,7 +366,7 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       expect(servers.requests[1]?.headers["cookie"]).toEqual(["redirected=1"]);
     });
 
-    it("serves a library that kept the original http.DefaultTransport", async () => {
+    it("sends requests for a library that kept a reference to the original http.DefaultTransport", async () => {
       const url = `${servers.https}/json`;
 
       expect(await send({ url, variant: "early" })).toMatchObject({
@@ -426,15 +429,18 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       { variant: "canceled", want: "context canceled" },
       { variant: "host", want: "expected Request.Host to be the URL's host" },
       { variant: "latin1", want: 'header "X-Name" is not valid UTF-8' },
-    ])("sends nothing when $want", async ({ variant, want }) => {
-      expect(await send({ url: servers.http, variant })).toMatchObject({
-        error: expect.stringContaining(want),
-        isCanceled: variant === "canceled",
-      });
-      expect(servers.requests).toEqual([]);
-    });
+    ])(
+      "fails with $want without sending the request",
+      async ({ variant, want }) => {
+        expect(await send({ url: servers.http, variant })).toMatchObject({
+          error: expect.stringContaining(want),
+          isCanceled: variant === "canceled",
+        });
+        expect(servers.requests).toEqual([]);
+      },
+    );
 
-    it("serves goroutines while the garbage collector is busy", async () => {
+    it("sends requests from goroutines while the garbage collector is busy", async () => {
       const url = `${servers.http}/bytes/${MiB / 2}`;
 
       expect(await sendAll("go", { url, variant: "goroutines" })).toMatchObject(

@@ -41,7 +41,9 @@ import { missingTool } from "../support/tools.js";
 const TIMEOUT_MS = 900_000;
 const program = join(root, "dist/main.js");
 
-/** Replaces `greeter`. It deliberately collides with a standard library module. */
+/**
+ * The module name that replaces `greeter`. It deliberately collides with a standard library module.
+ */
 const NAME = "json";
 
 const examples = [

@@ -58,7 +58,7 @@ describe("integration/examples", () => {
     );
   }
 
-  // The templates of `module init` check this in their own unit tests.
+  // The `module init` templates test namespace selection in their own unit tests.
   for (const [example, tool] of [
     ["c", "clang"],
     ["go-raw", "go"],
@@ -68,7 +68,7 @@ describe("integration/examples", () => {
       { of: "the claim", claim: "team-b", want: "team-b" },
       { of: "neither", want: "default" },
     ])(
-      `${example} composes in $want when $of has a namespace`,
+      `${example} composes in the namespace $want when $of has a namespace`,
       async ({ own, claim, want }) => {
         await build(example);
         const xr = join(dir, "xr.json");
@@ -98,7 +98,7 @@ describe("integration/examples", () => {
   }
 
   it.skipIf(missingTool("go"))(
-    "go passes its own tests, without WebAssembly",
+    "the Go example passes its own tests without WebAssembly",
     async () => {
       const folder = join(root, "examples/go");
       const { code, output } = await run("go", ["-C", folder, "test", "./..."]);

@@ -504,7 +504,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     });
   });
 
-  describe("the client itself", () => {
+  describe("the grpc-go test client", () => {
     it("prints the percentiles of the latencies it measured", async () => {
       const server = await startEcho();
       servers.push(server);

@@ -49,28 +49,31 @@ describe("integration/module init", () => {
     isProgram: (statSync(file).mode & 0o100) !== 0,
   });
 
-  it.each(LANGUAGES)("writes examples/%s", (lang) => {
-    const { code, stderr, stdout } = init(
-      ...[`${lang}/greeter`, "--lang", lang],
-    );
-
-    expect(code, stderr).toBe(0);
-    expect(stdout).toContain(`cd ${lang}/greeter\n./build\n`);
-    const written = join(dir, lang, "greeter");
-    const example = `examples/${lang}/`;
-    const files = committedFiles()
-      .filter((file) => file.startsWith(example))
-      .map((file) => file.slice(example.length));
-    expect(files).toContain("build");
-    expect(textOf(`${example}xrd.yaml`)).toBe(
-      textOf("examples/package/xrd.yaml"),
-    );
-    expect(filesIn(written)).toEqual(files.sort());
-    for (const file of files)
-      expect(contentOf(join(written, file)), file).toEqual(
-        contentOf(join(root, example, file)),
+  it.each(LANGUAGES)(
+    "generates a project with the files of examples/%s",
+    (lang) => {
+      const { code, stderr, stdout } = init(
+        ...[`${lang}/greeter`, "--lang", lang],
       );
-  });
+
+      expect(code, stderr).toBe(0);
+      expect(stdout).toContain(`cd ${lang}/greeter\n./build\n`);
+      const written = join(dir, lang, "greeter");
+      const example = `examples/${lang}/`;
+      const files = committedFiles()
+        .filter((file) => file.startsWith(example))
+        .map((file) => file.slice(example.length));
+      expect(files).toContain("build");
+      expect(textOf(`${example}xrd.yaml`)).toBe(
+        textOf("examples/package/xrd.yaml"),
+      );
+      expect(filesIn(written)).toEqual(files.sort());
+      for (const file of files)
+        expect(contentOf(join(written, file)), file).toEqual(
+          contentOf(join(root, example, file)),
+        );
+    },
+  );
 
   it.each(LANGUAGES)(
     "replaces the template's name in every file of a %s module",
@@ -184,16 +187,19 @@ describe("integration/module init", () => {
     it.each([
       ["clean", main],
       ["a byte order mark and CRLF", `\uFEFF${main.replaceAll("\n", "\r\n")}`],
-    ])("gets the module.go of the migration guide: %s", (_, text) => {
-      const folder = project({ "main.go": text, "cmd/tool/main.go": main });
+    ])(
+      "is converted with the module.go shown in the migration guide (main.go: %s)",
+      (_, text) => {
+        const folder = project({ "main.go": text, "cmd/tool/main.go": main });
 
-      expect(init(folder, "--lang", "go").stderr).not.toContain("warning");
+        expect(init(folder, "--lang", "go").stderr).not.toContain("warning");
 
-      const written = readFileSync(join(folder, "module.go"), "utf8");
-      const [, shown] = /```go\n(.*?)```/su.exec(textOf("docs/migration.md"));
-      expect(shown).toBe(written.replaceAll(/^\/\/ .*\n/gmu, ""));
-      expect(init(folder, "--lang", "go").stderr).toContain("already exist");
-    });
+        const written = readFileSync(join(folder, "module.go"), "utf8");
+        const [, shown] = /```go\n(.*?)```/su.exec(textOf("docs/migration.md"));
+        expect(shown).toBe(written.replaceAll(/^\/\/ .*\n/gmu, ""));
+        expect(init(folder, "--lang", "go").stderr).toContain("already exist");
+      },
+    );
 
     it("keeps an earlier conversion, and warns that it does not run main", () => {
       const earlier =

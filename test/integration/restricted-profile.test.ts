@@ -7,7 +7,7 @@ import { composition, xr } from "./rolling-out/workspace.js";
 const FLAG = "--module-from-profile restricted";
 const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
 when { context.change == "add" && context.apiVersion == "v1" };`;
-/** As an old CompositionRevision has it: without the profile. */
+/** A `module.from` step without the restricted profile, as in an old CompositionRevision. */
 const HOOK = {
   module: { type: "Path", from: "spec.hook" },
   compositionPolicy: POLICY,
@@ -58,14 +58,19 @@ describe("integration/restricted profile", () => {
       code: 2,
       want: "--composition-policy: ",
     },
-  ])("module run --profile restricted $args", async ({ args, code, want }) => {
-    expect(await run(`module run --profile restricted ${args}`)).toMatchObject({
-      code,
-      stderr: expect.stringContaining(want),
-    });
-  });
+  ])(
+    "module run --profile restricted exits with $code for $args",
+    async ({ args, code, want }) => {
+      expect(
+        await run(`module run --profile restricted ${args}`),
+      ).toMatchObject({
+        code,
+        stderr: expect.stringContaining(want),
+      });
+    },
+  );
 
-  it("render follows the Input and the flag", async () => {
+  it("render applies the profile when the Input or the flag selects it", async () => {
     const render = (args: string) =>
       run(`render xr.yaml --module-dir . ${args}`);
     const refused = {
@@ -112,7 +117,7 @@ describe("integration/restricted profile", () => {
     });
   });
 
-  it("module compare applies the flag to the versions that replace module.from", async () => {
+  it("module compare applies the profile flag to the module versions that replace module.from", async () => {
     const compare = (args: string) =>
       run(`module compare good.wasm squat.wasm ${args}`);
 
@@ -130,7 +135,7 @@ describe("integration/restricted profile", () => {
       });
   });
 
-  it("module explain shows the profile and what it hid", async () => {
+  it("module explain shows the profile and the data that it hid from the module", async () => {
     const { stdout } = await run(
       `module explain squat.jsonl --module-dir . ${FLAG}`,
     );

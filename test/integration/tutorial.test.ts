@@ -48,7 +48,7 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
 
   it("runs each command and edit of the tutorial, with the documented output", async () => {
     const folder = join(dir, "greeter");
-    // `npm run test:cluster` runs the rest.
+    // `npm run test:cluster` runs the rest of the tutorial.
     const [tutorial = ""] = textOf("docs/tutorial.md")
       .replaceAll("ghcr.io", registry.authority)
       .split("\n## In a cluster\n");

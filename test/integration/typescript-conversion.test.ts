@@ -144,7 +144,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   });
 
   it.each([0, 1, 50])(
-    "responds like its native server with %i resources",
+    "returns the same response as its native gRPC server for %i resources",
     async (count) => {
       const request = realisticRequest(count);
 
@@ -158,7 +158,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     },
   );
 
-  it("reports an exception with its native server's message", async () => {
+  it("reports an exception with the same message as its native gRPC server", async () => {
     const request = { ...realisticRequest(1), observed: {} };
     const [{ message }] = (await callNative(request)).results;
 
@@ -186,7 +186,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   it.each([
     ["map", "value.items[0]: expected a JSON value, got Map"],
     ["loneSurrogate", "value"],
-  ])("fails the run for the value of %s", async (name, message) => {
+  ])("fails the run for an unsupported value: %s", async (name, message) => {
     await expect(probe(name)).rejects.toThrow(
       `cannot encode desired resource "probe": ${message}`,
     );
@@ -200,7 +200,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     ).toEqual([true, true]);
   });
 
-  it("draws new random numbers in each run, and none during the build", async () => {
+  it("generates different random numbers in each run, and none during the build", async () => {
     const [first, second] = [await probe("random"), await probe("random")];
 
     expect(first[0]).not.toBe(second[0]);
@@ -304,7 +304,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       },
     );
 
-    it("has the runtime's reason in the fatal result when nothing catches the error", async () => {
+    it("includes the runtime's reason in the fatal result when nothing catches the error", async () => {
       const { code, stdout } = await runProbe("fetch", servers.denied);
 
       expect(code).toBe(1);
@@ -403,16 +403,19 @@ describe("integration/typescript-conversion: finding the function", () => {
       },
       entry: ['{ compose } from "./src/fn.ts";', "component(compose)"],
     },
-  ])("writes $entry.1", async ({ files, entry }) => {
-    const project = await writeProject(files);
+  ])(
+    "generates a module.mjs that contains $entry.1",
+    async ({ files, entry }) => {
+      const project = await writeProject(files);
 
-    expect(await init(project)).toMatchObject({ code: 0 });
+      expect(await init(project)).toMatchObject({ code: 0 });
 
-    const text = await readFile(join(project, "module.mjs"), "utf8");
-    for (const part of entry) expect(text).toContain(part);
-  });
+      const text = await readFile(join(project, "module.mjs"), "utf8");
+      for (const part of entry) expect(text).toContain(part);
+    },
+  );
 
-  it("notes a constructor with arguments, and adds nothing the second time", async () => {
+  it("prints a hint for a constructor with arguments, and adds no files on a second run", async () => {
     const project = await writeProject({
       "fn.ts": handler("export class Fn", "  constructor(region: string) {}\n"),
     });

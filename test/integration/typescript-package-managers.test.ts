@@ -43,7 +43,8 @@ describe("integration/typescript: a workspace of another package manager", () =>
       "package.json": {
         private: true,
         workspaces: ["fn", "shared"],
-        // The SDK does not declare it, so it needs this under Plug'n'Play, also on Node.js.
+        // The SDK does not declare its dependency on this package, so Plug'n'Play needs it listed
+        // here, even on plain Node.js.
         ...(isBerry && { dependencies: { "@bufbuild/protobuf": "^2" } }),
       },
       ...(name === "pnpm" && {

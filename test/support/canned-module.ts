@@ -5,7 +5,10 @@ import { assembleText } from "./guests.js";
 
 type Response = MessageInitShape<typeof RunFunctionResponseSchema>;
 
-/** An ABI v1 module with a fixed response, and another one for requests that contain the text `when`. */
+/**
+ * An ABI v1 module with a fixed response, and a second response for requests that contain the text
+ * `when`.
+ */
 export function cannedModule(
   response: Response,
   { when = "", then = response }: { when?: string; then?: Response } = {},
@@ -37,7 +40,7 @@ export function cannedModule(
       ${result(1024, usual)}))`);
 }
 
-/** A response that desires one ConfigMap with this data. */
+/** A response whose desired state is one ConfigMap with this data. */
 export function desiring(
   data: Record<string, string>,
   metadata = {},
@@ -46,7 +49,10 @@ export function desiring(
   return { desired: { resources: { main: { resource, ready: 1 } } } };
 }
 
-/** Returns the request as the response, without its first field: a full `meta` is not valid there. */
+/**
+ * A module that echoes the request without its first field, `meta`, because a complete request
+ * `meta` is not valid in a response.
+ */
 export function echoWithoutMeta(): Promise<Uint8Array> {
   return assembleText(`(module
       (memory (export "memory") 1)

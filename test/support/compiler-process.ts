@@ -22,7 +22,7 @@ export function pauseCompiler(): Promise<number> {
   );
 }
 
-/** False for the check that precedes a compile. */
+/** Whether the process is compiling, as opposed to running the check that precedes a compile. */
 function isCompiling(pid: number): boolean {
   return readFileSync(`/proc/${pid}/cmdline`, "utf8").includes('{"compile":');
 }

@@ -36,7 +36,10 @@ export interface EgressServers {
   /** Origins that the manifest grants, such as `http://127.0.0.1:1234`. */
   readonly http: string;
   readonly https: string;
-  /** Granted, but its certificate is from a CA that {@link env} does not trust. */
+  /**
+   * An origin that the manifest grants, but whose certificate is from a CA that {@link env} does
+   * not trust.
+   */
   readonly untrusted: string;
   /** The HTTP server as `localhost`, for which the manifest has no rule. */
   readonly denied: string;

@@ -54,7 +54,7 @@ export const clock: Clock = {
   monotonicMs: () => performance.now(),
 };
 
-/** The default limits are generous. */
+/** Options for one run. The default limits are generous. */
 export interface CallOptions {
   readonly onEgressFailures?: RunRequest["onEgressFailures"];
   /** RunFunctionRequest bytes. */
@@ -274,8 +274,8 @@ export async function refusal(promise: Promise<unknown>): Promise<EngineError> {
 const oneSentence = /^[^\p{Cc}]*[^\p{Cc}.]$/u;
 
 /**
- * Settles the work and measures its duration. Assert only lower bounds on the duration, and pass a
- * function for that, so that the measurement starts first.
+ * Waits for `work` to settle and measures its duration. Assert only lower bounds on the duration.
+ * For such an assertion, pass a function, so that the measurement starts before the work does.
  */
 export async function timed<T>(
   work: Promise<T> | (() => Promise<T>),
@@ -299,7 +299,7 @@ export function startEndless(
     engine.run(lease, { ...options, timeoutMs: HOUR_MS, signal }),
   );
   return {
-    /** Fails if the run had already ended. */
+    /** Cancels the run. Fails if it had already ended. */
     async cancel() {
       caller.abort();
       expect((await running).outcome).toMatchObject({

@@ -15,8 +15,8 @@ const run = promisify(execFile);
 const PREVIEW_1 = "wasi_snapshot_preview1";
 
 /**
- * Builds `test/guests/go-component/` as Go authors do: Go's core module, our world, and the adapter
- * from WASI preview 1 to 0.2. Intermediate files stay in `dir`.
+ * Builds `test/guests/go-component/` as Go authors do, from Go's core module, this project's WIT
+ * world and the adapter from WASI preview 1 to 0.2. Intermediate files stay in `dir`.
  */
 export async function buildGoComponent(dir: string): Promise<Uint8Array> {
   const core = join(dir, "go-component.wasm");

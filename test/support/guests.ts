@@ -23,7 +23,7 @@ export function guestNames(): string[] {
 
 /**
  * Assembles and caches `test/guests/<name>.wat`. If `<name>.wit` exists, the result is a component
- * with that world.
+ * with that WIT world.
  */
 export function guest(name: string): Promise<Uint8Array> {
   let bytes = assembled.get(name);
@@ -56,7 +56,8 @@ async function assemble(name: string): Promise<Uint8Array> {
 }
 
 /**
- * Wraps the text of a core module in a component with the world `guest`, as `wit-component` does.
+ * Wraps the text of a core module in a component with the WIT world `guest`, as `wit-component`
+ * does.
  */
 export async function wrapText(
   core: string,

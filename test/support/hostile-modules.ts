@@ -54,8 +54,8 @@ export function hugeFunction(sizeBytes: number): Uint8Array {
 }
 
 /**
- * A few KB whose compilation needs `locals` × `loops` SSA values: every loop header gets a block
- * parameter for every local.
+ * A module of a few KB whose compilation needs `locals` × `loops` SSA values: every loop header
+ * gets a block parameter for every local.
  */
 export function compileBomb(locals: number, loops: number): Uint8Array {
   const parts: Uint8Array[] = [];

@@ -8,13 +8,13 @@ import {
 import { assembleText } from "./guests.js";
 import { leb128 } from "./wasm-binary.js";
 
-/** Functions in the interpreter of {@link interpreterModule}. */
+/** The number of functions in the interpreter of {@link interpreterModule}. */
 export const INTERPRETER_FUNCTIONS = 200;
 
 /**
- * A component shaped like those of componentize-js and componentize-py, but quick to compile. `script`
- * changes only its data, memory size and globals, and `interpreter` (one ASCII letter) only its code. It
- * returns one result with the message `<script> <interpreter>`.
+ * A component with the same structure as the output of componentize-js and componentize-py, but
+ * quick to compile. `script` changes only its data, memory size and globals, and `interpreter` (one
+ * ASCII letter) only its code. It returns one result with the message `<script> <interpreter>`.
  */
 export async function interpreterModule(
   script: string,

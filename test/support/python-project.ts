@@ -21,7 +21,8 @@ export function missingPythonTools(): boolean {
 
 /**
  * Installs a project's dependencies, and marks their bytecode as compiled. The first `./build` then
- * runs componentize-py once instead of twice, which saves half a minute and only enlarges the module.
+ * runs componentize-py once instead of twice. This saves half a minute, and the only side effect is
+ * a larger module.
  */
 export async function skipBytecodePass(
   dir: string,

@@ -9,7 +9,7 @@ import type { Readable } from "node:stream";
 
 import { recordOutput } from "./suite-output.js";
 
-/** Some of these print secrets by design. */
+/** Programs whose output is not recorded. Some of them print secrets by design. */
 const THIRD_PARTY_PROGRAMS = [
   "docker-registry",
   "git",
@@ -110,7 +110,10 @@ function destinationOf(
   }
 }
 
-/** @throws Error for a Node program, which may be ours */
+/**
+ * Guards calls whose output cannot be recorded.
+ * @throws Error for a Node program, which may be function-wasm itself
+ */
 function refuseUnseen(program: string): void {
   if (basename(program) !== basename(process.execPath)) return;
   throw new Error(

@@ -1,6 +1,6 @@
 /**
- * A user cache that the test files of one run share, so that a module which several of them use is
- * compiled once. The same holds for the interpreter that all TypeScript modules contain.
+ * A user cache shared by the test files of one run, so that each module, and the interpreter that
+ * all TypeScript modules contain, is compiled only once.
  */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

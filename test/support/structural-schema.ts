@@ -31,7 +31,7 @@ export function structuralProblems(schema: StructuralSchema): string[] {
 
 function* rootProblems(schema: StructuralSchema): Iterable<string> {
   if (schema.type !== "object") yield ": the root must be an object";
-  // The API server has its own schema for `metadata`, and rejects anything more, even a
+  // The API server has its own schema for `metadata`, and rejects any addition to it, even a
   // description.
   const metadata = JSON.stringify(schema.properties?.["metadata"]);
   if (metadata !== '{"type":"object"}')

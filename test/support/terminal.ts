@@ -13,7 +13,7 @@ export interface Terminal {
 
 /**
  * Copies a terminal's output, and closes the terminal when stdin closes or the program exits. EOF
- * on the terminal does not close it: nohup detaches from it before it ignores SIGHUP.
+ * does not close the terminal, because nohup detaches from the terminal before it ignores SIGHUP.
  */
 const WINDOW = `
 import os, pty, select, sys

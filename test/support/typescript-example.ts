@@ -38,7 +38,7 @@ export async function writeLegacyProject(project: string): Promise<void> {
   });
   const messages = "gen/run_function_pb.ts";
   await copyFile(join(root, "src", messages), join(project, messages));
-  // Its build needs the packages that are now in wasmfn/.
+  // The legacy project's build needs the packages that are now in wasmfn/.
   await writeFile(join(project, "package-lock.json"), "{}");
   await link("wasmfn", project);
 }
@@ -73,7 +73,7 @@ export async function importFromTemplate(
 async function link(folder: string, to: string): Promise<void> {
   await symlink(await installed(folder), join(to, "node_modules"));
   const lock = join(to, "package-lock.json");
-  // Older than the installed packages, or the build would install them again.
+  // The lock file must be older than the installed packages, or the build would install them again.
   if (existsSync(lock)) await utimes(lock, 1, 1);
 }
 

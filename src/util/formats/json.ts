@@ -2,7 +2,7 @@
 export type JsonValue =
   null | boolean | number | string | readonly JsonValue[] | JsonObject;
 
-/** Read its properties with {@link member}, which ignores inherited ones. */
+/** A JSON object. Read its properties with {@link member}, which ignores inherited properties. */
 export interface JsonObject {
   readonly [name: string]: JsonValue;
 }
@@ -12,7 +12,10 @@ export function isJsonObject(value: unknown): value is JsonObject {
   return typeof value === "object" && value !== null && !Array.isArray(value);
 }
 
-/** An own property's value. A missing one is `null`, as Go's encoders treat the two alike. */
+/**
+ * Returns an own property's value, or `null` if it is missing: Go's encoders treat missing and null
+ * alike.
+ */
 export function member(object: JsonObject, name: string): JsonValue {
   return Object.hasOwn(object, name) ? (object[name] ?? null) : null;
 }

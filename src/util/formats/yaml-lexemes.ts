@@ -49,8 +49,8 @@ export function* yamlLexemes(
   state.parseQuotedScalar = function* () {
     const { indentNext } = state;
     state.indentNext = 0;
-    // If the closing quote is missing, the lexer finds an unrelated one. Use indentation to end the
-    // value instead.
+    // If the closing quote is missing, the lexer would match an unrelated quote further on. Use
+    // indentation to end the value instead.
     const [scalar = ""] = parseQuotedScalar.call(state);
     if (!isTerminated(scalar, state)) state.indentNext = indentNext;
     const following = yield* parseQuotedScalar.call(state);

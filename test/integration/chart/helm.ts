@@ -60,7 +60,7 @@ export function temporaryDir(): string {
   return dir;
 }
 
-/** What Crossplane and the cluster give a pod. */
+/** The inputs that Crossplane and the cluster provide to a pod. */
 export interface PodContext {
   readonly tlsKey?: string;
   readonly revision?: string;
@@ -94,7 +94,10 @@ export function createPod(
   writeFileSync(join(dir, "tls-server-certs/tls.key"), tlsKey);
   const fields = { "metadata.labels['pkg.crossplane.io/revision']": revision };
 
-  /** Rewrites each absolute path. One that is in none of the container's mounts is an error. */
+  /**
+   * Maps each absolute container path to a local path. A path outside the container's mounts is an
+   * error.
+   */
   const localize = ({ volumeMounts }: Container, text: string) =>
     text.replace(/(?<=^|[="])\/[\w./-]+/gu, (path) => {
       if (path === "/nodejs/bin/node") return process.execPath;

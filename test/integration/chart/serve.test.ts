@@ -89,7 +89,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       expect(await compiles(createPod({}, programs))).toBe(0);
     });
 
-    it("starts with only the values of the first release, as after --reuse-values", async () => {
+    it("starts with only the first chart release's values, as after --reuse-values", async () => {
       const added = [
         ...["moduleFromProfile", "maxTotalCompileMemory", "maxCachedCodeSize"],
         ...["maxRequestMemory", "maxConcurrentRuns", "peers"],
@@ -123,7 +123,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       expect(keyOf(values)).not.toEqual(keyOf(values));
     });
 
-    it("copies code to a new pod by default, but not to one of another revision", async () => {
+    it("copies compiled code to a new pod by default, but not to a pod of another revision", async () => {
       const old = await createPod({}, programs)();
       await call(old);
       const peers = String((await old.logged("listening"))["peerAddress"]);
@@ -134,7 +134,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       expect(await compiles(pod("next", { peers, revision: "next" }))).toBe(1);
     });
 
-    it("uses the Secret's key with a persistent cache", async () => {
+    it("uses the artifact key from a Secret with a persistent cache", async () => {
       const values = {
         cache: {
           persistence: { existingClaim: "cache", artifactKeySecret: "key" },
@@ -150,7 +150,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       { requireForAll: undefined, want: "carries no cosign signature" },
       { requireForAll: false, want: "hello world" },
     ])(
-      "signatures with requireForAll $requireForAll: $want",
+      "responds with $want for an unsigned module when signatures.requireForAll is $requireForAll",
       async ({ requireForAll, want }) => {
         const signatures = { publicKeys: signed.publicKey, requireForAll };
 
@@ -196,7 +196,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       ]);
     });
 
-    it("pulls with a credential helper, and keeps serving during an outage until the token rotates", async () => {
+    it("pulls with a credential helper, and keeps serving during a registry outage until the token rotates", async () => {
       const { password, username } = DOCKER_REGISTRY_LOGIN;
       const secured = await startDockerRegistry({
         auth: DOCKER_REGISTRY_LOGIN,

@@ -22,7 +22,7 @@ import {
 const SELECTOR = { matchLabels: { "pkg.crossplane.io/function": "wasm" } };
 
 describe.skipIf(missingTool("helm"))("chart: templates", () => {
-  it("creates the Function, its runtime config and the policy, the same on every render", () => {
+  it("renders the Function, its runtime config and the policy deterministically", () => {
     const { objects, pod } = render();
 
     expect(objects.map(({ kind }) => kind).sort()).toEqual([
@@ -40,7 +40,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     ).toContain("0 chart(s) failed");
   });
 
-  it("passes moduleFromProfile to the runtime, and refuses an unknown one", () => {
+  it("passes moduleFromProfile to the runtime, and refuses an unknown profile", () => {
     const argsOf = (values: object) =>
       render(values).pod.containers[0].args.join(" ");
 
@@ -114,7 +114,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     ).not.toMatch(/--peer|9444|tls-server-certs/u);
   });
 
-  it("enables peers for a release without the value, as with --reuse-values", () => {
+  it("enables peers when the release lacks the peers value, as with --reuse-values", () => {
     expect(template({ package: PACKAGE, peers: null })).toContain("--peers=");
   });
 
@@ -141,7 +141,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     );
   });
 
-  it("keeps values as data", () => {
+  it("passes values through verbatim, without interpreting them as YAML or templates", () => {
     const text = '  a: "b"\r\n---\n{{ fail "x" }}\n\tü';
 
     const { objects, pod } = render({
@@ -218,7 +218,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
       );
   });
 
-  it("is packaged with the release's version and package", async () => {
+  it("packages the chart with the release's version and Function package reference", async () => {
     const dir = temporaryDir();
     const { version } = JSON.parse(textOf("package.json"));
 

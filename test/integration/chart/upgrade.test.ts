@@ -21,7 +21,7 @@ function mergePatch(old, patch) {
 }
 
 describe.skipIf(missingTool("helm"))("chart: upgrade", () => {
-  it("leaves no old container or volume, between any two sets of features", () => {
+  it("leaves no stale container or volume after an upgrade between any two feature sets", () => {
     const pods = [
       {},
       { peers: { enabled: false } },
@@ -44,7 +44,7 @@ describe.skipIf(missingTool("helm"))("chart: upgrade", () => {
     }
   });
 
-  it("leaves no localhostProfile beside another profile type", () => {
+  it("leaves no stale localhostProfile after the seccomp or AppArmor profile type changes", () => {
     const profile = { type: "Localhost", localhostProfile: "a" };
     const podSecurityContext = {
       seccompProfile: profile,
@@ -59,7 +59,7 @@ describe.skipIf(missingTool("helm"))("chart: upgrade", () => {
     );
   });
 
-  it("documents every pod field that stays after its removal", () => {
+  it("documents every pod field that remains on the Deployment after its value is removed", () => {
     const before = render({
       nodeSelector: { a: "b" },
       tolerations: [{ operator: "Exists" }],

@@ -23,7 +23,10 @@ const FIRST_RELEASE =
   maxTotalRunMemory resources cache signatures compiledCode signedManifests recording credentialHelper
   serviceAccount monitoring networkPolicy podDisruptionBudget podLabels podAnnotations nodeSelector
   tolerations affinity extraEnv extraVolumes extraVolumeMounts`.split(/\s+/u);
-/** Values for which null is an error or a removal. See docs/install.md. */
+/**
+ * Values for which null is an error or removes the setting, instead of selecting the default. See
+ * docs/install.md.
+ */
 const NO_FALLBACK = `name package policy resources podSecurityContext.runAsUser
   podSecurityContext.runAsGroup podSecurityContext.fsGroup networkPolicy.crossplaneFrom
   networkPolicy.metricsFrom networkPolicy.egress`.split(/\s+/u);
@@ -141,7 +144,7 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
     });
   });
 
-  it("uses the defaults for values that --reuse-values lacks", () => {
+  it("uses the defaults for values that are missing after --reuse-values", () => {
     const chart = chartWithOldValues();
     const oneField = { podSecurityContext: { fsGroup: 3000 } };
 
@@ -189,7 +192,7 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
   });
 
   it.each([NULL_IDS, { openshift: ON }])(
-    "leaves the IDs to OpenShift with %j",
+    "lets OpenShift assign the user and group IDs with %j",
     (values) => {
       const rendered = render({
         ...EVERY_OBJECT,
@@ -200,7 +203,7 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
       expect(JSON.stringify(rendered.objects)).not.toMatch(
         /runAsUser|runAsGroup|fsGroup/u,
       );
-      // Crossplane would replace a missing context with one that has user 2000.
+      // Crossplane would replace a missing securityContext with one that runs as user 2000.
       for (const context of securityContexts(rendered))
         expect(context.runAsNonRoot).toBe(true);
       expect(rendered.pod.volumes).toContainEqual({
@@ -242,7 +245,7 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
     ]);
   });
 
-  it("passes pod settings through, and completes spread constraints", () => {
+  it("passes pod settings through, and adds a default labelSelector to topology spread constraints", () => {
     const settings = {
       runtimeClassName: "gvisor",
       priorityClassName: "high",

@@ -102,7 +102,7 @@ describe("integration/package", () => {
         /^function-wasm-[\d.]+-(linux|darwin)-(x64|arm64)\.tgz: [\d.]+ MB, needs (glibc|macOS) [\d.]+ or newer\n$/,
       );
       expect(checked).toMatch(/^\S+: is a good package\n$/);
-      // The manual states the minimum glibc only for Debian 12.
+      // The manual states the minimum glibc version only for builds on Debian 12.
       if (await isDebian12()) {
         const oldest = /glibc [\d.]+/.exec(made)?.[0] ?? "";
         expect(textOf("docs/install.md")).toContain(

@@ -90,7 +90,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       );
     });
 
-    it("prints the build command when the name build is taken", async () => {
+    it("prints an alternative build command when ./build already exists", async () => {
       const dir = await project({
         "pyproject.toml": "",
         "fn.py": RUNNER,
@@ -196,11 +196,14 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       ["protobuf==8.0.0", 1],
       ["pydantic==1.10.2", 1],
       ["pydantic==2.99.0", 1],
-    ])("overrides only a compatible exact pin: %s", async (pin, code) => {
-      const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.36.2 pydantic==2.14.4'`;
+    ])(
+      "overrides an exact version pin only if it is compatible: %s",
+      async (pin, code) => {
+        const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.36.2 pydantic==2.14.4'`;
 
-      expect(await shell(`${check} '${pin}'`, dir)).toMatchObject({ code });
-    });
+        expect(await shell(`${check} '${pin}'`, dir)).toMatchObject({ code });
+      },
+    );
 
     it("runs pip again after an upgrade of the builder", async () => {
       const restored =
@@ -214,7 +217,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(output).toContain("installing dependencies");
     });
 
-    it("runs pip again only after a change, and refuses another protobuf", async () => {
+    it("reruns pip only after the requirements change, and refuses an incompatible protobuf version", async () => {
       // The rest of the build is slow, and not under test.
       await writeFile(
         join(dir, ".venv-module/bin/componentize-py"),
@@ -404,7 +407,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       return dir;
     }
 
-    it("builds once for concurrent builds, after an interrupted one", async () => {
+    it("builds an extension once for concurrent builds that follow an interrupted build", async () => {
       const dir = await withRecipe(
         'echo half >"$1"; [[ -z $INTERRUPT ]] || { kill -KILL $PPID; exit; }; echo whole >"$1"',
       );
@@ -424,7 +427,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       ).toMatch(/^whole\nwhole\ntiny-1\.0-\w{16}\ntiny-1\.0-\w{16}\.lock\n$/u);
     });
 
-    it("refuses a source package with another hash", async () => {
+    it("refuses a source package whose hash does not match", async () => {
       const dir = await withRecipe('touch "$1"', "0".repeat(64));
 
       const { code, output } = await shell(EXPORT, dir, environment(dir));
@@ -456,7 +459,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
   });
 
   it.skipIf(missingTool("componentize-py"))(
-    "builds and runs a project of the private SDK",
+    "builds and runs a project that uses an earlier template's bundled SDK",
     async () => {
       const dir = join(parent, "private-sdk");
       await cp(join(root, "test/guests/python-private-sdk"), dir, {

@@ -95,7 +95,9 @@ describe.skipIf(missingPythonTools())(
       return output;
     }
 
-    /** A machine with an empty cache, no compilers, and the command as npm installs it. */
+    /**
+     * Simulates a machine with an empty cache, no compilers, and the command as npm installs it.
+     */
     async function onlyTheReleasePackage(): Promise<NodeJS.ProcessEnv> {
       const dist = join(dir, "lib/dist");
       const bin = join(dir, "bin");
@@ -178,7 +180,7 @@ describe.skipIf(missingPythonTools())(
       );
     });
 
-    it("responds as its native server does", async () => {
+    it("returns the same response as the function's native gRPC server", async () => {
       const config = { buckets: ["logs", "bücher"] };
 
       const response = await callModule(config);
@@ -255,7 +257,7 @@ describe.skipIf(missingPythonTools())(
       expect(first / (await sizeOf())).toBeCloseTo(1, 1);
     });
 
-    it("draws new random values in each run", async () => {
+    it("generates different random values in each run", async () => {
       const values = [
         await probe("randomness"),
         await probe("randomness"),
@@ -298,7 +300,7 @@ describe.skipIf(missingPythonTools())(
       );
     });
 
-    it("explains why a call cannot import ssl", async () => {
+    it("explains why importing ssl fails at run time", async () => {
       expect(await probe("import_ssl")).toContain("a module has no sockets");
     });
 

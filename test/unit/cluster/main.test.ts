@@ -75,7 +75,7 @@ describe("npm run test:cluster", () => {
     [1, "v1", "tutorial", "Crossplane 1 has no namespaced XRs"],
     [2, "v1 v2", "crossplane-1", "only for Crossplane 1"],
   ])(
-    "on Crossplane %i with APIs %s, skips %s and changes nothing",
+    "on Crossplane %i with API versions %s, skips the %s test and leaves the cluster unchanged",
     (version, apis, test, reason) => {
       appendFileSync(
         join(dir, "kubectl"),

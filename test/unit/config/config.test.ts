@@ -634,7 +634,7 @@ describe("config", () => {
     ).toEqual([]);
   });
 
-  it("prefers the flag over the environment variable, and that over the default", () => {
+  it("prefers the flag over the environment variable, and the variable over the default", () => {
     const env = { TTL: "5s" };
 
     expect(compileConfig(["--ttl", "7s"], env).ttlNanos).toBe(7_000_000_000n);

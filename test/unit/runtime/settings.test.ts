@@ -245,7 +245,7 @@ describe("runtime/settings requireModuleDir", () => {
   });
 });
 
-describe("runtime/settings refusals", () => {
+describe("runtime/settings error messages", () => {
   const flagsAndCalls = [
     {
       flag: "--module-dir",

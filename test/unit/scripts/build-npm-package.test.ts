@@ -166,22 +166,22 @@ describe("scripts/build-npm-package", () => {
 
   it.each([
     {
-      name: "no build",
+      name: "a missing dist/",
       arrange: () => rmSync(path.join(root, "dist"), { recursive: true }),
       want: "there is no dist: run npm run build first",
     },
     {
-      name: "no native parts",
+      name: "missing native binaries",
       arrange: () => rmSync(path.join(root, "build"), { recursive: true }),
       want: `there is no ${compiler}: run npm run build first`,
     },
     {
-      name: "native parts of two systems",
+      name: "native binaries for different platforms",
       arrange: () => write(addon, elf(AMD64, "2.28")),
       want: `${compiler} and ${addon} are for different systems: run npm run build`,
     },
     {
-      name: "a Python extension of another recipe",
+      name: "a Python extension built from an outdated recipe",
       arrange: () => write("dist/init/python/wasmfn/recipes/upb.sh", "newer"),
       want: "expected the Python extension upb-1.0-",
     },
@@ -191,7 +191,7 @@ describe("scripts/build-npm-package", () => {
       want: "extension.wasm: expected a WebAssembly library",
     },
     {
-      name: "another libc",
+      name: "an addon that is not linked with glibc",
       arrange: () => write(addon, elf(ARM64)),
       want: `${addon} is not linked with glibc: build it on a system that has it`,
     },

@@ -186,13 +186,13 @@ describe("scripts/build-xpkg", () => {
         `--image: there are two images for amd64: ${scratch}/image.tar and ${scratch}/image.tar\n`,
     },
     {
-      name: "a package",
+      name: "an image that is already a package",
       args: () => ["--image", save("image.tar", smallPackage())],
       want: () =>
         `--image ${scratch}/image.tar: the image is a package already\n`,
     },
     {
-      name: "no file",
+      name: "a missing image file",
       args: () => ["--image", "/nowhere"],
       want: () => "--image: cannot read /nowhere: ENOENT\n",
     },
@@ -362,12 +362,12 @@ describe("scripts/lib/xpkg/image-archive", () => {
 
   it.each([
     {
-      name: "no manifest.json, as pure OCI archives have none",
+      name: "an archive without manifest.json, such as a pure OCI archive",
       archive: () => tarOf([file("index.json", "{}")]),
       want: "the archive has no manifest.json: expected one made by docker save, or its like",
     },
     {
-      name: "two images",
+      name: "an archive with two images",
       archive: () => tarOf([file("manifest.json", "[{},{}]")]),
       want: "the archive must hold one image, and holds 2",
     },
@@ -411,7 +411,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
       want: "the image's layers are not those of its configuration",
     },
     {
-      name: "no architecture",
+      name: "an image without an architecture",
       archive: () => {
         const { config, layers } = smallImage();
         const rest = { ...config, architecture: undefined };
@@ -425,7 +425,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
 });
 
 describe("scripts/lib/xpkg/package-stream", () => {
-  it("puts the Function first and other files in path order, and parses equally as YAML 1.1 and 1.2", () => {
+  it("puts the Function first and other files in path order, and parses identically as YAML 1.1 and 1.2", () => {
     mkdirSync(path.join(scratch, "z"));
     const crd = (plural: string) =>
       `# gone\napiVersion: apiextensions.k8s.io/v1\nkind: CustomResourceDefinition\n` +

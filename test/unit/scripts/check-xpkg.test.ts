@@ -100,12 +100,12 @@ describe("scripts/check-xpkg of an archive", () => {
       want: ['nothing names "st\\u202eray" in the archive'],
     },
     {
-      name: "no package",
+      name: "an image without a package label",
       archive: () => imageArchive(smallImage()),
       want: [`${NO_LABEL} 0`],
     },
     {
-      name: "two packages",
+      name: "an image with two package labels",
       archive: () =>
         imageArchive(
           withLabels(smallPackage(), {
@@ -198,7 +198,7 @@ describe("scripts/check-xpkg of an archive", () => {
       want: ["the package's layer must hold package.yaml alone"],
     },
     {
-      name: "no archive",
+      name: "a file that is not an archive",
       archive: () => Buffer.from("PK"),
       want: ["the tar archive is cut off"],
     },
@@ -408,8 +408,8 @@ describe("scripts/lib/xpkg/package-rules", () => {
   };
 
   it.each([
-    { name: "no spec", documents: [meta(undefined)] },
-    { name: "a CRD", documents: [meta(undefined), crd] },
+    { name: "a Function without a spec", documents: [meta(undefined)] },
+    { name: "a Function followed by a CRD", documents: [meta(undefined), crd] },
     {
       name: "v1beta1",
       documents: [
@@ -417,7 +417,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       ],
     },
     ...[">=v1.17.0-0", ">=1.14.0, <3", "^1.20 || ~2.1"].map((version) => ({
-      name: `versions ${version}`,
+      name: `the Crossplane version range ${version}`,
       documents: [meta({ crossplane: { version } })],
     })),
     {
@@ -430,12 +430,12 @@ describe("scripts/lib/xpkg/package-rules", () => {
 
   it.each([
     {
-      name: "nothing at all",
+      name: "an empty package",
       documents: [],
       want: "the package must begin with one Function of meta.pkg.crossplane.io/v1, got nothing",
     },
     {
-      name: "the CRD first",
+      name: "a CRD before the Function",
       documents: [crd, meta(undefined)],
       want: 'the package must begin with one Function of meta.pkg.crossplane.io/v1, got "CustomResourceDefinition" of "apiextensions.k8s.io/v1"',
     },
@@ -445,12 +445,12 @@ describe("scripts/lib/xpkg/package-rules", () => {
       want: "the package has a second Function: expected one",
     },
     {
-      name: "anything but a CRD",
+      name: "an additional object that is not a CRD",
       documents: [meta(undefined), { apiVersion: "v1", kind: "Secret" }],
       want: 'the package may hold CustomResourceDefinitions only, got "Secret" of "v1"',
     },
     {
-      name: "a CRD of the wrong name",
+      name: "a CRD with the wrong name",
       documents: [meta(undefined), { ...crd, metadata: { name: "x" } }],
       want: 'a CustomResourceDefinition must be called "inputs.example.org", got "x"',
     },
@@ -465,12 +465,12 @@ describe("scripts/lib/xpkg/package-rules", () => {
       want: `the Function's metadata.name must begin with function-, got "${name}"`,
     })),
     {
-      name: "a name that is only the prefix",
+      name: "a name that is only the function- prefix",
       documents: [meta(undefined, "function-")],
       want: 'the Function\'s metadata.name must be a DNS label, got "function-"',
     },
     ...["newest", "", "  ", 1, undefined].map((version) => ({
-      name: `the version ${String(version)}`,
+      name: `the Crossplane version ${String(version)}`,
       documents: [meta({ crossplane: { version } })],
       want: `the Function's spec.crossplane.version must be a range of versions, got ${shownJson(version)}`,
     })),

@@ -34,11 +34,14 @@ describe("scripts/clippy", () => {
       spans: [span(OLD)],
       fails: true,
     },
-  ])("fails on $name: $fails", ({ level = "warning", spans, fails }) => {
-    expect(findings(diagnostic(level, spans), new Set([NEW]))).toEqual(
-      fails ? ["the finding"] : [],
-    );
-  });
+  ])(
+    "reports or ignores $name (reported: $fails)",
+    ({ level = "warning", spans, fails }) => {
+      expect(findings(diagnostic(level, spans), new Set([NEW]))).toEqual(
+        fails ? ["the finding"] : [],
+      );
+    },
+  );
 
   it("reports a finding once and skips cargo's other output", () => {
     const output = [

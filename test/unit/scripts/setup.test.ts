@@ -382,7 +382,8 @@ function writeTools(): void {
      v=1.0.0; /bin/grep -q 2.0.0 package-lock.json && v=2.0.0
      echo "${installed}" > node_modules/.package-lock.json`,
   );
-  // Like real cargo, it has one output for all clones in the shared target directory.
+  // Like real cargo, the fake writes to the same output path in the shared target directory for all
+  // clones.
   writeTool(
     "cargo",
     `if [ "$1" = --version ]; then echo 'cargo 1.95.0 (abc 2026-01-01)'; exit; fi

@@ -20,19 +20,19 @@ const fileThatDoesNotLoad = testFile("broken.test.ts", "failed", {});
 describe("scripts/test-summary", () => {
   it.each([
     {
-      name: "all pass",
+      name: "all tests pass",
       json: report(passingFile),
       exitCode: 0,
       want: { passed: 2, failed: 0 },
     },
     {
-      name: "one is skipped",
+      name: "a test is skipped",
       json: report(testFile("a.test.ts", "passed", { a: "skipped" })),
       exitCode: 0,
       want: { passed: 0, failed: 0 },
     },
     {
-      name: "one fails",
+      name: "a test fails",
       json: report(passingFile, failingFile),
       exitCode: 1,
       want: { passed: 3, failed: 1 },
@@ -44,13 +44,13 @@ describe("scripts/test-summary", () => {
       want: { passed: 1, failed: 2 },
     },
     {
-      name: "it failed outside any test",
+      name: "vitest fails outside any test",
       json: report(passingFile),
       exitCode: 1,
       want: { passed: 2, failed: 1 },
     },
     {
-      name: "it never ran",
+      name: "vitest never ran",
       json: "",
       exitCode: 1,
       want: { passed: 0, failed: 1 },
@@ -91,11 +91,11 @@ describe("scripts/test-summary", () => {
       exitCode: 101,
       want: { passed: 0, failed: 1 },
     },
-  ])("reads cargo's output of $name", ({ output, exitCode, want }) => {
+  ])("reads cargo's output for $name", ({ output, exitCode, want }) => {
     expect(countCargo(output, exitCode)).toEqual(want);
   });
 
-  it("adds the checks that failed", () => {
+  it("adds failed checks to the failure count", () => {
     const counts = [
       { passed: 5, failed: 1 },
       { passed: 2, failed: 0 },

@@ -11,7 +11,10 @@ function flush(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-/** Replaces `dns.lookup` and records the hostnames that reach libuv. Those in `hanging` hang. */
+/**
+ * Replaces `dns.lookup` and records the hostnames that reach libuv. Lookups of the hostnames in
+ * `hanging` hang.
+ */
 function fakeLookup() {
   const hanging = new Set<string>();
   const running = new Map<string, () => void>();
@@ -35,7 +38,7 @@ function fakeLookup() {
 }
 
 describe("util/dns with the process-wide queues and the default thread pool", () => {
-  it("keeps a slot for registries when a module's fast hostnames become slow", async () => {
+  it("keeps a lookup slot for registries when a module's previously fast hostnames resolve slowly", async () => {
     const { hanging, running } = fakeLookup();
     const resolve = createModuleResolver(clock);
     const hosts = ["a.module.test", "b.module.test", "c.module.test"];

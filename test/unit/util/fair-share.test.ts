@@ -12,7 +12,7 @@ const order = (entries, adding) =>
   Array.from(evictionOrder(entries, adding), ({ name }) => name);
 
 describe("evictionOrder", () => {
-  it("starts with the largest user's least recently used entry", () => {
+  it("starts with the least recently used entry of the tenant with the highest usage", () => {
     const entries = [
       entry("b1", ["b"], 3),
       entry("a1", ["a"], 2),
@@ -23,13 +23,13 @@ describe("evictionOrder", () => {
     expect(order(entries)).toEqual(["a1", "a2", "b1", "a3"]);
   });
 
-  it("counts the entry that is being added", () => {
+  it("counts the entry that is being added towards its tenant's usage", () => {
     const entries = [entry("b1", ["b"], 3), entry("a1", ["a"], 1)];
 
     expect(order(entries, { tenant: "a", size: 5 })[0]).toBe("a1");
   });
 
-  it("a tenant cannot get another's entry evicted by using it too", () => {
+  it("does not let a tenant get another tenant's entry evicted by also using it", () => {
     const entries = [
       entry("shared", ["victim", "a"]),
       entry("a1", ["a"], 2),
@@ -39,7 +39,7 @@ describe("evictionOrder", () => {
     expect(order(entries).at(-1)).toBe("shared");
   });
 
-  it("evicts from the platform first only if it has more than all tenants together", () => {
+  it("evicts the platform's entries first only if it uses more than all tenants combined", () => {
     const tenants = [entry("a1", ["a"], 3), entry("b1", ["b"], 2)];
 
     expect(order([entry("p", [null], 5), ...tenants])[0]).toBe("a1");

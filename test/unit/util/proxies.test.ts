@@ -68,7 +68,7 @@ describe("util/proxies", () => {
     { noProxy: "[fd12::1]:80", url: "https://[fd12::1]/", isProxied: true },
     { noProxy: ",:443,.,", url: "https://example.com/", isProxied: true },
   ])(
-    "with NO_PROXY=$noProxy $url goes through the proxy: $isProxied",
+    "selects the proxy or a direct connection for $url with NO_PROXY=$noProxy (proxied: $isProxied)",
     ({ noProxy, url, isProxied }) => {
       const proxies = readProxies({ HTTPS_PROXY, NO_PROXY: noProxy });
 

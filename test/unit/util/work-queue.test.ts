@@ -33,7 +33,7 @@ function open() {
 }
 
 describe("WorkQueue", () => {
-  it("takes turns by tenant, and keeps each tenant's order", async () => {
+  it("schedules tenants round-robin, and each tenant's jobs in FIFO order", async () => {
     const { drain, enter, events } = open();
     for (const name of ["a1", "a2", "a3", "b1", "b2", "c1"]) enter(name);
 
@@ -42,7 +42,7 @@ describe("WorkQueue", () => {
     expect(events).toEqual(["a1", "b1", "c1", "a2", "b2", "a3"]);
   });
 
-  it("runs shared work in the earliest turn of any tenant that needs it", async () => {
+  it("runs a shared job at its earliest position in any tenant's queue", async () => {
     const { drain, enter, events } = open();
     const shared = new SharedDemand(new RequestDemand("a"));
     for (const name of ["a1", "a2", "a3"]) enter(name);
@@ -74,7 +74,7 @@ describe("WorkQueue", () => {
     expect(events).toEqual(["a1", "b1 dropped"]);
   });
 
-  it("one tenant's full queue does not refuse another's work", async () => {
+  it("accepts a tenant's work while another tenant's queue is full", async () => {
     const { drain, enter, events } = open();
     for (let index = 0; index <= 65; index++) enter(`a${index}`);
     enter("b1");

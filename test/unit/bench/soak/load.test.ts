@@ -63,7 +63,7 @@ describe("bench/soak/load", () => {
     },
   );
 
-  it("keeps the first error when it adds outcomes", () => {
+  it("keeps the first error when it sums outcomes", () => {
     const ok = { calls: 1, errors: 0, firstError: "" };
     const first = { calls: 2, errors: 1, firstError: "first" };
     const second = { calls: 4, errors: 2, firstError: "second" };

@@ -97,7 +97,7 @@ describe("bench/soak/verdict", () => {
     expect(isMet(rows)).toBe(false);
   });
 
-  it("misses both reload targets if there was no swap", () => {
+  it("misses both reload targets if the certificates and policy were never replaced", () => {
     const none = { ok: 0, refused: 0 };
 
     const rows = soakReport(

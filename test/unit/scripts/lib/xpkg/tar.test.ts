@@ -118,9 +118,9 @@ describe("scripts/lib/xpkg/tar", () => {
 
   describe("pax headers", () => {
     it.each([
-      { name: "one path", records: ["path=one"], want: "one" },
+      { name: "one path record", records: ["path=one"], want: "one" },
       {
-        name: "the last of two",
+        name: "two path records, of which the last wins",
         records: ["path=one", "path=two"],
         want: "two",
       },
@@ -210,13 +210,19 @@ describe("scripts/lib/xpkg/tar", () => {
     });
 
     it.each([
-      { name: "no length", text: "path=one\n" },
-      { name: "a length in another notation", text: "0x10 path=12345\n" },
-      { name: "a length past the end", text: "14 path=one\n" },
-      { name: "a length that ends early", text: "11 path=one\n" },
-      { name: "no value", text: "7 path\n" },
-      { name: "one without a value", text: "7 path\n12 path=one\n" },
-      { name: "a NUL", text: "13 path=on\0e\n" },
+      { name: "a record without a length", text: "path=one\n" },
+      { name: "a hexadecimal record length", text: "0x10 path=12345\n" },
+      {
+        name: "a record length past the end of the header",
+        text: "14 path=one\n",
+      },
+      { name: "a record length that is too short", text: "11 path=one\n" },
+      { name: "a record without a value", text: "7 path\n" },
+      {
+        name: "a record without a value before a valid record",
+        text: "7 path\n12 path=one\n",
+      },
+      { name: "a NUL in a value", text: "13 path=on\0e\n" },
       { name: "a NUL in a key", text: "13 com\0ment=\n" },
     ])("are refused with $name", ({ text }) => {
       expect(() => readTar(withPaxText("x", text))).toThrow(
