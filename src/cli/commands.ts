@@ -10,8 +10,8 @@ type AddCommand = (
 ) => Promise<void>;
 
 /**
- * Each command imports only its own code: loading all commands would double the run time of a short
- * one.
+ * Each command imports only its own code, because loading all commands would double the run time of
+ * a fast command.
  */
 const commands: Readonly<Record<string, AddCommand>> = {
   async serve(program, start, argv) {

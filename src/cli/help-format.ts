@@ -1,9 +1,12 @@
 import { type Command, Help } from "commander";
 
-/** The width of piped help, and the maximum in a terminal. */
+/** The help width for piped output, and the maximum width in a terminal. */
 export const HELP_WIDTH = 100;
 
-/** Longer terms get their own line, so that one of them cannot squeeze every description. */
+/**
+ * A longer option or command name gets its own line, so that it does not narrow the description
+ * column.
+ */
 const MAX_TERM_WIDTH = 34;
 
 /** Sets the help layout. Call it before adding commands, which inherit the layout. */
@@ -16,7 +19,7 @@ export function formatHelp(program: Command): Command {
     })
     .configureHelp({
       minWidthToWrap: 20,
-      // Arguments are left to the command's own help, so that each summary fits on one line.
+      // Arguments are shown only in the command's own help, so that each summary fits on one line.
       subcommandTerm: (command: Command): string =>
         command.name() + (command.options.length > 0 ? " [options]" : ""),
       padWidth: (command: Command, helper: Help): number =>

@@ -24,8 +24,8 @@ const hangUps = createSighupHandlers();
 const program = describeProgram(new Command("function-wasm"))
   .version(readVersion())
   .exitOverride();
-// Lost output must not exit with 0. EPIPE prints no error, because a reader such as `head` may
-// close the pipe early.
+// The process must not exit with 0 if output was lost. EPIPE prints no error, because a reader such
+// as `head` may close the pipe early.
 let isOutputLost = false;
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
   if (isOutputLost) return;

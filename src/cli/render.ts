@@ -195,7 +195,10 @@ async function render(
   }
 }
 
-/** Null when every function is remote. The runtime is slow to load, so it is imported only here. */
+/**
+ * Opens the in-process client, or returns null when every function is remote. The runtime is slow
+ * to load, so it is imported only here.
+ */
 async function openLocal(
   routes: ReadonlyMap<string, Route>,
   { functionModule = [] }: Options,

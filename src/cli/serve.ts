@@ -94,7 +94,7 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
   const runtime = await createRuntime(config, profile, host);
   const { warm } = runtime;
   const engine = runtime.engine();
-  // Other processes that share the cache may trust other keys.
+  // Do not remove untrusted code from a shared cache, because other processes may trust other keys.
   if (sharedCache === null) void engine.forgetUntrustedCode();
   const { recordDir: dir, recordMax, recordMaxBytes } = config;
   const recorder =
@@ -181,7 +181,8 @@ async function serve(config: Settings, host: ServeHost): Promise<void> {
     isReady = true;
     server.setServing();
     logger.info({}, "ready");
-    // Start sweeping only after the warm-up, so that preloaded modules are marked as recently used.
+    // Start cache eviction only after the warm-up, so that preloaded modules are marked as recently
+    // used.
     const { cacheDir, maxCacheBytes: maxBytes } = config;
     const used = runtime.cacheUse();
     sweepers.push(

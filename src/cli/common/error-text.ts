@@ -16,8 +16,8 @@ export function reasonText(message: string, thrown: unknown): string {
 }
 
 /**
- * The detail that function results omit. A failed run's detail is only logged, because it may quote
- * the module's output.
+ * Returns the error detail that function results omit. Returns undefined for a failed run, whose
+ * detail is only logged because it may quote the module's output.
  */
 export function detailOf(thrown: unknown): string | undefined {
   if (!(thrown instanceof WasmFunctionError)) return undefined;

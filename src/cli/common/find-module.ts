@@ -34,7 +34,7 @@ export interface FoundModule {
   /** Null for a file. */
   readonly ref: OciReference | null;
   readonly found: ResolvedModule;
-  /** The `module` field that requests are admitted with. */
+  /** The Input's `module` field to use in requests for this module. */
   readonly source: JsonObject;
   readonly manifest: ModuleManifest | null;
   /** Warnings: the tag's digest may be stale, or the signature was not verified. */
@@ -146,8 +146,8 @@ const UNCHECKED: Admitted = {
 };
 
 /**
- * Admits a reference as the server would. If a signature is required and no key is configured, it
- * only warns.
+ * Runs the server's admission checks on a reference. If a signature is required and no key is
+ * configured, it warns instead of refusing.
  */
 async function admitReference(
   ref: OciReference,

@@ -57,8 +57,8 @@ export async function withProgress<T>(
 }
 
 /**
- * A logger that forwards the module's log lines, the reason it failed, and which credentials were
- * withheld.
+ * A logger that forwards the module's log lines, the reason for a module failure, and which
+ * credentials were withheld.
  */
 export function moduleLogger(onLine: (line: LoggedLine) => void): Logger {
   const at = (level: LoggedLine["level"]) => {

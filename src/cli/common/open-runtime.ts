@@ -15,7 +15,10 @@ import type { Print } from "./exit-code.js";
 import { logPrinter, moduleLogger } from "./guest-log.js";
 
 interface CommandOptions extends Omit<CliOptions, "cache"> {
-  /** Used unless `--cache-dir` is given. A temporary cache is removed when the runtime closes. */
+  /**
+   * The cache to use unless `--cache-dir` is given. A temporary cache is removed when the runtime
+   * closes.
+   */
   readonly cache: "temporary" | "user" | "none";
 }
 

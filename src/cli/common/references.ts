@@ -54,8 +54,8 @@ export function pinnedText(
 }
 
 /**
- * Whether an argument is a file path rather than a reference. A directory is ignored, because it
- * may have a repository's name.
+ * Whether an argument is a file path rather than a reference. A directory is not treated as a file,
+ * because its name may also be a repository name.
  */
 export async function isFile(argument: string): Promise<boolean> {
   if (/^\.{0,2}\//u.test(argument)) return true;

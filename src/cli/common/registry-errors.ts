@@ -2,8 +2,9 @@ import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
 
 /**
- * Runs a registry operation and shortens its error to name the registry only once. A loader message
- * contains the reference, and its reason usually repeats the registry for the server's log.
+ * Runs a registry operation and shortens its error message to name the registry only once. A loader
+ * error contains the reference, followed by a reason that usually repeats the registry name for the
+ * server's log.
  * @throws the error of `work`, shortened if it is a LoaderError
  */
 export async function withShortRegistryErrors<T>(
@@ -20,7 +21,7 @@ export async function withShortRegistryErrors<T>(
 function shorten(error: LoaderError, ref: OciReference): LoaderError {
   const { code, detail, message } = error;
   const at = message.indexOf(ref.text);
-  // The digest that a tag resolved to may stand between the reference and the colon.
+  // The resolved digest may appear between the reference and the colon.
   const colon = message.indexOf(": ", at + ref.text.length);
   if (at === -1 || colon === -1) return error;
   const reason = message.slice(colon + 2);

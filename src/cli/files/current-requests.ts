@@ -1,11 +1,14 @@
-/** Selects the current entries among the recorded requests and gaps of several pods. */
+/**
+ * Selects the current entries from several pods' recordings. An entry is a recorded request or a
+ * gap: a marker for a request that was not recorded.
+ */
 import { printable } from "../../common/errors.js";
 import type {
   GapReason,
   RecordingGap,
 } from "../../function/recording/index.js";
 
-/** A recorded request or a gap. */
+/** A recorded request, or a gap (a marker for a request that was not recorded). */
 export interface Entry extends Omit<RecordingGap, "kind" | "reason"> {
   readonly kind: "RecordedRequest" | "UnrecordedRequest";
   /** The entry's name in reports. */
@@ -74,7 +77,7 @@ export function currentOf<T extends Entry>(
   );
 }
 
-/** A grouping for {@link currentOf} when the entries belong to several modules. */
+/** A grouping key for {@link currentOf}, for entries that belong to several modules. */
 export function byXrAndModule({ module, name }: Entry): string {
   return JSON.stringify([name, module?.location]);
 }

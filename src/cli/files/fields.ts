@@ -4,7 +4,7 @@ import { listed, printable } from "../../common/errors.js";
 import { isJsonObject } from "../../util/formats/json.js";
 import { FileError } from "./error.js";
 
-/** A possibly absent value from a file, with its location for error messages. */
+/** A value from a file, which may be absent, with its location for error messages. */
 export interface Field {
   readonly value: JsonValue | undefined;
   /** For example `composition.yaml, line 1: spec.pipeline[0].step`. */

@@ -1,5 +1,5 @@
 /**
- * Splits whitespace-separated JSON values, as `jq -c` writes them. Each part keeps its leading
+ * Splits whitespace-separated JSON values, as `jq -c` writes them. Each value keeps its leading
  * whitespace. Returns null unless the text is a stream of at least two values.
  */
 export function splitJsonStream(text: string): string[] | null {

@@ -93,7 +93,10 @@ export function onlyOne(
   );
 }
 
-/** Returns a copy with new content. Its error messages still point to the original file. */
+/**
+ * Returns a copy of the object with new content. Error messages about the copy still point to the
+ * original file.
+ */
 export function withObject(
   original: KubernetesObject,
   object: JsonObject,

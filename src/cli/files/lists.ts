@@ -19,7 +19,8 @@ export function* unpackLists(object: Field): Generator<Field> {
     kind: kind.slice(0, -"List".length),
   };
   for (const { value, where } of list(member(object, "items"))) {
-    // An item that has both is not copied, because line numbers are looked up by object identity.
+    // An item with both apiVersion and kind is not copied, because line numbers are looked up by
+    // object identity.
     const isBare =
       isJsonObject(value) &&
       !["apiVersion", "kind"].every((name) => name in value);

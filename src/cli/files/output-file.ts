@@ -12,7 +12,7 @@ import { FileError } from "./error.js";
 /** A file that a command will write. */
 export interface OutputFile {
   readonly path: string;
-  /** The flag that names it, for messages. */
+  /** The flag that names the file, for error messages. */
   readonly flag: string;
   /** Whether an existing file may be overwritten. */
   readonly replaces: boolean;
@@ -26,12 +26,12 @@ export interface OutputFile {
 export interface OutputContent {
   readonly file: OutputFile;
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
-  /** File permissions. Defaults to those of any new file. */
+  /** File permissions. Defaults to the standard mode for new files. */
   readonly mode?: number;
 }
 
 const MAX_SHOWN_CHARS = 1_000;
-/** The mode of any new file, before the umask. */
+/** The standard mode for new files, before the umask. */
 const DEFAULT_MODE = 0o666;
 
 /**
@@ -49,7 +49,7 @@ export async function requireWritable(file: OutputFile): Promise<void> {
   await requireDirectory(file);
   const existing = await lstatOrNull(file);
   if (existing === null) return;
-  // The rename would also replace a device file.
+  // Refuse special files, because the rename would replace even a device file.
   if (!existing.isFile() && !existing.isSymbolicLink())
     throw new FileError(
       "file-invalid",
@@ -99,7 +99,7 @@ interface StagedFile {
   readonly sizeBytes: number;
 }
 
-/** Removes the temporary file on failure. */
+/** Writes the content to a temporary file, which is removed on failure. */
 async function stage({
   chunks,
   file,

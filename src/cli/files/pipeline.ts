@@ -2,7 +2,7 @@ import { type Field, path } from "./fields.js";
 
 /** The part of a Composition or Operation that contains its steps. */
 export interface Pipeline {
-  /** Has `mode` and `pipeline`. */
+  /** The spec that contains `mode` and `pipeline`. */
   readonly spec: Field;
   /** Operations run without a composite resource. */
   readonly isOperation: boolean;
@@ -14,7 +14,7 @@ const OPERATION_TEMPLATE = {
   isOperation: true,
 };
 
-/** The path of the pipeline spec in each kind that has one. */
+/** The field path of the pipeline spec, for each kind that has a pipeline. */
 const KINDS: ReadonlyMap<
   string,
   { readonly spec: readonly string[]; readonly isOperation: boolean }

@@ -30,7 +30,10 @@ import { byNameAndAge, type Gap, gapText, nameOf } from "./current-requests.js";
 import { packageName } from "./package-name.js";
 import { readRecordingBytes, recordingFilesBelow } from "./text.js";
 
-/** One entry of a recording file: a recorded request, a gap or a parse error. */
+/**
+ * One entry of a recording file: a recorded request, a gap (a marker for an unrecorded request) or
+ * a parse error.
+ */
 export interface FoundRecording {
   readonly file: string;
   /** For example `recorded.jsonl, line 12`. */
@@ -40,16 +43,16 @@ export interface FoundRecording {
 
 /**
  * Yields the recorded requests in a file written by the server or by `module recorded`. For a
- * directory, reads its `.json` and `.jsonl` files recursively in path order; it may have none.
- * Files are read lazily, because they may total hundreds of megabytes.
+ * directory, reads its `.json` and `.jsonl` files, if any, recursively in path order. Files are
+ * read lazily, because they may total hundreds of megabytes.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function* readRecordedRequests(
   location: string,
 ): AsyncGenerator<FoundRecording> {
   const read = new Set<string>();
-  // List the directory repeatedly: a running server replaces files, and fills gaps by writing new
-  // ones.
+  // List the directory repeatedly: a running server replaces files, and writes new files for
+  // requests that were unrecorded.
   for (let pass = 0; pass < MAX_PASSES; pass += 1) {
     const files = await recordingFilesBelow(location);
     for (const file of files.filter((one) => !read.has(one))) {
@@ -91,7 +94,7 @@ async function isGone(file: string, thrown: unknown): Promise<boolean> {
 /** A recorded request, and where it was found. */
 export interface Recording
   extends RecordedRequest, Omit<FoundRecording, "recorded"> {
-  /** The request's name in reports, which is that of its XR. */
+  /** The name of the request's XR, which identifies the request in reports. */
   readonly name: string;
 }
 
@@ -99,7 +102,10 @@ export interface Recording
 export interface Recordings {
   /** Never empty. Sorted by name, then newest first. */
   readonly requests: readonly Recording[];
-  /** Sorted like `requests`. Another pod may have recorded the missing request: see `currentOf`. */
+  /**
+   * Markers for unrecorded requests, sorted like `requests`. Another pod may have recorded the
+   * missing request: see `currentOf`.
+   */
   readonly gaps: readonly Gap[];
   /** Entries that could not be parsed. */
   readonly unreadable: readonly {
@@ -198,8 +204,8 @@ export function unknownModuleError(
 }
 
 /**
- * Filters entries by the XRs in `--only`, if it is set. Matching is case-insensitive, as kubectl's
- * is for kinds.
+ * Filters entries by the XRs in `--only`, if it is set. Matching is case-insensitive, like
+ * kubectl's matching of kinds.
  * @throws FileError file-invalid if a name matches no entry
  */
 export function filterByXr<T extends { readonly name: string }>(

@@ -47,8 +47,8 @@ const CONSTANTS: ReadonlyMap<string, ScalarValue> = new Map([
 
 const NUMBER_START = /^[-+.0-9]/;
 /**
- * Underscores are ignored in numbers, except in one that starts with a dot, where they must be
- * between digits.
+ * Matches a misplaced underscore. Underscores are ignored in numbers, but in a number that starts
+ * with a dot they must be between digits.
  */
 const STRAY_UNDERSCORE = /^\.(?:.*[^0-9])?_|^\..*_(?:[^0-9]|$)/;
 /** Matches at most as many digits as a 64-bit integer has. */

@@ -12,12 +12,12 @@ interface ObjectType {
 /** Counts skipped documents and steps, so that the report cannot suggest that they were checked. */
 export interface SkipCounter {
   document(type: ObjectType): void;
-  /** Counts a Composition or Operation whose mode is not Pipeline. */
+  /** Counts a skipped Composition or Operation whose mode is not Pipeline. */
   mode(kind: string, mode: JsonValue): void;
   withoutSteps(kind: string): void;
-  /** Counts a step by the type of its input. */
+  /** Counts a skipped step under the type of its input. */
   stepWithInput(type: ObjectType): void;
-  /** Counts a step by its function name, which is "" if unset. */
+  /** Counts a skipped step under its function name, which is "" if unset. */
   stepThatCalls(functionName: string): void;
   /** Whether any step was skipped. */
   hasSteps(): boolean;
@@ -25,7 +25,7 @@ export interface SkipCounter {
   text(): string;
 }
 
-/** Keeps the summary readable. */
+/** Maximum number of entries in the summary, to keep it readable. */
 const MAX_SHOWN = 10;
 
 export function createSkipCounter(): SkipCounter {

@@ -104,7 +104,7 @@ export function findContainers(
 
 /**
  * The default selection: steps with an Input in this function's API group, and all other steps that
- * call the same function, whose Input must be misspelled or missing.
+ * call the same function. The Input of those other steps must be misspelled or missing.
  */
 export function selectByInput(
   containers: readonly InputContainer[],
@@ -205,7 +205,7 @@ function functionOf(step: JsonValue | undefined): string {
 
 /**
  * Whether an input is in this function's API group. Version and kind are ignored, so that a wrong
- * one is reported instead of skipped.
+ * version or kind is reported instead of skipped.
  */
 export function isWasmInput(input: JsonValue | undefined): boolean {
   const { apiVersion } = objectOrEmpty(input);

@@ -8,7 +8,10 @@ import { FileError } from "./error.js";
 
 /** Maximum size of an input file: ten times the size limit of a Kubernetes object. */
 export const maxFileBytes = 16 * 1024 * 1024;
-/** Maximum size of a `module recorded` output file: ten times what a server keeps. */
+/**
+ * Maximum size of a `module recorded` output file: ten times the size of the recordings that a
+ * server retains.
+ */
 const maxRecordingBytes = 1024 * 1024 * 1024;
 
 /**

@@ -84,13 +84,13 @@ interface ReadState {
   readonly budget: AliasBudget;
   readonly onObject: OnObject;
   readonly anchors: Anchors<Value>;
-  /** Whether there are any bigints. */
+  /** Whether any parsed value is a bigint. */
   hasLarge: boolean;
 }
 
 /**
- * Rounds the bigints to numbers. It reports all of them first, because an alias may repeat an
- * object at several paths.
+ * Rounds the bigints to numbers. All bigints are reported before any is rounded, because an alias
+ * may repeat an object at several paths.
  */
 function round(value: { root: Value }, onRounded: OnRounded): void {
   const found: (() => void)[] = [];

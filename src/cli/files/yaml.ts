@@ -54,16 +54,19 @@ export type OnObjectSource = (
 /** @param where in the format of `Field.where` */
 type OnRoundedNumber = (where: string, written: bigint) => void;
 
-/** Kubernetes drops a byte order mark before each document; the decoder has dropped the first. */
+/**
+ * Matches a byte order mark after a document separator. Kubernetes drops the mark before each
+ * document; the text decoder has already dropped the first document's.
+ */
 const INNER_MARK = /^(?<separator>---.*\r?\n)\uFEFF/gmu;
-/** Kubernetes refuses these too. */
+/** Control characters that are refused, as they are by Kubernetes. */
 const CONTROL_CHARACTER = /(?![\t\n\r\u0085])\p{Cc}/u;
 /** Maximum lexemes per document, to bound memory. Enough for about 20,000 pipeline steps. */
 const MAX_LEXEMES = 2_000_000;
 
 /**
- * Content that is often saved by accident instead of YAML, or above it. YAML would parse it as a
- * string.
+ * Non-YAML content that is often saved by accident instead of the YAML, or before it. A YAML parser
+ * would read it as a string.
  */
 const NON_YAML_CONTENT = [
   {

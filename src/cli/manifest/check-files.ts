@@ -10,7 +10,7 @@ export type ExitCode = 0 | 1 | 2;
 /** The result for a file that is not refused. */
 export type CheckResult = Omit<FileVerdict, "code" | "file" | "message">;
 
-/** The report fields of a file that has not been parsed. */
+/** The default report fields for a file that has not been parsed. */
 export const emptyFields = {
   binding: null,
   generation: null,

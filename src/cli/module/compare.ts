@@ -273,7 +273,7 @@ function chooseSampleReader(
   );
 }
 
-/** Lets responses be decoded while other requests run. */
+/** Concurrent requests let one response be decoded while other requests run. */
 const CONCURRENCY = 4;
 
 async function compareAll(

@@ -97,7 +97,7 @@ Exit codes:
 
 interface Job extends CodeParts {
   readonly cpus: readonly CpuTarget[];
-  /** Existing code counts as published only if one of these keys signed it. */
+  /** Existing precompiled code is treated as published only if one of these keys signed it. */
   readonly keys: readonly CodeKey[];
   /** Null with `--check`. */
   readonly precompiler: Precompiler | null;
@@ -112,7 +112,8 @@ async function compileAll(
 ): Promise<ExitCode> {
   const config = readSettings(command, host.env);
   const targets = await readTargets(args, config, host.stdin, print);
-  // A module may be pulled from a mirror, but its code is always pushed to the registry.
+  // A module may be pulled from a mirror, but its precompiled code is always pushed to the upstream
+  // registry.
   const direct = { ...config, registryMirrors: new Map<string, string>() };
   const publisher = openPublisher(direct, host, print);
   const parts = { config, host, publisher, print };
@@ -224,8 +225,8 @@ async function compileFetched(
   job: Job,
 ): Promise<Result> {
   const { precompiler, config, publisher } = job;
-  // Look it up by digest, because the registry's tag may differ from its mirror's, or have moved
-  // since the pull.
+  // Look up the module by digest, because the tag may resolve differently in the registry and its
+  // mirror, or may have moved since the pull.
   const subject = await subjectAt(
     { ...ref, tag: null, digest },
     ...[file.digest, publisher, config.maxModuleBytes, unbounded()],

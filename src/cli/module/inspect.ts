@@ -129,7 +129,10 @@ async function inspect(
 /** `--compile` must predict what a server would do, so baseline code is not enough. */
 const FULL_COMPILE = { compileForOthers: null, acceptsBaselineCode: false };
 
-/** A module without a schema accepts any config, so this prints the empty schema. */
+/**
+ * Formats the config schema. A module without a schema accepts any config, so it gets the empty
+ * schema.
+ */
 function schemaText(
   schema: JsonValue | null,
   output: Options["output"],

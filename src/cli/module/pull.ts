@@ -107,7 +107,8 @@ async function pull(
   const to = destination(ref, options);
   await requireDistinctFiles(to, options);
   await requireWritable(to.wasm);
-  // The module may have no manifest, so check its file early only if the user named one.
+  // The module may have no manifest, so check the manifest's output file early only if the user
+  // specified it.
   if (options.manifestFile !== undefined && to.manifest !== null)
     await requireWritable(to.manifest);
   await withFetchedModule(ref, config, host, print, async (pulled) => {
@@ -146,7 +147,7 @@ function destination(ref: OciReference, options: Options): Destination {
 }
 
 /**
- * Refuses one path for both files, because the second would overwrite the first.
+ * Refuses the same path for the module and its manifest, because one would overwrite the other.
  * @throws ConfigError flag-invalid
  */
 async function requireDistinctFiles(

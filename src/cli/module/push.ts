@@ -178,7 +178,8 @@ async function push(
       const digest = await withShortRegistryErrors(ref, () =>
         publisher.push(publication, scope),
       );
-      // Print the reference now: the module is published even if pushing its code fails.
+      // Print the reference now: the module is published even if pushing its precompiled code
+      // fails.
       process.stdout.write(report(ref, digest, local, options.output));
       for (const location of pin
         ? await pinPublished(pin, ref, digest, parsers)
@@ -198,7 +199,10 @@ async function push(
 
 const TARGET_FORM = "registry/repository[:tag]";
 
-/** Parses the destination. It must not have a digest, because the content determines that. */
+/**
+ * Parses the destination reference. It must not have a digest, because the content determines the
+ * digest.
+ */
 function readTarget(text: string, scheme: SchemeOptions): OciReference {
   const ref = readReference(text, scheme, TARGET_FORM);
   if (ref.digest === null) return ref;

@@ -171,7 +171,8 @@ async function runCommand(
     };
     try {
       const engine = withSnapshotNote(runtime.engine(), print);
-      // A new function for each run, because each logs a warning only once.
+      // Create a new function instance for each run, because an instance logs each warning only
+      // once.
       const next = () => once(runtime.createFunction({ engine }));
       await (options.watch
         ? runOnChange(watchedFiles(wasmFile, options), next, print)
@@ -198,8 +199,8 @@ async function run(
 }
 
 /**
- * Returns the Input's `module` field for the file, and a directory that contains both it and its
- * manifest.
+ * Returns the Input's `module` field for the module file, and a directory that contains both the
+ * module and its manifest.
  */
 async function findFiles(
   wasmFile: string,

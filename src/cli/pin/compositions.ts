@@ -143,8 +143,8 @@ export function withDigests(
     digest === null ? [] : digestEdits(text, oci, digest, inRef),
   );
   const result = applyEdits(text, edits);
-  // Parse the result again: through aliases and merge keys, an edit can affect other modules or
-  // miss its own.
+  // Parse the result again: with aliases and merge keys, an edit can affect other modules or miss
+  // the intended module.
   const written = reparse(name, result, selector, parsers);
   for (const [i, module] of modules.entries()) {
     const digest = digests[i] ?? null;

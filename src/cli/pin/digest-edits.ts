@@ -14,7 +14,7 @@ export interface Edit {
  * Returns the edits that pin a module's `oci` object to a digest: in `expectedDigest`, in `ref` if
  * it has a digest, or in a new `expectedDigest` field. Returns no edit if `ref` comes from a merge
  * key; the caller detects that by parsing the result.
- * @param appendToRef whether `ref` gets the digest if neither field has one
+ * @param appendToRef whether `ref` gets the digest if neither field has a digest yet
  */
 export function digestEdits(
   text: string,

@@ -12,17 +12,17 @@ import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
 import { realPathOf } from "./text-file.js";
 
-/** A JSON patch, or a Kustomize replacement converted to one. */
+/** A JSON patch, or a Kustomize replacement converted to a JSON patch. */
 export interface Patch {
   /** The file that contains the patch, for messages. */
   readonly file: string;
-  /** Which objects it applies to. */
+  /** Selects the objects that the patch applies to. */
   readonly target: JsonObject;
   readonly operations: readonly JsonObject[];
 }
 
 interface Kustomization {
-  /** Real paths of the files and directories that it includes. */
+  /** Real paths of the files and directories that the kustomization includes. */
   readonly includes: readonly string[];
   readonly components: readonly string[];
   readonly patches: readonly Patch[];

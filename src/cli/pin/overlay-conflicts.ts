@@ -10,7 +10,7 @@ import type { Compositions } from "./compositions.js";
 import { findPatches, type Patch } from "./kustomizations.js";
 import { type NamedModule, locationText } from "./named-modules.js";
 
-/** A module whose `ref` a patch replaces without its `expectedDigest`. */
+/** A module for which a patch replaces `ref` but not `expectedDigest`. */
 export interface PatchedModule {
   readonly module: NamedModule;
   /** The file of the patch. */
@@ -56,7 +56,7 @@ export function isConflict(
   inRef: boolean,
 ): boolean {
   const { hasExpectedDigest, ref } = module;
-  // A patch may move the same tag to another registry, and rely on the digest on purpose.
+  // A patch may point the same tag at another registry, and intentionally keep the base's digest.
   if (hasExpectedDigest)
     return ref.tag === null || !value.endsWith(`:${ref.tag}`);
   return ref.digest === null && !inRef;

@@ -4,7 +4,7 @@ import type { Publisher, TaggedReference } from "../../loader/index.js";
 import type { Digest, RequestScope } from "../../common/ports.js";
 import { withShortRegistryErrors } from "../common/registry-errors.js";
 
-/** Enough for a directory of Compositions, and low enough to avoid registry rate limits. */
+/** High enough for a directory of Compositions, and low enough to avoid registry rate limits. */
 const MAX_CONCURRENT_LOOKUPS = 4;
 
 /** The digest that a tag resolves to, or the error that prevented resolving it. */

@@ -41,7 +41,7 @@ export interface StepCredential {
 export interface Selector {
   readonly apiVersion: string;
   readonly kind: string;
-  /** Empty matches any namespace, except in a match by name. */
+  /** An empty namespace matches any namespace, except when selecting by name. */
   readonly namespace: string;
   readonly match:
     | { readonly kind: "all" }

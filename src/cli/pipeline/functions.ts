@@ -17,7 +17,9 @@ const DEFAULT_TARGET = "localhost:9443";
 export type Route =
   /** function-wasm, running in this process. */
   | { readonly kind: "local" }
-  /** Another function's converted module, by its name in `--function-module`. */
+  /**
+   * Another function that was converted to a module, identified by its name in `--function-module`.
+   */
   | { readonly kind: "module"; readonly name: string }
   /** A running server, as a gRPC target. */
   | { readonly kind: "remote"; readonly target: string }

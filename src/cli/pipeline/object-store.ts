@@ -38,7 +38,10 @@ export function upsert(
   return [...others, object];
 }
 
-/** The API server merges a Secret's `stringData` into `data`. `root` keeps the file's fields for messages. */
+/**
+ * Merges a Secret's `stringData` into `data`, as the API server does. `root` keeps the file's
+ * original fields for error messages.
+ */
 export function asStored(given: KubernetesObject): KubernetesObject {
   const { data, stringData } = given.object;
   if (!isSecret(given) || stringData === undefined) return given;

@@ -45,8 +45,8 @@ export function composedOnly(
 }
 
 /**
- * Returns the composed resources that Crossplane would observe for an XR, and warns about the
- * others.
+ * Returns the composed resources that Crossplane would observe for an XR, and warns about those it
+ * would not.
  */
 export function observedBy(
   xr: KubernetesObject,

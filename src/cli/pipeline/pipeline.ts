@@ -183,7 +183,7 @@ function stepRequest(
       ]),
     ),
   });
-  // All calls of a step share one tag, the hash of the request without its `meta`.
+  // All calls of a step share one `meta.tag`: the hash of the request without its `meta`.
   const tag = createHash("sha256").update(encode(request)).digest("hex");
   request.meta = create(RequestMetaSchema, {
     tag,
@@ -214,7 +214,7 @@ function inKeyOrder<T>(value: T): T {
   ) as T;
 }
 
-/** Collects results up to the first fatal one, and returns that as an error. */
+/** Collects results up to the first fatal result, which is returned as an error. */
 function collectResults(
   step: string,
   from: readonly Result[],

@@ -20,7 +20,7 @@ export interface RequestOptions extends XrOptions {
   readonly functionCredentials?: readonly string[];
 }
 
-/** The options that have no effect on a request that is already complete. */
+/** The options that have no effect when a complete request is supplied. */
 export const REQUEST_CONTENT_OPTIONS = [
   "xrName",
   "xrd",

@@ -36,14 +36,14 @@ const MAX_ITERATIONS = 5;
 export interface Pool {
   readonly resources: readonly KubernetesObject[];
   /**
-   * An object that replaces its copy in `resources`, or is added to them. It is kept apart so that
-   * many XRs can share one `resources` list.
+   * An object that replaces its copy in `resources`, or is added to that list. It is stored
+   * separately so that many XRs can share one `resources` list.
    */
   readonly override?: KubernetesObject;
   readonly findSchema: FindSchema;
   /**
-   * Whether a requirement without a match keeps the request's existing entry, which a cluster
-   * supplied.
+   * Whether to keep the request's existing, cluster-supplied entry when nothing in the pool matches
+   * a requirement.
    */
   readonly keepsGiven?: boolean;
   /** Receives warnings about requirements. */
@@ -208,7 +208,8 @@ function matchesLoosely(
 }
 
 /**
- * An empty selector namespace means cluster-scoped in a match by name, and any namespace otherwise.
+ * An empty selector namespace matches cluster-scoped objects when selecting by name, and any
+ * namespace otherwise.
  */
 function matchesNamespace(
   { namespace, match }: Selector,

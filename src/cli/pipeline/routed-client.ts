@@ -11,7 +11,8 @@ export interface Timeout {
 }
 
 /**
- * Calls running servers for remote routes, and `local` for the rest. Closing it closes `local`.
+ * Creates a client that calls running servers for remote routes, and `local` for all other routes.
+ * Closing the client also closes `local`.
  * @param timeout the total for all remote calls, excluding the time to compile and run modules
  */
 export function createRoutedClient(

@@ -100,7 +100,7 @@ function keepNames(metadata: JsonObject, { root }: KubernetesObject): void {
   }
 }
 
-/** Copies the XR's claim labels, if it has both. */
+/** Copies the XR's claim name and claim namespace labels, if it has both. */
 function claimLabels({ labels }: KubernetesObject): JsonObject {
   const found = CLAIM_LABELS.map((label) => labels.get(label) ?? "");
   if (found.includes("")) return {};

@@ -18,7 +18,7 @@ import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";
 
 /**
- * Returns the XR with the only fields that a pipeline determines: its status and `resourceRefs`.
+ * Returns the XR with only the fields that a pipeline determines: its status and `resourceRefs`.
  * @param full include all fields of the input XR, not just its name
  */
 export function compositeResource(

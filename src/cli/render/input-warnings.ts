@@ -14,7 +14,7 @@ import type { RenderInputs } from "../pipeline/inputs.js";
 import { metadataErrors } from "./metadata.js";
 import { ownFieldsOf } from "../pipeline/xr/own-fields.js";
 
-/** Crossplane puts the name in a label. */
+/** Crossplane stores the XR's name in a label value, which has this length limit. */
 const MAX_XR_NAME_CHARS = 63;
 const STEP_FIELDS = [
   "step",

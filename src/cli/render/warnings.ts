@@ -44,7 +44,10 @@ export function warnAboutResources(
   }
 }
 
-/** The values of a ConfigMap or Secret must be strings. They never appear in a message. */
+/**
+ * Checks that the values of a ConfigMap or Secret are strings. Error messages never include the
+ * values.
+ */
 function dataErrors(resource: JsonObject): string[] {
   const { apiVersion, kind } = resource;
   if (apiVersion !== "v1" || (kind !== "ConfigMap" && kind !== "Secret"))

@@ -11,11 +11,11 @@ import { systemLookup } from "../../util/dns.js";
 
 /** Copies compiled code from other replicas and serves it to them. */
 export interface Peers {
-  /** Where `--peer-address` listens. */
+  /** The listen address of the peer server (`--peer-address`). */
   readonly address: string | undefined;
-  /** Copies from `--peers`, if that is set. Never rejects. */
+  /** Copies compiled code from the replicas in `--peers`, if that flag is set. Never rejects. */
   copy(): Promise<void>;
-  /** Aborts the copy and stops listening. Never rejects. */
+  /** Aborts the cache transfer from peers and stops listening. Never rejects. */
   close(): Promise<void>;
 }
 
@@ -49,7 +49,8 @@ export async function startPeers(
   const server =
     peerAddress &&
     (await startPeerServer(
-      // Replicas find each other at the addresses of the gRPC Service.
+      // Default to the gRPC listen host, because replicas discover each other through the gRPC
+      // Service's addresses.
       { ...peerAddress, host: peerAddress.host ?? config.address.host },
       { ...parts, usesSince: (atMs) => runtime.loader().usesSince(atMs) },
     ));

@@ -45,7 +45,10 @@ export interface CheckParts {
   /** Null if modules are not loaded. */
   readonly resolve: ResolveParts | null;
   readonly logger: Logger;
-  /** Returns and clears the refusals that --signed-manifests=enforce would have raised. */
+  /**
+   * Returns and clears the audit-mode violations: errors that --signed-manifests=enforce would have
+   * raised.
+   */
   readonly takeAudited: () => readonly AdmissionError[];
 }
 
@@ -90,7 +93,7 @@ export async function checkInput(
     );
     return { target, errors: [], ...findings };
   } catch (thrown) {
-    // Discard this step's audited refusals, so that they are not reported for the next step.
+    // Discard this step's audit-mode violations, so that they are not reported for the next step.
     parts.takeAudited();
     return {
       target,
@@ -195,7 +198,8 @@ async function readWholeInput(
 }
 
 /**
- * Builds the known part of the request that Crossplane would send. Credentials have no Secret data.
+ * Builds the request that Crossplane would send, with only the fields that are known offline.
+ * Credentials have no Secret data.
  */
 function requestBytes(target: FoundInput): Uint8Array {
   const { input } = target;
@@ -211,8 +215,8 @@ function requestBytes(target: FoundInput): Uint8Array {
 }
 
 /**
- * Returns the XR to check with. Returns null if it is unknown, or if its type differs from the
- * Composition's.
+ * Returns the XR to check the Input against. Returns null if the XR is unknown, or if its type
+ * differs from the Composition's composite type.
  */
 function matchingXr(
   { recorded, step }: FoundInput,
@@ -277,7 +281,10 @@ async function chooseSource(
   return { kind: "open", type: module.type };
 }
 
-/** An OCI artifact may include a manifest. Other sources have one only if they specify it. */
+/**
+ * An OCI artifact may include a module manifest. Other sources have a manifest only if the Input
+ * specifies one.
+ */
 function mayHaveManifest(source: ModuleSource): boolean {
   switch (source.type) {
     case "OCI":

@@ -24,7 +24,8 @@ export function locateFinding(
   lines: LineIndex,
 ): FindingLocation {
   const names = finding?.field ?? fieldOfCode(finding?.code, input);
-  // Cut the path at the first key that is not a plain name: it may be a secret pasted as a key.
+  // Truncate the path at the first key that is not a plain field name, because it may be a secret
+  // pasted as a key.
   const firstInvalid = names.findIndex((name) => !isName(name));
   const shown = firstInvalid === -1 ? names : names.slice(0, firstInvalid);
   return {

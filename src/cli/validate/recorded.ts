@@ -35,8 +35,9 @@ export function recordedInputs(requests: readonly Recording[]): FoundInput[] {
 }
 
 /**
- * Pairs an Input with one recorded request for each XR that it applies to. A request does not name
- * its step, so requests with the same module, and then the same config, are preferred.
+ * Pairs an Input with one recorded request for each XR that the Input applies to. A request does
+ * not name its step, so matching prefers requests with the same module, and then those with the
+ * same config.
  */
 export function withRequests(
   target: FoundInput,

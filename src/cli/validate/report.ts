@@ -15,7 +15,7 @@ export interface Report {
   summary(count: Count): string;
   /**
    * Formats a stderr line about something that could not be checked.
-   * @param file the file at fault, or null
+   * @param file the file that caused the failure, or null
    */
   failure(text: string, file: string | null): string;
   /** Formats a stderr line about something that was skipped. */
@@ -162,8 +162,8 @@ function details(verdict: Verdict): string {
 }
 
 /**
- * Notes that the module was not loaded, because a step is admitted even if its module does not
- * exist.
+ * Notes that the module was not loaded. Without loading, a step is admitted even if its module does
+ * not exist.
  */
 function notLoadedText({ module, grants, warnings }: Verdict): string[] {
   const isReported = warnings.some(({ code }) => code === "not-resolved");

@@ -94,8 +94,8 @@ export async function resolveModule(
 }
 
 /**
- * Removes the pull credential from a source. An undeclared credential is kept, so that it is
- * refused as on the server.
+ * Removes the pull credential from a source. A credential that the step does not declare is kept,
+ * so that the step is refused as it would be on the server.
  */
 function withoutCredentials(
   source: ModuleSource,
@@ -220,7 +220,7 @@ async function checkResponse(
     });
 }
 
-/** Validates the known parts of the step against the module's manifest. */
+/** Validates the step's known values against the module's manifest. */
 function checkCompatibility(
   manifest: ModuleManifest,
   description: string,

@@ -81,7 +81,7 @@ export async function validateFiles(
       containers.push(...(await reportErrors(nameOfFile(file), read)));
     }
   }
-  // Step selection depends on all files, so it follows reading them.
+  // Read all files first, because step selection depends on all of them.
   const selector = stepSelector(containers, options);
   const checkAll = async (
     targets: readonly FoundInput[],

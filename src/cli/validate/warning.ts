@@ -12,7 +12,7 @@ import type { ModuleSource } from "../../common/ports.js";
 import { objectOrEmpty } from "../files/fields.js";
 import type { FoundInput } from "../files/steps.js";
 
-/** Something that is admitted but may be unintended. A warning never changes the exit code. */
+/** A setting that is admitted but may be unintended. A warning never changes the exit code. */
 export interface Warning {
   readonly code: WarningCode;
   /** One line, escaped. */
@@ -21,7 +21,7 @@ export interface Warning {
   readonly field?: readonly string[];
 }
 
-/** `docs/validate.md` lists them. */
+/** The warning codes, which are documented in `docs/validate.md`. */
 export type WarningCode =
   | "config-format"
   | "config-from"
@@ -87,7 +87,7 @@ export function inputWarnings(
   return warnings;
 }
 
-/** The rule that restricts each exposure. */
+/** The Cedar action that restricts each kind of response content (`Exposure`). */
 const RULES: Record<Exposure, string> = {
   namespaces: "composeResource with context.objectNamespace",
   "required resources": "requireResource",
@@ -96,8 +96,8 @@ const RULES: Record<Exposure, string> = {
 };
 
 /**
- * Returns warnings about likely errors in the compositionPolicy, and about what a module chosen by
- * the XR can do unrestricted.
+ * Returns warnings about likely errors in the compositionPolicy, and about actions that no policy
+ * restricts for a module that the XR chooses.
  */
 export function policyWarnings(
   lintWarnings: readonly string[],

@@ -36,7 +36,7 @@ export interface FunctionServer {
   close(): Promise<void>;
 }
 
-/** Serves a script over plaintext gRPC, as either `v1` or `v1beta1`. */
+/** Starts a fake function that serves `script` over plaintext gRPC, as either `v1` or `v1beta1`. */
 export async function serveFunction(
   script: Script,
   version: "v1" | "v1beta1" = "v1",

@@ -47,7 +47,7 @@ status:
  * The expected output is that of `crossplane render` 2.3 and later, which runs Crossplane's own
  * reconciler.
  */
-describe("cli/render as Crossplane", () => {
+describe("cli/render parity with Crossplane", () => {
   useRig();
 
   // The expected UIDs come from Python's uuid.uuid5, and the names from its hashlib.

@@ -96,7 +96,7 @@ describe("cli/render files", () => {
         want: "is named none: it has XThing team-a/thing, XThing team-a/other, XThing team-b/thing\n",
       },
     ])(
-      "lists the candidates when $flags selects no single XR",
+      "lists the candidates when the flags $flags do not select exactly one XR",
       async ({ flags, want }) => {
         await write("xr.yaml", [xrYaml, other, elsewhere].join("---\n"));
 
@@ -111,7 +111,7 @@ describe("cli/render files", () => {
   describe("with unexpected content", () => {
     it.each([
       {
-        name: "a claim whose kind is the XR's without the X",
+        name: "a claim whose kind is the XR's kind without the X prefix",
         claim: claimYaml,
         flags: () => [],
         want: "of kind Thing: `crossplane xr generate` converts a claim to one",
@@ -193,7 +193,7 @@ describe("cli/render files", () => {
         line: 6,
       },
     ])(
-      "refuses a Helm template with an action as $name",
+      "refuses an unrendered Helm template with {{ … }} as $name",
       async ({ text, line }) => {
         await write("xr.yaml", xrYaml.replace("name: thing", text));
 

@@ -59,7 +59,7 @@ describe("cli/render request", () => {
       [controlledBy("XThing", "thing", "other"), 'has the UID "other"'],
       [{ namespace: "team-b" }, "not in the XR's namespace"],
     ])(
-      "exclude a foreign resource with metadata %j",
+      "exclude a resource that belongs to another XR, with the metadata %j",
       async (metadata, reason) => {
         await write("xr.yaml", xrYaml.replace("thing", `thing\n  uid: ${UID}`));
         const own = composed(controlledBy("XThing", "thing", UID));
@@ -128,7 +128,7 @@ describe("cli/render request", () => {
       expect(required).toEqual([xr]);
     });
 
-    it("replace a file's copy of the XR with the observed XR", async () => {
+    it("include the observed XR instead of a file's copy of it", async () => {
       const type = { apiVersion: "example.org/v1", kind: "XThing" };
       await requiring(type);
       const [copy, other] = ["thing", "zebra"].map((name) => ({
@@ -199,7 +199,7 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
       [{ required: ["a"], properties: { a: {} } }, "{}", 1],
       [{ additionalProperties: { type: "string" } }, "{a: 1, b: 2}", 2],
     ])(
-      "with the schema %j and the value %s, prints %i warnings",
+      "validates a field with the schema %j and the value %s, and prints %i warnings",
       async (size, value, n) => {
         await write("xr.yaml", xrYaml.replace("3", value));
 
@@ -252,7 +252,7 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
       },
     );
 
-    it("gives a legacy XR the Composition's connection Secret", async () => {
+    it("derives a legacy XR's connection Secret from the Composition", async () => {
       await write("xr.yaml", withoutNamespace);
       await write(
         "composition.yaml",

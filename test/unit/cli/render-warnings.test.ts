@@ -197,7 +197,7 @@ describe("cli/render warnings", () => {
     "--required-resources=",
     "--function-credentials=",
     "--context-files=key=",
-  ])("report an empty file in %s", async (flag) => {
+  ])("report an empty file passed to %s", async (flag) => {
     const file = await write("empty.yaml", "# nothing\n");
 
     expect(await warningsOf({}, {}, flag + file)).toEqual([
@@ -208,7 +208,7 @@ describe("cli/render warnings", () => {
   it("report status fields that the XRD does not declare", async () => {
     const open = { "x-kubernetes-preserve-unknown-fields": true };
     const status = {
-      // Crossplane ignores this at the top of the status.
+      // Crossplane ignores x-kubernetes-preserve-unknown-fields at the top level of the status.
       ...open,
       properties: {
         open,

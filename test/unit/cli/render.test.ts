@@ -220,7 +220,7 @@ metadata:
     });
   });
 
-  it("gives equal requests the same tag and different requests different tags", async () => {
+  it("gives equal requests the same meta.tag and different requests different tags", async () => {
     const requests = await serve(identity);
     await write("composition.yaml", compositionYaml("input: {a: 1, b: 2}"));
     await run();
@@ -445,7 +445,7 @@ stringData: {pass: hunter2}
     expect(requests).toHaveLength(1);
   });
 
-  it("fails with a hint when another function has no target", async () => {
+  it("fails with a hint when a function other than function-wasm has no target", async () => {
     await write(
       "composition.yaml",
       compositionYaml("").replace("name: fn}", "name: function-auto-ready}"),
@@ -509,7 +509,7 @@ stringData: {pass: hunter2}
         want: "no Composition matches XThing thing",
       },
     ])(
-      "fails and lists the Compositions when $spec selects no single one",
+      "fails and lists the Compositions when the XR spec $spec does not select exactly one",
       async ({ spec, want }) => {
         await write("xr.yaml", choosing(spec));
         await write(
@@ -965,7 +965,7 @@ spec: {package: "${reference}"}
       });
     });
 
-    it("is not assumed when an XR is passed without a Composition", async () => {
+    it("is not inferred from two file arguments when the first is an XR", async () => {
       const files = ["xr.yaml", "functions.yaml"].map((name) =>
         join(rig.dir, name),
       );
@@ -978,7 +978,7 @@ spec: {package: "${reference}"}
       );
     });
 
-    it("refuses --observed-resources, as an XR refuses --watched-resource", async () => {
+    it("refuses --observed-resources, and --watched-resource is refused for an XR", async () => {
       const file = join(rig.dir, "xr.yaml");
 
       expect((await operate("Operation", "-o", file)).stderr).toBe(
@@ -1027,7 +1027,7 @@ metadata: {name: top}
         ]),
       );
 
-    it("calls again with the required resources and the returned context until requirements are stable", async () => {
+    it("calls the function again with the required resources and the returned context until its requirements are stable", async () => {
       const requirements = {
         resources: {
           byName: { ...base, match: { case: "matchName", value: "top" } },
@@ -1093,7 +1093,7 @@ metadata: {name: top}
       [1, {}],
       [2, { changed: true }],
     ])(
-      "calls a step that already has its requirements %i times if it returns the context %j",
+      "calls a step %i times when its requirements are already met and it returns the context %j",
       async (calls, context) => {
         const requests = await serve(() => ({
           context,
@@ -1167,7 +1167,7 @@ metadata: {name: top}
       expect({ code, calls: requests.length }).toEqual({ code: 0, calls: 6 });
     });
 
-    it("does not call again after a fatal result", async () => {
+    it("does not call the function again after a fatal result", async () => {
       const requests = await serve(() => ({
         requirements: { resources: { r: base } },
         results: [{ severity: Severity.FATAL, message: "no" }],
@@ -1511,7 +1511,7 @@ metadata:
     });
   });
 
-  describe("bad files", () => {
+  describe("invalid input files", () => {
     it.each([
       {
         name: "a duplicate key",
@@ -1588,19 +1588,19 @@ metadata:
         want: "xr.yaml: expected UTF-8 text",
       },
       {
-        name: "a Composition file with another kind",
+        name: "a Composition file that contains another kind of object",
         file: "composition.yaml",
         content: functionsYaml,
         want: "composition.yaml, line 2: expected an apiextensions.crossplane.io/v1 Composition, got pkg.crossplane.io/v1 Function",
       },
       {
-        name: "a Composition for another kind",
+        name: "a Composition for another XR kind",
         file: "composition.yaml",
         content: compositionYaml("").replace("kind: XThing", "kind: Other"),
         want: 'composition.yaml, line 2: spec.compositeTypeRef.kind: the Composition is for "Other", but the composite resource is "XThing"',
       },
       {
-        name: "a Composition for another version",
+        name: "a Composition for another XR version",
         file: "composition.yaml",
         content: compositionYaml("").replace(
           "example.org/v1",
@@ -1686,7 +1686,7 @@ metadata:
         want: 'the step "step-1" needs the Secret "a/b", which is not in the files of --function-credentials',
       },
       {
-        name: "a Functions file with another kind",
+        name: "a Functions file that contains another kind of object",
         file: "functions.yaml",
         content: xrYaml,
         want: "functions.yaml, line 2: expected a pkg.crossplane.io/v1 Function, got example.org/v1 XThing",

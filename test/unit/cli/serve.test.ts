@@ -439,17 +439,20 @@ describe("cli/serve", () => {
             { argv: [], env: { [env]: "planted" }, want: `--${name} (${env})` },
           ]),
     ]),
-  )("does not start with the unsupported setting $argv $env", async (row) => {
-    const host = createTestHost(row.env);
+  )(
+    "does not start with an unsupported setting (arguments $argv, environment $env)",
+    async (row) => {
+      const host = createTestHost(row.env);
 
-    const started = host.run(...insecure, ...row.argv);
+      const started = host.run(...insecure, ...row.argv);
 
-    await expect(started).rejects.toThrow(ConfigError);
-    await expect(started).rejects.toThrow(row.want);
-    await expect(started).rejects.toThrow("not supported: ");
-    await expect(started).rejects.not.toThrow("planted");
-    expect(host.engineOptions).toEqual([]);
-  });
+      await expect(started).rejects.toThrow(ConfigError);
+      await expect(started).rejects.toThrow(row.want);
+      await expect(started).rejects.toThrow("not supported: ");
+      await expect(started).rejects.not.toThrow("planted");
+      expect(host.engineOptions).toEqual([]);
+    },
+  );
 
   it("accepts --network=tcp", async () => {
     const host = createTestHost();
@@ -543,7 +546,7 @@ describe("cli/serve policy and metrics", () => {
     expect(host.engineOptions).toEqual([]);
   });
 
-  it("reloads the operator policy on SIGHUP and counts the reload", async () => {
+  it("reloads the operator policy on SIGHUP and counts the reload in a metric", async () => {
     const file = join(temporaryDirectory(), "policy.cedar");
     writeFileSync(file, permitEnv);
     const host = createTestHost();

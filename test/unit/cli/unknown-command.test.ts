@@ -76,7 +76,10 @@ describe("cli/unknown-command", () => {
     { argv: ["--insecure"], want: "serve" },
     { argv: ["serve"], want: "serve" },
     { argv: ["validate", "validat"], want: "validate" },
-  ])("runs $want for $argv", async ({ argv, want }) => {
-    expect(await parse(...argv)).toEqual({ ran: [want], stderr: "" });
-  });
+  ])(
+    "runs the command $want for the arguments $argv",
+    async ({ argv, want }) => {
+      expect(await parse(...argv)).toEqual({ ran: [want], stderr: "" });
+    },
+  );
 });

@@ -146,7 +146,7 @@ describe("cli/validate errors", () => {
       expect(await linesIn(content)).toEqual(wrongLines(content));
   });
 
-  it("omits the field path when a key is not a plain name", async () => {
+  it("omits the field path when a key is not a plain field name", async () => {
     const mistakes = await errorsIn(
       JSON.stringify(inputOf({ "modul?": { type: "Path" } })),
     );

@@ -95,7 +95,7 @@ describe("cli/validate --output github", () => {
     ]);
   });
 
-  it("names stdin as the other formats do", async () => {
+  it("uses the same name for stdin as the other output formats", async () => {
     const { stderr } = await validate(["-", "--output=github"], {
       stdin: "a: 1\na: 2\n",
     });

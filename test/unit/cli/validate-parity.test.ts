@@ -298,7 +298,7 @@ const rows: readonly Row[] = [
     code: "policy-invalid",
   },
   {
-    name: "a policy with a rule swallowed by a comment",
+    name: "a policy with a rule that is accidentally commented out",
     input: from(
       `${permitGhcr} // not there: forbid(principal, action, resource);`,
     ),

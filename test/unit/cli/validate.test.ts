@@ -338,7 +338,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
     };
     const version = (apiVersion: string) => ({ ...pathInput, apiVersion });
 
-    it("checks every Input in its API group, regardless of version and kind, and no other", async () => {
+    it("checks only Inputs in this function's API group, regardless of version and kind", async () => {
       const other = { functionRef: { name: "other" } };
       const composition = compositionOf([
         step(pathInput),
@@ -888,7 +888,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       const inputs = [
         inputOf({ module: { type: "Path", path: "m.wasm" } }),
         inputOf({ module: { type: "HTTP", http } }),
-        // These have a manifest, or may have one.
+        // These sources have a module manifest, or may have one.
         inputOf({
           module: { type: "Path", path: "m.wasm", manifestPath: "m.yaml" },
         }),
@@ -1334,7 +1334,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         env: (cache: string) => ({ CACHE_DIR: cache }),
       },
     ])(
-      "keeps compiled modules in the directory of $name",
+      "keeps compiled modules in the directory set by $name",
       async ({ flags, env }) => {
         const cache = await temporaryDir();
         const options: EngineOptions[] = [];
@@ -1508,7 +1508,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(loaded.map(({ digest }) => digest)).toEqual([moduleDigest]);
     });
 
-    it("warns about a config that does not match a format", async () => {
+    it("warns about a config value that does not match its schema's format keyword", async () => {
       const { pinned } = await publish(
         '{"abi":1,"config":{"schema":{"properties":{"homepage":{"format":"uri"}}}}}',
       );
@@ -1664,7 +1664,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       );
     });
 
-    it("uses a tag's cached digest with a warning, and fails without naming a server flag once it expires", async () => {
+    it("uses a tag's cached digest with a warning, and fails without naming a server flag once the cache entry expires", async () => {
       const { registry, manifestDigest, repository } = await publish();
       const ref = `${repository}:${tag}`;
       const flags = [
@@ -2176,7 +2176,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       { name: "an unknown flag", argv: ["f.yaml", "--adress=:1"] },
       { name: "a missing file argument", argv: [] },
     ])(
-      "is delegated to commander's usage error for $name",
+      "is left to commander, which throws a usage error for $name",
       async ({ argv }) => {
         const { code } = await validate(argv);
 

@@ -23,7 +23,7 @@ import { SIDES } from "./versions.js";
 
 /** The result of comparing both modules for one XR. */
 export interface Finding extends Pick<Sample, "name" | "step"> {
-  /** `fails`: only the new module has a fatal result. `recovers`: only the old one has. */
+  /** `fails`: only the new module returns a fatal result. `recovers`: only the old module does. */
   readonly verdict: "same" | "changed" | "fails" | "recovers" | "unknown";
   /** The failing module's fatal message, or why the comparison was inconclusive. */
   readonly reason: string | null;
@@ -64,8 +64,8 @@ export function unlessInconclusive(
 }
 
 /**
- * Extra random seeds under which a new difference must persist. Several are needed, because a small
- * Go map has few iteration orders.
+ * Extra random seeds. A new difference must persist with each of them. Several are needed, because
+ * a small Go map has few iteration orders.
  */
 const EXTRA_SEEDS = [2, 3, 4, 5, 6, 7];
 /** The maximum number of redacted values that are probed individually. */
@@ -73,13 +73,14 @@ const MAX_PROBES = 16;
 
 /**
  * Returns a function that compares the modules on one request, and separates real differences from
- * those caused by randomness or redaction. Each request runs two rounds, the second with other
- * random numbers and placeholders. More rounds run if the result is in doubt.
+ * those caused by randomness or redaction. A round runs both modules once. Each request gets two
+ * rounds, the second with different random numbers and placeholders, and more if the result is
+ * uncertain.
  */
 export function createComparer(
   compareContext: CompareContext,
 ): (sample: Sample) => Promise<Finding> {
-  /** Fields whose difference has persisted through all rounds of some request. */
+  /** Fields whose difference has already persisted through all rounds of at least one request. */
   const confirmed = new Set<string>();
   const fieldOf = ({ field, kind, part }: Difference) =>
     JSON.stringify([part, kind, field]);
@@ -100,8 +101,8 @@ export function createComparer(
     const hasNewDifference = first.differences.some(
       (one) => !confirmed.has(fieldOf(one)),
     );
-    // Encoding a variant takes as long as a run, so vary the last-applied annotation only when
-    // there is a new difference.
+    // Encoding a modified request takes as long as a run, so vary the last-applied annotation only
+    // when there is a new difference.
     const variedPaths = hasNewDifference ? leftOut : secretsIn(leftOut);
     const varied = await runRound(
       1,
@@ -125,8 +126,8 @@ export function createComparer(
         ? []
         : await findNeeded(sample, first, ALTERNATE_PLACEHOLDER, runRound)),
     ];
-    // A module that parses a key or number fails on both placeholders alike, but an empty value may
-    // change its response.
+    // A module that parses a redacted value as a key or number fails with both placeholders, but an
+    // empty value may change its response.
     if (
       needed.length === 0 &&
       first.differences.length > 0 &&
@@ -185,7 +186,7 @@ export function createComparer(
     });
 }
 
-/** Why the responses do not predict what happens in the cluster, or null if they do. */
+/** Why the responses do not predict the behaviour in the cluster, or null if they do predict it. */
 function inconclusiveReason(
   { old, new: next }: Round,
   { leftOut, outcome }: Sample,
@@ -230,7 +231,7 @@ function isRefused(
 ): boolean {
   return (
     explanation.stagesMs.run === undefined &&
-    // A recording keeps the credential keys, so a missing one is a real refusal.
+    // A recording keeps the credential keys, so a missing credential is a real refusal.
     (outcome !== null || explanation.code !== "credential-missing")
   );
 }
@@ -239,7 +240,10 @@ function hasFailure(round: Round): boolean {
   return SIDES.some((side) => round[side].failure !== null);
 }
 
-/** Whether one side is a placeholder, so the real values may be equal in the cluster. */
+/**
+ * Whether the old or new value is a redaction placeholder, in which case the real values may be
+ * equal in the cluster.
+ */
 function involvesPlaceholder(one: Difference): boolean {
   return (
     one.change === "changed" &&
@@ -263,7 +267,7 @@ async function findNeeded(
       first,
       await runRound(0, withPlaceholder(request, paths, placeholder)),
     ).length > 0;
-  // If responses differ even without a change, they reveal nothing about these paths.
+  // If responses differ even for an unchanged request, they reveal nothing about these paths.
   if (leftOut.length === 0 || !(await matters(leftOut)) || (await matters([])))
     return [];
   const needed: string[] = [];
@@ -349,7 +353,7 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
     if (differences.length === 0) return notCompared(name, lack);
     notes.push(lack);
     // A module that is waiting for required resources composes nothing yet, and Crossplane deletes
-    // nothing until it has them.
+    // nothing until the requirements are met.
     const certain = differences.filter(
       ({ change, part }) => change !== "removed" || part === "requirements",
     );

@@ -100,7 +100,8 @@ export async function compositionSamples(
   const withoutStep: string[] = [];
   for (const { name, xr } of selected(all, options)) {
     const observed = composed.get(xr) ?? [];
-    // The XRD can default or enforce the Composition, so it is applied before one is chosen.
+    // The XRD can default or enforce the Composition, so apply the XRD before choosing a
+    // Composition.
     const found = compositions.some((one) => matchesType(one, xr))
       ? withDefinition(xr, { ...files, observed })
       : null;
@@ -235,7 +236,7 @@ async function sampleOf(
   };
 }
 
-/** An XR that is selected by name is compared even if the rollout does not reach it. */
+/** An XR that is selected by name is compared even if the rollout does not affect it. */
 function isExplicit({ only, xrName }: CompositionOptions): boolean {
   return only !== undefined || xrName !== undefined;
 }

@@ -29,13 +29,18 @@ export interface Difference {
     | "context"
     | "output"
     | "meta";
-  /** A composed resource's name in the pipeline, and its kind; null for other parts. */
+  /**
+   * A composed resource's name in the pipeline, and its kind; null for the other parts of a
+   * response.
+   */
   readonly name: string | null;
   readonly kind: string | null;
   /** A field path such as `spec.forProvider.region`; "" = the whole resource. */
   readonly field: string;
   readonly change: "added" | "changed" | "removed";
-  /** Undefined if the value is absent on that side, or the difference is a whole resource. */
+  /**
+   * Undefined if the value is absent from that module's response, or if a whole resource differs.
+   */
   readonly old: JsonValue | undefined;
   readonly new: JsonValue | undefined;
   /** True for Secret data and connection details, which reports must mask. */
@@ -68,7 +73,7 @@ const CONNECTION_DETAILS = "(connection details)";
 
 /**
  * Lists every difference that Crossplane would see: composed resources sorted by name, then the
- * other parts.
+ * rest of the response.
  */
 export function differencesOf(
   old: ComparedResponse,
@@ -241,8 +246,8 @@ function membersOf<T>(a: Record<string, T>, b: Record<string, T>) {
 }
 
 /**
- * Pairs items by index after dropping the common suffix, so one insertion does not change every
- * later item.
+ * Pairs list items by index after dropping the common suffix, so that one insertion does not mark
+ * every later item as changed.
  */
 function itemsOf(a: readonly JsonValue[], b: readonly JsonValue[]) {
   const [left, right] = [[...a], [...b]];

@@ -46,8 +46,8 @@ export async function findStep(
   const isOnlyOne = candidates.length === 1 && module === undefined;
   const found: Step[] = [];
   for (const step of candidates) {
-    // Accept the only static step, because the Composition may already name the new module at
-    // another location.
+    // Accept a sole candidate step without `module.from`, because the Composition may already name
+    // the new module at another location.
     if (isOnlyOne && !objectOrEmpty(step.input?.["module"])["from"])
       return step;
     if (convertedOf(step) !== undefined) {
@@ -56,7 +56,7 @@ export async function findStep(
     }
     const source = await sourceOf(step.input ?? {}, xr, compareContext);
     if (source === null) continue;
-    // If <old> is a file, its registry is unknown, so any OCI source may be it.
+    // If <old> is a file, its registry is unknown, so any OCI source may refer to the same module.
     const isUnknown = isOnlyOne && old.ref === null && source.type === "OCI";
     if (isUnknown || matchesModule(source, old, module)) found.push(step);
   }

@@ -147,8 +147,8 @@ async function readLiveXrs(
 }
 
 /**
- * Why the rollout does not reach an XR, or null. A paused or deleted XR sends no more requests, so
- * only `--live-xrs` reveals its state.
+ * Why the rollout does not affect an XR, or null if it does. A paused or deleted XR sends no more
+ * requests, so only `--live-xrs` reveals its state.
  */
 function whyNotReached(
   entry: Entry,
@@ -161,7 +161,8 @@ function whyNotReached(
     for (const name of live.keys())
       if (name.startsWith(kindPrefix))
         return "no longer exists: it is not in --live-xrs";
-  // A gap has no Input, so assume that no revision pins the module.
+  // An unrecorded request (a gap) has no Input, so assume that no Composition revision pins the
+  // module.
   const input = isGap(entry)
     ? { module: { from: "unknown" } }
     : objectOrEmpty(request["input"]);
@@ -169,8 +170,9 @@ function whyNotReached(
 }
 
 /**
- * Finds the live XRs that use a Composition of the chosen requests but have no current request.
- * @returns each XR with the reason why the rollout does not reach it, or null
+ * Finds the live XRs that use the same Composition as a selected request but have no current
+ * request.
+ * @returns each XR with the reason why the rollout does not affect it, or null
  */
 async function unrecorded(
   live: ReadonlyMap<string, NamedXr>,
@@ -215,7 +217,8 @@ function generationOf(live: NamedXr | undefined): number {
 }
 
 /**
- * Notes the XRs that ran another version, so that a report of no differences does not hide them.
+ * Returns notes about XRs that ran another module version, so that a report without differences
+ * does not hide them.
  */
 function otherVersionNotes(
   all: readonly Recording[],

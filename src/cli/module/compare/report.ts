@@ -26,8 +26,8 @@ export const REPORTS = {
 };
 
 /**
- * 1 if any XR is known to change. 0 only if something was compared and nothing is inconclusive.
- * Otherwise 2.
+ * Returns 1 if any XR is known to change, 0 if at least one XR was compared and no result is
+ * inconclusive, and 2 otherwise.
  */
 export function exitCodeOf(findings: readonly Finding[]): ExitCode {
   const { same, total, unknown } = countOf(findings);
@@ -39,7 +39,7 @@ const MAX_DIFFERENCES = 20;
 const MAX_VALUE_CHARS = 100;
 /** Longer names do not widen the column. */
 const MAX_COLUMN_CHARS = 60;
-/** GitHub limits a comment to 65,536 characters. */
+/** GitHub limits a pull request comment to 65,536 characters. */
 const MAX_COMMENT_CHARS = 60_000;
 const HIDDEN = "(secret)";
 const NOT_REACHED = "not reached by the rollout";
@@ -107,7 +107,7 @@ function jsonReport({
   });
 }
 
-/** Verdicts in the order in which a reviewer needs to see them. */
+/** Verdicts in report order, most urgent first. */
 const URGENCY = ["fails", "unknown", "changed", "recovers", "same"];
 
 function markdownReport(comparison: Comparison): string {
@@ -216,7 +216,7 @@ function verdictText(
 }
 
 function detailsOf({ differences, notes }: Finding, isInFull: boolean): Row[] {
-  // Never truncate the deletion of a resource.
+  // Never omit a resource deletion when truncating the list.
   const reported = differences.filter(
     ({ change, field }, at) =>
       isInFull ||
@@ -261,7 +261,10 @@ function changeText(difference: Difference, isInFull: boolean): string {
   return `${field}: ${cut(a)} → ${cut(b)}`;
 }
 
-/** Strings that need quotes: they resemble another type, or have invisible characters or edges. */
+/**
+ * Strings that need quotes: they resemble another type, or have invisible characters or leading or
+ * trailing whitespace.
+ */
 const AMBIGUOUS =
   /^(?:true|false|null|\(none\)|[-+\d.e]*)$|^[\s"[{]|\s$|[→\p{C}]/u;
 

@@ -112,8 +112,8 @@ export function createRoundRunner(
 }
 
 /**
- * The differences between one module's responses in two rounds, except those it only copied from
- * the requests.
+ * The differences between one module's responses in two rounds, except values that the module only
+ * copied from the requests.
  */
 export function driftOf(side: Side, a: Round, b: Round): Difference[] {
   const drift = differencesOf(a[side].response, b[side].response);
@@ -148,7 +148,7 @@ async function run(
     await callUntilStable(call, request, pool);
   }
   const { explanation, response } = last;
-  // The runtime's own results name the module, which must not count as a difference.
+  // The runtime's own results name the module, and that name must not be reported as a difference.
   for (const result of response.results)
     result.message = result.message.replace(
       `module ${options.module.found.module.description}`,

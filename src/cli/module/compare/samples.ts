@@ -9,14 +9,17 @@ export interface Sample {
   readonly name: string;
   /** The step ID, if several steps of the XR run the module. */
   readonly step?: string | undefined;
-  /** The file location that it was read from. */
+  /** The file location that the request was read from. */
   readonly where: string;
-  /** In protojson. */
+  /** The request in protojson. */
   readonly request: JsonObject;
   readonly atUnixMs: number;
   /** Paths in `request` whose values are redacted or missing. */
   readonly leftOut: readonly string[];
-  /** One message for each other thing that the request lacks compared with the cluster's. */
+  /**
+   * One message for each other kind of data that the request lacks, compared with the request in
+   * the cluster.
+   */
   readonly missing: readonly string[];
   /** The outcome in the cluster; null = the request was built locally. */
   readonly outcome: Recording["outcome"] | null;

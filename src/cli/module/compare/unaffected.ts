@@ -1,4 +1,4 @@
-/** Finds the XRs that a Composition change does not reach. */
+/** Finds the XRs that a Composition change does not affect. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { printable } from "../../../common/errors.js";
@@ -13,7 +13,7 @@ export interface Unaffected {
 }
 
 /**
- * Why a rollout does not reach the XR, or null if it does. Mirrors Crossplane's
+ * Why a rollout does not affect the XR, or null if it does. Mirrors Crossplane's
  * `APIRevisionFetcher`.
  * @param input the Input of the step that runs the module
  * @param composition the Composition, if known; its revision inherits its labels

@@ -23,7 +23,7 @@ export async function compileVersions(
   versions: Both<Version>,
   { engine }: Runtime,
 ): Promise<void> {
-  // Load the new one first, because it is more likely to be refused.
+  // Load the new module first, because it is more likely to be refused.
   for (const { found, manifest } of [versions.new, versions.old])
     (await engine().load(found.module, scope, manifest?.snapshot)).release();
   await engine().snapshotsSettled();

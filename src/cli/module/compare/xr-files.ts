@@ -23,7 +23,7 @@ export interface NamedXr {
   readonly xr: KubernetesObject;
 }
 
-/** Returns the XRs sorted by name. If a name occurs twice, the later one wins. */
+/** Returns the XRs sorted by name. If a name occurs twice, the later XR takes precedence. */
 export async function readXrs(
   locations: readonly string[],
 ): Promise<NamedXr[]> {
@@ -38,9 +38,11 @@ export async function readXrs(
 }
 
 /**
- * Assigns composed resources to XRs by their controller's UID, else by its kind and name, since an XR from
- * Git has no UID. Without a controller, the composite label decides, or else there must be only one XR.
- * @throws FileError file-invalid when a composed resource's XR is unclear, or none belongs to these XRs
+ * Assigns composed resources to XRs by their controller's UID, or else by its kind and name, since
+ * an XR from Git has no UID. A resource without a controller is assigned by its composite label;
+ * without that label, there must be only one XR.
+ * @throws FileError file-invalid when a composed resource's XR is unclear, or no resource belongs
+ * to these XRs
  */
 export function groupByXr(
   objects: readonly KubernetesObject[],
@@ -89,7 +91,7 @@ function ownersOf(
   xrs: readonly KubernetesObject[],
   index: ReadonlyMap<string, readonly KubernetesObject[]>,
 ): readonly KubernetesObject[] {
-  // `kubectl get` also lists objects that nothing composes.
+  // `kubectl get` also lists objects that are not composed resources.
   if (!object.annotations.has(RESOURCE_NAME_ANNOTATION)) return [];
   const named = (name: string) =>
     (index.get(`name ${name}`) ?? []).filter(

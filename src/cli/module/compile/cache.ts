@@ -16,7 +16,7 @@ import { writeFileAtomic } from "../../../util/atomic-file.js";
 export interface PrecompiledCache {
   /** Returns the cached code if it is complete and unmodified, otherwise `null`. Never rejects. */
   find(key: CodeCacheKey): Promise<readonly PrecompiledVariant[] | null>;
-  /** Stores a copy. Never rejects. */
+  /** Stores a copy of the precompiled code. Never rejects. */
   store(
     key: CodeCacheKey,
     compiled: readonly PrecompiledVariant[],
@@ -37,7 +37,7 @@ export function openPrecompiledCache(
   { artifactKey, cacheDir }: UserCache,
   clock: Clock,
 ): PrecompiledCache {
-  /** Entries are named like compiled artifacts, so the same sweep evicts them. */
+  /** Entries are named like compiled artifacts, so the same cache sweep evicts both. */
   function pathsOf({ cpu, maySnapshot, module }: CodeCacheKey): EntryPaths {
     const directory = join(cacheDir, "compiled", cpu.compatibilityHash);
     const name = `${module.replace(":", "-")}.packed${maySnapshot ? "" : "-plain"}`;
@@ -45,7 +45,7 @@ export function openPrecompiledCache(
   }
 
   /**
-   * Authenticates an entry. Cached code is later signed and published, so it must not come from
+   * Computes an entry's MAC. Cached code is later signed and published, so it must not come from
    * another writer.
    */
   function macOf({ record }: EntryPaths, text: string): Buffer {
@@ -69,7 +69,7 @@ export function openPrecompiledCache(
         const now = new Date(clock.nowMs());
         for (const { code, digest } of cached) {
           if ((await digestOf(code.packedPath)) !== digest) return null;
-          // Update the modification time, because sweeps keep recently used files.
+          // Update the modification time, because cache sweeps keep recently used files.
           await utimes(code.packedPath, now, now);
         }
         return cached.map(({ code }) => code);

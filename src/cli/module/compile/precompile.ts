@@ -153,7 +153,8 @@ export async function openPrecompiler(
 }
 
 /**
- * Protects no further files from the user cache's sweep. Published code is already marked as used.
+ * Exempts no additional files from eviction in the user cache. The published code is already marked
+ * as recently used.
  */
 const NO_CACHE_USE: CacheUse = {
   compiledDir: null,
@@ -162,7 +163,8 @@ const NO_CACHE_USE: CacheUse = {
 };
 
 /**
- * Publishes precompiled code as a referrer of a module, for the CPUs that have none yet.
+ * Publishes precompiled code as an OCI referrer of a module, for the CPUs that have no published
+ * code yet.
  * @param ref a reference with a digest
  * @param module the digest of the module's bytes
  */
@@ -226,7 +228,9 @@ export function chooseCpus(
   });
 }
 
-/** Offers locally compiled code to an engine, which validates the module by loading it. */
+/**
+ * Supplies locally precompiled code to an engine, which validates the module by loading that code.
+ */
 export function localCodeSearch(
   compiled: readonly PrecompiledVariant[],
 ): (compatibilityHashes: readonly string[]) => Promise<PrecompiledLookup> {

@@ -16,7 +16,9 @@ type Parsers = Pick<SourceParsers, "parseReference">;
 /** A module to precompile. */
 export interface Target {
   readonly ref: OciReference;
-  /** The location of the first step that uses it; null for a reference on the command line. */
+  /**
+   * The location of the first step that uses the module; null for a reference on the command line.
+   */
   readonly usedAt: string | null;
 }
 
@@ -51,7 +53,7 @@ export async function readTargets(
       ref: pinnedReference(module, parsers),
       usedAt: locationText(module.location),
     });
-  // A check that checked nothing must not pass.
+  // Finding no module is an error, so that an empty check cannot pass.
   if (targets.length === 0)
     throw new FileError(
       "file-invalid",

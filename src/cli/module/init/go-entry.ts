@@ -23,7 +23,8 @@ export interface Entry {
 }
 
 /**
- * The entry point runs `main` if the project calls the SDK's `Serve`. Otherwise it creates the function's type.
+ * Generates the entry point. It runs `main` if the project calls the SDK's `Serve`, and otherwise
+ * instantiates the function's type.
  * @throws FileError file-invalid
  */
 export async function entryPoint(
@@ -68,7 +69,7 @@ async function entryForMain(
   );
 }
 
-/** Finds an existing project file that conflicts with one that the conversion generates. */
+/** Finds an existing project file that conflicts with a generated file. */
 async function findConflict(
   folder: string,
   sources: ReadonlyMap<string, string>,
@@ -82,7 +83,10 @@ async function findConflict(
   return text.includes("wasmfn/overlay.go") ? null : "build";
 }
 
-/** For a project that does not call `Serve` itself, the module creates the function's type. */
+/**
+ * For a project that does not call `Serve` itself, the entry point instantiates the function's
+ * type.
+ */
 function entryForType(
   modulePath: string,
   sources: ReadonlyMap<string, string>,
@@ -118,8 +122,8 @@ function entryForType(
 }
 
 /**
- * Generates `module.go`. Unlike a new project's, it has no warm-up request and does not opt in to a
- * snapshot with grants.
+ * Generates `module.go`. Unlike the file in a new project, it has no warm-up request and does not
+ * opt in to being snapshotted when the module has grants.
  */
 function moduleFile(
   path: string,

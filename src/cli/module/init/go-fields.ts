@@ -1,4 +1,7 @@
-/** Finds the fields that Go source sets on a struct. It reads text, so that `module init` needs no Go. */
+/**
+ * Finds the fields that Go source sets on a struct. Scans the source text, so that `module init`
+ * needs no Go toolchain.
+ */
 
 /** A field, and the first source location that sets it. */
 export interface SetField {
@@ -23,7 +26,10 @@ export function withoutLiterals(source: string): string {
   );
 }
 
-/** The code from `start` to the bracket that closes it, with the content of nested brackets blanked. */
+/**
+ * The code from `start` to the matching closing bracket, with the content of nested brackets
+ * blanked.
+ */
 export function bodyAt(code: string, start: number): string {
   let body = "";
   for (let at = start, depth = 0; at < code.length; at++) {

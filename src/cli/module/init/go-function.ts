@@ -50,7 +50,10 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   return { name, files, notes: entry.notes };
 }
 
-/** Version 0.3 introduced `proto/v1`. A pseudo-version may be older or newer than its number. */
+/**
+ * Checks the SDK version: version 0.3 introduced `proto/v1`. A Go pseudo-version may be older or
+ * newer than its version number suggests.
+ */
 function requireSupportedSdk(
   file: string,
   goMod: string,

@@ -1,4 +1,7 @@
-/** Finds the main package of a function in Go. It reads text, so that `module init` needs no Go. */
+/**
+ * Finds the main package of a Go function. Scans the source text, so that `module init` needs no Go
+ * toolchain.
+ */
 import { readdir } from "node:fs/promises";
 import { join, posix } from "node:path";
 
@@ -9,7 +12,7 @@ import { withoutLiterals } from "./go-fields.js";
 
 export const GO_SDK = "github.com/crossplane/function-sdk-go";
 
-/** Folders that Go ignores, and those with dependencies or the adapter. */
+/** Folders to skip: those that Go ignores, dependency folders and the `wasmfn` adapter. */
 const SKIPPED_FOLDER = /^[._]|^(?:testdata|vendor|node_modules|wasmfn)$/u;
 const SDK_IMPORT =
   /^\s*(?:import\s+)?(?<alias>\w+\s+)?"github\.com\/crossplane\/function-sdk-go"/mu;
@@ -36,7 +39,8 @@ export async function readGoSources(
 }
 
 /**
- * The folder of the main package that reaches the SDK's `Serve`, or null if there is none.
+ * The folder of the main package that directly or indirectly calls the SDK's `Serve`, or null if
+ * there is none.
  * @throws FileError file-invalid if there are several, and none is the root
  */
 export function findMainPackage(
@@ -49,7 +53,7 @@ export function findMainPackage(
   const serving = new Set(
     files.filter(({ text }) => callsServe(text)).map(({ folder }) => folder),
   );
-  // Iterating a Set also visits the folders that are added meanwhile.
+  // Iterating over a Set also visits the folders that are added during the loop.
   for (const folder of serving)
     for (const file of files)
       if (file.text.includes(`"${posix.join(modulePath, folder)}"`))

@@ -65,7 +65,7 @@ async function additions(folder: string): Promise<Additions> {
   const adapt = async ({ path, text }: NewFile): Promise<string> => {
     switch (path) {
       case "wasmfn.yaml":
-        // The template's schema describes the template's config.
+        // Omit the template's config schema, which does not apply to this function.
         return `abi: 2\nname: "${name}"\nversion: 0.1.0\n`;
       case "build":
         // The project may have a .venv of its own.
@@ -106,7 +106,10 @@ async function refuseConflicts(folder: string): Promise<void> {
     );
 }
 
-/** Whether `build` is the template's script. Python's packaging tools write a folder of that name. */
+/**
+ * Whether `build` is the template's build script. Python's packaging tools create a folder with the
+ * same name.
+ */
 async function hasOurBuild(folder: string): Promise<boolean> {
   const entries = await readdir(folder, { withFileTypes: true });
   return (
@@ -182,7 +185,9 @@ async function sourceFiles(
   return files.sort();
 }
 
-/** Python projects are mostly named `function`, so the folder names the module. */
+/**
+ * Names the module after its folder, because most Python function projects are named `function`.
+ */
 function moduleName(folder: string): string {
   const words = folder.toLowerCase().match(/[a-z0-9]+/gu);
   const name = (words ?? []).join("-").replace(/^[^a-z]+/u, "");

@@ -19,7 +19,10 @@ const HANDLER_METHOD = /^\s*(?:(?:public|async)\s+)*RunFunction\s*[(=]/mu;
 const CONSTRUCTOR_ARGUMENT = /^\s*(?:public\s+)?constructor\s*\(\s*[^\s)]/mu;
 const TYPED_VALUE =
   /^export\s+const\s+(?<name>\w+)\s*:\s*(?:\w+\.)?(?:ComposeFunction|FunctionHandler)\b/gmu;
-/** Matches a ComposeFunction by its second parameter, the response, which most helpers lack. */
+/**
+ * Matches a ComposeFunction by its second parameter, the response, which most helper functions
+ * lack.
+ */
 const COMPOSE_FUNCTION =
   /^export\s+(?:async\s+)?function\s+(?<name>\w+)\s*\([^,)]*RunFunctionRequest\s*,[^,)]*ComposeResponse\b/gmu;
 
@@ -98,7 +101,7 @@ async function checkBuildScript(folder: string): Promise<void> {
     );
 }
 
-/** The template's schema describes the template's config. */
+/** Removes the template's config schema, which does not apply to this function. */
 function withoutSchema(manifest: string): string {
   const fields = manifest.match(/^(?:abi|name|version|minRuntime):.*\n/gmu);
   return fields?.join("") ?? "";

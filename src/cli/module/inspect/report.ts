@@ -37,7 +37,7 @@ export function fileReport(
   ]);
 }
 
-/** The schema of a module's config, as JSON in both formats. */
+/** Formats a module's config schema as JSON, regardless of the output format. */
 export function schemaReport(schema: JsonValue, format: Format): string {
   return format === "json" ? jsonLine(schema) : jsonLines(schema);
 }
@@ -93,7 +93,7 @@ export interface PublishedCode {
   readonly wasmtime: string;
   readonly cpu: string;
   readonly hasSnapshot: boolean;
-  /** Whether a server of this version on this CPU would use it, given the public key. */
+  /** Whether a server of this version on this CPU would use the code, if it had the public key. */
   readonly isTaken: boolean;
 }
 

@@ -47,7 +47,10 @@ export interface RunRequestOptions extends RequestOptions {
   readonly compositionPolicy?: string;
 }
 
-/** Under the restricted profile, a step without a policy could do nothing at all. */
+/**
+ * The default policy for the restricted profile, under which a step without a policy is denied
+ * every change.
+ */
 const ADD_ONLY_POLICY =
   'permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };';
 
@@ -117,7 +120,10 @@ async function buildRequest(
   return firstRequest(inputs, step);
 }
 
-/** Adds each Secret as a credential of the same name, because there is no step to name them. */
+/**
+ * Adds each Secret as a credential named after the Secret, because no pipeline step supplies
+ * credential names.
+ */
 function addCredentials(
   request: RunFunctionRequest,
   secrets: readonly KubernetesObject[],

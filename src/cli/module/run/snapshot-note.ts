@@ -2,7 +2,9 @@ import type { Engine } from "../../../engine/index.js";
 import type { Print } from "../../common/exit-code.js";
 import { escapeForTerminal } from "../../common/guest-log.js";
 
-/** An engine that reports, once per module, why a server would run it without a snapshot. */
+/**
+ * Wraps an engine to report, once per module, why a server would run the module without a snapshot.
+ */
 export function withSnapshotNote(
   engine: Engine,
   print: Print,

@@ -12,7 +12,7 @@ const PREAMBLE = Buffer.from([0, 0x61, 0x73, 0x6d, 0x0d, 0, 1, 0]);
 const IMPORT_SECTION = 10;
 const EXPORT_SECTION = 11;
 const MAX_U32_BYTES = 5;
-/** The section id and length. */
+/** Maximum size of a section header: the section ID and length. */
 const SECTION_HEAD_BYTES = 1 + MAX_U32_BYTES;
 /** Well above the number of definitions that a valid component can have, including nested ones. */
 const MAX_SECTIONS = 200_000;
@@ -93,7 +93,7 @@ function cursor(bytes: Buffer) {
 }
 
 function readName(content: Cursor): string {
-  // Older tools write 1 for the name of an interface.
+  // Older tools write the name kind 1 for an interface name.
   if (content.byte() > 1) throw parseError("unknown name kind");
   return strictUtf8.decode(content.take(content.u32()));
 }

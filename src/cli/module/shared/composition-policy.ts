@@ -24,7 +24,7 @@ const EMPTY_MANIFEST: Manifest = {
 export function compositionPolicyFor(manifest: Manifest | null): string {
   const known = manifest ?? EMPTY_MANIFEST;
   // The author of this step chooses both the module and its credentials, so "*" is safe to permit.
-  // A hook's author does not.
+  // It is not safe in a tenant hook, where the tenant chooses the module.
   const takesAny = known.requires.credentials.includes(ANY_CREDENTIAL);
   return [
     ...grantRules(known),
@@ -81,7 +81,7 @@ export function hookPolicyFor(
     .join("\n");
 }
 
-/** Permits the declared resources. Other kinds are refused once a rule names the action. */
+/** Permits the declared resources. Once any rule names the action, all other kinds are refused. */
 function resourceRules({
   declares: { composes, resources },
 }: Manifest): readonly string[] {

@@ -7,8 +7,9 @@ import { permitRule } from "./permit-rule.js";
 type Requires = ModuleManifest["requires"];
 
 /**
- * Cedar rules that permit exactly what a manifest requires. They suit both the operator policy and
- * a compositionPolicy. A rule cannot name the module, because the Cedar principal is the XR.
+ * Cedar rules that permit exactly what a manifest requires. They are valid in both the operator
+ * policy and a compositionPolicy. A rule cannot name the module, because the Cedar principal is the
+ * XR.
  */
 export function grantRules({
   requires,
@@ -17,9 +18,10 @@ export function grantRules({
 }
 
 /**
- * Cedar rules that forbid each capability that a manifest does not require. A compositionPolicy restricts
- * only the actions that it names, so without them a later version could add any of these. They are not
- * for the operator policy, which denies by default and applies to every module.
+ * Cedar rules that forbid each capability that a manifest does not require. A compositionPolicy
+ * restricts only the actions that it names, so without these rules a later module version could add
+ * any such capability. The rules are not meant for the operator policy, which denies by default and
+ * applies to every module.
  */
 export function forbidRules(
   { requires }: Pick<ModuleManifest, "requires">,
@@ -71,7 +73,7 @@ const rulesFor = {
           ),
         ],
 
-  // Exclude use as a pull credential, which is the case that has a `repository`.
+  // Exclude use as a pull credential, for which the Cedar context has a `repository`.
   credentials: (requires: Requires) =>
     requiredCredentials({ requires }).map((name) =>
       permitRule(

@@ -30,8 +30,8 @@ export interface LocalModule {
 }
 
 /**
- * Precompiles a module for publishing. The engine then validates that code instead of compiling
- * again.
+ * Precompiles a module for publishing. The engine then validates the precompiled code instead of
+ * compiling again.
  */
 export type CompileForOthers = (
   file: ModuleFile,
@@ -39,9 +39,9 @@ export type CompileForOthers = (
 ) => Promise<readonly PrecompiledVariant[]>;
 
 /**
- * Validates a module's structure, in milliseconds, and its manifest. Errors that only the compiler
- * detects are not found.
- * @throws the error with which the runtime would refuse it; FileError
+ * Validates a module's structure and its manifest, which takes milliseconds. Errors that only the
+ * compiler detects are not found.
+ * @throws the error with which the runtime would refuse the module; FileError
  */
 export async function checkModule(
   wasmFile: string,
@@ -65,7 +65,7 @@ export async function checkModule(
   }
 }
 
-/** How {@link compileModule} compiles. */
+/** Options for {@link compileModule}. */
 export interface CompileModuleOptions {
   /** `null` = compile only for this machine. */
   readonly compileForOthers: CompileForOthers | null;
@@ -138,8 +138,8 @@ export async function requireModuleFile(
 }
 
 /**
- * Gives clear errors for an empty path or a directory, two command-line mistakes that the loader
- * does not explain.
+ * Reports clear errors for an empty path or a directory, two usage errors that the loader does not
+ * explain.
  */
 async function requireFilePath(wasmFile: string): Promise<void> {
   if (wasmFile === "")

@@ -4,10 +4,7 @@ import {
   type JsonValue,
 } from "../../../admission/index.js";
 
-/**
- * Bounds the work per document. Every visit to a subschema counts, including through `$ref` and
- * `allOf`.
- */
+/** Maximum subschema visits per document, including visits through `$ref` and `allOf`. */
 const MAX_SCHEMAS = 2_000;
 
 /** A schema with its `$ref` and `allOf` merged in. */

@@ -37,13 +37,13 @@ export interface ModuleStep {
   readonly configFields: readonly ConfigField[] | null;
   /** Values for the required config fields; null = none. */
   readonly config: JsonObject | null;
-  /** Why `config` does not satisfy the schema; null = it does. */
+  /** Why `config` does not satisfy the schema; null if it is valid. */
   readonly configProblem: string | null;
   /** `responseCache.maxAge`; null = the step has no response cache. */
   readonly cacheMaxAge: string | null;
 }
 
-/** A step credential, backed by a Secret that is named after it. */
+/** A step credential, backed by a Secret that is named after the credential. */
 export interface StepCredential {
   readonly name: string;
   readonly secretName: string;
@@ -138,7 +138,7 @@ export function credentialObject({
 const SECRET_NAMESPACE = "crossplane-system";
 
 function credentialOf(name: string, keys: readonly string[]): StepCredential {
-  // A credential name may not be a valid Secret name.
+  // A credential name is not always a valid Secret name.
   const secretName = name
     .toLowerCase()
     .replace(/[^a-z0-9.-]+/gu, "-")

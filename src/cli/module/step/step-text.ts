@@ -24,7 +24,7 @@ export function stepText(step: ModuleStep): string {
     input: { apiVersion, kind, module },
   };
   const [first = "", ...more] = [
-    // This ends with `module`, so the next lines can extend it.
+    // This YAML ends with the `module` field, so the following lines can add fields under it.
     ...linesOf(writeYaml(start, "given")),
     ...(step.from === null
       ? indented(6, pullLines(step.pullCredential))
@@ -84,7 +84,7 @@ function credentialLines({
   from,
   pullCredential,
 }: ModuleStep): readonly string[] {
-  // A hook's pull credential is chosen by the XR, and needs a spendCredential rule.
+  // In a tenant hook, the XR chooses the pull credential, which needs a spendCredential rule.
   const toPull =
     from !== null
       ? []

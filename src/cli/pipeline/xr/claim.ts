@@ -13,7 +13,7 @@ export interface CompositeType {
 
 /**
  * Whether an object looks like a claim of an XR type: it is in the same group, and either its
- * `resourceRef` has the XR's kind or its own kind is the XR's without the X prefix.
+ * `resourceRef` has the XR's kind or its own kind is the XR's kind without the X prefix.
  */
 export function isClaimOf(
   { apiVersion, kind, object }: KubernetesObject,

@@ -29,7 +29,10 @@ import {
 import { check, type Checked, withDefaults } from "./structural-schema.js";
 
 const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
-/** Crossplane's own fields. A legacy XR has them in `spec`, and any other in `spec.crossplane`. */
+/**
+ * The XR fields that Crossplane manages. They are in `spec` in a legacy XR, and in
+ * `spec.crossplane` otherwise.
+ */
 const OWN_FIELDS = [
   "compositionRef",
   "compositionSelector",
@@ -77,7 +80,7 @@ export function isLegacyDefinition(definition: KubernetesObject): boolean {
   return scopeOf(definition) === "LegacyCluster";
 }
 
-/** Checks the status that a pipeline desires, without the fields that Crossplane sets. */
+/** Validates the XR's desired status, excluding the fields that Crossplane sets. */
 export function checkStatus(
   status: JsonObject,
   xr: KubernetesObject,
@@ -139,7 +142,10 @@ function withSelection(
   });
 }
 
-/** The schemas in the CRD that Crossplane generates, which keeps only some keywords of the XRD's. */
+/**
+ * The spec and status schemas of the CRD that Crossplane generates, which keeps only some keywords
+ * of the XRD's schema.
+ */
 function schemasOf(
   xr: KubernetesObject,
   definition: KubernetesObject,

@@ -1,4 +1,7 @@
-/** Crossplane's own fields of an XR. A legacy XR has them in `spec`, and any other in `spec.crossplane`. */
+/**
+ * The XR fields that Crossplane manages. They are in `spec` in a legacy XR, and in
+ * `spec.crossplane` otherwise.
+ */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { objectOrEmpty } from "../../files/fields.js";

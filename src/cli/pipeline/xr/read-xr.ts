@@ -19,14 +19,16 @@ import { applyDefinition, isLegacyDefinition } from "./definition.js";
 /** An XR as a cluster stores it, or an Operation. */
 export interface FoundXr {
   readonly xr: KubernetesObject;
-  /** Whether Crossplane's own fields are directly in `spec`, as in Crossplane 1. */
+  /** Whether the Crossplane-managed fields are directly in `spec`, as in Crossplane 1. */
   readonly isLegacy: boolean;
 }
 
 /** The other inputs that determine how a cluster would store an XR. */
 export interface XrContext {
   readonly definition: KubernetesObject | null;
-  /** If these share one namespace, an XR without a namespace gets it. */
+  /**
+   * The observed resources. If they all share one namespace, an XR without a namespace inherits it.
+   */
   readonly observed: readonly KubernetesObject[];
   readonly pool: Pick<Pool, "print">;
 }

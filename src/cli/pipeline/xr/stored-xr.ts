@@ -28,7 +28,7 @@ const FINALIZER = "composite.apiextensions.crossplane.io";
 const PAUSED_ANNOTATION = "crossplane.io/paused";
 
 export interface XrInputs extends FoundXr {
-  /** Null for an Operation, and for a module that runs alone. */
+  /** Null for an Operation, and for a module that runs without a Composition. */
   readonly composition: KubernetesObject | null;
   /** The composed resources, by their names in the pipeline. */
   readonly observed: ReadonlyMap<string, KubernetesObject>;
@@ -42,7 +42,8 @@ export function idleState(xr: JsonObject): "paused" | "deleting" | null {
 }
 
 /**
- * Returns the XR as functions see it, with the fields that the API server and Crossplane add first.
+ * Returns the XR as functions see it, with the fields that the API server and Crossplane add before
+ * the pipeline runs.
  */
 export function observedXr(inputs: XrInputs): JsonObject {
   const { xr, composition, isLegacy } = inputs;

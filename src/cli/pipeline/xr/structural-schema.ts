@@ -9,7 +9,10 @@ import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { isJsonObject } from "../../../util/formats/json.js";
 import { objectOrEmpty, without } from "../../files/fields.js";
 
-/** Fills in defaults from the outside in, so that a default can contain defaults. */
+/**
+ * Applies defaults to parents before their children, so that a default value gets nested defaults
+ * too.
+ */
 export function withDefaults(value: JsonValue, schema: JsonObject): JsonValue {
   if (Array.isArray(value)) {
     const { items } = schema;

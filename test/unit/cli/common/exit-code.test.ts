@@ -25,7 +25,7 @@ describe("cli/common/exit-code", () => {
     loader("artifact-invalid"),
     loader("module-empty"),
     loader("module-too-large"),
-  ])("returns 1 for $name $code", (error) => {
+  ])("returns exit code 1 for $name with the code $code", (error) => {
     expect(exitCodeOf(error)).toBe(1);
   });
 
@@ -39,7 +39,7 @@ describe("cli/common/exit-code", () => {
     new ConfigError("flag-invalid", ""),
     new FileError("file-invalid", ""),
     new Error(""),
-  ])("returns 2 for $name $code", (error) => {
+  ])("returns exit code 2 for $name with the code $code", (error) => {
     expect(exitCodeOf(error)).toBe(2);
   });
 });

@@ -19,29 +19,29 @@ describe("cli/common/registry-errors", () => {
       want: "cannot push reg.test/a/b:v1: HTTP 403 Forbidden",
     },
     {
-      name: "a reason whose subject is the registry",
+      name: "an error whose reason starts with the registry name",
       message: "cannot push reg.test/a/b:v1: reg.test refused the credential",
       want: "cannot push reg.test/a/b:v1: the registry refused the credential",
     },
     {
-      name: "a redirected upload",
+      name: "an error from a redirected upload",
       message:
         "cannot push reg.test/a/b:v1: reg.test/a/b redirected to up.test: connection refused (ECONNREFUSED)",
       want: "cannot push reg.test/a/b:v1: the registry redirected to up.test: connection refused (ECONNREFUSED)",
     },
     {
-      name: "a reference with a resolved digest",
+      name: "an error for a reference with a resolved digest",
       message: `cannot resolve module: module OCI reg.test/a/b:v1@${DIGEST}: reg.test: the response stalled`,
       want: `cannot resolve module: module OCI reg.test/a/b:v1@${DIGEST}: the response stalled`,
     },
     {
-      name: "a registry with a port",
+      name: "an error from a registry with a port",
       text: "reg.test:5000/a/b",
       message: "cannot push reg.test:5000/a/b: reg.test:5000: TLS failed",
       want: "cannot push reg.test:5000/a/b: TLS failed",
     },
     {
-      name: "a default port that the URL omits",
+      name: "an error whose URL omits the default port",
       text: "reg:443/a/b:v1",
       message: "cannot push reg:443/a/b:v1: reg: no such host (ENOTFOUND)",
       want: "cannot push reg:443/a/b:v1: no such host (ENOTFOUND)",
@@ -52,7 +52,7 @@ describe("cli/common/registry-errors", () => {
       want: "cannot push reg.test/a/b:v1: auth.reg.test: no such host",
     },
     {
-      name: "an error from a server whose name starts with the registry's",
+      name: "an error from a server whose name starts with the registry name",
       message: "cannot push reg.test/a/b:v1: reg.test.evil: no such host",
       want: "cannot push reg.test/a/b:v1: reg.test.evil: no such host",
     },

@@ -49,7 +49,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readdir(dir)).toEqual(["f"]);
   });
 
-  it("replaces an existing file if that is allowed", async () => {
+  it("replaces an existing file when overwriting is allowed", async () => {
     const dir = await dirOf({ f: "old and longer" });
     const file = output(join(dir, "f"), { replaces: true });
 
@@ -86,7 +86,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
     expect(await readFile(join(dir, "f"), "utf8")).toBe("one two");
   });
 
-  it("keeps the old file and leaves no temporary file when the chunks throw", async () => {
+  it("keeps the old file and leaves no temporary file when the content stream throws", async () => {
     const dir = await dirOf({ f: "old" });
     const file = output(join(dir, "f"), { replaces: true });
     async function* chunks() {
@@ -227,7 +227,7 @@ describe("cli/files/output-file requireWritable", () => {
   });
 
   it.each(["a file", "a dangling symlink"])(
-    "refuses to replace %s unless that is allowed",
+    "refuses to replace %s unless overwriting is allowed",
     async (what) => {
       const dir = await dirOf();
       const path = join(dir, "f");

@@ -23,7 +23,7 @@ const READINGS: readonly (readonly [unknown, string])[] = [
   [-(2 ** 63), "-9223372036854775808 -0x8000000000000000"],
   [2 ** 64, "18446744073709551615 0xFFFFFFFFFFFFFFFF"],
   [1.2345678901234568e29, "123456789012345678901234567890"],
-  // Too large for octal, so decimal.
+  // Too large for an octal integer, so it is parsed as a decimal number.
   [7.777777777777778e23, "0777777777777777777777777"],
   [Infinity, ".inf .Inf .INF +.inf"],
   [-Infinity, "-.inf -.Inf -.INF"],
@@ -40,7 +40,7 @@ describe("cli/files/scalar", () => {
     READINGS.flatMap(([want, texts]) =>
       texts.split(" ").map((text) => ({ name: text, text, want })),
     ),
-  )("reads $name as $want", ({ text, want }) => {
+  )("parses the scalar $name as $want", ({ text, want }) => {
     const value = readPlainScalar(text);
 
     // Ignore the sign of zero.

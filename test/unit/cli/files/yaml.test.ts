@@ -428,7 +428,7 @@ describe("cli/files/yaml", () => {
       want: /line \d\d: the aliases repeat more than 1000000 values/,
     },
     {
-      name: "a document with too many tokens, counting each document separately",
+      name: "a single document that exceeds the per-document token limit",
       text: `a: 1${"\n".repeat(1_000)}---\n[${"\n".repeat(2_000_000)}`,
       want: "line 2001000: the document has more than 2000000 tokens",
     },

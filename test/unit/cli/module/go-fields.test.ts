@@ -55,7 +55,7 @@ describe("cli/module/init/go-fields missingFields", () => {
     ["other types", "other.Function{ttl: 1}; MyFunction{ttl: 1}", []],
     ["a method's assignment", "func (f *Function) Reset() { f.ttl = 0 }", []],
   ])(
-    "finds the fields that module.go lacks, given %s",
+    "finds the struct fields that module.go does not set, in source with %s",
     (_, source, expected) => {
       expect(missing(source)).toEqual(expected);
     },

@@ -178,7 +178,7 @@ compositionPolicy: |
     );
   });
 
-  it("reports a reference pinned to a layer, and the digest that its tag resolves to", async () => {
+  it("reports that a pinned digest is a layer digest, and the digest that the tag resolves to", async () => {
     const { manifestDigest, layerDigest } = registry.addModule("a/b", {
       wasm: WASM,
       tag: "v1",
@@ -194,7 +194,7 @@ compositionPolicy: |
   });
 
   it.each([200, 400, 403, 405, 429, 500])(
-    "reports a reference pinned to a layer when the registry returns %i",
+    "reports that a pinned digest is a layer digest when the manifest request returns HTTP %i",
     async (status) => {
       const { layerDigest } = registry.addModule("a/b", { wasm: WASM });
       registry.intercept(({ path }) =>
@@ -363,7 +363,7 @@ compositionPolicy: |
     });
   });
 
-  it("prints the schema of a file and of a reference", async () => {
+  it("prints the config schema of a module file and of a reference", async () => {
     const schema = {
       type: "object",
       properties: { b: {}, a: { const: "\u202e" } },
@@ -394,7 +394,7 @@ compositionPolicy: |
     expect(JSON.parse(line.stdout)).toEqual(schema);
   });
 
-  it("prints an empty schema for a module without one", async () => {
+  it("prints an empty schema for a module without a config schema", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
 
     expect(await inspect([`${registry.authority}/a/b:v1`, "--schema"])).toEqual(

@@ -234,7 +234,7 @@ requires:
       /\nmodule pull: --manifest-file "[^"]*wasmfn\.yaml": .* got a directory\n$/,
     );
     expect(left).toEqual(["wasmfn.yaml"]);
-    // A module without a manifest does not need that path.
+    // A module without a manifest does not use the default manifest path.
     expect(without.code).toBe(0);
   });
 

@@ -539,7 +539,7 @@ requires:
       want: "expected HTTP 201, got 200",
     },
   ])(
-    "names the reference only once when $request returns $response.status: $want",
+    "names the reference only once in the error when $request returns HTTP $response.status ($want)",
     async ({ request, response, want }) => {
       const dir = await dirOf({ "a.wasm": WASM });
       registry.override = ({ method, target: at }) =>
@@ -581,7 +581,7 @@ requires:
     );
   });
 
-  it("names REGISTRY_CA in the error when that variable sets an unreadable file", async () => {
+  it("names REGISTRY_CA in the error when that variable points to an unreadable file", async () => {
     const dir = await dirOf({ "a.wasm": WASM });
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")], {
@@ -644,7 +644,7 @@ requires:
   it.each([
     ["--manifest=x.yaml", "--no-manifest"],
     ["--no-manifest", "--manifest=x.yaml"],
-  ])("refuses %s with %s", async (...options) => {
+  ])("refuses %s combined with %s", async (...options) => {
     const dir = await dirOf({ "a.wasm": WASM });
 
     await expect(

@@ -42,7 +42,10 @@ function operatorPolicyIn(text: string): string {
   return rules.split("\n").slice(2).join("\n").replace(/^# ?/gm, "");
 }
 
-/** Runs `validate` on a printed step, by default with only the operator policy printed with it. */
+/**
+ * Runs `validate` on a printed step. By default, the operator policy is the one in the step's
+ * comments.
+ */
 async function validateStep(text: string, policy = operatorPolicyIn(text)) {
   const pipeline = text.replace(/^(?=.)/gm, "    ");
   const dir = await dirOf({
@@ -347,7 +350,7 @@ describe("cli/module/step", () => {
         },
         { egress: { http: [{ ...rule, methods: ["POST"] }] } },
       ],
-    ])("refuses %s", async (_name, first, second) => {
+    ])("refuses a version that requires %s", async (_name, first, second) => {
       expect(await upgrade(first, second)).toMatchObject({
         verdict: "refused",
         message: expect.stringContaining("compositionPolicy does not permit"),
@@ -360,7 +363,7 @@ describe("cli/module/step", () => {
       ).toMatchObject({ verdict: "admitted" });
     });
 
-    it("restricts only the resource actions that the first manifest listed", async () => {
+    it("restricts only the resource actions that the first version's manifest listed", async () => {
       const old = await step({ composes: [{ kind: "core/ConfigMap" }] });
       const next = await step({
         composes: [
@@ -461,7 +464,7 @@ describe("cli/module/step", () => {
 `);
   });
 
-  it("pulls with a credential once those lines are uncommented", async () => {
+  it("uses a pull credential once the credential lines are uncommented", async () => {
     const { ref, stdout } = await step({});
 
     const [printedStep] = parse(
@@ -566,7 +569,7 @@ describe("cli/module/step", () => {
       schema: { properties: { a: { $ref: "#" } }, required: ["a"] },
     },
     {
-      name: "itself through arrays",
+      name: "itself through array items",
       schema: {
         properties: { a: { $ref: "#/$defs/l" } },
         required: ["a"],

@@ -27,7 +27,7 @@ function read(text) {
   return { choice: selector, modules };
 }
 
-/** Pins the modules of a text to `digests` in order, or to NEW by default. */
+/** Pins the modules in a YAML text to `digests` in order, or to NEW by default. */
 function pinned(text, digests = []) {
   const { choice: selector, modules } = read(text);
   return withDigests(
@@ -216,7 +216,7 @@ module:
     );
   });
 
-  it("leaves modules unchanged when they get no digest", () => {
+  it("leaves modules unchanged when no digest is supplied for them", () => {
     const text = `${input("\n    ref: r.io/a:v1\n")}---\n${input("\n    ref: r.io/b:v1\n")}`;
     const { choice: selector, modules } = read(text);
 

@@ -124,7 +124,7 @@ describe("cli/module/compare/report", () => {
     );
   });
 
-  it("reports how much it truncates", () => {
+  it("reports how much of a long report is truncated", () => {
     const many = response({ v: Array.from({ length: 30 }, (_, at) => at) });
 
     const comment = report("markdown", [response({}), many], { count: 500 });
@@ -137,7 +137,7 @@ describe("cli/module/compare/report", () => {
   });
 });
 
-describe("cli/module/compare/report Secret spellings", () => {
+describe("cli/module/compare/report Secret kind variants", () => {
   it.each([
     { kind: "secret", field: "data" },
     { kind: "secret", field: "stringData" },

@@ -49,7 +49,7 @@ describe("cli/module/push/annotations", () => {
       want: "SOURCE_DATE_EPOCH",
     },
     {
-      name: "more than 64 Ki characters",
+      name: "annotations that total more than 65,536 characters",
       texts: [`a=${"x".repeat(32_768)}`, `b=${"x".repeat(32_768)}`],
       want: "expected at most 65536 characters, got 65538",
     },
@@ -62,7 +62,7 @@ describe("cli/module/push/annotations", () => {
     });
   });
 
-  it("accepts exactly 64 Ki characters", () => {
+  it("accepts annotations that total exactly 65,536 characters", () => {
     const texts = [`a=${"x".repeat(65_535)}`];
 
     expect(parseAnnotations(texts).kind).toBe("ok");

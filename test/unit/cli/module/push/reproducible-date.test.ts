@@ -3,9 +3,13 @@ import { createdDate } from "../../../../../src/cli/module/push/reproducible-dat
 
 describe("cli/module/push/reproducible-date", () => {
   it.each([
-    { name: "an unset variable", env: {}, want: "1970-01-01T00:00:00.000Z" },
     {
-      name: "an empty variable",
+      name: "an unset variable as the Unix epoch",
+      env: {},
+      want: "1970-01-01T00:00:00.000Z",
+    },
+    {
+      name: "an empty variable as the Unix epoch",
       env: { SOURCE_DATE_EPOCH: "" },
       want: "1970-01-01T00:00:00.000Z",
     },
@@ -48,7 +52,7 @@ describe("cli/module/push/reproducible-date", () => {
     { text: "\u0661" },
     { text: "2026-02-03" },
     { text: "NaN" },
-  ])("refuses $text", ({ text, shown = text }) => {
+  ])("refuses SOURCE_DATE_EPOCH=$text", ({ text, shown = text }) => {
     const date = createdDate({ SOURCE_DATE_EPOCH: text });
 
     expect(date).toEqual({

@@ -32,9 +32,12 @@ describe("cli/module/shared/component-names", () => {
         exports: ["run"],
       },
     },
-  ])("reads the names of the guest $name", async ({ name, want }) => {
-    expect(await namesOf(await guest(name))).toEqual(want);
-  });
+  ])(
+    "reads the import and export names of the test component $name",
+    async ({ name, want }) => {
+      expect(await namesOf(await guest(name))).toEqual(want);
+    },
+  );
 
   it("reads every kind of import and export, in order", async () => {
     const component = await assembleText(`(component
