@@ -23,7 +23,7 @@ use wasmtime::{CacheStore, Engine};
 
 use crate::artifact;
 
-/// `SEAL_BYTES` in `src/engine/incremental-cache.ts`.
+/// `SEAL_BYTES` in `src/engine/compile/incremental-cache.ts`.
 const SEAL_BYTES: usize = 64;
 const HASH_BYTES: usize = 32;
 const RECORD_BYTES: usize = 2 * HASH_BYTES + 4;

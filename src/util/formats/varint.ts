@@ -13,9 +13,17 @@ export const VARINT_OVERFLOW = -2;
 
 /**
  * Reads a varint and advances the cursor. Values above 2^53 are rounded, but never to less than 2^53.
- * Errors are negative return values, because the response policy's fast path calls this for each field.
+ * Errors are negative return values, because each caller has its own error type.
  */
 export function readVarint(cursor: Cursor, end: number): number {
+  // Most tags and lengths have one byte. This path is small enough for V8 to inline.
+  const first = cursor.bytes[cursor.at] ?? 0x80;
+  if (first > 0x7f || cursor.at >= end) return readLongVarint(cursor, end);
+  cursor.at++;
+  return first;
+}
+
+function readLongVarint(cursor: Cursor, end: number): number {
   let value = 0;
   for (let length = 1, scale = 1; ; length++, scale *= 0x80) {
     const byte = cursor.at < end ? cursor.bytes[cursor.at] : undefined;
