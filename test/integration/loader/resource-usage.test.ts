@@ -1,4 +1,4 @@
-import { createHash, randomBytes } from "node:crypto";
+import { createHash } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -122,7 +122,7 @@ describe("integration/loader/resource-usage", () => {
   });
 
   it("streams a 256 MiB module to disk without buffering it in memory", async () => {
-    const chunk = randomBytes(MIB);
+    const chunk = Buffer.alloc(MIB, 0xfe);
     const sizeBytes = FETCH_MIB * MIB;
     const digest = digestOfRepeated(chunk, FETCH_MIB);
     const manifestDigest = registry.addManifest(REPOSITORY, {
