@@ -15,7 +15,7 @@ import type { Random } from "./random.js";
 export interface Hook extends ReplayOptions {
   /** The names of the mutators that were applied. A well-behaved hook has none. */
   mutations: string[];
-  /** A RunFunctionResponse in protobuf JSON, which is merged into the copied request fields. */
+  /** A partial RunFunctionResponse in protobuf JSON, merged over the fields copied from the request. */
   response: { desired: { resources: Record<string, DesiredResource> } };
   /** The message type that gets an unknown field. */
   unknownFieldIn?: string;

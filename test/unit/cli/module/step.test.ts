@@ -21,7 +21,7 @@ afterEach(() => registry.stop());
 const callHook = useHook();
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 
-/** Publishes a module with this manifest, and prints its step. */
+/** Publishes a module with this module manifest, and runs `module step` on it. */
 async function step(manifest: object | null, ...flags: string[]) {
   const { manifestDigest } = registry.addModule("team/greeter", {
     wasm: WASM,
