@@ -1,4 +1,4 @@
-import type { Cursor } from "../../util/formats/varint.js";
+import { type Cursor, readVarint } from "../../util/formats/varint.js";
 import { tag } from "../protobuf/struct.js";
 import type { WireRange } from "../protobuf/wire.js";
 
@@ -233,14 +233,8 @@ function hasStandardEncoding(value: Cursor, end: number): boolean {
 
 /** Reads a length prefix; -1 if it is invalid or extends past `end`. */
 export function readLength(cursor: Cursor, end: number): number {
-  // Not `readVarint`: this 28-bit loop makes a whole comparison a fifth faster.
-  let length = 0;
-  for (let shift = 0; shift < 28; shift += 7) {
-    const byte = cursor.bytes[cursor.at++] ?? 0;
-    length |= (byte & 0x7f) << shift;
-    if (byte < 0x80) return length <= end - cursor.at ? length : -1;
-  }
-  return -1;
+  const length = readVarint(cursor, end);
+  return length >= 0 && length <= end - cursor.at ? length : -1;
 }
 
 /**

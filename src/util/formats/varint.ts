@@ -16,11 +16,18 @@ export const VARINT_OVERFLOW = -2;
  * Errors are negative return values, because each caller has its own error type.
  */
 export function readVarint(cursor: Cursor, end: number): number {
-  // Most tags and lengths have one byte. This path is small enough for V8 to inline.
-  const first = cursor.bytes[cursor.at] ?? 0x80;
-  if (first > 0x7f || cursor.at >= end) return readLongVarint(cursor, end);
-  cursor.at++;
-  return first;
+  // Fast path: tags and lengths fit in 28 bits, which V8 keeps in an integer register.
+  const { bytes } = cursor;
+  let value = 0;
+  for (let at = cursor.at, shift = 0; shift < 28 && at < end; shift += 7) {
+    const byte = bytes[at++] ?? 0x80;
+    value |= (byte & 0x7f) << shift;
+    if (byte < 0x80) {
+      cursor.at = at;
+      return value;
+    }
+  }
+  return readLongVarint(cursor, end);
 }
 
 function readLongVarint(cursor: Cursor, end: number): number {
