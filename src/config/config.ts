@@ -83,8 +83,9 @@ export interface Config {
   readonly warmModules: readonly string[];
   /** An absolute path. */
   readonly sandboxPolicyFile: string | null;
-  /** An absolute path, as is `cosignTrustedRoot`. */
+  /** An absolute path. */
   readonly cosignKey: string | null;
+  /** An absolute path. */
   readonly cosignTrustedRoot: string | null;
   /** An absolute path. */
   readonly compiledCodePublicKey: string | null;

@@ -15,8 +15,8 @@ export function returnMemory(): void {
   collectGarbage ??= findCollector();
   collectGarbage();
   loadAddon().trimMemory();
-  // V8 frees collected buffers on another thread, and the addon's buffers in a later event-loop
-  // turn.
+  // Trim again after a delay: V8 frees collected buffers on a background thread, and frees the
+  // addon's buffers in a later event-loop turn.
   setTimeout(() => loadAddon().trimMemory(), TRIM_DELAY_MS).unref();
 }
 

@@ -85,7 +85,7 @@ export function nestTypes(
   depth: number,
 ): Uint8Array {
   const opcode = kind === "component" ? 0x41 : 0x42;
-  // One declaration, which is a type.
+  // One nesting level: the opcode, the declaration count and the tag of a type declaration.
   const level = Uint8Array.of(opcode, 1, 1);
   const types = Buffer.alloc((depth - 1) * level.length, level);
   const innermost = Uint8Array.of(opcode, 0);

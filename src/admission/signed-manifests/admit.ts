@@ -10,9 +10,9 @@ export interface Candidate {
 }
 
 /**
- * Decides whether a host applies a signed manifest. Returns `accept` if it is new, and `replay` if
- * it is already applied.
- * @param previous the manifest applied for this binding; null = none
+ * Decides whether this host may apply a signed manifest. Returns `accept` if it is new, and
+ * `replay` if it is already applied.
+ * @param previous the last applied manifest with the same `binding` field; null if there is none
  * @throws PresenceError wrong-host, applied-unusable, wrong-domain, stale-generation, withdrawn,
  * rewritten-generation
  */

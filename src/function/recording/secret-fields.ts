@@ -42,8 +42,8 @@ export interface SecretValue {
 /** The type of the Secrets that Crossplane and functions write connection details to. */
 const CONNECTION_SECRET_TYPE = "connection.crossplane.io/v1alpha1";
 /**
- * For speed, each pattern matches the rare word "secret" first and then looks behind. Quotes may be
- * escaped.
+ * Patterns that detect a Secret in text, also with escaped quotes. For speed, each matches the rare
+ * word "secret" first, and then checks the preceding key with a lookbehind.
  */
 const AFTER_KIND = String.raw`kind[\\"']*[ \t\r\n]*:[ \t\r\n\\"']*`;
 const SECRET_KIND_IN_TEXT = new RegExp(

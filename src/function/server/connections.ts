@@ -63,7 +63,7 @@ export function wrapSocket(
   return connection;
 }
 
-/** A GOAWAY frame with the highest possible last stream ID, so it refuses no call. */
+/** A GOAWAY frame with the maximum last stream ID, so that in-flight calls are still accepted. */
 const goawayFrame = Buffer.from("0000080700000000007fffffff00000000", "hex");
 
 /**

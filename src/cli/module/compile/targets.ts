@@ -23,10 +23,9 @@ export interface Target {
 }
 
 /**
- * Lists the modules that the arguments name, without duplicates. An argument is a reference, a file
- * or directory with Compositions, or `-`. Steps without a static OCI module are reported to
- * `print`.
- * @throws ConfigError flag-invalid; FileError, also if there is no module
+ * Returns the distinct modules in the arguments: OCI references, files or directories with
+ * Compositions, or `-` for stdin. Skips and prints steps without a literal OCI reference.
+ * @throws ConfigError flag-invalid; FileError if a file is invalid or no module is found
  */
 export async function readTargets(
   args: readonly string[],
