@@ -90,12 +90,17 @@ describe('requires.credentials: ["*"]', () => {
   });
 
   describe.each([
-    { manifest: "abi: 1", want: "credentials=admin,db" },
     {
+      name: "requires no credentials",
+      manifest: "abi: 1",
+      want: "credentials=admin,db",
+    },
+    {
+      name: "requires all credentials",
       manifest: 'abi: 1\nrequires: {credentials: ["*"]}',
       want: "does not permit them credentials=admin",
     },
-  ])("the withheld-credentials warning ($want)", ({ manifest, want }) => {
+  ])("when the module manifest $name", ({ manifest, want }) => {
     const names = ["admin", "db"];
     const write = (name: string, ...documents: object[]) =>
       writeFileSync(
@@ -130,32 +135,35 @@ describe('requires.credentials: ["*"]', () => {
       });
     });
 
-    it.each(["render", "module run"])("is printed by %s", async (command) => {
-      const inputs =
-        command === "render"
-          ? [
-              at("xr.yaml"),
-              at("composition.yaml"),
-              `--function-module=fn=${at("module.wasm")}`,
-            ]
-          : [at("module.wasm")];
+    it.each(["render", "module run"])(
+      "%s prints the withheld-credentials warning",
+      async (command) => {
+        const inputs =
+          command === "render"
+            ? [
+                at("xr.yaml"),
+                at("composition.yaml"),
+                `--function-module=fn=${at("module.wasm")}`,
+              ]
+            : [at("module.wasm")];
 
-      const { code, output } = await run(
-        process.execPath,
-        [
-          ...[join(root, "dist/main.js"), ...command.split(" "), ...inputs],
-          ...[
-            "--function-credentials",
-            at("secrets.yaml"),
-            ...operatorPolicy(),
+        const { code, output } = await run(
+          process.execPath,
+          [
+            ...[join(root, "dist/main.js"), ...command.split(" "), ...inputs],
+            ...[
+              "--function-credentials",
+              at("secrets.yaml"),
+              ...operatorPolicy(),
+            ],
           ],
-        ],
-        { XDG_CACHE_HOME: at("user-cache") },
-      );
+          { XDG_CACHE_HOME: at("user-cache") },
+        );
 
-      expect(code, output).toBe(0);
-      expect(output).toContain(want);
-      expect(output).not.toContain("value-of");
-    });
+        expect(code, output).toBe(0);
+        expect(output).toContain(want);
+        expect(output).not.toContain("value-of");
+      },
+    );
   });
 });

@@ -259,34 +259,36 @@ describe("mirrors", () => {
     },
   );
 
-  it.each(pulling)("$name falls back to the registry", async (row) => {
-    const published = publish();
+  it.each(pulling)(
+    "$name falls back to the registry when the mirror lacks the module",
+    async (row) => {
+      const published = publish();
 
-    expect(await use(row, published, [mirrorFlag()])).toMatchObject({
-      ok: true,
-    });
-    expect(published.requestsAt(mirror)).not.toEqual([]);
-  });
+      expect(await use(row, published, [mirrorFlag()])).toMatchObject({
+        ok: true,
+      });
+      expect(published.requestsAt(mirror)).not.toEqual([]);
+    },
+  );
 
   it.each([
     ...named("render", "module compare").map((row) => ({
       ...row,
       reads: true,
+      outcome: "applies REGISTRY_MIRROR",
     })),
     ...named("pin", "module step", "module inspect").map((row) => ({
       ...row,
       reads: false,
+      outcome: "ignores REGISTRY_MIRROR",
     })),
-  ])(
-    "$name applies or ignores REGISTRY_MIRROR (applies: $reads)",
-    async (row) => {
-      const published = publish();
-      const env = `REGISTRY_MIRROR=${origin.authority}=${mirror.authority}`;
+  ])("$name $outcome", async (row) => {
+    const published = publish();
+    const env = `REGISTRY_MIRROR=${origin.authority}=${mirror.authority}`;
 
-      expect(await use(row, published, [], env)).toMatchObject({ ok: true });
-      expect(published.requestsAt(mirror).length > 0).toBe(row.reads);
-    },
-  );
+    expect(await use(row, published, [], env)).toMatchObject({ ok: true });
+    expect(published.requestsAt(mirror).length > 0).toBe(row.reads);
+  });
 
   it.runIf(haveDockerRegistry())(
     "module compile pulls from the mirror and publishes to the registry, for the digest that it pulled",

@@ -56,7 +56,7 @@ describe.concurrent("integration/cookbook", () => {
   });
 
   it.each([hook, labels, gate, environment, teams, cached])(
-    "admits the Composition of $title",
+    "admits the Composition of the $title recipe",
     async ({ command, composition, xr }) => {
       const { code, output } = await run(command, composition, xr);
 

@@ -62,12 +62,12 @@ describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
   }
 
   it.each([
-    { abi: 1, isGranted: false, want: NO_GRANT },
-    { abi: 1, isGranted: true, want: NO_RULE },
-    { abi: 2, isGranted: false, want: NO_GRANT },
-    { abi: 2, isGranted: true, want: NO_RULE },
+    { name: "no egress is granted", abi: 1, isGranted: false, want: NO_GRANT },
+    { name: "no egress rule matches", abi: 1, isGranted: true, want: NO_RULE },
+    { name: "no egress is granted", abi: 2, isGranted: false, want: NO_GRANT },
+    { name: "no egress rule matches", abi: 2, isGranted: true, want: NO_RULE },
   ] as const)(
-    "adds the HTTP failure reason to a failed run's result (ABI v$abi, egress granted: $isGranted)",
+    "adds the HTTP failure reason to the result of a failed ABI v$abi run when $name",
     async ({ abi, isGranted, want }) => {
       const module =
         abi === 1

@@ -119,25 +119,28 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   it.each([
     { name: "without Node", programs: {} },
     { name: "with an old Node", programs: { node: "exit 1", npm: "exit 0" } },
-  ])("exits with 69 and a one-line error $name", async ({ name, programs }) => {
-    const bin = join(dir, name);
-    await mkdir(bin);
-    for (const [file, script] of Object.entries({
-      ...programs,
-      dirname: "echo .",
-    }))
-      await writeFile(join(bin, file), `#!/bin/sh\n${script}\n`, {
-        mode: 0o755,
+  ])(
+    "the build script exits with 69 and a one-line error $name",
+    async ({ name, programs }) => {
+      const bin = join(dir, name);
+      await mkdir(bin);
+      for (const [file, script] of Object.entries({
+        ...programs,
+        dirname: "echo .",
+      }))
+        await writeFile(join(bin, file), `#!/bin/sh\n${script}\n`, {
+          mode: 0o755,
+        });
+
+      const { code, stderr } = await execute("/bin/bash", ["build"], {
+        cwd: folder,
+        env: { PATH: bin },
       });
 
-    const { code, stderr } = await execute("/bin/bash", ["build"], {
-      cwd: folder,
-      env: { PATH: bin },
-    });
-
-    expect(code).toBe(69);
-    expect(stderr).toMatch(/^[^\n]*Node 20\.19[^\n]*\n$/);
-  });
+      expect(code).toBe(69);
+      expect(stderr).toMatch(/^[^\n]*Node 20\.19[^\n]*\n$/);
+    },
+  );
 });
 
 describe(
@@ -217,24 +220,47 @@ describe("integration/example-typescript/helpers", () => {
       "spec.replicas: expected a number, got string",
       () => getComposite(request).object("spec").number("replicas", 1),
     ],
-  ])("throws %s", (message, read) => {
+  ])('a typed getter throws "%s"', (message, read) => {
     expect(read).toThrow(new Error(message));
   });
 
   it.each([
-    { parts: ["my-app", "bucket"], name: "my-app-bucket" },
-    { parts: ["a".repeat(56), "bucket"], name: `${"a".repeat(56)}-bucket` },
-    { parts: ["a".repeat(57), "bucket"], name: `${"a".repeat(54)}-adfd8231` },
-    { parts: ["my.app", "Bucket"], name: "my-app-bucket-408754bf" },
-    { parts: ["my_app", "Bucket"], name: "my-app-bucket-3a5680d8" },
-    { parts: ["-"], name: "x-280c9438" },
-    { parts: [""], name: "x-811c9dc5" },
-  ])("generates a composed resource's name: $name", ({ parts, name }) => {
-    const label = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
+    {
+      label: "two short parts",
+      parts: ["my-app", "bucket"],
+      name: "my-app-bucket",
+    },
+    {
+      label: "parts that total 63 characters",
+      parts: ["a".repeat(56), "bucket"],
+      name: `${"a".repeat(56)}-bucket`,
+    },
+    {
+      label: "parts that exceed 63 characters",
+      parts: ["a".repeat(57), "bucket"],
+      name: `${"a".repeat(54)}-adfd8231`,
+    },
+    {
+      label: "parts with a dot and an uppercase letter",
+      parts: ["my.app", "Bucket"],
+      name: "my-app-bucket-408754bf",
+    },
+    {
+      label: "parts with an underscore and an uppercase letter",
+      parts: ["my_app", "Bucket"],
+      name: "my-app-bucket-3a5680d8",
+    },
+    { label: "a single hyphen", parts: ["-"], name: "x-280c9438" },
+    { label: "an empty string", parts: [""], name: "x-811c9dc5" },
+  ])(
+    "generates a valid composed resource name from $label",
+    ({ parts, name }) => {
+      const label = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
 
-    expect(childName(...parts)).toBe(name);
-    expect(name).toMatch(label);
-  });
+      expect(childName(...parts)).toBe(name);
+      expect(name).toMatch(label);
+    },
+  );
 });
 
 interface CommandResult {

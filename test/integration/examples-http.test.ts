@@ -249,7 +249,7 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       { method: "DELETE", path: "/status/204", status: 204 },
       { method: "HEAD", path: "/json", status: 200 },
     ])(
-      "returns $status without a body for $method",
+      "returns status $status without a body for a $method request",
       async ({ method, path, status }) => {
         expect(
           await send({ method, url: `${servers.http}${path}` }),
@@ -308,9 +308,13 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
     });
 
     it.each([
-      [4 * MiB + 1, "the request is larger than 4194304 bytes"],
-      [5 * MiB, "expected a body of at most 4 MiB"],
-    ])("returns an error for a body of %i bytes", async (zeroBytes, want) => {
+      [
+        4 * MiB + 1,
+        "the request is larger than 4194304 bytes",
+        "one byte more than 4 MiB",
+      ],
+      [5 * MiB, "expected a body of at most 4 MiB", "5 MiB"],
+    ])("returns an error for a request body of $2", async (zeroBytes, want) => {
       const url = `${servers.http}/echo`;
 
       const { error } = await send({ method: "POST", url, zeroBytes });
@@ -399,17 +403,17 @@ describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
       ).toMatchObject({ contentLength: 7 });
     });
 
-    it.each([{ timeoutMs: 50 }, { variant: "client-timeout" }])(
-      "ends a request at its deadline: %o",
-      async (config) => {
-        const { isTimeout, error } = await send({
-          url: `${servers.http}/hang`,
-          ...config,
-        });
+    it.each([
+      [{ timeoutMs: 50 }, "its context"],
+      [{ variant: "client-timeout" }, "its http.Client"],
+    ])("ends a request at the timeout of $1", async (config) => {
+      const { isTimeout, error } = await send({
+        url: `${servers.http}/hang`,
+        ...config,
+      });
 
-        expect(isTimeout, error).toBe(true);
-      },
-    );
+      expect(isTimeout, error).toBe(true);
+    });
 
     it("passes a context's deadline to the runtime", async () => {
       const url = `${servers.http}/hang`;

@@ -197,26 +197,30 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
 
   it.each([
     {
+      name: "cargo is missing",
       language: "rust",
       tools: { cargo: "exit 127" },
       want: "this needs Rust 1.85 or newer: install it from https://rustup.rs",
     },
     {
+      name: "Rust is too old",
       language: "rust",
       tools: { cargo: "echo cargo 1.84.1", rustc: "exit 1" },
       want: "this needs Rust 1.85 or newer: install it from https://rustup.rs",
     },
     {
+      name: "the Rust WebAssembly target is missing",
       language: "rust",
       tools: { cargo: "echo cargo 1.85.0", rustc: "echo /nowhere" },
       want: "this needs Rust's standard library for WebAssembly: rustup target add wasm32-wasip1",
     },
     {
+      name: "no suitable Python is installed",
       language: "python",
       tools: { python3: "exit 1" },
       want: "this needs Python 3.11 or newer with venv: install python3 and python3-venv",
     },
-  ])("names the missing toolchain for $language: $want", async (row) => {
+  ])("the build script explains what to install when $name", async (row) => {
     const dir = await mkdtemp(join(parent, "missing-"));
     await copyExample(row.language, dir);
     for (const [tool, script] of Object.entries(row.tools))

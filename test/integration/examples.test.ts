@@ -66,7 +66,7 @@ describe("integration/examples", () => {
     it.skipIf(missingTool(tool)).each([
       { of: "the XR", own: "team-a", claim: "team-b", want: "team-a" },
       { of: "the claim", claim: "team-b", want: "team-b" },
-      { of: "neither", want: "default" },
+      { of: "neither the XR nor the claim", want: "default" },
     ])(
       `${example} composes in the namespace $want when $of has a namespace`,
       async ({ own, claim, want }) => {

@@ -87,19 +87,23 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     });
 
     it.each([
-      { name: "v1, a core module", method: "v1", modulePath: "echo.wasm" },
       {
-        name: "v1beta1, a core module",
+        name: "a core module over the v1 API",
+        method: "v1",
+        modulePath: "echo.wasm",
+      },
+      {
+        name: "a core module over the v1beta1 API",
         method: "v1beta1",
         modulePath: "echo.wasm",
       },
       {
-        name: "v1, a component",
+        name: "a component over the v1 API",
         method: "v1",
         modulePath: "echo-component.wasm",
       },
       {
-        name: "v1beta1, a component",
+        name: "a component over the v1beta1 API",
         method: "v1beta1",
         modulePath: "echo-component.wasm",
       },
@@ -237,7 +241,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       { name: "a core module", modulePath: "echo.wasm" },
       { name: "a component", modulePath: "echo-component.wasm" },
     ])(
-      "serves a request with 11 MB of observed state: $name",
+      "runs $name for a request with 11 MB of observed state",
       async ({ modulePath }) => {
         const request = runFunctionRequest({
           modulePath,
@@ -325,7 +329,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     );
 
     it.each(["server", "client"])(
-      "generates a leaf certificate like Crossplane's: %s",
+      "generates a %s certificate like Crossplane's",
       async (name) => {
         const read = (file: string) => readFile(join(certs, name, file));
         const authority = new X509Certificate(await read("ca.crt"));
@@ -360,7 +364,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
     );
 
     it.each(["v1", "v1beta1"])(
-      "serves a client with a valid certificate: %s",
+      "serves a %s client that has a valid certificate",
       async (method) => {
         const result = await call(
           server,
@@ -385,7 +389,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
       },
       { name: "a server certificate", trusted: "certs", shown: "certs/server" },
       {
-        name: "a valid certificate but does not trust the server's",
+        name: "a valid certificate but does not trust the server certificate",
         trusted: "foreign",
         shown: "certs/client",
       },

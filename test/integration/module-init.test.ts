@@ -185,10 +185,13 @@ describe("integration/module init", () => {
     }
 
     it.each([
-      ["clean", main],
-      ["a byte order mark and CRLF", `\uFEFF${main.replaceAll("\n", "\r\n")}`],
+      ["LF line endings", main],
+      [
+        "a byte order mark and CRLF line endings",
+        `\uFEFF${main.replaceAll("\n", "\r\n")}`,
+      ],
     ])(
-      "is converted with the module.go shown in the migration guide (main.go: %s)",
+      "gets the module.go shown in the migration guide when main.go has %s",
       (_, text) => {
         const folder = project({ "main.go": text, "cmd/tool/main.go": main });
 
@@ -219,29 +222,39 @@ describe("integration/module init", () => {
 
     it.each([
       {
+        name: "the SDK is older than v0.3.0",
         files: { "main.go": main },
         sdk: "v0.2.0",
         want: "v0.3.0 or newer, got v0.2.0",
       },
-      { files: { "a/main.go": main, "b/main.go": main }, want: "found a, b" },
       {
+        name: "two packages call Serve",
+        files: { "a/main.go": main, "b/main.go": main },
+        want: "found a, b",
+      },
+      {
+        name: "a build directory exists",
         files: { "main.go": main, "build/Makefile": "" },
         want: "build exists",
       },
       {
+        name: "an unrelated module.go exists",
         files: { "main.go": main, "module.go": "package main\n" },
         want: "module.go exists",
       },
-    ])("writes nothing and reports: $want", ({ files, sdk, want }) => {
-      const folder = project(files, sdk);
-      const before = filesIn(folder);
+    ])(
+      "module init fails and writes nothing when $name",
+      ({ files, sdk, want }) => {
+        const folder = project(files, sdk);
+        const before = filesIn(folder);
 
-      expect(init(folder, "--lang", "go")).toMatchObject({
-        code: 2,
-        stderr: expect.stringContaining(want),
-      });
-      expect(filesIn(folder)).toEqual(before);
-    });
+        expect(init(folder, "--lang", "go")).toMatchObject({
+          code: 2,
+          stderr: expect.stringContaining(want),
+        });
+        expect(filesIn(folder)).toEqual(before);
+      },
+    );
   });
 
   it("refuses a Go module that has no function", () => {

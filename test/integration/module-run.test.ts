@@ -245,11 +245,27 @@ spec:
   });
 
   it.each([
-    { args: ["gone.wasm"], want: "gone.wasm" },
-    { args: ["hello.wasm", "--xr", "gone.yaml"], want: "--xr" },
-    { args: ["hello.wasm", "--config", "[1]"], want: "[1]" },
-    { args: ["hello.wasm", "--config", "{a: 1"], want: "--config" },
-  ])("names the invalid argument in $args", async ({ args, want }) => {
+    {
+      name: "the module file is missing",
+      args: ["gone.wasm"],
+      want: "gone.wasm",
+    },
+    {
+      name: "the --xr file is missing",
+      args: ["hello.wasm", "--xr", "gone.yaml"],
+      want: "--xr",
+    },
+    {
+      name: "--config is not an object",
+      args: ["hello.wasm", "--config", "[1]"],
+      want: "[1]",
+    },
+    {
+      name: "--config is malformed",
+      args: ["hello.wasm", "--config", "{a: 1"],
+      want: "--config",
+    },
+  ])("names the invalid argument when $name", async ({ args, want }) => {
     const [file = "", ...flags] = args;
     const { code, stdout, stderr } = await run(at(file), ...flags);
 

@@ -77,40 +77,117 @@ describe.skipIf(missingTool("openssl"))("integration/private CAs", () => {
   }
 
   it.each([
-    ["leaf issuing", "root"],
-    ["leaf issuing", "issuing"],
-    ["leaf", "issuing"],
-    ["leaf issuing root", "issuing"],
-    ["leaf issuing", "leaf"],
-    ["leaf root sibling issuing", "root"],
-    ["leaf expired-issuing", "issuing"],
-    ["leaf issuing", "expired-root issuing"],
-    ["leaf issuing", "expired-root root"],
-    ["leaf issuing", "expired-issuing issuing"],
-    ["leaf issuing", "expired-issuing root"],
-    ["leaf issuing", "same-name issuing"],
-  ])("accepts the chain [%s] with the CAs [%s]", async (chain, trusted) => {
+    [
+      "leaf issuing",
+      "root",
+      "a leaf and its issuing CA when the root CA is trusted",
+    ],
+    [
+      "leaf issuing",
+      "issuing",
+      "a leaf and its issuing CA when only the issuing CA is trusted",
+    ],
+    ["leaf", "issuing", "a leaf alone when its issuing CA is trusted"],
+    [
+      "leaf issuing root",
+      "issuing",
+      "a full chain when only the issuing CA is trusted",
+    ],
+    ["leaf issuing", "leaf", "a chain when only its leaf is trusted"],
+    [
+      "leaf root sibling issuing",
+      "root",
+      "an unordered chain with an unrelated CA when the root CA is trusted",
+    ],
+    [
+      "leaf expired-issuing",
+      "issuing",
+      "a chain with an expired copy of the issuing CA when the valid copy is trusted",
+    ],
+    [
+      "leaf issuing",
+      "expired-root issuing",
+      "a chain when an expired root CA and the valid issuing CA are trusted",
+    ],
+    [
+      "leaf issuing",
+      "expired-root root",
+      "a chain when expired and valid copies of the root CA are trusted",
+    ],
+    [
+      "leaf issuing",
+      "expired-issuing issuing",
+      "a chain when expired and valid copies of the issuing CA are trusted",
+    ],
+    [
+      "leaf issuing",
+      "expired-issuing root",
+      "a chain when an expired issuing CA and the valid root CA are trusted",
+    ],
+    [
+      "leaf issuing",
+      "same-name issuing",
+      "a chain when its issuing CA and another CA with the same name are trusted",
+    ],
+  ])("accepts $2", async (chain, trusted) => {
     expect(await request(chain, trusted)).toBe("ok");
   });
 
   it.each([
-    ["leaf issuing root", "sibling", UNTRUSTED],
-    ["leaf issuing", "same-name", UNTRUSTED],
-    ["leaf", "root", UNTRUSTED],
-    ["expired-leaf issuing", "issuing", EXPIRED],
-    ["expired-leaf", "expired-leaf", EXPIRED],
-    ["leaf expired-issuing", "root", EXPIRED],
-    ["leaf issuing", "expired-issuing", EXPIRED],
-    ["leaf issuing", "expired-root", EXPIRED],
-  ])(
-    "refuses the chain [%s] with the CAs [%s]",
-    async (chain, trusted, want) => {
-      expect(await request(chain, trusted)).toContain(want);
-    },
-  );
+    [
+      "leaf issuing root",
+      "sibling",
+      UNTRUSTED,
+      "a full chain when only a sibling of the issuing CA is trusted",
+    ],
+    [
+      "leaf issuing",
+      "same-name",
+      UNTRUSTED,
+      "a chain when the trusted CA only has the same name as the issuing CA",
+    ],
+    [
+      "leaf",
+      "root",
+      UNTRUSTED,
+      "a leaf without its issuing CA when only the root CA is trusted",
+    ],
+    [
+      "expired-leaf issuing",
+      "issuing",
+      EXPIRED,
+      "an expired leaf from a trusted CA",
+    ],
+    [
+      "expired-leaf",
+      "expired-leaf",
+      EXPIRED,
+      "an expired leaf that is itself trusted",
+    ],
+    [
+      "leaf expired-issuing",
+      "root",
+      EXPIRED,
+      "a chain with an expired issuing CA when the root CA is trusted",
+    ],
+    [
+      "leaf issuing",
+      "expired-issuing",
+      EXPIRED,
+      "a chain when only an expired copy of the issuing CA is trusted",
+    ],
+    [
+      "leaf issuing",
+      "expired-root",
+      EXPIRED,
+      "a chain when only an expired copy of the root CA is trusted",
+    ],
+  ])("refuses $3", async (chain, trusted, want) => {
+    expect(await request(chain, trusted)).toContain(want);
+  });
 
   it.each(["SSL_CERT_FILE", "SSL_CERT_DIR", "NODE_EXTRA_CA_CERTS"])(
-    "trusts the CAs in %s, with and without the flag",
+    "trusts the CAs in %s, with and without --registry-ca",
     async (variable) => {
       const certs = join(dir, variable);
       mkdirSync(certs);

@@ -44,31 +44,48 @@ beforeAll(async () => {
 
 describe("integration/restricted profile", () => {
   it.each([
-    { args: "good.wasm", code: 0, want: "permits only adding resources" },
-    { args: "squat.wasm --xr xr.yaml", code: 1, want: "(name-prefix)" },
-    { args: "squat.wasm --name-prefix acc", code: 0, want: "" },
-    { args: "condition.wasm", code: 1, want: "(setCondition)" },
     {
+      name: "accepts a module that only adds a resource",
+      args: "good.wasm",
+      code: 0,
+      want: "permits only adding resources",
+    },
+    {
+      name: "refuses a resource name that lacks the required prefix",
+      args: "squat.wasm --xr xr.yaml",
+      code: 1,
+      want: "(name-prefix)",
+    },
+    {
+      name: "accepts a resource name that matches --name-prefix",
+      args: "squat.wasm --name-prefix acc",
+      code: 0,
+      want: "",
+    },
+    {
+      name: "refuses a module that sets a condition",
+      args: "condition.wasm",
+      code: 1,
+      want: "(setCondition)",
+    },
+    {
+      name: "accepts a condition that --composition-policy permits",
       args: "condition.wasm --composition-policy conditions.cedar",
       code: 0,
       want: "",
     },
     {
+      name: "exits with 2 when the --composition-policy file is missing",
       args: "good.wasm --composition-policy missing.cedar",
       code: 2,
       want: "--composition-policy: ",
     },
-  ])(
-    "module run --profile restricted exits with $code for $args",
-    async ({ args, code, want }) => {
-      expect(
-        await run(`module run --profile restricted ${args}`),
-      ).toMatchObject({
-        code,
-        stderr: expect.stringContaining(want),
-      });
-    },
-  );
+  ])("module run --profile restricted $name", async ({ args, code, want }) => {
+    expect(await run(`module run --profile restricted ${args}`)).toMatchObject({
+      code,
+      stderr: expect.stringContaining(want),
+    });
+  });
 
   it("render applies the profile when the Input or the flag selects it", async () => {
     const render = (args: string) =>

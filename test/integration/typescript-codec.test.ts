@@ -190,8 +190,11 @@ describe("integration/typescript-codec", { timeout: 3_600_000 }, () => {
     );
   });
 
-  it.each(["__proto__", "\ufeffname"])(
-    "returns the unread resource %j byte for byte, with unknown fields",
+  it.each([
+    ["__proto__", "is __proto__"],
+    ["\ufeffname", "starts with a byte order mark"],
+  ])(
+    "returns an unread resource byte for byte, including unknown fields, when its name $1",
     (name) => {
       // JSON cannot represent this object.
       const object = field(
@@ -216,7 +219,7 @@ describe("integration/typescript-codec", { timeout: 3_600_000 }, () => {
   );
 
   it.each([127, 128, 16_383, 16_384, 2 ** 21])(
-    "encodes lengths around %i bytes",
+    "encodes strings with lengths near the varint boundary at %i bytes",
     (size) => {
       for (
         let length = size - 40;
@@ -301,7 +304,7 @@ describe("integration/typescript-codec", { timeout: 3_600_000 }, () => {
     ],
     ["a class instance", new Model(), { value: { name: "a" } }],
     ["an object without a prototype", Object.create(null), { value: {} }],
-  ])("encodes %s", (_, value, expected) => {
+  ])("encodes a field whose value is %s", (_, value, expected) => {
     expect(encodeValue(value)).toEqual(expected);
   });
 
@@ -324,19 +327,24 @@ describe("integration/typescript-codec", { timeout: 3_600_000 }, () => {
     ["NaN", { toJSON: () => NaN }],
     ["undefined", ["a", undefined], "[1]"],
     ["a circular or too deeply nested object", circular, ".self".repeat(17)],
-  ])("refuses %s and names the field", (found, value, path = "") => {
+  ])("refuses to encode %s, and names the field", (found, value, path = "") => {
     expect(() => encodeValue(value)).toThrow(
       `cannot encode desired resource "a": spec[0].value${path}: expected a JSON value, got ${found}`,
     );
   });
 
   it.each([
-    [{ kind: "Bucket" }, "wrap it with fromObject()"],
+    [
+      { kind: "Bucket" },
+      "wrap it with fromObject()",
+      "is not wrapped with fromObject()",
+    ],
     [
       { resource: {}, connectionDetails: { user: "admin" } },
       "connectionDetails.user: expected a Buffer, got string",
+      "has a string as a connection detail",
     ],
-  ])("refuses the desired resource %j", (a, message) => {
+  ])("refuses a desired resource that $2", (a, message) => {
     expect(() => respond({ resources: { a } })).toThrow(message);
   });
 });

@@ -144,7 +144,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   });
 
   it.each([0, 1, 50])(
-    "returns the same response as its native gRPC server for %i resources",
+    "returns the same response as its native gRPC server when the resource count is %i",
     async (count) => {
       const request = realisticRequest(count);
 
@@ -184,13 +184,16 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   });
 
   it.each([
-    ["map", "value.items[0]: expected a JSON value, got Map"],
-    ["loneSurrogate", "value"],
-  ])("fails the run for an unsupported value: %s", async (name, message) => {
-    await expect(probe(name)).rejects.toThrow(
-      `cannot encode desired resource "probe": ${message}`,
-    );
-  });
+    ["map", "value.items[0]: expected a JSON value, got Map", "a Map"],
+    ["loneSurrogate", "value", "a lone surrogate"],
+  ])(
+    "fails the run when a desired resource contains $2",
+    async (name, message) => {
+      await expect(probe(name)).rejects.toThrow(
+        `cannot encode desired resource "probe": ${message}`,
+      );
+    },
+  );
 
   it("passes credentials and connection details as Buffers", async () => {
     const observed = { composite: { connectionDetails: { password: SECRET } } };
@@ -281,28 +284,31 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       );
     }
 
-    it.each(["http", "https"] as const)("works over %s", async (scheme) => {
-      const { code, stdout } = await runProbe(
-        "fetch",
-        `${servers[scheme]}/echo`,
-      );
+    it.each(["http", "https"] as const)(
+      "fetch sends a request over %s",
+      async (scheme) => {
+        const { code, stdout } = await runProbe(
+          "fetch",
+          `${servers[scheme]}/echo`,
+        );
 
-      expect(code).toBe(0);
-      expect(stdout).toContain("value: 200 grüezi");
-    });
-
-    it.each([true, false])(
-      "throws a catchable error for a denied request (some egress granted: %s)",
-      async (isGranted) => {
-        servers.requests.length = 0;
-
-        const result = await runProbe("caughtFetch", servers.denied, isGranted);
-
-        expect(result.code).toBe(0);
-        expect(result.stdout).toContain("value: caught");
-        expect(servers.requests).toEqual([]);
+        expect(code).toBe(0);
+        expect(stdout).toContain("value: 200 grüezi");
       },
     );
+
+    it.each([
+      [true, "no egress rule matches the request"],
+      [false, "no egress is granted"],
+    ])("throws a catchable error when $1", async (isGranted) => {
+      servers.requests.length = 0;
+
+      const result = await runProbe("caughtFetch", servers.denied, isGranted);
+
+      expect(result.code).toBe(0);
+      expect(result.stdout).toContain("value: caught");
+      expect(servers.requests).toEqual([]);
+    });
 
     it("includes the runtime's reason in the fatal result when nothing catches the error", async () => {
       const { code, stdout } = await runProbe("fetch", servers.denied);
@@ -353,7 +359,7 @@ export const compose: ComposeFunction = () => [execSync, net, addon];`,
   it.each([
     ["Math.random()", "Math.random() cannot be called in top-level code"],
     ["serve(compose)", "a module cannot start the SDK's gRPC server"],
-  ])("explains %s in top-level code", async (call, message) => {
+  ])("explains why top-level code cannot call %s", async (call, message) => {
     const project = await writeProject({
       "function.ts": [
         `import { serve } from "${SDK}";`,
@@ -381,6 +387,7 @@ describe("integration/typescript-conversion: finding the function", () => {
 
   it.each([
     {
+      name: "an exported class, ignoring helpers, tests and compiled copies",
       files: {
         "fn.ts": `export class Helper {\n}\n${handler("export class Network")}`,
         "fn.js": handler("export class Network"),
@@ -389,31 +396,31 @@ describe("integration/typescript-conversion: finding the function", () => {
       entry: ['import { Network } from "./fn.ts";', "component(new Network())"],
     },
     {
+      name: "a default-exported class",
       files: { "src/a/fn.ts": handler("export default class Fn") },
       entry: ['import Fn from "./src/a/fn.ts";', "component(new Fn())"],
     },
     {
+      name: "an exported ComposeFunction constant",
       files: { "src/fn.ts": "export const run: ComposeFunction = () => {};" },
       entry: ['{ run as handler } from "./src/fn.ts";', "component(handler)"],
     },
     {
+      name: "an exported compose function",
       files: {
         "src/fn.ts":
           "export async function compose(\n  req: RunFunctionRequest,\n  rsp: ComposeResponse,\n) {}",
       },
       entry: ['{ compose } from "./src/fn.ts";', "component(compose)"],
     },
-  ])(
-    "generates a module.mjs that contains $entry.1",
-    async ({ files, entry }) => {
-      const project = await writeProject(files);
+  ])("generates a module.mjs for $name", async ({ files, entry }) => {
+    const project = await writeProject(files);
 
-      expect(await init(project)).toMatchObject({ code: 0 });
+    expect(await init(project)).toMatchObject({ code: 0 });
 
-      const text = await readFile(join(project, "module.mjs"), "utf8");
-      for (const part of entry) expect(text).toContain(part);
-    },
-  );
+    const text = await readFile(join(project, "module.mjs"), "utf8");
+    for (const part of entry) expect(text).toContain(part);
+  });
 
   it("prints a hint for a constructor with arguments, and adds no files on a second run", async () => {
     const project = await writeProject({
@@ -434,29 +441,42 @@ describe("integration/typescript-conversion: finding the function", () => {
   });
 
   it.each([
-    { files: {}, error: "found none" },
+    { name: "the project has no function", files: {}, error: "found none" },
     {
+      name: "the project has two functions",
       files: {
         "a.ts": handler("export class A"),
         "b.ts": handler("export class B"),
       },
       error: "found A in a.ts, B in b.ts",
     },
-    { files: { "package.json": "{}" }, error: `expected ${SDK} among` },
-    { files: { "package.json": "{" }, error: "is not valid JSON" },
     {
+      name: "package.json does not list the SDK",
+      files: { "package.json": "{}" },
+      error: `expected ${SDK} among`,
+    },
+    {
+      name: "package.json is not valid JSON",
+      files: { "package.json": "{" },
+      error: "is not valid JSON",
+    },
+    {
+      name: "a build directory exists",
       files: { "a.ts": handler("export class A"), "build/a.js": "" },
       error: "is not the module's build script",
     },
-  ])("writes nothing and reports: $error", async ({ files, error }) => {
-    const project = await writeProject(files);
+  ])(
+    "module init fails and writes nothing when $name",
+    async ({ files, error }) => {
+      const project = await writeProject(files);
 
-    const { code, stderr } = await init(project);
+      const { code, stderr } = await init(project);
 
-    expect(code).toBe(2);
-    expect(stderr).toContain(error);
-    expect(existsSync(join(project, "wasmfn"))).toBe(false);
-  });
+      expect(code).toBe(2);
+      expect(stderr).toContain(error);
+      expect(existsSync(join(project, "wasmfn"))).toBe(false);
+    },
+  );
 });
 
 function realisticRequest(count: number) {

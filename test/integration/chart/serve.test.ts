@@ -147,21 +147,26 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
     });
 
     it.each([
-      { requireForAll: undefined, want: "carries no cosign signature" },
-      { requireForAll: false, want: "hello world" },
-    ])(
-      "responds with $want for an unsigned module when signatures.requireForAll is $requireForAll",
-      async ({ requireForAll, want }) => {
-        const signatures = { publicKeys: signed.publicKey, requireForAll };
-
-        const program = await createPod({ signatures }, programs)();
-
-        expect(await call(program)).toEqual(HELLO);
-        expect(await call(program, "unsigned")).toEqual([
-          expect.stringContaining(want),
-        ]);
+      {
+        name: "refuses an unsigned module when public keys are set and signatures.requireForAll is unset",
+        requireForAll: undefined,
+        want: "carries no cosign signature",
       },
-    );
+      {
+        name: "runs an unsigned module when public keys are set and signatures.requireForAll is false",
+        requireForAll: false,
+        want: "hello world",
+      },
+    ])("$name", async ({ requireForAll, want }) => {
+      const signatures = { publicKeys: signed.publicKey, requireForAll };
+
+      const program = await createPod({ signatures }, programs)();
+
+      expect(await call(program)).toEqual(HELLO);
+      expect(await call(program, "unsigned")).toEqual([
+        expect.stringContaining(want),
+      ]);
+    });
 
     it("looks for precompiled code, and records requests on their own volume", async () => {
       const { publicKey } = generateKeyPairSync("ed25519");

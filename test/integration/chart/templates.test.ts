@@ -104,9 +104,14 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   });
 
   it.each([
-    { peers: { enabled: false } },
-    { cache: { persistence: { existingClaim: "a", artifactKeySecret: "b" } } },
-  ])("has no peers with %j", (values) => {
+    [{ peers: { enabled: false } }, "peers.enabled is false"],
+    [
+      {
+        cache: { persistence: { existingClaim: "a", artifactKeySecret: "b" } },
+      },
+      "the cache is persistent",
+    ],
+  ])("configures no peers when $1", (values) => {
     const networkPolicy = { enabled: true };
 
     expect(
@@ -158,28 +163,66 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   });
 
   it.each([
-    [{ replicaz: 1 }, "replicaz"],
-    [{ signatures: { publicKey: "x" } }, "publicKey"],
-    [{ signatures: { publicKeys: "" } }, "publicKeys"],
-    [{ signatures: { requireForAll: true } }, "publicKeys"],
-    [{ recording: { enable: true } }, "enable"],
-    [{ resources: { limits: { memroy: "1Gi" } } }, "memroy"],
+    [{ replicaz: 1 }, "replicaz", "an unknown top-level key"],
+    [
+      { signatures: { publicKey: "x" } },
+      "publicKey",
+      "an unknown key in signatures",
+    ],
+    [
+      { signatures: { publicKeys: "" } },
+      "publicKeys",
+      "an empty signatures.publicKeys",
+    ],
+    [
+      { signatures: { requireForAll: true } },
+      "publicKeys",
+      "signatures.requireForAll but no public keys",
+    ],
+    [{ recording: { enable: true } }, "enable", "an unknown key in recording"],
+    [
+      { resources: { limits: { memroy: "1Gi" } } },
+      "memroy",
+      "an unknown key in resources.limits",
+    ],
     [
       { cache: { persistence: { existingClaim: "cache" } } },
       "artifactKeySecret",
+      "a persistent cache but no artifactKeySecret",
     ],
-    [{ signedManifests: { mode: "enforce" } }, "hostCoordinate"],
-    [{ credentialHelper: { name: "gcr" } }, "registries"],
-    [{ signatures: { publicKeys: null } }, "publicKeys"],
-    [{ podSecurityContext: { runAsUsr: 1 } }, "runAsUsr"],
-    [{ serviceAccount: { create: false } }, "serviceAccount.name is required"],
-    [{ policy: null }, "policy"],
-    [{ package: "" }, "package is required"],
+    [
+      { signedManifests: { mode: "enforce" } },
+      "hostCoordinate",
+      "enforced signed manifests but no hostCoordinate",
+    ],
+    [
+      { credentialHelper: { name: "gcr" } },
+      "registries",
+      "a credential helper but no registries",
+    ],
+    [
+      { signatures: { publicKeys: null } },
+      "publicKeys",
+      "a null signatures.publicKeys",
+    ],
+    [
+      { podSecurityContext: { runAsUsr: 1 } },
+      "runAsUsr",
+      "an unknown key in podSecurityContext",
+    ],
+    [
+      { serviceAccount: { create: false } },
+      "serviceAccount.name is required",
+      "serviceAccount.create set to false but no name",
+    ],
+    [{ policy: null }, "policy", "a null policy"],
+    [{ package: "" }, "package is required", "an empty package"],
     [
       { compiledCode: { publicKeys: "-----BEGIN PRIVATE KEY-----" } },
       "compiledCode.publicKeys: found a private key",
+      "a private key in compiledCode.publicKeys",
     ],
-  ])("rejects %j", (values, want) => {
+  ])("rejects values with $2", (values, want) => {
     expect(() => render(values)).toThrow(want);
   });
 

@@ -105,19 +105,22 @@ function securityContexts({ pod }: ReturnType<typeof render>) {
 }
 
 describe.skipIf(missingTool("helm"))("chart: values", () => {
-  it.each([1, 2, 3])("uses the defaults for nulls at depth %i", (depth) => {
-    const values = nulls(DEFAULTS, depth);
-    const features = depth === 1 ? {} : FEATURES;
-    for (const key of Object.keys(features)) values[key].enabled = true;
-    const want = render(features).objects;
+  it.each([1, 2, 3])(
+    "uses the defaults for values that are set to null at nesting depth %i",
+    (depth) => {
+      const values = nulls(DEFAULTS, depth);
+      const features = depth === 1 ? {} : FEATURES;
+      for (const key of Object.keys(features)) values[key].enabled = true;
+      const want = render(features).objects;
 
-    expect(render(values).objects).toEqual(want);
-    // Helm keeps a null whose key has no default, instead of deleting the key.
-    expect(render(values, chartWithOldValues()).objects).toEqual(want);
-    expect(parseManifests(template({}, parentChart(values))).objects).toEqual(
-      want,
-    );
-  });
+      expect(render(values).objects).toEqual(want);
+      // Helm keeps a null whose key has no default, instead of deleting the key.
+      expect(render(values, chartWithOldValues()).objects).toEqual(want);
+      expect(parseManifests(template({}, parentChart(values))).objects).toEqual(
+        want,
+      );
+    },
+  );
 
   it("keeps 0 and false, and removes null entries from maps", () => {
     const { find, pod, podMetadata } = render({
@@ -191,27 +194,27 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
     expect(Object.keys(podMetadata.annotations)).toEqual(["checksum/files"]);
   });
 
-  it.each([NULL_IDS, { openshift: ON }])(
-    "lets OpenShift assign the user and group IDs with %j",
-    (values) => {
-      const rendered = render({
-        ...EVERY_OBJECT,
-        ...values,
-        cache: { persistence: { existingClaim: "a", artifactKeySecret: "b" } },
-      });
+  it.each([
+    [NULL_IDS, "the IDs are set to null"],
+    [{ openshift: ON }, "openshift.enabled is true"],
+  ])("lets OpenShift assign the user and group IDs when $1", (values) => {
+    const rendered = render({
+      ...EVERY_OBJECT,
+      ...values,
+      cache: { persistence: { existingClaim: "a", artifactKeySecret: "b" } },
+    });
 
-      expect(JSON.stringify(rendered.objects)).not.toMatch(
-        /runAsUser|runAsGroup|fsGroup/u,
-      );
-      // Crossplane would replace a missing securityContext with one that runs as user 2000.
-      for (const context of securityContexts(rendered))
-        expect(context.runAsNonRoot).toBe(true);
-      expect(rendered.pod.volumes).toContainEqual({
-        name: "artifact-key",
-        secret: { secretName: "b", defaultMode: 0o444 },
-      });
-    },
-  );
+    expect(JSON.stringify(rendered.objects)).not.toMatch(
+      /runAsUser|runAsGroup|fsGroup/u,
+    );
+    // Crossplane would replace a missing securityContext with one that runs as user 2000.
+    for (const context of securityContexts(rendered))
+      expect(context.runAsNonRoot).toBe(true);
+    expect(rendered.pod.volumes).toContainEqual({
+      name: "artifact-key",
+      secret: { secretName: "b", defaultMode: 0o444 },
+    });
+  });
 
   it("allows OpenShift's DNS in the NetworkPolicy", () => {
     const { find } = render({ openshift: ON, networkPolicy: ON });

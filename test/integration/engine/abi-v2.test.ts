@@ -95,12 +95,13 @@ describe("integration/engine/abi-v2", () => {
 
   it.each([
     {
+      name: "contains control characters",
       guest: "v2/error-control",
       want: /error: red\\u\{1b\}\[31m forged$/,
     },
-    { guest: "v2/error-10mb", want: /error: x{1000}/ },
+    { name: "is 10 MB long", guest: "v2/error-10mb", want: /error: x{1000}/ },
   ])(
-    "escapes and truncates the error of $guest to one line",
+    "reports a component's error as one bounded line when the error $name",
     async ({ guest, want }) => {
       const error = await refusal(
         engine.call(guest, { memoryBytes: 64 * MiB }),
@@ -132,10 +133,20 @@ describe("integration/engine/abi-v2", () => {
   });
 
   it.each([
-    { guest: "v2/wrapped", kind: "inner", level: "info" },
-    { guest: "v2/wrapped-fewer-levels", kind: "component", level: "error" },
+    {
+      name: "the standard log levels",
+      guest: "v2/wrapped",
+      kind: "inner",
+      level: "info",
+    },
+    {
+      name: "fewer log levels",
+      guest: "v2/wrapped-fewer-levels",
+      kind: "component",
+      level: "error",
+    },
   ])(
-    "compiles $guest as module kind $kind and maps its log levels",
+    "compiles a wit-component guest with $name as module kind $kind, and maps its log levels",
     async (row) => {
       const { logger, lines } = createLogCollector();
 

@@ -48,12 +48,12 @@ describe("integration/engine/concurrent wasi:http requests", () => {
   }
 
   it.each([
-    { aMs: 0, bMs: 30 },
-    { aMs: 0, bMs: 0 },
-    { aMs: 30, bMs: 0 },
-    { aMs: 400, bMs: 0 },
+    { name: "in order", aMs: 0, bMs: 30 },
+    { name: "simultaneously", aMs: 0, bMs: 0 },
+    { name: "in reverse order, 30 ms apart", aMs: 30, bMs: 0 },
+    { name: "in reverse order, 400 ms apart", aMs: 400, bMs: 0 },
   ])(
-    "reports the first request's error when two requests fail after $aMs ms and $bMs ms",
+    "reports the first request's error when both requests fail $name",
     async ({ aMs, bMs }) => {
       const result = await resultOf(
         () => sleep(aMs, failure("a failed")),
@@ -89,7 +89,7 @@ describe("integration/engine/concurrent wasi:http requests", () => {
   it.each([
     { name: "a response", b: OK },
     {
-      name: "the guest's own timeout",
+      name: "a timeout that the guest set",
       b: { ...failure("timeout"), timeout: "read" } as const,
     },
   ])("delivers $name without waiting for an earlier request", async ({ b }) => {

@@ -15,27 +15,63 @@ import {
 
 /** Guests that never return, each for a different reason. */
 const endless = [
-  { guest: "hostile/loop-run" },
-  { guest: "hostile/loop-start" },
-  { guest: "hostile/loop-initialize" },
-  { guest: "hostile/loop-alloc" },
-  { guest: "hostile/log-loop" },
-  { guest: "hostile/http-loop" },
-  { guest: "hostile/grow-for-ever" },
-  { guest: "hostile/fill-loop" },
-  { guest: "hostile/copy-loop" },
-  { guest: "hostile/table-fill-loop" },
-  { guest: "wasi/poll-hour" },
-  { guest: "wasi/yield-loop" },
-  { guest: "wasi/clock-loop" },
-  { guest: "wasi/write-loop" },
-  { guest: "v2/loop" },
-  { guest: "v2/loop-start" },
-  { guest: "v2/loop-realloc" },
-  { guest: "v2/log-loop" },
-  { guest: "v2/async-yield-loop" },
-  { guest: "v2/async-spin" },
-  { guest: "p2/sleep-hour" },
+  { name: "a module that loops in wasmfn_run", guest: "hostile/loop-run" },
+  {
+    name: "a module that loops in its start function",
+    guest: "hostile/loop-start",
+  },
+  {
+    name: "a module that loops in _initialize",
+    guest: "hostile/loop-initialize",
+  },
+  { name: "a module that loops in wasmfn_alloc", guest: "hostile/loop-alloc" },
+  { name: "a module that logs in a loop", guest: "hostile/log-loop" },
+  {
+    name: "a module that sends HTTP requests in a loop",
+    guest: "hostile/http-loop",
+  },
+  {
+    name: "a module that grows its memory in a loop",
+    guest: "hostile/grow-for-ever",
+  },
+  {
+    name: "a module that fills its memory in a loop",
+    guest: "hostile/fill-loop",
+  },
+  {
+    name: "a module that copies its memory in a loop",
+    guest: "hostile/copy-loop",
+  },
+  {
+    name: "a module that fills a table in a loop",
+    guest: "hostile/table-fill-loop",
+  },
+  { name: "a module that sleeps for an hour", guest: "wasi/poll-hour" },
+  {
+    name: "a module that calls sched_yield in a loop",
+    guest: "wasi/yield-loop",
+  },
+  { name: "a module that reads the clock in a loop", guest: "wasi/clock-loop" },
+  {
+    name: "a module that writes to stdout in a loop",
+    guest: "wasi/write-loop",
+  },
+  { name: "a component that loops in run", guest: "v2/loop" },
+  {
+    name: "a component that loops in a start function",
+    guest: "v2/loop-start",
+  },
+  { name: "a component that loops in realloc", guest: "v2/loop-realloc" },
+  { name: "a component that logs in a loop", guest: "v2/log-loop" },
+  {
+    name: "an async component that yields in a loop",
+    guest: "v2/async-yield-loop",
+  },
+  {
+    name: "an async component that loops in its callback",
+    guest: "v2/async-spin",
+  },
+  { name: "a component that sleeps for an hour", guest: "p2/sleep-hour" },
 ];
 
 /** The `deadline` benchmark measures how long a run overshoots its limit. */
@@ -77,7 +113,7 @@ describe("integration/engine/deadline", () => {
     await fresh.close();
   });
 
-  it.each(endless)("stops $guest at limits.timeout", async ({ guest }) => {
+  it.each(endless)("stops $name at limits.timeout", async ({ guest }) => {
     await withLease(guest, async (lease) => {
       const { outcome, ms } = await timed(() =>
         engine.run(lease, { timeoutMs: 60 }),
@@ -88,35 +124,29 @@ describe("integration/engine/deadline", () => {
     });
   });
 
-  it.each(endless)(
-    "stops $guest at the request deadline",
-    async ({ guest }) => {
-      await withLease(guest, async (lease) => {
-        const { outcome } = await timed(
-          engine.run(lease, { timeoutMs: HOUR_MS, deadlineMs: 60 }),
-        );
+  it.each(endless)("stops $name at the request deadline", async ({ guest }) => {
+    await withLease(guest, async (lease) => {
+      const { outcome } = await timed(
+        engine.run(lease, { timeoutMs: HOUR_MS, deadlineMs: 60 }),
+      );
 
-        expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
-      });
-    },
-  );
+      expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
+    });
+  });
 
-  it.each(endless)(
-    "stops $guest when the caller cancels",
-    async ({ guest }) => {
-      await withLease(guest, async (lease) => {
-        const caller = new AbortController();
-        const running = timed(
-          engine.run(lease, { timeoutMs: HOUR_MS, signal: caller.signal }),
-        );
-        await sleep(40);
-        caller.abort();
-        const { outcome } = await running;
+  it.each(endless)("stops $name when the caller cancels", async ({ guest }) => {
+    await withLease(guest, async (lease) => {
+      const caller = new AbortController();
+      const running = timed(
+        engine.run(lease, { timeoutMs: HOUR_MS, signal: caller.signal }),
+      );
+      await sleep(40);
+      caller.abort();
+      const { outcome } = await running;
 
-        expect(outcome).toMatchObject({ reason: { code: "run-cancelled" } });
-      });
-    },
-  );
+      expect(outcome).toMatchObject({ reason: { code: "run-cancelled" } });
+    });
+  });
 
   it("returns the response or times out when an async task spins after returning", async () => {
     await withLease("v2/async-return-then-spin", async (lease) => {

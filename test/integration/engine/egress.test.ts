@@ -73,10 +73,10 @@ describe("integration/engine/egress", () => {
   });
 
   it.each([
-    { guest: "p2/http", refused: "00000126" },
-    { guest: "p3/http", refused: "00000126" },
+    { name: "wasi:http 0.2", guest: "p2/http", refused: "00000126" },
+    { name: "wasi:http 0.3", guest: "p3/http", refused: "00000126" },
   ])(
-    "forwards a wasi:http request and returns its response or error: $guest",
+    "forwards a $name request and returns its response or error",
     async ({ guest, refused }) => {
       const ok = fakeEgress({
         kind: "response",
@@ -97,8 +97,12 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.each(["v1/http", "p2/http", "p3/http"])(
-    "reports why an HTTP request failed, even without an egress grant: %s",
+  it.each([
+    ["v1/http", "wasmfn.http"],
+    ["p2/http", "wasi:http 0.2"],
+    ["p3/http", "wasi:http 0.3"],
+  ])(
+    "reports why a $1 request failed, even without an egress grant",
     async (guest) => {
       const reported: unknown[] = [];
       const onEgressFailures = (failures: unknown) => reported.push(failures);
@@ -114,8 +118,12 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.concurrent.each(["v1/http", "p2/http", "p3/http"])(
-    "does not count HTTP wait time against limits.timeout: %s",
+  it.concurrent.each([
+    ["v1/http", "wasmfn.http"],
+    ["p2/http", "wasi:http 0.2"],
+    ["p3/http", "wasi:http 0.3"],
+  ])(
+    "does not count the wait for a $1 response against limits.timeout",
     async (guest) => {
       const egress: RunEgress = {
         send: async () => {
@@ -130,26 +138,27 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.concurrent.each(["v1/http", "p2/http", "p3/http"])(
-    "aborts a pending HTTP request at the request deadline: %s",
-    async (guest) => {
-      const signals: AbortSignal[] = [];
-      const egress: RunEgress = {
-        send: (_request, signal) =>
-          new Promise((resolve) => {
-            signals.push(signal);
-            signal.addEventListener("abort", () => resolve(REFUSAL));
-          }),
-      };
+  it.concurrent.each([
+    ["v1/http", "wasmfn.http"],
+    ["p2/http", "wasi:http 0.2"],
+    ["p3/http", "wasi:http 0.3"],
+  ])("aborts a pending $1 request at the request deadline", async (guest) => {
+    const signals: AbortSignal[] = [];
+    const egress: RunEgress = {
+      send: (_request, signal) =>
+        new Promise((resolve) => {
+          signals.push(signal);
+          signal.addEventListener("abort", () => resolve(REFUSAL));
+        }),
+    };
 
-      const { outcome } = await timed(
-        engine.call(guest, { egress, timeoutMs: HOUR_MS, deadlineMs: 1_500 }),
-      );
+    const { outcome } = await timed(
+      engine.call(guest, { egress, timeoutMs: HOUR_MS, deadlineMs: 1_500 }),
+    );
 
-      expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
-      expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
-    },
-  );
+    expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
+    expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
+  });
 
   it("times out a guest that loops on empty body writes, without buffering them", async () => {
     const { requests, egress } = fakeEgress(REFUSAL);

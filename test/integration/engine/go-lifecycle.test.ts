@@ -172,10 +172,10 @@ describe.skipIf(missingTool("go"))(
       });
 
       it.each([
-        ["GET", 2, "ok"],
-        ["POST", 1, "run-memory"],
+        ["GET", 2, "ok", "is retried"],
+        ["POST", 1, "run-memory", "is not retried"],
       ])(
-        "sends a %s request %i time(s) when the run is denied memory after the request",
+        "a run that is denied memory after a %s request $3",
         async (method, times, want) => {
           let sent = 0;
           const egress: RunEgress = {
@@ -210,12 +210,24 @@ describe.skipIf(missingTool("go"))(
     });
 
     it.each([
-      ["draws", "it asks for random bytes during the warm-up"],
-      ["asks", "it sends an HTTP request during the warm-up"],
-      ["caches", "it responds differently to another request"],
-      ["breaks", "the sample is not JSON"],
+      [
+        "draws",
+        "it asks for random bytes during the warm-up",
+        "the warm-up requests random bytes",
+      ],
+      [
+        "asks",
+        "it sends an HTTP request during the warm-up",
+        "the warm-up sends an HTTP request",
+      ],
+      [
+        "caches",
+        "it responds differently to another request",
+        "the warm-up changes the response to another request",
+      ],
+      ["breaks", "the sample is not JSON", "the sample request is not JSON"],
     ])(
-      "snapshots the `%s` guest without its warm-up, because %s",
+      "snapshots a guest without its warm-up when $2",
       async (behaviour, reason) => {
         const { ask, engine, misses, warmUpSkipped } = await load(behaviour);
         onTestFinished(() => engine.close());
@@ -243,33 +255,37 @@ describe.skipIf(missingTool("go"))(
         "plain",
         "requires: {filesystem: {privateTmp: true}}",
         /^(?![^]*snapshot)/u,
+        "prints no snapshot note for a guest with a private /tmp that opts in to snapshots with grants",
       ],
-      ["plain", "snapshot: off", /no snapshot.*manifest sets `snapshot: off`/u],
+      [
+        "plain",
+        "snapshot: off",
+        /no snapshot.*manifest sets `snapshot: off`/u,
+        "reports that there is no snapshot when the module manifest sets `snapshot: off`",
+      ],
       [
         "declines",
         "requires: {filesystem: {privateTmp: true}}",
         /no snapshot.*does not opt in/u,
+        "reports that there is no snapshot for a guest with a private /tmp that does not opt in to snapshots with grants",
       ],
-    ])(
-      "`module run` reports whether the `%s` guest has a snapshot when its manifest has `%s`",
-      async (behaviour, manifest, note) => {
-        await writeFile(join(dir, "wasmfn.yaml"), `abi: 1\n${manifest}\n`);
-        const policy = join(dir, "policy.cedar");
-        await writeFile(
-          policy,
-          'permit (principal, action == Action::"usePrivateTmp", resource);',
-        );
+    ])("`module run` $3", async (behaviour, manifest, note) => {
+      await writeFile(join(dir, "wasmfn.yaml"), `abi: 1\n${manifest}\n`);
+      const policy = join(dir, "policy.cedar");
+      await writeFile(
+        policy,
+        'permit (principal, action == Action::"usePrivateTmp", resource);',
+      );
 
-        const { code, stderr } = await moduleRun(
-          [await build(behaviour), "--sandbox-policy-file", policy],
-          {
-            XDG_CACHE_HOME: join(dir, "cache"),
-          },
-        );
+      const { code, stderr } = await moduleRun(
+        [await build(behaviour), "--sandbox-policy-file", policy],
+        {
+          XDG_CACHE_HOME: join(dir, "cache"),
+        },
+      );
 
-        expect(code, stderr).toBe(0);
-        expect(stderr).toMatch(note);
-      },
-    );
+      expect(code, stderr).toBe(0);
+      expect(stderr).toMatch(note);
+    });
   },
 );

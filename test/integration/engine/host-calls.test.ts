@@ -49,13 +49,29 @@ describe("integration/engine/host-calls", () => {
   });
 
   it.each([
-    { guest: "hostile/log-bad-json", want: "not json {{{" },
-    { guest: "hostile/log-bad-level", want: "level 99" },
-    { guest: "hostile/log-bad-utf8", want: "msg" },
-    { guest: "hostile/log-deep-json", want: "deep" },
-    { guest: "hostile/log-huge", want: '"guest":"xxxx' },
+    {
+      name: "invalid JSON",
+      guest: "hostile/log-bad-json",
+      want: "not json {{{",
+    },
+    {
+      name: "at an unknown level",
+      guest: "hostile/log-bad-level",
+      want: "level 99",
+    },
+    { name: "invalid UTF-8", guest: "hostile/log-bad-utf8", want: "msg" },
+    {
+      name: "30,000 nested JSON arrays",
+      guest: "hostile/log-deep-json",
+      want: "deep",
+    },
+    {
+      name: "a 16 MiB message",
+      guest: "hostile/log-huge",
+      want: '"guest":"xxxx',
+    },
   ])(
-    "logs one bounded line for the malformed input of $guest",
+    "logs one bounded line when a guest logs $name",
     async ({ guest, want }) => {
       const { logger, lines } = createLogCollector();
 
@@ -79,23 +95,48 @@ describe("integration/engine/host-calls", () => {
   });
 
   it.each([
-    { guest: "hostile/log-bad-pointer", want: "wasmfn.log" },
-    { guest: "hostile/log-bad-length", want: "wasmfn.log" },
-    { guest: "hostile/http-bad-pointer", want: "wasmfn.http" },
-    { guest: "v2/log-bad-pointer", want: /pointer|bounds|string/ },
-    { guest: "v2/log-bad-level", want: /discriminant|enum|variant/ },
-    { guest: "v2/log-huge-list", want: /list|bounds|pointer|fuel/ },
-    { guest: "v2/log-amplify", want: /fuel|limit|large/ },
-  ])(
-    "traps $guest and names the invalid host call",
-    async ({ guest, want }) => {
-      const error = await refusal(engine.call(guest));
-
-      expect(error.code).toBe("run-trap");
-      expect(error.message).toMatch(/^module Path module-\d+\.wasm failed: /);
-      expect(error.message).toMatch(want);
+    {
+      name: "a module logs from an out-of-bounds pointer",
+      guest: "hostile/log-bad-pointer",
+      want: "wasmfn.log",
     },
-  );
+    {
+      name: "a module logs with a length that wraps around the address space",
+      guest: "hostile/log-bad-length",
+      want: "wasmfn.log",
+    },
+    {
+      name: "a module passes an out-of-bounds pointer to wasmfn.http",
+      guest: "hostile/http-bad-pointer",
+      want: "wasmfn.http",
+    },
+    {
+      name: "a component logs from an out-of-bounds pointer",
+      guest: "v2/log-bad-pointer",
+      want: /pointer|bounds|string/,
+    },
+    {
+      name: "a component logs at an unknown level",
+      guest: "v2/log-bad-level",
+      want: /discriminant|enum|variant/,
+    },
+    {
+      name: "a component logs 60 million out-of-bounds key-value pairs",
+      guest: "v2/log-huge-list",
+      want: /list|bounds|pointer|fuel/,
+    },
+    {
+      name: "a component logs 4,000 key-value pairs that overlap in memory",
+      guest: "v2/log-amplify",
+      want: /fuel|limit|large/,
+    },
+  ])("traps, and reports the cause, when $name", async ({ guest, want }) => {
+    const error = await refusal(engine.call(guest));
+
+    expect(error.code).toBe("run-trap");
+    expect(error.message).toMatch(/^module Path module-\d+\.wasm failed: /);
+    expect(error.message).toMatch(want);
+  });
 
   it("truncates a log flood and reports the number of dropped lines", async () => {
     const { logger, lines } = createLogCollector();

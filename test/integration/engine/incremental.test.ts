@@ -137,8 +137,11 @@ describe.each([
     hits: expect.toSatisfy((hits: number) => hits >= entries) as unknown,
   };
 
-  it.each([TEAM_A, undefined])(
-    "reuses the code of an earlier version from %s, also in a new process",
+  it.each([
+    [TEAM_A, "a module from a repository"],
+    [undefined, "a local module file"],
+  ])(
+    "reuses the code of an earlier version of $1, also in a new process",
     async (repository) => {
       const engine = await start(options);
 
@@ -228,7 +231,7 @@ describe.each([
   });
 
   it.each([false, true])(
-    "ignores a cache file sealed with another key, with trustCacheDir %s",
+    "ignores a cache file sealed with another key when trustCacheDir is %s",
     async (trustCacheDir) => {
       await run(await start(options), "one");
       const other = await start({
@@ -271,14 +274,17 @@ describe.each([
         execFileSync("mkfifo", [path]);
       },
     ],
-  ])("ignores %s, and rebuilds the cache", async (_, damage) => {
-    const engine = await start(options);
-    await run(engine, "one");
-    await damage(await onlyCacheFile(engine));
+  ])(
+    "ignores and rebuilds the cache file when it finds %s",
+    async (_, damage) => {
+      const engine = await start(options);
+      await run(engine, "one");
+      await damage(await onlyCacheFile(engine));
 
-    expect(await run(engine, "second")).toMatchObject({ hits: 0 });
-    expect(await run(engine, "the third")).toMatchObject(reused);
-  });
+      expect(await run(engine, "second")).toMatchObject({ hits: 0 });
+      expect(await run(engine, "the third")).toMatchObject(reused);
+    },
+  );
 
   it("compiles and leaves no temporary file when the cache file cannot be stored", async () => {
     const engine = await start(options);

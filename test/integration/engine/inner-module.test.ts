@@ -83,30 +83,78 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
   });
 
   it.each([
-    { request: "size", want: /0$/ },
-    { request: "size abc", want: /3$/ },
-    { request: "answer 3000000", want: /x{3000000}$/ },
-    { request: "answer 17000000", want: /too much data is being copied/ },
-    { request: "garbage 0", want: /^$/ },
-    { request: "garbage 5", want: /is not a RunFunctionResponse/ },
-    { request: "log you", want: /^$/ },
-    { request: "log \xff", want: /invalid utf-8/ },
-    { request: "say 10000", want: /^$/ },
-    { request: "say 17000000", want: /too much data is being copied/ },
-    { request: "fail no region", want: /run returned an error: no region$/ },
-    { request: "fail \xff", want: /invalid utf-8/ },
-    { request: "panic no region", want: /stderr: panic: no region$/ },
-    { request: "exit 0", want: /exited with status 0/ },
-    { request: "exit 3", want: /exited with status 1/ },
-    { request: "allocate 1000000", want: /1000000$/ },
-    { request: "allocate 100000000", want: /limits.memory is 67108864 bytes/ },
-    { request: "sleep 5", want: /true$/ },
-    { request: "spin", want: /longer than limits.timeout allows/ },
-    { request: "random 100000", want: /true <nil>$/ },
-    { request: "random 3000000", want: /requested len 3000000 exceeds limit/ },
-    { request: "world", want: /\[function\] \[REGION=eu\] true .*missing/ },
+    { name: "receives an empty payload", request: "size", want: /0$/ },
+    { name: "receives a short payload", request: "size abc", want: /3$/ },
+    {
+      name: "returns a 3 MB response",
+      request: "answer 3000000",
+      want: /x{3000000}$/,
+    },
+    {
+      name: "returns a 17 MB response",
+      request: "answer 17000000",
+      want: /too much data is being copied/,
+    },
+    { name: "returns an empty response", request: "garbage 0", want: /^$/ },
+    {
+      name: "returns invalid protobuf",
+      request: "garbage 5",
+      want: /is not a RunFunctionResponse/,
+    },
+    { name: "logs a message", request: "log you", want: /^$/ },
+    { name: "logs invalid UTF-8", request: "log \xff", want: /invalid utf-8/ },
+    { name: "logs a 10 kB message", request: "say 10000", want: /^$/ },
+    {
+      name: "logs a 17 MB message",
+      request: "say 17000000",
+      want: /too much data is being copied/,
+    },
+    {
+      name: "returns an error",
+      request: "fail no region",
+      want: /run returned an error: no region$/,
+    },
+    {
+      name: "returns an error that is not UTF-8",
+      request: "fail \xff",
+      want: /invalid utf-8/,
+    },
+    {
+      name: "panics",
+      request: "panic no region",
+      want: /stderr: panic: no region$/,
+    },
+    { name: "exits with 0", request: "exit 0", want: /exited with status 0/ },
+    { name: "exits with 3", request: "exit 3", want: /exited with status 1/ },
+    { name: "allocates 1 MB", request: "allocate 1000000", want: /1000000$/ },
+    {
+      name: "exceeds limits.memory",
+      request: "allocate 100000000",
+      want: /limits.memory is 67108864 bytes/,
+    },
+    { name: "sleeps", request: "sleep 5", want: /true$/ },
+    {
+      name: "exceeds limits.timeout",
+      request: "spin",
+      want: /longer than limits.timeout allows/,
+    },
+    {
+      name: "requests 100 kB of random bytes",
+      request: "random 100000",
+      want: /true <nil>$/,
+    },
+    {
+      name: "requests 3 MB of random bytes",
+      request: "random 3000000",
+      want: /requested len 3000000 exceeds limit/,
+    },
+    {
+      name: "inspects its WASI environment",
+      request: "world",
+      want: /\[function\] \[REGION=eu\] true .*missing/,
+    },
   ])(
-    "handles $request the same way as the full component",
+    "behaves like the full component when the guest $name",
     async ({ request, want }) => {
       const outcome = await observe(engine, inner, request);
 

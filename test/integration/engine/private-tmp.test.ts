@@ -139,10 +139,10 @@ describe.skipIf(missingTool("clang"))(
     });
 
     it.each([
-      { memoryBytes: 32 * MiB, wantMiB: 16 },
-      { memoryBytes: 512 * MiB, wantMiB: 64 },
+      { name: "32 MiB", memoryBytes: 32 * MiB, wantMiB: 16 },
+      { name: "512 MiB", memoryBytes: 512 * MiB, wantMiB: 64 },
     ])(
-      "is limited to $wantMiB MiB under a memory limit of $memoryBytes bytes",
+      "limits /tmp to $wantMiB MiB under a memory limit of $name",
       async ({ memoryBytes, wantMiB }) => {
         const before = residentBytes();
 

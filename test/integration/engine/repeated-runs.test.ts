@@ -12,34 +12,43 @@ describe("integration/engine/repeated runs", () => {
   afterAll(() => engine.close());
 
   it.each([
-    { methods: ["GET", "head"], attempts: 2 },
-    { methods: ["POST", "GET"], attempts: 1 },
-    { methods: ["OPTIONS"], attempts: 1 },
-  ])(
-    "makes $attempts attempt(s) when a tenant's run is denied memory after HTTP requests with methods $methods",
-    async ({ attempts, methods }) => {
-      const sent: string[] = [];
-      const egress: RunEgress = {
-        send({ method }) {
-          sent.push(method);
-          const body = new Uint8Array();
-          return Promise.resolve({
-            kind: "response",
-            status: 200,
-            headers: [],
-            body,
-          });
-        },
-      };
-      const options = { egress, tenant: "a", memoryBytes: 256 * MiB };
-
-      await expect(
-        engine.call(await exceedsMemoryAfter(methods), options),
-      ).rejects.toMatchObject({ code: "run-memory" });
-
-      expect(sent).toEqual(Array<string[]>(attempts).fill(methods).flat());
+    {
+      name: "repeats a tenant run that is denied memory after only GET and HEAD requests",
+      methods: ["GET", "head"],
+      attempts: 2,
     },
-  );
+    {
+      name: "does not repeat a tenant run that is denied memory after a POST and a GET request",
+      methods: ["POST", "GET"],
+      attempts: 1,
+    },
+    {
+      name: "does not repeat a tenant run that is denied memory after an OPTIONS request",
+      methods: ["OPTIONS"],
+      attempts: 1,
+    },
+  ])("$name", async ({ attempts, methods }) => {
+    const sent: string[] = [];
+    const egress: RunEgress = {
+      send({ method }) {
+        sent.push(method);
+        const body = new Uint8Array();
+        return Promise.resolve({
+          kind: "response",
+          status: 200,
+          headers: [],
+          body,
+        });
+      },
+    };
+    const options = { egress, tenant: "a", memoryBytes: 256 * MiB };
+
+    await expect(
+      engine.call(await exceedsMemoryAfter(methods), options),
+    ).rejects.toMatchObject({ code: "run-memory" });
+
+    expect(sent).toEqual(Array<string[]>(attempts).fill(methods).flat());
+  });
 });
 
 /** A module that accepts a memory limit as Go modules do, sends requests, and then needs 1 GiB. */

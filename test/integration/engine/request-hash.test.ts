@@ -154,7 +154,7 @@ describe("request hash", () => {
     ["a State", (bytes) => field(2, bytes)],
     ["a map entry", (bytes) => field(5, field(1, field(1, "a"), bytes))],
     ["a Value", (bytes) => field(5, field(1, field(2, bytes)))],
-  ])("includes an unknown field of %s", async (_, wrap) => {
+  ])("the hash covers an unknown field of %s", async (_, wrap) => {
     const variants = [new Uint8Array(), unknown(1), unknown(2)].map(wrap);
 
     const keys = await Promise.all(variants.map((bytes) => keyOf(bytes)));
@@ -169,9 +169,13 @@ describe("request hash", () => {
       encode({ context: { a: [1, 2] } }),
       encode({ context: { a: [2, 1] } }),
     ],
-    ["observed and desired", field(2, field(1)), field(3, field(1))],
     [
-      "a field inside and after meta",
+      "whether a state is observed or desired",
+      field(2, field(1)),
+      field(3, field(1)),
+    ],
+    [
+      "whether a field is inside or after meta",
       field(1, unknown(1)),
       Buffer.concat([field(1), unknown(1)]),
     ],
@@ -180,9 +184,12 @@ describe("request hash", () => {
       field(5, entry("ab", "c")),
       field(5, entry("a", "bc")),
     ],
-  ])("distinguishes %s", async (_, one, other) => {
-    expect(await keyOf(one)).not.toBe(await keyOf(other));
-  });
+  ])(
+    "hashes differ for requests that differ only in %s",
+    async (_, one, other) => {
+      expect(await keyOf(one)).not.toBe(await keyOf(other));
+    },
+  );
 
   it("includes the caller's context", async () => {
     expect(await keyOf(field(2), "a")).not.toBe(await keyOf(field(2), "b"));
@@ -190,18 +197,21 @@ describe("request hash", () => {
 
   it.each([
     [
-      "a duplicate key",
+      "a map with a duplicate key",
       field(5, entry("a", "1"), entry("b", ""), entry("a", "2")),
     ],
-    ["an absent and an empty key", field(5, field(1), entry("", "1"))],
     [
-      "an entry with two keys",
+      "a map with duplicate keys (one omitted, one empty)",
+      field(5, field(1), entry("", "1")),
+    ],
+    [
+      "a map entry with two keys",
       field(5, field(1, field(1, "a"), field(1, "b"))),
     ],
-    ["truncated bytes", field(5, entry("a", "1")).subarray(0, -1)],
+    ["a truncated request", field(5, entry("a", "1")).subarray(0, -1)],
     ["140 levels of nesting", field(5, deepStruct(140))],
     ["100,000 levels of nesting", field(5, deepStruct(100_000))],
-  ])("refuses %s", async (_, bytes) => {
+  ])("returns no hash for %s", async (_, bytes) => {
     expect(await hash(bytes)).toBeNull();
   });
 

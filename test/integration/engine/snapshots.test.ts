@@ -153,13 +153,33 @@ describe.skipIf(missingTool("go"))(
     });
 
     it.each([
-      ["repeats", 1, []],
-      ["remembers", 0, []],
-      ["warns", 0, ["old config"]],
-      ["keeps", 0, []],
-      ["speaks", 1, ["started"]],
+      ["repeats", 1, [], "a stateless guest, with a warm-up"],
+      [
+        "remembers",
+        0,
+        [],
+        "a guest that retains its first request, without a warm-up",
+      ],
+      [
+        "warns",
+        0,
+        ["old config"],
+        "a guest that logs on its first request, without a warm-up",
+      ],
+      [
+        "keeps",
+        0,
+        [],
+        "a guest that keeps random bytes from its first request, without a warm-up",
+      ],
+      [
+        "speaks",
+        1,
+        ["started"],
+        "a guest that logs during initialization, with a warm-up",
+      ],
     ])(
-      "snapshots the `%s` guest after %i warm-up call(s), without changing its responses or logs",
+      "preserves responses and logs when it snapshots $3",
       async (behaviour, warmUpCalls, want) => {
         const lease = await snapshotted(behaviour);
 
@@ -233,13 +253,21 @@ describe.skipIf(missingTool("go"))(
     });
 
     it.each([
-      ["shouts", "it logs more than 64 KiB when it starts"],
-      ["draws", "it asks for random bytes when it starts"],
-      ["dies", "it does not start (trap"],
-      ["spins", "it does not start (timeout"],
-      ["swells", "it does not start (memory"],
+      [
+        "shouts",
+        "it logs more than 64 KiB when it starts",
+        "logs more than 64 KiB",
+      ],
+      [
+        "draws",
+        "it asks for random bytes when it starts",
+        "requests random bytes",
+      ],
+      ["dies", "it does not start (trap", "traps"],
+      ["spins", "it does not start (timeout", "times out"],
+      ["swells", "it does not start (memory", "exceeds the memory limit"],
     ])(
-      "runs the `%s` guest without a snapshot, logs the reason (%s), and does not retry",
+      "takes no snapshot, logs the reason and does not retry when initialization $2",
       async (behaviour, reason) => {
         const artifactKey = Buffer.alloc(32, 7);
         const cacheDir = join(dir, `cache-${behaviour}`);

@@ -132,7 +132,7 @@ describe("integration/engine/static-linking", () => {
       frame: UNCHANGED,
     },
     {
-      with: "a module that overwrites the fixup's table",
+      with: "a module that overwrites the fixup table",
       end: lastModule(`(import "shim" "table" (table 1 1 funcref))
         (func $mute (param i32 i32 i32 i32 i32)) (elem (i32.const 0) func $mute)`),
       isMuted: true,

@@ -115,9 +115,9 @@ describe("struct-to-json", () => {
   });
 
   it.each([
-    { name: "an empty message", bytes: hex(""), want: "{}" },
+    { name: "no fields", bytes: hex(""), want: "{}" },
     {
-      name: "a value before its key",
+      name: "a value encoded before its key",
       bytes: hex("0a07 12022001 0a0161"),
       want: '{"a":true}',
     },
@@ -128,7 +128,7 @@ describe("struct-to-json", () => {
     },
     { name: "negative zero", bytes: encode({ a: -0 }), want: '{"a":-0}' },
     { name: "an integer", bytes: encode({ a: 3 }), want: '{"a":3}' },
-  ])("converts $name", async ({ bytes, want }) => {
+  ])("converts a Struct with $name", async ({ bytes, want }) => {
     expect(String((await call("t", bytes)).ok)).toBe(want);
   });
 
@@ -210,19 +210,29 @@ describe("struct-from-json", () => {
   });
 
   it.each([
-    { json: "[]", want: "expected a JSON object" },
-    { json: '{"a":{"b":[1,"\\ud800"]}}', want: "a.b[1]: " },
-    { json: '{"a":1e999}', want: "a: number out of range" },
-    { json: "{} {}", want: "trailing characters" },
+    { name: "a top-level array", json: "[]", want: "expected a JSON object" },
     {
+      name: "a lone surrogate",
+      json: '{"a":{"b":[1,"\\ud800"]}}',
+      want: "a.b[1]: ",
+    },
+    {
+      name: "an out-of-range number",
+      json: '{"a":1e999}',
+      want: "a: number out of range",
+    },
+    { name: "trailing characters", json: "{} {}", want: "trailing characters" },
+    {
+      name: "more than 4 MiB of protobuf output",
       json: `{"a":[${"0,".repeat(MiB)}0]}`,
       want: "expected at most 4194304 bytes of protobuf",
     },
     {
+      name: "more than 8 MiB of text",
       json: `{}${" ".repeat(8 * MiB)}`,
       want: "expected at most 8388608 bytes of JSON",
     },
-  ])("refuses invalid JSON with the error $want", async ({ json, want }) => {
+  ])("refuses JSON with $name", async ({ json, want }) => {
     expect((await call("f", json)).error).toContain(want);
   });
 });

@@ -37,7 +37,11 @@ describe("integration/engine/wasi", () => {
       want: "00000001",
     },
     { name: "no files", guest: "wasi/path-open", want: "00000000" },
-    { name: "ENOENT", guest: "wasi/missing-file", want: "0000002c" },
+    {
+      name: "ENOENT for a missing file",
+      guest: "wasi/missing-file",
+      want: "0000002c",
+    },
     { name: "no sockets", guest: "wasi/sock", want: "00000000" },
     { name: "a working sleep", guest: "wasi/poll-short", want: "00000001" },
     {
@@ -55,7 +59,11 @@ describe("integration/engine/wasi", () => {
       guest: "p2/preopens",
       want: "00000001",
     },
-    { name: "no-entry (0.2)", guest: "p2/missing-file", want: "00141414" },
+    {
+      name: "no-entry for a missing file (WASI 0.2)",
+      guest: "p2/missing-file",
+      want: "00141414",
+    },
   ])("gives a guest $name", async ({ guest, want }) => {
     const response = await engine.call(guest);
 
@@ -67,12 +75,15 @@ describe("integration/engine/wasi", () => {
     { name: "DNS lookup", guest: "p2/name-lookup" },
     { name: "wasi:http", guest: "p2/http" },
     { name: "wasi:http (0.3)", guest: "p3/http" },
-  ])("returns an error code to a guest that tries $name", async ({ guest }) => {
-    const response = await engine.call(guest);
+  ])(
+    "returns an error code to a guest that tries to use $name",
+    async ({ guest }) => {
+      const response = await engine.call(guest);
 
-    // 00000000 would be success.
-    expect(messages(response)[0]).toMatch(/^000001[0-9a-f]{2}$/);
-  });
+      // 00000000 would be success.
+      expect(messages(response)[0]).toMatch(/^000001[0-9a-f]{2}$/);
+    },
+  );
 
   it("gives each run different random bytes", async () => {
     const lease = await engine.load("wasi/random");
@@ -87,18 +98,24 @@ describe("integration/engine/wasi", () => {
   });
 
   it.each([
-    { guest: "wasi/exit-0", status: 0 },
-    { guest: "wasi/exit-1", status: 1 },
-    { guest: "p2/exit", status: 1 },
-  ])("fails $guest and reports its exit status", async (row) => {
+    { name: "a module exits with 0", guest: "wasi/exit-0", status: 0 },
+    { name: "a module exits with 1", guest: "wasi/exit-1", status: 1 },
+    { name: "a component exits with an error", guest: "p2/exit", status: 1 },
+  ])("fails the run and reports the exit status when $name", async (row) => {
     const error = await refusal(engine.call(row.guest));
 
     expect(error.code).toBe("run-trap");
     expect(error.message).toContain(`exited with status ${row.status}`);
   });
 
-  it.each([{ guest: "wasi/random-huge" }, { guest: "p2/random-huge" }])(
-    "refuses the huge random-bytes request of $guest without allocating it",
+  it.each([
+    {
+      name: "32 MiB of random bytes (WASI preview 1)",
+      guest: "wasi/random-huge",
+    },
+    { name: "1 TiB of random bytes (WASI 0.2)", guest: "p2/random-huge" },
+  ])(
+    "refuses a request for $name without allocating them",
     async ({ guest }) => {
       const before = residentBytes();
 
@@ -117,11 +134,11 @@ describe("integration/engine/wasi", () => {
   );
 
   it.each([
-    { guest: "wasi/stdio" },
-    { guest: "p2/stdio" },
-    { guest: "p3/stdio" },
+    { name: "WASI preview 1", guest: "wasi/stdio" },
+    { name: "WASI 0.2", guest: "p2/stdio" },
+    { name: "WASI 0.3", guest: "p3/stdio" },
   ])(
-    "writes the stdout and stderr of $guest to the step's log",
+    "writes the stdout and stderr of a $name guest to the step's log",
     async ({ guest }) => {
       const { logger, lines } = createLogCollector();
 
@@ -192,8 +209,11 @@ describe("integration/engine/wasi", () => {
     expect(Number(dropped) + lines.length - 1).toBe(100_000);
   });
 
-  it.each([{ guest: "p2/pollable-leak" }, { guest: "p2/stdout-leak" }])(
-    "stops $guest before it exhausts host memory",
+  it.each([
+    { name: "pollables", guest: "p2/pollable-leak" },
+    { name: "stdout streams", guest: "p2/stdout-leak" },
+  ])(
+    "stops a guest that leaks $name before it exhausts host memory",
     async ({ guest }) => {
       const before = residentBytes();
 

@@ -93,8 +93,11 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
   }
   const COMPLETE = { messages: ["hello world"], usedCode: true };
 
-  it.each(["p256", "v2-p256"])(
-    "oras cp -r through an OCI layout keeps the signature and precompiled code: %s",
+  it.each([
+    ["p256", "cosign 3"],
+    ["v2-p256", "cosign 2"],
+  ])(
+    "oras cp -r through an OCI layout keeps a $1 signature and the precompiled code",
     async (name) => {
       const digest = await publish(name, name);
       const sigTag = `${digest.replace(":", "-")}.sig`;

@@ -170,7 +170,7 @@ describe.skipIf(missingTool("docker-registry"))(
       ["a missing file", ["nope.yaml", ...CHECK], "", "nope.yaml"],
       ["empty stdin", ["-", ...CHECK], "", "nothing to compile"],
       [
-        "only module.from steps",
+        "a Composition that has only module.from steps",
         ["-", ...CHECK],
         composition({ from: "spec.hook" }),
         "nothing to compile",
@@ -182,7 +182,7 @@ describe.skipIf(missingTool("docker-registry"))(
         "step s0: module.oci.expectedDigest: ",
       ],
       [
-        "two different digests",
+        "an expectedDigest that differs from the digest in ref",
         ["-", ...CHECK],
         composition(oci(`127.0.0.1:1/a@${OTHER_DIGEST}`, "sha256:b")),
         "expected the digest of ref",

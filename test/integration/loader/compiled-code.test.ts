@@ -280,7 +280,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: NONE,
       },
       {
-        name: "the code's statement was re-signed by an untrusted key",
+        name: "the statement for the precompiled code was re-signed by an untrusted key",
         prepare: async () => {
           const ref = await copy("changed");
           await change(ref, (manifest) => {
@@ -303,7 +303,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: REFUSED,
       },
       {
-        name: "the code's statement specifies the wrong module kind",
+        name: "the statement for the precompiled code specifies the wrong module kind",
         prepare: async () => {
           const ref = await copy("kinds");
           await change(ref, (manifest) => {
@@ -314,7 +314,7 @@ describe.skipIf(!haveDockerRegistry())(
         line: REFUSED,
       },
       {
-        name: "the code's statement is for another module",
+        name: "the statement for the precompiled code is for another module",
         prepare: async () => {
           const ref = await copy("modules");
           await change(ref, (manifest) => {
@@ -376,19 +376,22 @@ describe.skipIf(!haveDockerRegistry())(
 
     it.each([
       {
+        name: "--cpu without --compiled-code-key",
         flags: ["--cpu", "x86-64-v2"],
         want: "--cpu requires --compiled-code-key",
       },
       {
+        name: "a public key as --compiled-code-key",
         flags: ["--compiled-code-key", "ci.pub"],
         want: "expected an Ed25519 private key in PEM, got a public key",
       },
       {
+        name: "an unknown --cpu value",
         flags: ["--compiled-code-key", "ci.pem", "--cpu", "z80"],
         want: '--cpu: expected x86-64-v3, x86-64-v2, got "z80"',
       },
     ])(
-      "module push reports a usage error for $flags",
+      "module push reports a usage error for $name",
       async ({ flags, want }) => {
         const files = flags.map((flag) =>
           flag.startsWith("ci.") ? at(flag) : flag,

@@ -108,7 +108,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
     });
 
     it.each([
-      { name: "the volume's root", below: "." },
+      { name: "the root of the volume", below: "." },
       { name: "a subdirectory of the volume", below: "function-wasm" },
     ])(
       "compiles once across pod restarts with --trust-cache-dir on $name",

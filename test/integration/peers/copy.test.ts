@@ -197,13 +197,37 @@ describe("peers: copying compiled code", () => {
   });
 
   it.each([
-    [["--peers", "replicas:9444"], "--peers requires --artifact-key-file"],
-    [["--peer-address", ":0"], "--peer-address requires --artifact-key-file"],
-    [["--peers", "replicas"], "--peers: expected name:port"],
-    [["--peers", ":9444"], "--peers: expected name:port"],
-    [["--peers", "a:1,b:0"], "--peers: expected name:port"],
-    [["--peer-timeout", "0"], "--peer-timeout: expected a duration"],
-  ])("refuses to start with the flags %j", async (flags, want) => {
+    [
+      ["--peers", "replicas:9444"],
+      "--peers requires --artifact-key-file",
+      "--peers but no --artifact-key-file",
+    ],
+    [
+      ["--peer-address", ":0"],
+      "--peer-address requires --artifact-key-file",
+      "--peer-address but no --artifact-key-file",
+    ],
+    [
+      ["--peers", "replicas"],
+      "--peers: expected name:port",
+      "a --peers entry without a port",
+    ],
+    [
+      ["--peers", ":9444"],
+      "--peers: expected name:port",
+      "a --peers entry without a hostname",
+    ],
+    [
+      ["--peers", "a:1,b:0"],
+      "--peers: expected name:port",
+      "a --peers entry with port 0",
+    ],
+    [
+      ["--peer-timeout", "0"],
+      "--peer-timeout: expected a duration",
+      "a --peer-timeout of 0",
+    ],
+  ])("refuses to start with $2", async (flags, want) => {
     const { code, stderr } = await programs.startExpectingExit(flags);
 
     expect(code).toBe(2);

@@ -103,28 +103,31 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
     });
 
     it.each([
-      [{ "tool.py": "" }, "has a Python project and no function"],
+      [
+        { "tool.py": "" },
+        "has a Python project and no function",
+        "no function",
+      ],
       [
         { "fn.py": RUNNER, "wasmfn.py": "" },
         "has wasmfn.py, the private SDK of an earlier template",
+        "the wasmfn.py of an earlier template",
       ],
       [
         { "fn.py": RUNNER, "module.py": "x = 1" },
         "module.py exists and does not define runner",
+        "a module.py that does not define runner",
       ],
-    ])(
-      "adds nothing to a project that it cannot convert: %j",
-      async (files, want) => {
-        const dir = await project({ "pyproject.toml": "", ...files });
-        const before = await readdir(dir);
+    ])("adds nothing to a project that has $2", async (files, want) => {
+      const dir = await project({ "pyproject.toml": "", ...files });
+      const before = await readdir(dir);
 
-        expect(await shell(INIT, dir)).toEqual({
-          code: 2,
-          output: expect.stringContaining(want),
-        });
-        expect(await readdir(dir)).toEqual(before);
-      },
-    );
+      expect(await shell(INIT, dir)).toEqual({
+        code: 2,
+        output: expect.stringContaining(want),
+      });
+      expect(await readdir(dir)).toEqual(before);
+    });
   });
 
   describe.skipIf(missingPythonTools())("dependencies", () => {
@@ -190,20 +193,17 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
     });
 
     it.each([
-      ["protobuf==6.33.5", 0],
-      ["pydantic==2.9.*", 0],
-      ["protobuf==3.20.3", 1],
-      ["protobuf==8.0.0", 1],
-      ["pydantic==1.10.2", 1],
-      ["pydantic==2.99.0", 1],
-    ])(
-      "overrides an exact version pin only if it is compatible: %s",
-      async (pin, code) => {
-        const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.36.2 pydantic==2.14.4'`;
+      ["protobuf==6.33.5", 0, "compatible, and overrides it"],
+      ["pydantic==2.9.*", 0, "compatible, and overrides it"],
+      ["protobuf==3.20.3", 1, "incompatible"],
+      ["protobuf==8.0.0", 1, "incompatible"],
+      ["pydantic==1.10.2", 1, "incompatible"],
+      ["pydantic==2.99.0", 1, "incompatible"],
+    ])("treats the exact version pin %s as $2", async (pin, code) => {
+      const check = `.venv-module/bin/python3 -I wasmfn/builder/check_pins.py 'protobuf==7.36.2 pydantic==2.14.4'`;
 
-        expect(await shell(`${check} '${pin}'`, dir)).toMatchObject({ code });
-      },
-    );
+      expect(await shell(`${check} '${pin}'`, dir)).toMatchObject({ code });
+    });
 
     it("runs pip again after an upgrade of the builder", async () => {
       const restored =

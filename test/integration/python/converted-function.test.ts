@@ -197,24 +197,31 @@ describe.skipIf(missingPythonTools())(
     });
 
     it.each([
-      ["strptime", "2026-01-05T00:00:00+01:00"],
-      ["encodings", ["e400", "fffee400", "e4"]],
-      ["late_imports", ["0.3", "imported in a run", "&lt;"]],
-      ["event_loop", [2, 4, "timeout"]],
-      ["protobuf", ["upb", [2, 1], 0]],
-      ["optional_extension", { a: [1, "ü"] }],
-      ["missing_file", "FileNotFoundError"],
+      ["strptime", "2026-01-05T00:00:00+01:00", "strptime"],
+      ["encodings", ["e400", "fffee400", "e4"], "text encodings"],
+      [
+        "late_imports",
+        ["0.3", "imported in a run", "&lt;"],
+        "imports at run time",
+      ],
+      ["event_loop", [2, 4, "timeout"], "an event loop"],
+      ["protobuf", ["upb", [2, 1], 0], "protobuf"],
+      ["optional_extension", { a: [1, "ü"] }, "an optional extension"],
+      ["missing_file", "FileNotFoundError", "a missing file"],
       [
         "time_zones",
         ["2026-07-01T08:00:00-04:00", "2026-07-01T21:00:00+09:00"],
+        "time zones",
       ],
       [
         "templates",
         ["grüezi, world", "greeting.j2", "grüezi, world", "greeting.j2"],
+        "templates",
       ],
       [
         "data_files",
         ["grüezi, {{ name }}\n", "grüezi, {{ name }}\n", ["greeting.j2"]],
+        "data files",
       ],
       [
         "validation",
@@ -225,8 +232,9 @@ describe.skipIf(missingPythonTools())(
           "url_parsing",
           "datetime_past",
         ],
+        "model validation",
       ],
-    ])("runs ordinary code as CPython does: %s", async (name, want) => {
+    ])("behaves like CPython for code that uses $2", async (name, want) => {
       expect(await probe(name)).toEqual(want);
       expect((await callNative({ probe: name })).context?.["result"]).toEqual(
         want,
@@ -288,9 +296,13 @@ describe.skipIf(missingPythonTools())(
     });
 
     it.each([
-      ["fail", "ValueError: no such region"],
-      ["malformed_message", "protobuf: a message is malformed"],
-    ])("reports why a run failed: %s", async (name, want) => {
+      ["fail", "ValueError: no such region", "a ValueError"],
+      [
+        "malformed_message",
+        "protobuf: a message is malformed",
+        "a malformed protobuf message",
+      ],
+    ])("reports the cause when a run fails with $2", async (name, want) => {
       expect((await refusal(probe(name))).message).toContain(want);
     });
 
@@ -400,17 +412,20 @@ describe.skipIf(missingPythonTools())(
       [
         { verify: "ca.pem" },
         "a module cannot use a client certificate or its own CA",
+        "a custom CA",
       ],
       [
         { cert: "client.pem" },
         "a module cannot use a client certificate or its own CA",
+        "a client certificate",
       ],
       [
         { proxies: { https: "http://proxy.example.com" } },
         "a module cannot use an HTTP proxy",
+        "a proxy",
       ],
     ])(
-      "refuses a setting that the host would ignore: %j",
+      "refuses a request with $2, which the host would ignore",
       async (settings, want) => {
         const rig = await rigs.http(echo);
         const args = {

@@ -107,7 +107,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "changed timestamps with both modules' clocks set to the recorded time",
+      name: "changed timestamps with the clocks of both modules set to the recorded time",
       recorded: { spec: { does: "time" } },
       code: 1,
       want: [
@@ -117,7 +117,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "no change when the modules' snapshots were taken at different times",
+      name: "no change when the two snapshots were taken at different times",
       recorded: { spec: { does: "start" } },
       code: 0,
       want: ["the same"],
@@ -269,7 +269,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "a timeout under the recorded Input's limits",
+      name: "a timeout under the limits of the recorded Input",
       recorded: {
         spec: { does: "spin" },
         input: { limits: { timeout: "3s" } },
@@ -472,17 +472,17 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       write("empty.jsonl", "");
     });
 
-    it.each(["pods", "pods/b.jsonl --requests pods/a.jsonl"])(
-      "uses the newest requests of the old module: --requests %s",
-      async (args) => {
-        expect((await compare(`--requests ${args}`)).lines).toEqual([
-          "XBucket/a/one | the same",
-          "XBucket/b/two | changes 1 of 3 resources",
-          REGION,
-          "1 of 2 the same, 1 changed",
-        ]);
-      },
-    );
+    it.each([
+      ["pods", "a directory"],
+      ["pods/b.jsonl --requests pods/a.jsonl", "several files"],
+    ])("uses the newest requests of the old module from $1", async (args) => {
+      expect((await compare(`--requests ${args}`)).lines).toEqual([
+        "XBucket/a/one | the same",
+        "XBucket/b/two | changes 1 of 3 resources",
+        REGION,
+        "1 of 2 the same, 1 changed",
+      ]);
+    });
 
     it("selects requests by --module, and exits with 2 for a truncated recording", async () => {
       expect(
@@ -545,32 +545,54 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       [
         "new.wasm old.wasm --requests pods",
         /no recorded request ran new.wasm .*they ran old.wasm \(sha256:.*other.wasm \(.*--module/u,
+        "no recorded request ran the old module",
       ],
       [
         "old.wasm new.wasm --requests pods --module x",
         /ran "x", expected old.wasm, other.wasm/u,
+        "--module matches no recorded module",
       ],
       [
         "old.wasm new.wasm --requests pods --only one",
         /--only: .*XBucket\/a\/one, XBucket\/b\/two/u,
+        "--only matches no XR",
       ],
       [
         "old.wasm new.wasm --requests empty.jsonl",
         /no request is recorded in empty.jsonl/u,
+        "the recording is empty",
       ],
       [
         "old.wasm new.wasm --requests nowhere",
         /--requests: cannot read "nowhere"/u,
+        "the --requests path does not exist",
       ],
-      ["old.wasm ./none.wasm --requests pods", /none.wasm: no such file/u],
-      ["old.wasm policy.cedar --requests pods", /module policy.cedar/u],
+      [
+        "old.wasm ./none.wasm --requests pods",
+        /none.wasm: no such file/u,
+        "the new module file is missing",
+      ],
+      [
+        "old.wasm policy.cedar --requests pods",
+        /module policy.cedar/u,
+        "the new module is not WebAssembly",
+      ],
       [
         "policy.cedar new.wasm --requests pods --module old.wasm",
         /module policy.cedar/u,
+        "the old module is not WebAssembly",
       ],
-      ["old.wasm new.wasm --xrs pods", /both --xrs and --composition/u],
-      ["old.wasm new.wasm --requests pods --xrs pods", /cannot be used with/u],
-    ])("exits with 2 and an error message for %s", async (args, want) => {
+      [
+        "old.wasm new.wasm --xrs pods",
+        /both --xrs and --composition/u,
+        "--xrs is given without --composition",
+      ],
+      [
+        "old.wasm new.wasm --requests pods --xrs pods",
+        /cannot be used with/u,
+        "--xrs is combined with --requests",
+      ],
+    ])("exits with 2 and an error message when $2", async (args, want) => {
       const ended = await run(`module compare ${args}`);
 
       expect(ended).toMatchObject({ code: 2, stdout: "" });

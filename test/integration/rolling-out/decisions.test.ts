@@ -249,18 +249,27 @@ describe("integration/module explain", () => {
     [
       "pods",
       "got those of XBucket/team-a/logs, XBucket/team-c/invoices: choose one with --only",
+      "has requests for several XRs",
     ],
     [
       "two.jsonl",
       "got those of old.wasm, other.wasm: choose one with --module",
+      "has requests for several modules",
     ],
-    ["tmp.yaml", "expected recorded requests or a RunFunctionRequest"],
-    ["nowhere", 'cannot read "nowhere"'],
-  ])("exits with 2 and an error message for %s", async (args, want) => {
-    record("two.jsonl", {}, { module: "other.wasm" });
+    [
+      "tmp.yaml",
+      "expected recorded requests or a RunFunctionRequest",
+      "contains no request",
+    ],
+    ["nowhere", 'cannot read "nowhere"', "does not exist"],
+  ])(
+    "exits with 2 and an error message when the input $2",
+    async (args, want) => {
+      record("two.jsonl", {}, { module: "other.wasm" });
 
-    const { code, stderr } = await explain(args);
+      const { code, stderr } = await explain(args);
 
-    expect([code, stderr]).toEqual([2, expect.stringContaining(want)]);
-  });
+      expect([code, stderr]).toEqual([2, expect.stringContaining(want)]);
+    },
+  );
 });

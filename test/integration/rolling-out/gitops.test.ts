@@ -59,7 +59,7 @@ describe("pin with Kustomize and Helm", () => {
   });
 
   it.each(["repo", "repo/base", "repo/base/composition.yaml"])(
-    "pin %s refuses to break an overlay, names the patch and suggests tag@digest",
+    "`pin %s` refuses to break an overlay, names the patch and suggests tag@digest",
     async (location) => {
       const before = base();
 
@@ -152,25 +152,26 @@ describe("pin with Kustomize and Helm", () => {
     expect(base()).toContain(`expectedDigest: ${digest}`);
   });
 
-  it.each(["", '"', "'"])(
-    "writes tag@digest with --in-ref, preserving the quote style %j",
-    async (quote) => {
-      write(
-        "repo/base/composition.yaml",
-        base().replace(ref, `${quote}${ref}${quote} # note`),
-      );
-      const before = base();
+  it.each([
+    ["", "unquoted"],
+    ['"', "double-quoted"],
+    ["'", "single-quoted"],
+  ])("writes tag@digest with --in-ref, and keeps the ref $1", async (quote) => {
+    write(
+      "repo/base/composition.yaml",
+      base().replace(ref, `${quote}${ref}${quote} # note`),
+    );
+    const before = base();
 
-      expect((await run("pin repo --in-ref")).code).toBe(0);
-      expect(base()).toBe(before.replace(ref, `${ref}@${digest}`));
-      expect(await run("pin repo --check")).toMatchObject({
-        code: 0,
-        stderr: expect.stringContaining(
-          "repo/prod/module.yaml: the ref in this patch was not checked",
-        ),
-      });
-    },
-  );
+    expect((await run("pin repo --in-ref")).code).toBe(0);
+    expect(base()).toBe(before.replace(ref, `${ref}@${digest}`));
+    expect(await run("pin repo --check")).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining(
+        "repo/prod/module.yaml: the ref in this patch was not checked",
+      ),
+    });
+  });
 
   it("fails --check for an overlay that is already broken", async () => {
     writeBase({ ref, expectedDigest: digest });

@@ -113,9 +113,12 @@ describe("render, module run and module compare", () => {
     `--context engine=${MARK}`,
     `--context-values engine=${MARK}`,
     "--context-files a=context.json",
-  ])("each add the data from %s to the request", async (args) => {
-    expect(await all(args)).toEqual(["0 large", "0 large", "1 large"]);
-  });
+  ])(
+    "all three commands add the data from `%s` to the request",
+    async (args) => {
+      expect(await all(args)).toEqual(["0 large", "0 large", "1 large"]);
+    },
+  );
 
   it("each select an XR with --xr-name", async () => {
     write(
@@ -265,24 +268,26 @@ describe("render, module run and module compare", () => {
     });
 
     it.each([
-      [{}, "cannot tell which XR Instance a/db belongs to"],
+      [
+        {},
+        "cannot tell which XR Instance a/db belongs to",
+        "names no owning XR",
+      ],
       [
         ownedBy("gone"),
         "expected composed resources of the XRs in --xrs, got only Instance a/db",
+        "belongs to an XR that is not in --xrs",
       ],
-    ])(
-      "refuses observed resources that it cannot match to an XR (%#)",
-      async (metadata, want) => {
-        write("observed.yaml", observed(metadata));
+    ])("refuses an observed resource that $2", async (metadata, want) => {
+      write("observed.yaml", observed(metadata));
 
-        expect(
-          await compare("--xrs two.yaml --observed observed.yaml"),
-        ).toMatchObject({
-          code: 2,
-          stderr: expect.stringContaining(want),
-        });
-      },
-    );
+      expect(
+        await compare("--xrs two.yaml --observed observed.yaml"),
+      ).toMatchObject({
+        code: 2,
+        stderr: expect.stringContaining(want),
+      });
+    });
 
     const manual = {
       compositionUpdatePolicy: "Manual",

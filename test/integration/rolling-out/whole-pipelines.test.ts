@@ -95,8 +95,11 @@ describe("pipelines with other functions", () => {
     );
   });
 
-  it.each(["mixed.yaml", "mixed.yaml functions.yaml"])(
-    "render %s runs a function converted to a module, with the step's input as its config",
+  it.each([
+    ["mixed.yaml", "without a Functions file"],
+    ["mixed.yaml functions.yaml", "with a Functions file"],
+  ])(
+    "render runs a function converted to a module $1, and passes the step's input as its config",
     async (files) => {
       expect(
         await render(`${files} --function-module function-other=other/fn.wasm`),
@@ -144,27 +147,40 @@ describe("pipelines with other functions", () => {
     [
       "function-typo=other/fn.wasm",
       'no step calls the function "function-typo", expected "function-other", "function-wasm"',
+      "names a function that no step calls",
     ],
-    ["function-wasm=other/fn.wasm", '"function-wasm" is function-wasm'],
-    ["function-other=./none.wasm", '--function-module "function-other": '],
+    [
+      "function-wasm=other/fn.wasm",
+      '"function-wasm" is function-wasm',
+      "names function-wasm itself",
+    ],
+    [
+      "function-other=./none.wasm",
+      '--function-module "function-other": ',
+      "points to a missing file",
+    ],
     [
       "function-other=old.wasm --function-module function-other=new.wasm",
       "is given twice",
+      "is given twice for one function",
     ],
-    ["other/fn.wasm", "expected key=value"],
-  ])("render and compare refuse --function-module %s", async (value, want) => {
-    const flag = `--function-module ${value}`;
+    ["other/fn.wasm", "expected key=value", "has no function name"],
+  ])(
+    "render and compare refuse a --function-module that $2",
+    async (value, want) => {
+      const flag = `--function-module ${value}`;
 
-    for (const ended of [
-      await render(`mixed.yaml ${flag}`),
-      await compare(flag),
-    ])
-      expect(ended).toMatchObject({
-        code: 2,
-        stdout: "",
-        stderr: expect.stringContaining(want),
-      });
-  });
+      for (const ended of [
+        await render(`mixed.yaml ${flag}`),
+        await compare(flag),
+      ])
+        expect(ended).toMatchObject({
+          code: 2,
+          stdout: "",
+          stderr: expect.stringContaining(want),
+        });
+    },
+  );
 
   it("compare is inconclusive when it cannot run an earlier step, and finds the change once --function-module supplies that step", async () => {
     expect(await compare("")).toMatchObject({
@@ -238,10 +254,16 @@ describe("pipelines with other functions", () => {
       { apiVersion: "guestfn.crossplane.io/v1" },
       2,
       "write apiVersion: wasm.fn.crossplane.io/v1,",
+      "apiVersion",
     ],
-    [{ config: { from: "spec.config" } }, 0, 'write configFrom: "spec.config"'],
+    [
+      { config: { from: "spec.config" } },
+      0,
+      'write configFrom: "spec.config"',
+      "config.from",
+    ],
   ])(
-    "render and validate suggest the equivalent of guestfn's %o",
+    "render and validate suggest the equivalent of guestfn's $3",
     async (fields, code, want) => {
       write("guestfn.yaml", composition({ ours: inputOf(fields) }));
 

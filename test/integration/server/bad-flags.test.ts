@@ -72,7 +72,7 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
   }
 
   it.each((flags as readonly Flag[]).filter((flag) => !isCheckedLate(flag)))(
-    "refuses an invalid --$name",
+    "refuses an invalid value for the $name flag",
     async ({ name }) => {
       await expectParseError(name, [
         ...prerequisites(name),
@@ -82,7 +82,7 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
   );
 
   it.each((flags as readonly Flag[]).filter(isCheckedLate))(
-    "refuses a --$name value that parses but fails at startup",
+    "refuses a value for the $name flag that parses but fails at startup",
     async (flag) => {
       // No path can exist under a device file.
       const value = isPath(flag) ? "/dev/null/x" : "Obin//x";
@@ -93,12 +93,12 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
   );
 
   it.each([
-    "socks5://me:hunter2@proxy.example:1080",
-    "http://me:hunter2/@proxy.example",
-    "http://me:hunter2%zz@proxy.example",
-    "me:hunter2@proxy.example:3128",
+    ["socks5://me:hunter2@proxy.example:1080", "an unsupported scheme"],
+    ["http://me:hunter2/@proxy.example", "a slash in the password"],
+    ["http://me:hunter2%zz@proxy.example", "invalid percent-encoding"],
+    ["me:hunter2@proxy.example:3128", "no scheme"],
   ])(
-    "refuses an invalid --egress-proxy without printing its password (%#)",
+    "refuses an --egress-proxy URL with $1, without printing its password",
     async (url) => {
       await expectRefusal("egress-proxy", ["--egress-proxy", url]);
     },

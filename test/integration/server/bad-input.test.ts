@@ -115,24 +115,24 @@ describe("integration/server/bad-input", () => {
 
   it.each([
     {
-      name: "a missing file",
+      name: "does not exist",
       file: "missing.wasm",
       want: ["no such file", "--module-dir"],
     },
     {
-      name: "a directory",
+      name: "is a directory",
       file: "directory",
       want: ["expected a regular file, got a directory"],
     },
     {
-      name: "a path outside --module-dir",
+      name: "is outside --module-dir",
       file: "../secret.wasm",
       want: ["--module-dir"],
     },
-    { name: "a device", file: "/dev/zero", want: ["--module-dir"] },
-    { name: "an empty path", file: "", want: ["path"] },
-    { name: "a NUL in the path", file: "a\0b", want: ["NUL"] },
-  ])("refuses $name", async ({ file, want }) => {
+    { name: "is a device", file: "/dev/zero", want: ["--module-dir"] },
+    { name: "is empty", file: "", want: ["path"] },
+    { name: "contains a NUL", file: "a\0b", want: ["NUL"] },
+  ])("refuses a module path that $name", async ({ file, want }) => {
     const message = await fatalOf(requestFor(file));
 
     for (const part of want) expect(message).toContain(part);
@@ -166,99 +166,161 @@ describe("integration/server/bad-input", () => {
 
   const guests = [
     {
+      name: "exports nothing",
       guest: "shape/no-exports",
       want: /export wasmfn_run: expected .*no such/,
     },
-    { guest: "shape/no-memory", want: /export memory: expected .*no such/ },
     {
+      name: "exports no memory",
+      guest: "shape/no-memory",
+      want: /export memory: expected .*no such/,
+    },
+    {
+      name: "exports wasmfn_run with the wrong signature",
       guest: "shape/run-signature",
       want: /expected .*\(i32, i32\) -> i64.*got .*\(i32\) -> i32/,
     },
     {
+      name: "exports wasmfn_run as a global",
       guest: "shape/run-is-global",
       want: /wasmfn_run: expected .*got a global/,
     },
-    { guest: "shape/import-env", want: /unknown import env\.do_evil/ },
-    { guest: "shape/memory64", want: /memory64/ },
     {
+      name: "imports an unknown function",
+      guest: "shape/import-env",
+      want: /unknown import env\.do_evil/,
+    },
+    { name: "uses a 64-bit memory", guest: "shape/memory64", want: /memory64/ },
+    {
+      name: "exports run inside an interface",
       guest: "v2/run-inside-interface",
       want: /expected run: .*got .*example:other/,
     },
-    { guest: "v2/import-unknown", want: /unknown import evil:host/ },
-    { guest: "hostile/memory-too-large", want: /--module-memory-limit/ },
     {
+      name: "imports an unknown interface",
+      guest: "v2/import-unknown",
+      want: /unknown import evil:host/,
+    },
+    {
+      name: "declares more memory than --module-memory-limit",
+      guest: "hostile/memory-too-large",
+      want: /--module-memory-limit/,
+    },
+    {
+      name: "returns an out-of-bounds response",
       guest: "hostile/response-outside",
       want: /returned 16 bytes at .*expected .*memory/,
     },
-    { guest: "hostile/response-garbage", want: /not a RunFunctionResponse/ },
     {
+      name: "returns invalid protobuf",
+      guest: "hostile/response-garbage",
+      want: /not a RunFunctionResponse/,
+    },
+    {
+      name: "returns a message that is not UTF-8",
       guest: "hostile/response-bad-utf8",
       want: /not a RunFunctionResponse.*UTF-8/,
     },
-    { guest: "hostile/unreachable", want: /unreachable/ },
-    { guest: "hostile/stack-overflow", want: /call stack exhausted/ },
-    { guest: "hostile/loop-run", want: /limits\.timeout.*1000 ms/ },
-    { guest: "hostile/loop-start", want: /limits\.timeout/ },
-    { guest: "wasi/poll-hour", want: /limits\.timeout/ },
     {
+      name: "executes unreachable",
+      guest: "hostile/unreachable",
+      want: /unreachable/,
+    },
+    {
+      name: "overflows its stack",
+      guest: "hostile/stack-overflow",
+      want: /call stack exhausted/,
+    },
+    {
+      name: "loops in wasmfn_run",
+      guest: "hostile/loop-run",
+      want: /limits\.timeout.*1000 ms/,
+    },
+    {
+      name: "loops in its start function",
+      guest: "hostile/loop-start",
+      want: /limits\.timeout/,
+    },
+    {
+      name: "sleeps for an hour",
+      guest: "wasi/poll-hour",
+      want: /limits\.timeout/,
+    },
+    {
+      name: "returns an error",
       guest: "v2/error",
       want: /failed: run returned an error: no greeting in config$/,
     },
-    { guest: "wasi/exit-0", want: /exited with status 0/ },
+    {
+      name: "exits with 0",
+      guest: "wasi/exit-0",
+      want: /exited with status 0/,
+    },
   ];
-  it.each(guests)("returns a fatal result for $guest", async (row) => {
-    await writeModule("module.wasm", await guest(row.guest));
-
-    const message = await fatalOf(requestFor("module.wasm", { timeout: "1s" }));
-
-    expect(message).toContain("module Path module.wasm");
-    expect(message).toMatch(row.want);
-  });
-
-  it.each(["v1/abort", "v2/error"])(
-    "withholds the error text of %s when the request has connection details",
-    async (name) => {
-      await writeModule("module.wasm", await guest(name));
-      const request = create(RunFunctionRequestSchema, {
-        meta: { tag: "c0ffee" },
-        input: inputFor("module.wasm"),
-        observed: {
-          resources: {
-            db: { connectionDetails: { password: Buffer.from("hunter2") } },
-          },
-        },
-      });
+  it.each(guests)(
+    "returns a fatal result for a guest that $name",
+    async (row) => {
+      await writeModule("module.wasm", await guest(row.guest));
 
       const message = await fatalOf(
-        toBinary(RunFunctionRequestSchema, request),
+        requestFor("module.wasm", { timeout: "1s" }),
       );
 
-      expect(message).toMatch(
-        /failed: (the module called abort|run returned an error); .* runtime's log$/,
-      );
+      expect(message).toContain("module Path module.wasm");
+      expect(message).toMatch(row.want);
     },
   );
 
   it.each([
+    ["v1/abort", "the abort message of a module"],
+    ["v2/error", "the error text of a component"],
+  ])("withholds $1 when the request has connection details", async (name) => {
+    await writeModule("module.wasm", await guest(name));
+    const request = create(RunFunctionRequestSchema, {
+      meta: { tag: "c0ffee" },
+      input: inputFor("module.wasm"),
+      observed: {
+        resources: {
+          db: { connectionDetails: { password: Buffer.from("hunter2") } },
+        },
+      },
+    });
+
+    const message = await fatalOf(toBinary(RunFunctionRequestSchema, request));
+
+    expect(message).toMatch(
+      /failed: (the module called abort|run returned an error); .* runtime's log$/,
+    );
+  });
+
+  it.each([
     {
-      name: "garbage",
+      name: "a module file of arbitrary bytes",
       make: () => Buffer.alloc(512, "\xf7\x03\x91"),
       want: /expected a WebAssembly module or component, got 512 bytes/,
     },
     {
-      name: "an HTML page",
+      name: "a module file that is an HTML page",
       make: htmlPage,
       want: /expected a WebAssembly module.*HTML/,
     },
     {
-      name: "8 zero bytes",
+      name: "a module file of 8 zero bytes",
       make: () => Buffer.alloc(8),
       want: /expected a WebAssembly module/,
     },
-    { name: "native code", make: precompiledFile, want: /precompiled/ },
-    { name: "an empty file", make: () => Buffer.alloc(0), want: /empty/ },
     {
-      name: "a truncated file",
+      name: "a module file of native code",
+      make: precompiledFile,
+      want: /precompiled/,
+    },
+    {
+      name: "an empty module file",
+      make: () => Buffer.alloc(0),
+      want: /empty/,
+    },
+    {
+      name: "a truncated module file",
       make: async () => (await guest("v1/echo")).subarray(0, 60),
       want: /not a valid WebAssembly module|ends before/,
     },
@@ -272,7 +334,7 @@ describe("integration/server/bad-input", () => {
   });
 
   it.each([
-    { name: "no Input", input: undefined, want: /no input/ },
+    { name: "a request without an Input", input: undefined, want: /no input/ },
     {
       name: "an empty Input",
       input: {},

@@ -282,10 +282,22 @@ describe("the response cache", () => {
   });
 
   it.each([
-    ["fatal", () => moduleOf({ results: [{ severity: Severity.FATAL }] })],
-    ["zero-ttl", () => moduleOf({ meta: { ttl: { seconds: 0n } } })],
-    ["zero-ttl", () => moduleOf({ meta: { tag: "no TTL" } })],
-    ["failed", () => guest("v1/abort")],
+    [
+      "fatal",
+      () => moduleOf({ results: [{ severity: Severity.FATAL }] }),
+      "returns a fatal result",
+    ],
+    [
+      "zero-ttl",
+      () => moduleOf({ meta: { ttl: { seconds: 0n } } }),
+      "sets a TTL of 0",
+    ],
+    [
+      "zero-ttl",
+      () => moduleOf({ meta: { tag: "no TTL" } }),
+      "sets meta without a TTL",
+    ],
+    ["failed", () => guest("v1/abort"), "aborts"],
     [
       "failed",
       () =>
@@ -293,10 +305,15 @@ describe("the response cache", () => {
           meta: { ttl: { seconds: 60n } },
           results: Array(100_001).fill({}),
         }),
+      "returns too many results",
     ],
-    ["egress", () => moduleOf({}, "http://127.0.0.1:1/not-granted")],
+    [
+      "egress",
+      () => moduleOf({}, "http://127.0.0.1:1/not-granted"),
+      "attempts an HTTP request",
+    ],
   ])(
-    "does not cache a response, and reports the reason %s",
+    "caches nothing and reports the reason `%s` when the module $2",
     async (reason, module) => {
       const { call, metric } = await start(module());
 

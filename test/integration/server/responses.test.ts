@@ -139,24 +139,27 @@ describe("integration/server/responses", () => {
   );
 
   it.each([
-    { name: "no required resources", carried: {}, wantSeconds: 0n },
+    { ttl: "0 s", name: "no required resources", carried: {}, wantSeconds: 0n },
     {
+      ttl: "0 s",
       name: "a different required resource",
       carried: { other: {} },
       wantSeconds: 0n,
     },
     {
+      ttl: "60 s",
       name: "an empty result for the required resource",
       carried: { config: {} },
       wantSeconds: 60n,
     },
     {
+      ttl: "60 s",
       name: "the required resource",
       carried: { config: { items: [{ resource: { kind: "ConfigMap" } }] } },
       wantSeconds: 60n,
     },
   ])(
-    "sets the TTL to $wantSeconds s when a module requires a resource and the request has $name",
+    "sets the TTL to $ttl when a module requires a resource and the request has $name",
     async ({ carried, wantSeconds }) => {
       await writeFile(
         join(dir, "modules", "requirements.wasm"),
