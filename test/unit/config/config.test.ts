@@ -480,11 +480,13 @@ describe("config", () => {
   const envOf = (name: string): string =>
     flags.find((flag) => flag.name === name)?.env ?? "";
 
-  it.each(rows)("reads --$flag $text as $want", ({ flag, text, key, want }) => {
-    expect(compileConfig([`--${flag}`, text], {})[key]).toEqual(want);
-    expect(compileConfig([`--${flag}=${text}`], {})[key]).toEqual(want);
-    expect(compileConfig([], { [envOf(flag)]: text })[key]).toEqual(want);
-  });
+  for (const { flag, text, key, want } of rows) {
+    it(`reads --${flag}=${text} from the command line and the environment`, () => {
+      expect(compileConfig([`--${flag}`, text], {})[key]).toEqual(want);
+      expect(compileConfig([`--${flag}=${text}`], {})[key]).toEqual(want);
+      expect(compileConfig([], { [envOf(flag)]: text })[key]).toEqual(want);
+    });
+  }
 
   it("disables an HTTP endpoint for an empty flag, but not for an empty environment variable", () => {
     const none = compileConfig(
@@ -512,46 +514,51 @@ describe("config", () => {
     { flag: "metrics-by-module", key: "metricsByModule" },
   ] as const;
 
-  it.each(booleanFlags)("reads the boolean flag --$flag", ({ flag, key }) => {
-    const env = envOf(flag);
+  for (const { flag, key } of booleanFlags) {
+    it(`reads the boolean flag --${flag}`, () => {
+      const env = envOf(flag);
 
-    expect(compileConfig([`--${flag}`], {})[key]).toBe(true);
-    for (const text of ["true", "1", "T"]) {
-      expect(compileConfig([], { [env]: text })[key]).toBe(true);
-      expect(compileConfig([`--no-${flag}`], { [env]: text })[key]).toBe(false);
-    }
-    for (const text of ["false", "0", "F"]) {
-      expect(compileConfig([], { [env]: text })[key]).toBe(false);
-      expect(compileConfig([`--${flag}`], { [env]: text })[key]).toBe(true);
-    }
-  });
+      expect(compileConfig([`--${flag}`], {})[key]).toBe(true);
+      for (const text of ["true", "1", "T"]) {
+        expect(compileConfig([], { [env]: text })[key]).toBe(true);
+        expect(compileConfig([`--no-${flag}`], { [env]: text })[key]).toBe(
+          false,
+        );
+      }
+      for (const text of ["false", "0", "F"]) {
+        expect(compileConfig([], { [env]: text })[key]).toBe(false);
+        expect(compileConfig([`--${flag}`], { [env]: text })[key]).toBe(true);
+      }
+    });
+  }
 
   const booleans = [
     ...["1", "t", "T", "true", "TRUE", "True"].map((text) => [text, true]),
     ...["0", "f", "F", "false", "FALSE", "False"].map((text) => [text, false]),
   ] as [string, boolean][];
 
-  it.each(booleanFlags)("reads --$flag=true and =false, as in Go", (row) => {
-    const { flag, key } = row;
-    for (const [text, want] of booleans) {
-      const argv = [`--${flag}=${text}`];
+  for (const { flag, key } of booleanFlags) {
+    it(`reads --${flag}=true and =false, as in Go`, () => {
+      for (const [text, want] of booleans) {
+        const argv = [`--${flag}=${text}`];
 
-      expect(compileConfig(argv, {})[key], text).toBe(want);
-      expect(compileConfig(argv, { [envOf(flag)]: String(!want) })[key]).toBe(
-        want,
-      );
-    }
-    for (const text of ["maybe", "", "yes", "true=1", "FaLSE"]) {
-      const compile = () => compileConfig([`--${flag}=${text}`], {});
+        expect(compileConfig(argv, {})[key], text).toBe(want);
+        expect(compileConfig(argv, { [envOf(flag)]: String(!want) })[key]).toBe(
+          want,
+        );
+      }
+      for (const text of ["maybe", "", "yes", "true=1", "FaLSE"]) {
+        const compile = () => compileConfig([`--${flag}=${text}`], {});
 
-      expect(compile).toThrow(ConfigError);
-      expect(compile).toThrow(
-        `--${flag}: expected true or false, got "${text}"`,
-      );
-    }
-  });
+        expect(compile).toThrow(ConfigError);
+        expect(compile).toThrow(
+          `--${flag}: expected true or false, got "${text}"`,
+        );
+      }
+    });
+  }
 
-  it.each([
+  for (const { argv, want } of [
     { argv: ["--debug", "--debug=false"], want: false },
     { argv: ["--debug=false", "--debug"], want: true },
     { argv: ["--no-debug", "--debug=true"], want: true },
@@ -560,21 +567,22 @@ describe("config", () => {
     { argv: ["--no-debug", "--debug"], want: true },
     { argv: ["-d", "-d=false"], want: false },
     { argv: ["-d=1"], want: true },
-  ])("uses the last occurrence of a boolean flag: $argv", ({ argv, want }) => {
-    expect(compileConfig(argv, {}).debug).toBe(want);
-  });
+  ]) {
+    it(`uses the last boolean flag in "${argv.join(" ")}"`, () => {
+      expect(compileConfig(argv, {}).debug).toBe(want);
+    });
+  }
 
-  it.each(booleanFlags)(
-    "does not take the next argument as the value of --$flag",
-    (row) => {
+  for (const row of booleanFlags) {
+    it(`does not take the next argument as the value of --${row.flag}`, () => {
       for (const argv of [
         [`--${row.flag}`, "false"],
         [`--no-${row.flag}`, "true"],
       ]) {
         expect(() => compileConfig(argv, {})).toThrow("too many arguments");
       }
-    },
-  );
+    });
+  }
 
   it("does not rewrite arguments after --", () => {
     const command = addFlags(new Command().argument("<files...>"));
@@ -585,16 +593,15 @@ describe("config", () => {
     expect(command.opts()).toEqual({ debug: false });
   });
 
-  it.each(booleanFlags)(
-    "treats an empty environment variable for --$flag as unset",
-    (row) => {
+  for (const row of booleanFlags) {
+    it(`treats an empty environment variable for --${row.flag} as unset`, () => {
       const env = { [envOf(row.flag)]: "" };
 
       expect(compileConfig([], env)[row.key]).toBe(
         compileConfig([], {})[row.key],
       );
-    },
-  );
+    });
+  }
 
   it.each([
     {
@@ -651,7 +658,7 @@ describe("config", () => {
     ).toBe("/tls");
   });
 
-  it.each([
+  for (const { argv, want } of [
     {
       argv: ["--address", "9443"],
       want: `--address: expected host:port, [ipv6]:port or :port with a port up to 65535, got "9443"`,
@@ -779,12 +786,14 @@ describe("config", () => {
     { argv: ["--inscure"], want: "unknown option '--inscure'" },
     { argv: ["--ttl"], want: "option '--ttl <duration>' argument missing" },
     { argv: ["extra"], want: "too many arguments" },
-  ])("refuses $argv", ({ argv, want }) => {
-    const compile = () => compileConfig(argv, {});
+  ]) {
+    it(`refuses the arguments ${JSON.stringify(argv.join(" "))}`, () => {
+      const compile = () => compileConfig(argv, {});
 
-    expect(compile).toThrow(ConfigError);
-    expect(compile).toThrow(want);
-  });
+      expect(compile).toThrow(ConfigError);
+      expect(compile).toThrow(want);
+    });
+  }
 
   it.each([
     {

@@ -53,11 +53,11 @@ function prefix(cidr: string): AddressPrefix {
 }
 
 describe("egress/addresses", () => {
-  it.each(blocked)("blocks %s by default", (address) => {
+  it.each(blocked)("blocks %j by default", (address) => {
     expect(createAddressFilter(NO_RULES)(address).isAllowed).toBe(false);
   });
 
-  it.each(allowed)("allows %s by default", (address) => {
+  it.each(allowed)("allows %j by default", (address) => {
     expect(createAddressFilter(NO_RULES)(address)).toEqual({
       isAllowed: true,
       decidedBy: null,

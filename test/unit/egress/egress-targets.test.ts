@@ -40,11 +40,11 @@ const records = [
 ] as const;
 
 const invalidUrls = [
-  ["backslash", "http://api.example.com\\@evil.test/", "a backslash"],
-  ["user", "http://api.example.com@evil.test/", "a user or a password"],
-  ["password", "http://:hunter2@api.example.com/", "a user or a password"],
+  ["a backslash", "http://api.example.com\\@evil.test/", "a backslash"],
+  ["a user name", "http://api.example.com@evil.test/", "a user or a password"],
+  ["a password", "http://:hunter2@api.example.com/", "a user or a password"],
   ["two trailing dots", "http://api.example.com../", "no rule for host"],
-  ["another scheme", "ftp://api.example.com/", 'got "ftp"'],
+  ["an unsupported scheme", "ftp://api.example.com/", 'got "ftp"'],
   ["no scheme", "api.example.com/v1", "not valid"],
   [
     "excessive length",
@@ -52,10 +52,22 @@ const invalidUrls = [
     "longer than",
   ],
   ["another host", "http://evil.test/", 'no rule for host "evil.test"'],
-  ["suffix", "http://api.example.com.evil.test/", "no rule for host"],
-  ["prefix", "http://xapi.example.com/", "no rule for host"],
+  [
+    "a suffix after the permitted host",
+    "http://api.example.com.evil.test/",
+    "no rule for host",
+  ],
+  [
+    "a prefix before the permitted host",
+    "http://xapi.example.com/",
+    "no rule for host",
+  ],
   ["another port", "http://api.example.com:81/", "admits http on port 81"],
-  ["another scheme", "https://api.example.com/", "admits https on port 443"],
+  [
+    "a scheme that no rule permits",
+    "https://api.example.com/",
+    "admits https on port 443",
+  ],
 ] as const;
 
 /** Paths that some servers normalize to a different path. */

@@ -18,29 +18,49 @@ describe("egress/failure summary", () => {
   ];
 
   it.each([
-    { url: `${MARK}://a/`, want: "expected a URL with http or https" },
-    { url: `http://${MARK}.example.org/`, want: "no rule for the host" },
     {
+      name: "an unsupported scheme",
+      url: `${MARK}://a/`,
+      want: "expected a URL with http or https",
+    },
+    {
+      name: "a host without a rule",
+      url: `http://${MARK}.example.org/`,
+      want: "no rule for the host",
+    },
+    {
+      name: "a refused port",
       url: `http://${HOST}:81/v1`,
       want: "scheme and port",
     },
     {
+      name: "a refused method and path",
       url: `http://${HOST}/${MARK}`,
       method: MARK,
       want: "method and path",
     },
-    { options: { names: { [HOST]: [[]] } }, want: "the host has no address" },
     {
+      name: "a host without an address",
+      options: { names: { [HOST]: [[]] } },
+      want: "the host has no address",
+    },
+    {
+      name: "a blocked address",
       options: { names: { [HOST]: [["10.0.0.1"]] } },
       want: "blocked for modules",
     },
     {
+      name: "a refused connection",
       options: { refusing: [ADDRESS] },
       want: "the host could not be reached (ECONNREFUSED)",
     },
-    { url: `https://${HOST}/`, want: "TLS with the host failed (ERR_SSL_" },
-    { want: "the host sent no valid response" },
-  ])("omits request data from the summary: $want", async (row) => {
+    {
+      name: "a TLS failure",
+      url: `https://${HOST}/`,
+      want: "TLS with the host failed (ERR_SSL_",
+    },
+    { name: "an invalid response", want: "the host sent no valid response" },
+  ])("omits request data from the summary of $name", async (row) => {
     const { url = `http://${HOST}/v1`, method = "GET", options, want } = row;
     const rig = await rigs.tcp((socket) => socket.end("not HTTP\r\n\r\n"), {
       rules,

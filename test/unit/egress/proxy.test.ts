@@ -129,28 +129,32 @@ describe("egress proxy: https", () => {
 
   it.each([
     {
+      name: "fails for an unknown hostname when the proxy does not resolve hostnames",
       resolvesNames: false,
       error: NOT_FOUND,
       want: "was not found (ENOTFOUND)",
     },
-    { resolvesNames: true, error: NOT_FOUND, want: "hello" },
     {
+      name: "tunnels to an unknown hostname when the proxy resolves hostnames",
+      resolvesNames: true,
+      error: NOT_FOUND,
+      want: "hello",
+    },
+    {
+      name: "fails on a DNS queue timeout even when the proxy resolves hostnames",
       resolvesNames: true,
       error: new EgressFailure("error", "the lookup queue timed out"),
       want: "queue timed out",
     },
-  ])(
-    "returns $want when the DNS lookup fails with $error.message and resolvesNames is $resolvesNames",
-    async ({ error, resolvesNames, want }) => {
-      const { proxy, rig } = await tunnelRig(hello, {
-        ...proxyOptions({ resolvesNames }),
-        lookupErrors: { "api.example.com": error },
-      });
+  ])("$name", async ({ error, resolvesNames, want }) => {
+    const { proxy, rig } = await tunnelRig(hello, {
+      ...proxyOptions({ resolvesNames }),
+      lookupErrors: { "api.example.com": error },
+    });
 
-      expect(textOf(await rig.send(API))).toContain(want);
-      expect(proxy.targets).toHaveLength(want === "hello" ? 1 : 0);
-    },
-  );
+    expect(textOf(await rig.send(API))).toContain(want);
+    expect(proxy.targets).toHaveLength(want === "hello" ? 1 : 0);
+  });
 
   it.each([
     [403, "(HTTP 403)"],
@@ -217,7 +221,7 @@ describe("egress proxy: http", () => {
     ["http://me:hunter2@proxy.corp:3128", `Basic ${btoa("me:hunter2")}`],
     ["http://proxy.corp:3128", undefined],
   ])(
-    "sends the absolute URL and only the operator's credentials (%#)",
+    "sends the absolute URL, and only the credentials in the proxy URL, to %s",
     async (url, want) => {
       const { received, rig } = await forwardRig(proxyOptions({ url }));
 

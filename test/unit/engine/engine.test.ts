@@ -457,31 +457,31 @@ describe("engine/engine run", () => {
 
   it.each([
     {
-      name: "total below the run's limit",
+      name: "below the run's limit",
       maxTotalRunMemoryBytes: 3 * MiB,
       boundBy: "--max-total-run-memory",
       want: 3 * MiB,
     },
     {
-      name: "total equals the run's limit",
+      name: "equal to the run's limit",
       maxTotalRunMemoryBytes: 4 * MiB,
       boundBy: "limits.memory",
       want: 4 * MiB,
     },
     {
-      name: "total above the run's limit",
+      name: "above the run's limit",
       maxTotalRunMemoryBytes: 5 * MiB,
       boundBy: "limits.memory",
       want: 4 * MiB,
     },
     {
-      name: "no total",
+      name: "unset",
       maxTotalRunMemoryBytes: 0,
       boundBy: "limits.memory",
       want: 4 * MiB,
     },
   ])(
-    "caps a run's memory at --max-total-run-memory and names the limit that applied: $name",
+    "caps a run's memory at $boundBy, and names it, when the total memory limit is $name",
     async ({ maxTotalRunMemoryBytes, boundBy, want }) => {
       const { engine, request, runs } = setUp({ maxTotalRunMemoryBytes });
       const lease = await engine.load(moduleFile(1), scope());

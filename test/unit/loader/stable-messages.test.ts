@@ -94,32 +94,33 @@ async function redirectTo(answer: ScriptedResponse): Promise<ScriptedResponse> {
 
 describe("loader: a failure has the same message on every call and replica", () => {
   describe.each([
-    { kind: "tag", path: "/manifests/" },
-    { kind: "expecting", path: "/manifests/" },
-    { kind: "digest", path: "/manifests/" },
-    { kind: "digest", path: "/blobs/" },
-    { kind: "url", path: "/m.wasm" },
-  ] as const)(
-    "for source kind $kind, when requests to $path fail",
-    ({ kind, path }) => {
-      it.each(Object.entries(FAILURES))(
-        "keeps the same message when the server responds with %s",
-        async (_name, respond) => {
-          const source = publish()[kind];
-          let id = "1";
-          registry.intercept((request) =>
-            request.path.includes(path) ? respond(id) : "pass",
-          );
-
-          const first = await failureOf(pull(newReplica(), source));
-          id = "234";
-          const second = await failureOf(pull(newReplica(), source));
-
-          expect(second.message).toBe(first.message);
-        },
-      );
+    { name: "the manifest of a tag", kind: "tag", path: "/manifests/" },
+    {
+      name: "the manifest of a tag with expectedDigest",
+      kind: "expecting",
+      path: "/manifests/",
     },
-  );
+    { name: "a pinned manifest", kind: "digest", path: "/manifests/" },
+    { name: "a layer of a pinned image", kind: "digest", path: "/blobs/" },
+    { name: "a module from a URL", kind: "url", path: "/m.wasm" },
+  ] as const)("when fetching $name", ({ kind, path }) => {
+    it.each(Object.entries(FAILURES))(
+      "keeps the same message when the server responds with %s",
+      async (_name, respond) => {
+        const source = publish()[kind];
+        let id = "1";
+        registry.intercept((request) =>
+          request.path.includes(path) ? respond(id) : "pass",
+        );
+
+        const first = await failureOf(pull(newReplica(), source));
+        id = "234";
+        const second = await failureOf(pull(newReplica(), source));
+
+        expect(second.message).toBe(first.message);
+      },
+    );
+  });
 
   it("puts the token server's request ID in the error detail, not the message", async () => {
     const { tag } = publish();

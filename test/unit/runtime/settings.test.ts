@@ -292,7 +292,7 @@ describe("runtime/settings error messages", () => {
   ];
 
   it.each(flagsAndCalls)(
-    "name $variable only when $value came from the environment instead of $flag",
+    "the error for $flag names $variable only if the invalid value $value came from the environment",
     ({ call, flag, reason, value, variable }) => {
       const other = { [variable]: "overridden" };
 

@@ -44,7 +44,7 @@ describe.each([
     await run(...args);
 
   it.each([{}, { fsync: "none" as const }, { exclusive: true }])(
-    "creates a private file and leaves no temporary file with %j",
+    "creates a private file and leaves no temporary file with the options %j",
     async (options) => {
       await write(target, "new", options);
 

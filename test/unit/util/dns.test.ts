@@ -70,7 +70,7 @@ describe("util/dns with the process-wide queues and the default thread pool", ()
 });
 
 describe("util/dns createDnsQueues", () => {
-  it.each([
+  for (const { size, want } of [
     { size: undefined, want: 1 },
     { size: "", want: 1 },
     { size: "many", want: 1 },
@@ -79,9 +79,8 @@ describe("util/dns createDnsQueues", () => {
     { size: "7", want: 2 },
     { size: "8", want: 2 },
     { size: "16", want: 4 },
-  ])(
-    "runs $want module lookups concurrently with UV_THREADPOOL_SIZE=$size",
-    async ({ size, want }) => {
+  ]) {
+    it(`limits concurrent module lookups to ${want} when UV_THREADPOOL_SIZE is ${size === undefined ? "unset" : `"${size}"`}`, async () => {
       const { module } = createDnsQueues(size);
       const hang = vi.fn(() => new Promise(() => undefined));
 
@@ -89,6 +88,6 @@ describe("util/dns createDnsQueues", () => {
       await flush();
 
       expect(hang).toHaveBeenCalledTimes(want);
-    },
-  );
+    });
+  }
 });

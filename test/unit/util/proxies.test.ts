@@ -4,7 +4,7 @@ import { readProxies } from "../../../src/util/proxies.js";
 const HTTPS_PROXY = "http://proxy.test:3128";
 
 describe("util/proxies", () => {
-  it.each([
+  for (const { noProxy, url, isProxied } of [
     { noProxy: "", url: "https://example.com/", isProxied: true },
     { noProxy: "", url: "https://localhost/", isProxied: false },
     { noProxy: "", url: "https://127.0.0.1:8443/", isProxied: false },
@@ -67,16 +67,15 @@ describe("util/proxies", () => {
     { noProxy: "[fd12::1]:443", url: "https://[fd12::1]/", isProxied: false },
     { noProxy: "[fd12::1]:80", url: "https://[fd12::1]/", isProxied: true },
     { noProxy: ",:443,.,", url: "https://example.com/", isProxied: true },
-  ])(
-    "selects the proxy or a direct connection for $url with NO_PROXY=$noProxy (proxied: $isProxied)",
-    ({ noProxy, url, isProxied }) => {
+  ]) {
+    it(`${isProxied ? "uses" : "bypasses"} the proxy for ${url} with NO_PROXY="${noProxy}"`, () => {
       const proxies = readProxies({ HTTPS_PROXY, NO_PROXY: noProxy });
 
       expect(proxies.routeTo(new URL(url)).kind).toBe(
         isProxied ? "proxy" : "direct",
       );
-    },
-  );
+    });
+  }
 
   it("selects the variable by URL scheme, and falls back to lower-case names", () => {
     const upper = readProxies({ HTTPS_PROXY, https_proxy: "http://other" });

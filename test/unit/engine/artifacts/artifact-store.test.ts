@@ -89,13 +89,12 @@ describe("engine/artifacts/artifact-store opening", () => {
     expect(modeOf(dirname(directory))).toBe(0o700);
   });
 
-  it.each([
+  for (const { mode, at } of [
     { mode: 0o701, at: () => directory },
     { mode: 0o750, at: () => directory },
     { mode: 0o770, at: () => dirname(directory) },
-  ])(
-    "with --trust-cache-dir, refuses a directory with mode $mode",
-    ({ mode, at }) => {
+  ]) {
+    it(`with --trust-cache-dir, refuses a directory with mode 0${mode.toString(8)}`, () => {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
       chmodSync(at(), mode);
 
@@ -107,8 +106,8 @@ describe("engine/artifacts/artifact-store opening", () => {
           `of this process's user with mode 0700, got mode 0${mode.toString(8)}, which --trust-cache-dir forbids`,
       );
       expect(modeOf(at())).toBe(mode);
-    },
-  );
+    });
+  }
 
   it("with --trust-cache-dir, accepts a directory that the kubelet made accessible to fsGroup and resets its mode", () => {
     mkdirSync(directory, { recursive: true, mode: 0o700 });
@@ -187,24 +186,32 @@ describe("engine/artifacts/artifact-store opening", () => {
 
 describe("engine/artifacts/artifact-store whyUntrusted", () => {
   it.each([
-    { name: "is private to its owner", mode: 0o700, want: null },
-    { name: "others can read", mode: 0o755, want: null },
     {
-      name: "the kubelet made accessible to fsGroup",
+      name: "trusts a directory that is private to its owner",
+      mode: 0o700,
+      want: null,
+    },
+    {
+      name: "trusts a directory that others can read",
+      mode: 0o755,
+      want: null,
+    },
+    {
+      name: "trusts a directory that the kubelet made accessible to fsGroup",
       mode: 0o2775,
       want: null,
     },
     {
-      name: "is world-writable",
+      name: "does not trust a world-writable directory",
       mode: 0o2777,
       want: "every user can write to it",
     },
     {
-      name: "is group-writable",
+      name: "does not trust a group-writable directory",
       mode: 0o770,
       want: /^its group can write to it \(\d+\)$/,
     },
-  ])("decides whether to trust a directory that $name", ({ mode, want }) => {
+  ])("$name", ({ mode, want }) => {
     mkdirSync(cacheDir, { recursive: true });
     chmodSync(cacheDir, mode);
 

@@ -250,12 +250,12 @@ describe.each([
 ])("engine/compile/compiler-process $what of a changed file", ({ task }) => {
   it.each([
     {
-      name: "different digest",
+      name: "digest",
       change: { digest: `sha256:${"0".repeat(64)}` },
     },
-    { name: "different size", change: { sizeBytes: 7 } },
+    { name: "size", change: { sizeBytes: 7 } },
   ] satisfies { name: string; change: Partial<CompilerJob> }[])(
-    "reports a changed file when the file does not match the job: $name",
+    "reports a changed file when its $name differs from the job's",
     async ({ change }) => {
       const job = await jobOn("(module)", { task: task(), ...change });
 

@@ -48,6 +48,8 @@ import {
 } from "../fixtures.js";
 
 const TEN_MINUTES_MS = 600_000;
+const RUNTIME_FAILED =
+  "load-failed: module Path m1.wasm cannot be loaded: the runtime failed, see its log";
 const m1 = moduleFile(1);
 const isCore: CompilerOutcome = { kind: "done", moduleKind: "core" };
 const CI = `sha256:${"c".repeat(64)}`;
@@ -245,7 +247,7 @@ describe("engine/load/compiled-modules tiers", () => {
   });
 
   it.each(["stale", "unmappable", "io", "internal"])(
-    "recompiles and logs the reason when the cached artifact fails to load: %s",
+    "recompiles and logs the reason when the cached artifact fails to load with the code %j",
     async (code) => {
       const parts = setUp();
       parts.sealed.set(`/cache/${m1.digest}`, "core");
@@ -428,7 +430,7 @@ describe("engine/load/compiled-modules metrics", () => {
   });
 
   it.each(["stale", "unmappable", "io", "internal"])(
-    "counts an unusable artifact as stale: %s",
+    "counts an artifact as stale when it fails to load with the code %j",
     async (code) => {
       const parts = setUp();
       parts.load.mockRejectedValueOnce(new Error(`[${code}] bad artifact`));
@@ -631,7 +633,7 @@ const transient = [
     name: "the compiler throws an unexpected error",
     arrange: ({ check }: Parts) =>
       check.mockRejectedValueOnce(new Error("it broke")),
-    want: "load-failed: module Path m1.wasm cannot be loaded: the runtime failed, see its log",
+    want: RUNTIME_FAILED,
   },
   {
     name: "the file changed before the compile",
@@ -686,7 +688,7 @@ const transient = [
         throw new Error("EIO: i/o error, open '/tmp/artifact-x7Gq2'");
       });
     },
-    want: "load-failed: module Path m1.wasm cannot be loaded: the runtime failed, see its log",
+    want: RUNTIME_FAILED,
   },
   {
     name: "the fresh artifact does not verify",
@@ -951,7 +953,7 @@ describe("engine/load/compiled-modules fallback directory", () => {
   });
 
   it.each(["refused", "exhausted", "changed", "io", "unavailable"] as const)(
-    "does not fall back when the compile fails for another reason: %s",
+    "does not use the fallback directory when the compile fails as %j",
     async (kind) => {
       const parts = setUp();
       parts.compile.mockResolvedValueOnce({ kind, text: "bad" });
@@ -1110,18 +1112,27 @@ describe("engine/load/compiled-modules precompiled code", () => {
   });
 
   it.each([
-    [{ kind: "none", reason: "r" } as const, "compiled"],
-    [{ kind: "refused", reason: "r" } as const, "refused"],
     [
+      "there is no precompiled code",
+      "compiled",
+      { kind: "none", reason: "r" } as const,
+    ],
+    [
+      "the precompiled code is refused",
+      "refused",
+      { kind: "refused", reason: "r" } as const,
+    ],
+    [
+      "writing the precompiled code fails",
+      "refused",
       {
         ...{ kind: "found", snapshot: null },
         plain: { ...code, writeTo: () => Promise.reject(new Error("gone")) },
       } as const,
-      "refused",
     ],
   ])(
-    "compiles locally when the search for precompiled code returns %s, and records the outcome %s",
-    async (search, as) => {
+    "compiles locally when %s, and records the outcome %j",
+    async (_name, as, search) => {
       const parts = setUp(0, { trustsCi: true });
 
       await parts.loader.load(

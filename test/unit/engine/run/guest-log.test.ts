@@ -124,31 +124,31 @@ describe("engine/run/guest-log crashText", () => {
   const longPath = `registry/src/${"x".repeat(160)}/lib.rs`;
 
   it.each([
-    { name: "nothing", stderr: "", want: "" },
+    { name: "no output", stderr: "", want: "" },
     {
-      name: "C",
+      name: "a C assertion failure",
       stderr: "Assertion failed: n > 0 (greeter.c: greet: 12)\nbye",
       want: "Assertion failed: n > 0 (greeter.c: greet: 12)",
     },
     {
-      name: "Go, after other log lines",
+      name: "a Go panic after other log lines",
       stderr:
         "2026/12/22 12:40:07 INFO greeting\npanic: assignment to entry in nil map\ngoroutine 1 [running]:\nmain.run()\n\t/src/main.go:12 +0x1f",
       want: "panic: assignment to entry in nil map",
     },
     {
-      name: "Rust",
+      name: "a Rust panic",
       stderr:
         "thread 'main' panicked at src/lib.rs:1:2:\ncalled `Option::unwrap()` on a `None` value\nnote: run with `RUST_BACKTRACE=1`",
       want: "thread 'main' panicked at src/lib.rs:1:2: called `Option::unwrap()` on a `None` value",
     },
     {
-      name: "Rust, with a source path that is too long to include",
+      name: "a Rust panic with a source path that is too long to include",
       stderr: `thread '<unnamed>' panicked at ${longPath}:1:2:\nno region in the composite resource`,
       want: "no region in the composite resource",
     },
     {
-      name: "Python",
+      name: "a Python traceback",
       stderr:
         'Traceback (most recent call last):\n  File "app.py", line 9, in run\n    region = spec["region"]\nKeyError: \'region\'',
       want: "Traceback (most recent call last): KeyError: 'region'",
@@ -163,7 +163,7 @@ describe("engine/run/guest-log crashText", () => {
       stderr: "😀".repeat(300),
       want: `${"😀".repeat(199)}…`,
     },
-  ])("extracts the crash summary from stderr: $name", ({ stderr, want }) => {
+  ])("summarizes stderr that has $name", ({ stderr, want }) => {
     const lines = stderr.split("\n").map((message) => ({
       source: "stderr" as const,
       message,

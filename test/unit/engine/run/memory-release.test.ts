@@ -9,11 +9,27 @@ describe("engine/run/memory-release", () => {
   afterEach(() => vi.useRealTimers());
 
   it.each([
-    { name: "many small runs", peaksMiB: Array<number>(100).fill(2), want: 0 },
-    { name: "one download", peaksMiB: [5], want: 0 },
-    { name: "two downloads", peaksMiB: [5, 5], want: 1 },
-    { name: "many large runs", peaksMiB: [20, 20, 20], want: 1 },
-  ])("releases memory $want times after $name", ({ peaksMiB, want }) => {
+    {
+      name: "does not release memory after many small runs",
+      peaksMiB: Array<number>(100).fill(2),
+      want: 0,
+    },
+    {
+      name: "does not release memory after one 5 MiB run",
+      peaksMiB: [5],
+      want: 0,
+    },
+    {
+      name: "releases memory once after two 5 MiB runs",
+      peaksMiB: [5, 5],
+      want: 1,
+    },
+    {
+      name: "releases memory once after several large runs",
+      peaksMiB: [20, 20, 20],
+      want: 1,
+    },
+  ])("$name", ({ peaksMiB, want }) => {
     const release = vi.fn();
     const memory = createMemoryRelease(release);
 

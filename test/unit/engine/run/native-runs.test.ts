@@ -151,15 +151,15 @@ describe("engine/run/native-runs done", () => {
   });
 
   it.each([
-    { name: "", handler: () => undefined },
+    { name: "returns normally", handler: () => undefined },
     {
-      name: ", even if onError throws too",
+      name: "throws too",
       handler: () => {
         throw new Error("the log is broken");
       },
     },
   ])(
-    "catches an error thrown by a run's callback$name",
+    "catches an error thrown by a run's callback when onError $name",
     async ({ handler }) => {
       const { native, onError, runs, start } = setUp();
       onError.mockImplementation(handler);

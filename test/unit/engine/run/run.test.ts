@@ -136,10 +136,10 @@ describe("engine/run/run", () => {
   });
 
   it.each([
-    { name: "a report", report: reportOf() },
-    { name: "nothing", report: null },
+    { name: "a report without a failure", report: reportOf() },
+    { name: "no report", report: null },
   ])(
-    "returns an empty response when the addon passes $name, with neither a response nor a failure",
+    "returns an empty response when the addon passes no response and $name",
     async ({ report }) => {
       const parts = setUp();
 
@@ -151,12 +151,12 @@ describe("engine/run/run", () => {
   );
 
   it.each([
-    { name: "none", within: () => scope(), want: Infinity },
-    { name: "in the future", within: () => scope(250), want: 250 },
-    { name: "just passed", within: () => scope(-250), want: 0 },
-    { name: "long past", within: () => scope(-1e12), want: 0 },
+    { name: "is not set", within: () => scope(), want: Infinity },
+    { name: "is in the future", within: () => scope(250), want: 250 },
+    { name: "has just passed", within: () => scope(-250), want: 0 },
+    { name: "is long past", within: () => scope(-1e12), want: 0 },
   ])(
-    "passes the time until the caller's deadline to the addon: $name",
+    "passes the remaining time to the addon when the caller's deadline $name",
     async ({ within, want }) => {
       const parts = setUp(within());
 
@@ -217,34 +217,62 @@ describe("engine/run/run failures", () => {
     expect(parts.onEnded).toHaveBeenCalledTimes(1);
   });
 
-  it.each<{ kind: RunFailure["kind"]; hasSecrets: boolean; want: string }>([
-    { kind: "trap", hasSecrets: false, want: "; stderr: panic: boom" },
-    { kind: "exit", hasSecrets: false, want: "; stderr: panic: boom" },
-    { kind: "memory", hasSecrets: false, want: "; stderr: panic: boom" },
+  it.each<{
+    name: string;
+    kind: RunFailure["kind"];
+    hasSecrets: boolean;
+    want: string;
+  }>([
     {
+      name: "appends stderr to the error after a trap",
+      kind: "trap",
+      hasSecrets: false,
+      want: "; stderr: panic: boom",
+    },
+    {
+      name: "appends stderr to the error after an exit",
+      kind: "exit",
+      hasSecrets: false,
+      want: "; stderr: panic: boom",
+    },
+    {
+      name: "appends stderr to the error after running out of memory",
+      kind: "memory",
+      hasSecrets: false,
+      want: "; stderr: panic: boom",
+    },
+    {
+      name: "refers to the log instead of appending stderr when a module with secrets traps",
       kind: "trap",
       hasSecrets: true,
       want: "; its output is in the runtime's log",
     },
-    { kind: "guest", hasSecrets: false, want: "" },
-    { kind: "timeout", hasSecrets: false, want: "" },
-  ])(
-    "appends crash text only when a module without secrets crashes: $kind, hasSecrets $hasSecrets",
-    async ({ kind, hasSecrets, want }) => {
-      const [withoutStderr, withStderr] = await Promise.all(
-        [[], [{ source: "stderr" as const, message: "panic: boom", pairs: [] }]]
-          .map((lines) => ({ ...failed(kind), lines }))
-          .map(async (report) => {
-            const parts = setUp(scope(), undefined, hasSecrets);
-            const result = parts.start();
-            parts.done(null, report);
-            return (await refusal(result)).message;
-          }),
-      );
-
-      expect(withStderr).toBe(`${withoutStderr}${want}`);
+    {
+      name: "does not append stderr to a guest error",
+      kind: "guest",
+      hasSecrets: false,
+      want: "",
     },
-  );
+    {
+      name: "does not append stderr to a timeout error",
+      kind: "timeout",
+      hasSecrets: false,
+      want: "",
+    },
+  ])("$name", async ({ kind, hasSecrets, want }) => {
+    const [withoutStderr, withStderr] = await Promise.all(
+      [[], [{ source: "stderr" as const, message: "panic: boom", pairs: [] }]]
+        .map((lines) => ({ ...failed(kind), lines }))
+        .map(async (report) => {
+          const parts = setUp(scope(), undefined, hasSecrets);
+          const result = parts.start();
+          parts.done(null, report);
+          return (await refusal(result)).message;
+        }),
+    );
+
+    expect(withStderr).toBe(`${withoutStderr}${want}`);
+  });
 
   it("moves a run error to the log when the module received secrets", async () => {
     const parts = setUp(scope(), undefined, true);
@@ -456,7 +484,7 @@ describe("engine/run/run guest output", () => {
       want: { status: "rejected", reason: { code: "run-trap" } },
     },
   ])(
-    "releases the slot and settles the call when the logger throws: $name",
+    "releases the slot and settles the call when the logger throws after a $name",
     async ({ response, report, want }) => {
       const full = new Error("the log is full");
       const broken = () => {
@@ -647,7 +675,7 @@ describe("engine/run/run cancel", () => {
       },
     },
   ])(
-    "cancels immediately if the caller has already cancelled: $name",
+    "cancels immediately if the caller's $name is already cancelled",
     async ({ cancelled }) => {
       const parts = setUp(cancelled());
 

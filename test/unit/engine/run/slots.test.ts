@@ -498,7 +498,7 @@ describe("engine/run/slots metrics", () => {
       want: ["queued 0.25"],
     },
   ])(
-    "records the wait time of a run that stops waiting for $name: $end",
+    "records the wait time of a run whose wait for $name ends with the reason $end",
     async ({ bounds, end, want }) => {
       const { enqueue, counted } = open(bounds);
       enqueue("first");

@@ -100,23 +100,22 @@ describe("loader/cache/access-checks", () => {
     },
   );
 
-  it.each([
+  for (const { ageMs, want } of [
     { ageMs: 0, want: "proved" },
     { ageMs: RECHECK_MS - 1, want: "proved" },
     { ageMs: RECHECK_MS, want: "stale" },
     { ageMs: 7 * DAY_MS - 1, want: "stale" },
     { ageMs: 7 * DAY_MS, want: "unproved" },
-  ])(
-    "a credential's cached access check has status $want after $ageMs ms, also after a restart",
-    async ({ ageMs, want }) => {
+  ]) {
+    it(`a credential's cached access check has status "${want}" after ${ageMs} ms, also after a restart`, async () => {
       const proofs = open();
       await proofs.prove(byCredential, false);
       clock.advance(ageMs);
 
       expect(await proofs.statusOf(byCredential)).toBe(want);
       expect(await open().statusOf(byCredential)).toBe(want);
-    },
-  );
+    });
+  }
 
   it("a new successful access check resets the record's age, also after a restart", async () => {
     const proofs = open();

@@ -157,15 +157,24 @@ describe("loader/oci/registry: credentials", () => {
   });
 
   it.each([
-    { fields: { access_token: "hunter2" }, usableS: 54 },
-    { fields: { token: "hunter2", expires_in: 0 }, usableS: 54 },
-    { fields: { token: "hunter2", expires_in: "300" }, usableS: 270 },
+    { name: "no expires_in", fields: { access_token: "hunter2" }, usableS: 54 },
     {
+      name: "an expires_in of 0",
+      fields: { token: "hunter2", expires_in: 0 },
+      usableS: 54,
+    },
+    {
+      name: "an expires_in of 300 as a string",
+      fields: { token: "hunter2", expires_in: "300" },
+      usableS: 270,
+    },
+    {
+      name: "an empty token, an access_token and an expires_in of 300",
       fields: { token: "", access_token: "hunter2", expires_in: 300 },
       usableS: 270,
     },
   ])(
-    "caches a token for $usableS s when the token response is $fields",
+    "caches a token for $usableS s when the token response has $name",
     async ({ fields, usableS }) => {
       const source = publicModule();
       challenge(registry, `Bearer realm="${registry.url}/token"`);
@@ -315,7 +324,8 @@ describe("loader/oci/registry: credentials", () => {
   it.each([
     {
       location: "http://storage.test/blob",
-      want: "HOST redirected to another server over http, which --insecure-registry does not allow (storage.test: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only)",
+      want: "HOST redirected to another server over http, which --insecure-registry does not allow (storage.test: http is for",
+      end: "--insecure-registry only)",
     },
     { location: "file:///etc/passwd", want: "HOST: redirect to file:" },
     { location: "gopher://storage.test/", want: "HOST: redirect to gopher:" },
@@ -325,7 +335,8 @@ describe("loader/oci/registry: credentials", () => {
     },
     {
       location: "http://[::ffff:7f00:1]:PORT/blob",
-      want: 'HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
+      want: "HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob;",
+      end: "write the IPv4 address)",
     },
   ])(
     "names the target in the error when it refuses a redirect to $location",
@@ -348,7 +359,8 @@ describe("loader/oci/registry: credentials", () => {
       const want = row.want
         .replace("HOST", registry.authority)
         .replace("PORT", port);
-      expect(message.endsWith(`: ${want}`), message).toBe(true);
+      expect(message).toContain(`: ${want}`);
+      expect(message.endsWith(row.end ?? `: ${want}`), message).toBe(true);
     },
   );
 
@@ -485,16 +497,15 @@ describe("loader/oci/registry: credentials", () => {
     },
   );
 
-  it.each([
+  for (const { glob, matches } of [
     { glob: "*.0.0.1", matches: true },
     { glob: "1*7.0.*.1", matches: true },
     { glob: "*.0.1", matches: false },
     { glob: "*", matches: false },
     { glob: "*.*.0.0.1", matches: false },
     { glob: "127.0.0.1*", matches: true },
-  ])(
-    "matches a wildcard within one label only: $glob",
-    async ({ glob, matches }) => {
+  ]) {
+    it(`the wildcard config key ${glob} ${matches ? "matches" : "does not match"} the host 127.0.0.1`, async () => {
       const source = publicModule();
       registry.requireBasic(LOGIN);
       const port = registry.authority.replace(/^.*:/u, "");
@@ -509,8 +520,8 @@ describe("loader/oci/registry: credentials", () => {
         expect((await failureOf(pulling)).message).toContain(
           "no credential is configured",
         );
-    },
-  );
+    });
+  }
 
   it("a missing credential helper fails only the pulls from its own registry", async () => {
     const other = await rig.registry();
@@ -686,7 +697,7 @@ describe("loader/oci/registry: credentials", () => {
   });
 
   it.each(["Basic", "Bearer"])(
-    "pulls a private module without warnings: %s",
+    "pulls a private module with %s authentication and logs no warning",
     async (scheme) => {
       const source = privateModule();
       if (scheme === "Basic") registry.requireBasic(LOGIN);

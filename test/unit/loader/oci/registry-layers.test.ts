@@ -164,7 +164,7 @@ describe("loader/oci/registry: distribution protocol", () => {
   });
 
   it.each(["pinned", "tagged"] as const)(
-    "reports a Retry-After that exceeds the deadline: %s",
+    "reports a Retry-After that exceeds the deadline for a %s reference",
     async (kind) => {
       const source = publish()[kind];
       const later = { status: 429, headers: { "retry-after": 30 } };
@@ -320,36 +320,37 @@ describe("loader/oci/registry: distribution protocol", () => {
 
   it.each([
     {
+      name: "an HTML page in place of a manifest",
       kind: "manifests" as const,
       response: { status: 200, body: "<html>" },
       want: "HTML or XML page (got sha256:",
     },
     {
+      name: "an HTML 404 page in place of a manifest",
       kind: "manifests" as const,
       response: { status: 404, body: "<html>" },
       want: ": HTTP 404 Not Found (an HTML or XML page, so the server may not be a registry)",
     },
     {
+      name: "an HTML page in place of a blob",
       kind: "blobs" as const,
       response: { status: 200, body: "<html>" },
       want: `HTML or XML page (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
     },
     {
+      name: "a truncated blob",
       kind: "blobs" as const,
       response: { status: 200, body: WASM.subarray(0, 9) },
       want: `; received 9 of ${WASM.length} bytes)`,
     },
-  ])(
-    "describes unexpected content from the $kind endpoint in the error: $want",
-    async (row) => {
-      const { pinned: source } = publish();
-      overrideGets(row.kind, row.response);
+  ])("describes the unexpected content in the error for $name", async (row) => {
+    const { pinned: source } = publish();
+    overrideGets(row.kind, row.response);
 
-      const error = await failureOf(pull(rig.loader(), source));
+    const error = await failureOf(pull(rig.loader(), source));
 
-      expect(textWithDetail(error)).toContain(row.want);
-    },
-  );
+    expect(textWithDetail(error)).toContain(row.want);
+  });
 
   it("describes unexpected content in place of a tag's manifest", async () => {
     const { manifestDigest: expectedDigest } = publish();
@@ -702,7 +703,7 @@ describe("loader/oci/registry: layers", () => {
     { type: `${TAR}+zstd`, name: "gzip", bytes: gzipSync(tar(FN)) },
     { type: `${TAR}+gzip`, name: "zstd", bytes: storedZstd(tar(FN)) },
   ])(
-    "detects compression from the content: $name labelled as $type",
+    "detects a $name archive from its content when it is labelled as $type",
     async ({ type, bytes }) => {
       const pulled = await pull(rig.loader(), packed(bytes, type));
 
@@ -727,7 +728,7 @@ describe("loader/oci/registry: layers", () => {
     },
   );
 
-  it.each<WrittenEntry & { want?: string }>([
+  const notModules: (WrittenEntry & { want?: string })[] = [
     { name: "../../fn.wasm", data: WASM },
     { name: ".fn.wasm", data: WASM },
     { name: "...//fn.wasm", data: WASM },
@@ -751,9 +752,9 @@ describe("loader/oci/registry: layers", () => {
     { name: "fn.wasm", typeflag: "5", want: "directory" },
     { name: "fn.wasm", typeflag: "3", want: "device" },
     { name: "fn.wasm", typeflag: "6", want: "FIFO" },
-  ])(
-    "refuses the entry $name (typeflag $typeflag) as the module",
-    async ({ want, ...entry }) => {
+  ];
+  for (const { want, ...entry } of notModules) {
+    it(`refuses a ${want ?? "regular file"} named "${entry.name}" as the module`, async () => {
       const layer = tar(entry);
 
       const error = await failureOf(pull(rig.loader(), packed(layer)));
@@ -766,8 +767,8 @@ describe("loader/oci/registry: layers", () => {
       );
       const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
       expect(blobs).toEqual([`blobs/${digestOf(layer).replace(":", "-")}`]);
-    },
-  );
+    });
+  }
 
   it.each([
     { first: FN, second: { name: "fn.wasm", data: "\0asm hostile" } },
@@ -951,44 +952,47 @@ describe("loader/oci/registry: TLS", () => {
   });
 
   it.each([
-    { name: "configured", isConfigured: true },
-    { name: "not configured", isConfigured: false },
-  ])(
-    "sends the credential only to a configured https token server (server is $name)",
-    async ({ isConfigured }) => {
-      const tokens = await rig.registry({ tls });
-      const login = { username: "u", password: "hunter2" };
-      const source = { ...publish().pinned, credentials: "regcred" };
-      tokens.intercept(() => ({ status: 200, body: '{"token":"hunter2"}' }));
-      registry.intercept(({ headers }) =>
-        headers.authorization === "Bearer hunter2"
-          ? "pass"
-          : {
-              status: 401,
-              headers: {
-                "www-authenticate": `Bearer realm="${tokens.url}/t",service="x"`,
-              },
-            },
-      );
-      const loading = rig.loader({
-        registryCas: new Map([[tokens.authority, caPem]]),
-        tokenServers: new Map(
-          isConfigured ? [[registry.authority, tokens.authority]] : [],
-        ),
-      });
-      const credentialOf = regcred({ [registry.authority]: login });
-
-      const pulling = pull(loading, source, credentialOf);
-
-      if (isConfigured) {
-        expect((await pulling).bytes).toEqual(WASM);
-        expect(
-          tokens.requests.map(({ headers }) => headers.authorization),
-        ).toEqual([`Basic ${auth("u", "hunter2")}`]);
-      } else {
-        expect((await failureOf(pulling)).code).toBe("token-realm-refused");
-        expect(tokens.requests).toEqual([]);
-      }
+    {
+      name: "sends the credential to a configured https token server",
+      isConfigured: true,
     },
-  );
+    {
+      name: "does not contact an https token server that is not configured",
+      isConfigured: false,
+    },
+  ])("$name", async ({ isConfigured }) => {
+    const tokens = await rig.registry({ tls });
+    const login = { username: "u", password: "hunter2" };
+    const source = { ...publish().pinned, credentials: "regcred" };
+    tokens.intercept(() => ({ status: 200, body: '{"token":"hunter2"}' }));
+    registry.intercept(({ headers }) =>
+      headers.authorization === "Bearer hunter2"
+        ? "pass"
+        : {
+            status: 401,
+            headers: {
+              "www-authenticate": `Bearer realm="${tokens.url}/t",service="x"`,
+            },
+          },
+    );
+    const loading = rig.loader({
+      registryCas: new Map([[tokens.authority, caPem]]),
+      tokenServers: new Map(
+        isConfigured ? [[registry.authority, tokens.authority]] : [],
+      ),
+    });
+    const credentialOf = regcred({ [registry.authority]: login });
+
+    const pulling = pull(loading, source, credentialOf);
+
+    if (isConfigured) {
+      expect((await pulling).bytes).toEqual(WASM);
+      expect(
+        tokens.requests.map(({ headers }) => headers.authorization),
+      ).toEqual([`Basic ${auth("u", "hunter2")}`]);
+    } else {
+      expect((await failureOf(pulling)).code).toBe("token-realm-refused");
+      expect(tokens.requests).toEqual([]);
+    }
+  });
 });

@@ -384,7 +384,7 @@ describe("loader/oci/registry: secrets", () => {
       arrange: () => undefined,
     },
   ])(
-    "appear in no message, log line or file (scenario: $name)",
+    "no secret reaches a message, log line or file after $name",
     async (row) => {
       const source = privateModule();
       await row.arrange();
@@ -404,7 +404,7 @@ describe("loader/oci/registry: secrets", () => {
     },
   );
 
-  it("do not leak from an invalid Docker config", async () => {
+  it("no secret leaks from an invalid Docker config", async () => {
     const dockerConfigFile = rig.file("config.json", `{"auths": ${SECRET}`);
 
     const error = await failureOf(

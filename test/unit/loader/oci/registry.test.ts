@@ -24,7 +24,7 @@ afterEach(() => rig.close());
 
 describe("loader/oci/registry: the Accept header", () => {
   it.each(["pinned", "tagged"] as const)(
-    "lists OCI and Docker manifests and indexes, because some registries otherwise return 404: %s",
+    "lists OCI and Docker manifests and indexes for a %s reference, because some registries otherwise return 404",
     async (kind) => {
       const { manifestDigest } = registry.addModule("a/b", {
         wasm: WASM,

@@ -185,34 +185,35 @@ describe("loader/oci/tags: expectedDigest", () => {
 
   describe("a reference pinned to a blob's digest", () => {
     it.each([
-      { name: "with a tag", tag: ":v1", hasTag: true },
-      { name: "without a tag", tag: "", hasTag: false },
-    ])(
-      "fails with a hint, which includes the tag's digest if there is a tag: $name",
-      async ({ tag, hasTag }) => {
-        const world = await openTagWorld();
-        const { layerDigest, manifestDigest } = world.publish("one");
-        const repository = `${world.registry.authority}/a/b${tag}`;
-        const load = (digest: Digest) =>
-          refusalOf(world.open().load({}, `${repository}@${digest}`));
-
-        const refusal = await load(layerDigest);
-        const unknown = await load(NOWHERE);
-
-        const end = hasTag ? `; the tag v1 resolves to ${manifestDigest}` : "";
-        expect(refusal.code).toBe("module-not-found");
-        expect(refusal.message).toMatch(
-          new RegExp(
-            `HTTP 404 .*; ${layerDigest} is a layer or config blob: pin the digest of the manifest that lists it${end}$`,
-            "u",
-          ),
-        );
-        expect(unknown.message).not.toContain("is a layer or config blob");
-        expect(unknown.message.endsWith(end)).toBe(true);
-        // A manifest GET by tag would count against the pull rate limit.
-        expect(world.requests()).not.toContain("GET manifests/v1");
+      {
+        name: "that includes the digest of the reference's tag",
+        tag: ":v1",
+        hasTag: true,
       },
-    );
+      { name: "when the reference has no tag", tag: "", hasTag: false },
+    ])("fails with a hint $name", async ({ tag, hasTag }) => {
+      const world = await openTagWorld();
+      const { layerDigest, manifestDigest } = world.publish("one");
+      const repository = `${world.registry.authority}/a/b${tag}`;
+      const load = (digest: Digest) =>
+        refusalOf(world.open().load({}, `${repository}@${digest}`));
+
+      const refusal = await load(layerDigest);
+      const unknown = await load(NOWHERE);
+
+      const end = hasTag ? `; the tag v1 resolves to ${manifestDigest}` : "";
+      expect(refusal.code).toBe("module-not-found");
+      expect(refusal.message).toMatch(
+        new RegExp(
+          `HTTP 404 .*; ${layerDigest} is a layer or config blob: pin the digest of the manifest that lists it${end}$`,
+          "u",
+        ),
+      );
+      expect(unknown.message).not.toContain("is a layer or config blob");
+      expect(unknown.message.endsWith(end)).toBe(true);
+      // A manifest GET by tag would count against the pull rate limit.
+      expect(world.requests()).not.toContain("GET manifests/v1");
+    });
 
     it("gets a hint with the manifest's digest if the module is cached", async () => {
       const world = await openTagWorld();

@@ -14,7 +14,7 @@ describe("loader/reference/host", () => {
     expect(hostOf(new URL(url))).toBe(want);
   });
 
-  it.each([
+  for (const { authority, insecure, want } of [
     // loopback
     { authority: "localhost", insecure: [], want: true },
     { authority: "localhost:5000", insecure: [], want: true },
@@ -45,24 +45,55 @@ describe("loader/reference/host", () => {
     // an invalid authority
     { authority: "h.test:5000:1", insecure: ["h.test:5000"], want: false },
     { authority: "", insecure: [], want: false },
-  ])(
-    "allowsPlainHttp returns $want for $authority with insecure hosts $insecure",
-    ({ authority, insecure, want }) => {
+  ]) {
+    it(`${want ? "allows" : "refuses"} plain HTTP for "${authority}" with insecure hosts [${insecure.join(", ")}]`, () => {
       expect(allowsPlainHttp(authority, insecure)).toBe(want);
-    },
-  );
+    });
+  }
 
   it.each([
-    { url: "https://a.test/", want: "a" },
-    { url: "https://a.test:444/", want: "a" },
-    { url: "https://b.test/", want: "b443" },
-    { url: "https://b.test:444/", want: "b" },
-    { url: "http://b.test:443/", want: "b443" },
-    { url: "http://c.test/", want: "c80" },
-    { url: "https://c.test/", want: undefined },
-    { url: "https://x.a.test/", want: undefined },
-    { url: "https://[::1]:7/", want: "6" },
-  ])("settingFor selects $want for $url", ({ url, want }) => {
+    { name: "the host's setting", url: "https://a.test/", want: "a" },
+    {
+      name: "the host's setting despite the port",
+      url: "https://a.test:444/",
+      want: "a",
+    },
+    {
+      name: "the setting for the default https port over the host's",
+      url: "https://b.test/",
+      want: "b443",
+    },
+    {
+      name: "the host's setting over one for another port",
+      url: "https://b.test:444/",
+      want: "b",
+    },
+    {
+      name: "the setting for the explicit port",
+      url: "http://b.test:443/",
+      want: "b443",
+    },
+    {
+      name: "the setting for the default http port",
+      url: "http://c.test/",
+      want: "c80",
+    },
+    {
+      name: "no setting for another port",
+      url: "https://c.test/",
+      want: undefined,
+    },
+    {
+      name: "no setting of a parent domain",
+      url: "https://x.a.test/",
+      want: undefined,
+    },
+    {
+      name: "the setting for the IPv6 address and port",
+      url: "https://[::1]:7/",
+      want: "6",
+    },
+  ])("settingFor selects $name for $url", ({ url, want }) => {
     const settings = new Map([
       ["a.test", "a"],
       ["b.test", "b"],

@@ -355,14 +355,14 @@ describe("loader/reference/reference", () => {
     const at80 = ["reg.test:80"];
     const at5000 = ["reg.test:5000"];
 
-    it.each<{
+    const registries: {
       text: string;
       want: string;
       /** Whether the expected registry uses plain HTTP. */
       isPlain: boolean;
       insecureHosts?: readonly string[];
       cas?: readonly string[];
-    }>([
+    }[] = [
       // an insecure host, on every port
       {
         insecureHosts: named,
@@ -545,9 +545,15 @@ describe("loader/reference/reference", () => {
         want: "reg.test:80",
         isPlain: false,
       },
-    ])(
-      "canonicalizes $text with insecure hosts $insecureHosts and CAs for $cas",
-      ({ text, want, isPlain, insecureHosts = [], cas = [] }) => {
+    ];
+    for (const {
+      text,
+      want,
+      isPlain,
+      insecureHosts = [],
+      cas = [],
+    } of registries) {
+      it(`canonicalizes ${text} to ${want} with insecure hosts [${insecureHosts.join(", ")}] and CAs for [${cas.join(", ")}]`, () => {
         const isPlainHttp = createIsPlainHttp({
           insecureHosts,
           registryCas: new Map(cas.map((host) => [host, "PEM"])),
@@ -561,8 +567,8 @@ describe("loader/reference/reference", () => {
         expect(isPlainHttp(want)).toBe(isPlain);
         // The canonical form parses to itself.
         expect(parseReference(`${want}/x:v1`, isPlainHttp)).toEqual(result);
-      },
-    );
+      });
+    }
   });
 
   it("is idempotent: a canonical reference parses to itself", () => {

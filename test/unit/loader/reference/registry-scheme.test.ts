@@ -15,7 +15,7 @@ describe("loader/reference/registry-scheme", () => {
     ]),
   });
 
-  it.each([
+  for (const { authority, want, why } of [
     { authority: "ghcr.io", want: false, why: "not listed as insecure" },
     { authority: "plain.test", want: true, why: "listed as insecure" },
     {
@@ -64,12 +64,11 @@ describe("loader/reference/registry-scheme", () => {
     },
     { authority: "127.0.0.2:5000", want: false, why: "the registry has a CA" },
     { authority: "[::1]:5000", want: false, why: "the registry has a CA" },
-  ])(
-    "isPlainHttp returns $want for $authority: $why",
-    ({ authority, want }) => {
+  ]) {
+    it(`uses ${want ? "plain HTTP" : "TLS"} for ${authority} (${why})`, () => {
       expect(isPlainHttp(authority)).toBe(want);
-    },
-  );
+    });
+  }
 
   it.each([
     { authority: "localhost:5000", want: true },

@@ -263,13 +263,17 @@ describe("loader/sources/http", () => {
     });
 
     it.each([
-      { name: "once is retried and succeeds", breaks: 1, want: "delivered" },
       {
-        name: "twice fails as unreachable",
+        name: "is retried and succeeds if its connection breaks once",
+        breaks: 1,
+        want: "delivered",
+      },
+      {
+        name: "fails as unreachable if its connection breaks twice",
         breaks: 2,
         want: "registry-unreachable",
       },
-    ])("whose connection breaks midway $name", async ({ breaks, want }) => {
+    ])("$name", async ({ breaks, want }) => {
       server.intercept(() =>
         server.requests.length <= breaks
           ? {

@@ -139,17 +139,8 @@ describe("loader/store/access-store after a process was killed", () => {
     expect(steps).toEqual(STEPS.map(([step]) => step));
   });
 
-  it.each(
-    STEPS.map(([step, salt, provedAtMs, left], at) => ({
-      at,
-      step,
-      salt,
-      provedAtMs,
-      left,
-    })),
-  )(
-    "recovers from a kill before step $at ($step), with $salt on disk (temporary files: $left)",
-    async ({ at, salt, provedAtMs, left }) => {
+  for (const [at, [step, salt, provedAtMs, left]] of STEPS.entries()) {
+    it(`recovers from a kill before step ${at} (${step}) that leaves ${salt} and ${left === "nothing" ? "no" : "a"} temporary file`, async () => {
       const { saltPath, open, leftovers, lines } = volume(`killed-${at}`);
       const saltBefore = existsSync(saltPath) ? readFileSync(saltPath) : null;
       expect(saltBefore === null ? "no salt" : "a salt").toBe(salt);
@@ -170,8 +161,8 @@ describe("loader/store/access-store after a process was killed", () => {
       expect(readFileSync(saltPath)).toEqual(saltNow);
       // No corrupt file was found.
       expect(lines).toEqual([]);
-    },
-  );
+    });
+  }
 });
 
 describe("loader/store/access-store with two concurrent processes", () => {

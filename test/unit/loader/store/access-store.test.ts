@@ -328,18 +328,23 @@ describe("loader/store/access-store sweep", () => {
   });
 
   it.each([
-    { name: "older than a day", ageMs: DAY_MS + 1000, isRenewed: true },
-    { name: "newer than a day", ageMs: DAY_MS - 1000, isRenewed: false },
-  ])(
-    "updates a record's modification time on read only if it is over a day old (record $name, updated: $isRenewed)",
-    async ({ ageMs, isRenewed }) => {
-      await open().record(key, nowMs);
-      setTime(onlyRecord(), nowMs - ageMs);
-
-      await open().provedAt(key);
-
-      const { mtimeMs } = statSync(onlyRecord());
-      expect(mtimeMs).toBeCloseTo(isRenewed ? nowMs : nowMs - ageMs, -1);
+    {
+      name: "a read updates the modification time of a record older than a day",
+      ageMs: DAY_MS + 1000,
+      isRenewed: true,
     },
-  );
+    {
+      name: "a read keeps the modification time of a record newer than a day",
+      ageMs: DAY_MS - 1000,
+      isRenewed: false,
+    },
+  ])("$name", async ({ ageMs, isRenewed }) => {
+    await open().record(key, nowMs);
+    setTime(onlyRecord(), nowMs - ageMs);
+
+    await open().provedAt(key);
+
+    const { mtimeMs } = statSync(onlyRecord());
+    expect(mtimeMs).toBeCloseTo(isRenewed ? nowMs : nowMs - ageMs, -1);
+  });
 });

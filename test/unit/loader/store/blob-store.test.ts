@@ -316,10 +316,10 @@ describe("loader/store/blob-store reads", () => {
   });
 
   it.each([
-    { name: "find", lookup: (store: BlobStore) => store.find(digest, null) },
-    { name: "read", lookup: (store: BlobStore) => store.read(digest, 100) },
+    { name: "find()", lookup: (store: BlobStore) => store.find(digest, null) },
+    { name: "read()", lookup: (store: BlobStore) => store.read(digest, 100) },
   ])(
-    "$name() removes a file that does not match its digest",
+    "$name removes a file that does not match its digest",
     async ({ lookup }) => {
       const store = open();
       writeFileSync(at(fileNameOf("module")), "eludom");

@@ -36,7 +36,7 @@ describe("loader/store/hash-file", () => {
   });
 
   it.each([1, 1000, 256 * 1024, 256 * 1024 + 1, 1024 * 1024 - 1])(
-    "hashes a file of %d bytes",
+    "hashes a %d-byte file",
     async (sizeBytes) => {
       const content = Buffer.alloc(sizeBytes, "function-wasm ");
       writeFileSync(file, content);

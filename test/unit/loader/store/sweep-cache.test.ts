@@ -63,57 +63,59 @@ describe("loader/store/sweep-cache by size", () => {
   });
 
   it.each([
-    { name: "no limit", maxBytes: 0, left: ["new", "old", "older", "oldest"] },
     {
-      name: "a limit equal to the cache size",
+      name: "evicts nothing without a limit",
+      maxBytes: 0,
+      left: ["new", "old", "older", "oldest"],
+    },
+    {
+      name: "evicts nothing when the cache is exactly at the limit",
       maxBytes: 100,
       left: ["new", "old", "older", "oldest"],
     },
     {
-      name: "a limit one byte below the cache size",
+      name: "evicts the least recently used file when the cache is one byte over the limit",
       maxBytes: 99,
       left: ["new", "old", "older"],
     },
     // The three newest files have 60 bytes, which is within 90% of 67 but not of 66.
     {
-      name: "one eviction reaches 90% of the limit",
+      name: "stops evicting once the cache is within 90% of the limit",
       maxBytes: 67,
       left: ["new", "old", "older"],
     },
     {
-      name: "one eviction does not reach 90% of the limit",
+      name: "keeps evicting until the cache is within 90% of the limit",
       maxBytes: 66,
       left: ["new", "old"],
     },
-    { name: "a limit smaller than every file", maxBytes: 1, left: [] },
-  ])(
-    "evicts the least recently used files: $name",
-    async ({ maxBytes, left }) => {
-      const report = await sweep({ maxBytes });
-
-      const files = [
-        ...readdirSync(at("blobs")),
-        ...readdirSync(at("compiled/current")),
-      ].map((name) => name.replace(/^sha256-|\.fast$/g, ""));
-      expect(files.sort()).toEqual(left);
-      const bytes = (...names: readonly [string, number][]) =>
-        names.reduce(
-          (sum, [n, size]) => sum + (left.includes(n) ? size : 0),
-          0,
-        );
-      const bytesByKind = {
-        blobs: bytes(["oldest", 40], ["old", 20]),
-        compiled: bytes(["older", 30], ["new", 10]),
-      };
-      expect(report).toEqual({
-        bytesByKind,
-        totalBytes: bytesByKind.blobs + bytesByKind.compiled,
-        removedFiles: 4 - left.length,
-        removedBytes: 100 - bytesByKind.blobs - bytesByKind.compiled,
-      });
-      expect(log.lines).toEqual([]);
+    {
+      name: "evicts everything when the limit is smaller than every file",
+      maxBytes: 1,
+      left: [],
     },
-  );
+  ])("$name", async ({ maxBytes, left }) => {
+    const report = await sweep({ maxBytes });
+
+    const files = [
+      ...readdirSync(at("blobs")),
+      ...readdirSync(at("compiled/current")),
+    ].map((name) => name.replace(/^sha256-|\.fast$/g, ""));
+    expect(files.sort()).toEqual(left);
+    const bytes = (...names: readonly [string, number][]) =>
+      names.reduce((sum, [n, size]) => sum + (left.includes(n) ? size : 0), 0);
+    const bytesByKind = {
+      blobs: bytes(["oldest", 40], ["old", 20]),
+      compiled: bytes(["older", 30], ["new", 10]),
+    };
+    expect(report).toEqual({
+      bytesByKind,
+      totalBytes: bytesByKind.blobs + bytesByKind.compiled,
+      removedFiles: 4 - left.length,
+      removedBytes: 100 - bytesByKind.blobs - bytesByKind.compiled,
+    });
+    expect(log.lines).toEqual([]);
+  });
 
   it("skips files that are in use or newer than keepMs", async () => {
     put("blobs/sha256-young", 5, HOUR_MS - 1000);

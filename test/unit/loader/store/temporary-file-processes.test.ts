@@ -178,9 +178,9 @@ describe("loader/store after a process was killed during a write", () => {
     expect(await exited).toEqual([null, "SIGKILL"]);
   });
 
-  it.each(STEPS.map((step) => ({ step, isThere: step === "renamed" })))(
-    "finds the content only if the rename completed (killed at step $step, found: $isThere)",
-    async ({ step, isThere }) => {
+  for (const step of STEPS) {
+    const isThere = step === "renamed";
+    it(`finds ${isThere ? "the" : "no"} content after a kill at the step "${step}"`, async () => {
       const { logger, lines } = recordingLogger();
       const options = { cacheDir, kind: "blobs" } as const;
       const blobs = createBlobStore(options, manualClock(), logger);
@@ -196,8 +196,8 @@ describe("loader/store after a process was killed during a write", () => {
       expect(pointer?.digest ?? null).toBe(isThere ? digest : null);
       // No partial blob or tag resolution was found.
       expect(lines).toEqual([]);
-    },
-  );
+    });
+  }
 
   it("removes the process's temporary files after an hour, not earlier", () => {
     const { logger } = recordingLogger();

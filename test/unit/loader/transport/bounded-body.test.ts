@@ -52,10 +52,14 @@ describe("loader/transport/bounded-body", () => {
   });
 
   it.each([
-    { lengths: ["5"], want: "got 5 bytes" },
-    { lengths: ["1", "5"], want: "got 5 bytes" },
+    { name: "Content-Length", lengths: ["5"], want: "got 5 bytes" },
+    {
+      name: "the second of two Content-Length headers",
+      lengths: ["1", "5"],
+      want: "got 5 bytes",
+    },
   ])(
-    "rejects without reading the body when Content-Length ($lengths) exceeds the limit",
+    "rejects without reading the body when $name exceeds the limit",
     async ({ lengths, want }) => {
       const response = fakeResponse({
         headers: { "content-length": lengths },

@@ -151,17 +151,16 @@ describe("loader/transport/circuit-breaker", () => {
     },
     { name: "after the deadline", endsAtMs: 5_400 },
   ])("when a request times out $name", ({ endsAtMs }) => {
-    it.each([
+    for (const { hadMs, opens } of [
       { hadMs: 1, opens: false },
       { hadMs: 1_990, opens: false },
       { hadMs: 2_000, opens: true },
       { hadMs: 4_900, opens: true },
-    ])(
-      "opens the circuit only if the request waited at least 2 s (waited $hadMs ms, opens: $opens)",
-      async ({ hadMs, opens }) => {
+    ]) {
+      it(`${opens ? "opens" : "does not open"} the circuit if the request waited ${hadMs} ms`, async () => {
         expect(await opensAfter(endsAtMs - hadMs, endsAtMs)).toBe(opens);
-      },
-    );
+      });
+    }
   });
 
   it.each([

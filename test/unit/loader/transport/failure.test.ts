@@ -119,10 +119,18 @@ describe("loader/transport/failure", () => {
   });
 
   it.each([
-    { thrown: new TypeError("hunter2"), want: "TypeError" },
-    { thrown: Object.assign(new Error("hunter2"), { code: 7 }), want: "Error" },
-    { thrown: "hunter2", want: "unknown error" },
-  ])("does not reveal the message of $thrown", ({ thrown, want }) => {
+    {
+      name: "a TypeError",
+      thrown: new TypeError("hunter2"),
+      want: "TypeError",
+    },
+    {
+      name: "an error with a numeric code",
+      thrown: Object.assign(new Error("hunter2"), { code: 7 }),
+      want: "Error",
+    },
+    { name: "a thrown string", thrown: "hunter2", want: "unknown error" },
+  ])("does not reveal the text of $name", ({ thrown, want }) => {
     expect(toLoaderError(thrown, "h.test", "body")).toMatchObject({
       code: "answer-invalid",
       message: `h.test: ${NOT_HTTP} (${want})`,

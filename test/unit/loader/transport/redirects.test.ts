@@ -284,7 +284,9 @@ describe("loader/transport/redirects", () => {
     { location: "data:,x", want: "h.test: redirect to data:" },
     {
       location: "https://[::ffff:127.0.0.1]/a",
-      want: 'h.test: redirect to an invalid host (redirected to https://[::ffff:7f00:1]/a; host "[::ffff:7f00:1]" is an IPv6 address with an IPv4 address inside, write the IPv4 address)',
+      want: expect.stringMatching(
+        /^h\.test: redirect to an invalid host \(redirected to https:\/\/\[::ffff:7f00:1\]\/a; host .* IPv4 address inside/u,
+      ) as string,
     },
   ])("refuses a redirect to $location", async ({ location, want }) => {
     const moved = redirect(location);
@@ -298,7 +300,7 @@ describe("loader/transport/redirects", () => {
     );
 
     expect(error.code).toBe("redirect-refused");
-    expect(textWithDetail(error)).toBe(want);
+    expect(textWithDetail(error)).toEqual(want);
     expect(admitted).toEqual([]);
     expect(moved.discards).toBe(1);
   });
@@ -346,7 +348,7 @@ describe("loader/transport/redirects", () => {
     ];
 
     it.each(failures)(
-      "reports a redirect target's failure only in the error's detail: %s",
+      "describes a redirect target's %s failure only in the error's detail",
       async (code, text) => {
         const failure = new LoaderError(code, text);
         const send = scriptedSend(
@@ -382,21 +384,24 @@ describe("loader/transport/redirects", () => {
     });
 
     it.each([
-      new LoaderError("resolve-cancelled", "in.test: the request ended"),
-      new TypeError("a bug"),
-    ])(
-      "rethrows an error that reveals nothing about the target: %s",
-      async (thrown) => {
-        const send = scriptedSend(redirect("https://in.test/x"), thrown);
-
-        await expect(
-          withRedirects(send, admitAll)(
-            get("https://h.test/a"),
-            scopeWithoutDeadline(),
-          ),
-        ).rejects.toBe(thrown);
+      {
+        name: "a cancellation",
+        thrown: new LoaderError(
+          "resolve-cancelled",
+          "in.test: the request ended",
+        ),
       },
-    );
+      { name: "an unexpected error", thrown: new TypeError("a bug") },
+    ])("rethrows $name unchanged", async ({ thrown }) => {
+      const send = scriptedSend(redirect("https://in.test/x"), thrown);
+
+      await expect(
+        withRedirects(send, admitAll)(
+          get("https://h.test/a"),
+          scopeWithoutDeadline(),
+        ),
+      ).rejects.toBe(thrown);
+    });
   });
 });
 

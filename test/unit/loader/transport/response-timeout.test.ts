@@ -103,10 +103,13 @@ describe("loader/transport/response-timeout", () => {
   });
 
   it.each([
-    new LoaderError("tls-failed", "x"),
-    new LoaderError("resolve-cancelled", "the client was closed"),
-    new Error("a bug"),
-  ])("rethrows a send error: %s", async (error) => {
+    { name: "a TLS failure", error: new LoaderError("tls-failed", "x") },
+    {
+      name: "a closed-client error",
+      error: new LoaderError("resolve-cancelled", "the client was closed"),
+    },
+    { name: "an unexpected error", error: new Error("a bug") },
+  ])("rethrows $name from the inner transport", async ({ error }) => {
     const send = withResponseTimeout(
       () => Promise.reject(error),
       30_000,

@@ -100,21 +100,23 @@ describe("loader/transport/retries", () => {
   });
 
   it.each([
-    { random: 0, want: [100, 200] },
-    { random: 1, want: [200, 400] },
-  ])(
-    "applies jitter to the backoff: random() = $random",
-    async ({ random, want }) => {
-      const { pausesMs } = await run(
-        [unreachable, unreachable, fakeResponse()],
-        {
-          random,
-        },
-      );
-
-      expect(pausesMs).toEqual(want);
+    {
+      name: "half of the backoff at the lowest jitter",
+      random: 0,
+      want: [100, 200],
     },
-  );
+    {
+      name: "the full backoff at the highest jitter",
+      random: 1,
+      want: [200, 400],
+    },
+  ])("waits for $name", async ({ random, want }) => {
+    const { pausesMs } = await run([unreachable, unreachable, fakeResponse()], {
+      random,
+    });
+
+    expect(pausesMs).toEqual(want);
+  });
 
   it.each([
     { retryAfter: "2", want: 2_000 },
@@ -148,25 +150,30 @@ describe("loader/transport/retries", () => {
   });
 
   it.each([
-    { name: "fits", leftMs: 2_100, wantPausesMs: [2_000] },
-    { name: "does not fit", leftMs: 2_099, wantPausesMs: [] },
-  ])(
-    "retries after Retry-After only if the delay fits within the deadline (delay $name)",
-    async ({ leftMs, wantPausesMs }) => {
-      const busy = fakeResponse({
-        status: 429,
-        headers: { "retry-after": ["2"] },
-      });
-
-      const { result, pausesMs } = await run([busy, fakeResponse()], {
-        leftMs,
-      });
-
-      expect(pausesMs).toEqual(wantPausesMs);
-      expect(result.status).toBe(wantPausesMs.length === 0 ? 429 : 200);
-      expect(busy.discards).toBe(wantPausesMs.length);
+    {
+      name: "retries when the Retry-After delay fits within the deadline",
+      leftMs: 2_100,
+      wantPausesMs: [2_000],
     },
-  );
+    {
+      name: "does not retry when the Retry-After delay does not fit within the deadline",
+      leftMs: 2_099,
+      wantPausesMs: [],
+    },
+  ])("$name", async ({ leftMs, wantPausesMs }) => {
+    const busy = fakeResponse({
+      status: 429,
+      headers: { "retry-after": ["2"] },
+    });
+
+    const { result, pausesMs } = await run([busy, fakeResponse()], {
+      leftMs,
+    });
+
+    expect(pausesMs).toEqual(wantPausesMs);
+    expect(result.status).toBe(wantPausesMs.length === 0 ? 429 : 200);
+    expect(busy.discards).toBe(wantPausesMs.length);
+  });
 
   it("does not retry when the deadline is too close", async () => {
     await expect(run([unreachable], { leftMs: 249 })).rejects.toBe(unreachable);

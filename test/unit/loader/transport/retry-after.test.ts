@@ -3,7 +3,7 @@ import { retryAfterOf } from "../../../../src/loader/transport/retry-after.js";
 import { fakeResponse } from "./doubles.js";
 
 describe("loader/transport/retry-after", () => {
-  it.each([
+  for (const { values, want } of [
     { values: ["0"], want: { kind: "delay", delayMs: 0 } },
     { values: ["120"], want: { kind: "delay", delayMs: 120_000 } },
     {
@@ -32,9 +32,11 @@ describe("loader/transport/retry-after", () => {
       ["Fri, 31 Foo 1999 23:59:59 GMT"],
       ["Friday, 31-Dec-99 23:59:59 GMT"],
     ].map((values) => ({ values, want: null })),
-  ])("parses $values as $want", ({ values, want }) => {
-    const response = fakeResponse({ headers: { "retry-after": values } });
+  ]) {
+    it(`${want === null ? "ignores" : "parses"} the Retry-After values ${JSON.stringify(values)}`, () => {
+      const response = fakeResponse({ headers: { "retry-after": values } });
 
-    expect(retryAfterOf(response)).toEqual(want);
-  });
+      expect(retryAfterOf(response)).toEqual(want);
+    });
+  }
 });

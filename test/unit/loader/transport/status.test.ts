@@ -77,34 +77,39 @@ describe("loader/transport/status", () => {
 
   it.each([
     {
+      name: "reports a Retry-After delay",
       status: 429,
       retryAfter: "30",
       want: "HTTP 429 Too Many Requests (busy; Retry-After: 30 s)",
     },
     {
+      name: "reports a Retry-After date",
       status: 503,
       retryAfter: "Fri, 31 Dec 1999 23:59:59 GMT",
       want: "HTTP 503 Service Unavailable (busy; Retry-After: 1999-12-31T23:59:59.000Z)",
     },
     {
+      name: "omits an invalid Retry-After",
       status: 429,
       retryAfter: "\u001b[31m",
       want: "HTTP 429 Too Many Requests (busy)",
     },
-    { status: 403, retryAfter: "30", want: "HTTP 403 Forbidden (busy)" },
-  ])(
-    "reports a valid Retry-After only for a transient status: $status, $retryAfter",
-    async ({ status, retryAfter, want }) => {
-      const response = fakeResponse({
-        status,
-        headers: { "retry-after": [retryAfter] },
-      });
-
-      const error = await statusError(response, "h.test", () => "busy");
-
-      expect(textWithDetail(error)).toBe(`h.test: ${want}`);
+    {
+      name: "omits a valid Retry-After",
+      status: 403,
+      retryAfter: "30",
+      want: "HTTP 403 Forbidden (busy)",
     },
-  );
+  ])("$name for HTTP $status", async ({ status, retryAfter, want }) => {
+    const response = fakeResponse({
+      status,
+      headers: { "retry-after": [retryAfter] },
+    });
+
+    const error = await statusError(response, "h.test", () => "busy");
+
+    expect(textWithDetail(error)).toBe(`h.test: ${want}`);
+  });
 
   it("does not quote an unreadable body", async () => {
     const response = fakeResponse({

@@ -87,10 +87,18 @@ describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
   });
 
   it.each([
-    { host: "localhost", want: "does not verify, --registry-ca names a CA" },
-    { host: "127.0.0.1", want: "is for another host" },
+    {
+      name: "untrusted",
+      host: "localhost",
+      want: "does not verify, --registry-ca names a CA",
+    },
+    {
+      name: "for another host",
+      host: "127.0.0.1",
+      want: "is for another host",
+    },
   ])(
-    "names the proxy in the error for an invalid proxy certificate: $want",
+    "names the proxy in the error when its certificate is $name",
     async ({ host, want }) => {
       const proxy = await start(() => ({ status: 500 }), leaf);
       const url = `https://${proxy.authority.replace("localhost", host)}`;

@@ -254,44 +254,41 @@ describe("loader/transport/undici-transport", () => {
 
   it.each([
     {
-      name: "bulk requests do not block a regular request",
+      name: "hanging bulk requests do not block a regular request",
       hanging: true,
       next: false,
     },
     {
-      name: "regular requests do not block a bulk request",
+      name: "hanging regular requests do not block a bulk request",
       hanging: false,
       next: true,
     },
-  ])(
-    "uses separate connection pools: hanging $name",
-    async ({ hanging, next }) => {
-      const port = await servers.http(({ url }, response) => {
-        if (url === "/next") response.end("x");
-        else response.write("partial body");
-      });
-      const transport = create();
-      const sharedScope = createRequestScope({ deadlineAtMs: Infinity });
-      const requests = Array.from({ length: 20 }, () =>
-        transport.send(
-          get(`http://127.0.0.1:${port}/`, { isBulk: hanging }),
-          sharedScope,
-        ),
-      );
-      const begun = Promise.all(requests.slice(0, 16));
-      await begun;
+  ])("uses separate connection pools, so $name", async ({ hanging, next }) => {
+    const port = await servers.http(({ url }, response) => {
+      if (url === "/next") response.end("x");
+      else response.write("partial body");
+    });
+    const transport = create();
+    const sharedScope = createRequestScope({ deadlineAtMs: Infinity });
+    const requests = Array.from({ length: 20 }, () =>
+      transport.send(
+        get(`http://127.0.0.1:${port}/`, { isBulk: hanging }),
+        sharedScope,
+      ),
+    );
+    const begun = Promise.all(requests.slice(0, 16));
+    await begun;
 
-      const response = await transport.send(
-        get(`http://127.0.0.1:${port}/next`, { isBulk: next }),
-        inMs(5_000),
-      );
+    const response = await transport.send(
+      get(`http://127.0.0.1:${port}/next`, { isBulk: next }),
+      inMs(5_000),
+    );
 
-      expect(await text(response)).toBe("x");
-      sharedScope.cancel();
-      for (const each of (await Promise.allSettled(requests)).slice(16))
-        expect(each).toMatchObject({ reason: { code: "resolve-cancelled" } });
-    },
-  );
+    expect(await text(response)).toBe("x");
+    sharedScope.cancel();
+    for (const each of (await Promise.allSettled(requests)).slice(16))
+      expect(each).toMatchObject({ reason: { code: "resolve-cancelled" } });
+  });
 
   describe("responses", () => {
     it("returns any status, with the headers as received", async () => {

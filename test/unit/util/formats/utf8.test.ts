@@ -24,22 +24,37 @@ describe("utf8", () => {
   });
 
   it.each([
-    { text: Buffer.from("1f8b0800", "hex"), want: "it is a gzip archive" },
-    { text: Buffer.from("PK\x03\x04"), want: "it is a zip archive" },
-    { text: Buffer.from("\0asm\x01"), want: "it is a WebAssembly module" },
     {
+      name: "a gzip archive",
+      text: Buffer.from("1f8b0800", "hex"),
+      want: "it is a gzip archive",
+    },
+    {
+      name: "a zip archive",
+      text: Buffer.from("PK\x03\x04"),
+      want: "it is a zip archive",
+    },
+    {
+      name: "a WebAssembly module",
+      text: Buffer.from("\0asm\x01"),
+      want: "it is a WebAssembly module",
+    },
+    {
+      name: "UTF-16 text",
       text: Uint8Array.of(0xff, 0xfe, 0x61),
       want: "it is UTF-16, save it as UTF-8",
     },
     {
+      name: "Latin-1 text",
       text: Buffer.from("a: é\nb: \n", "latin1"),
       want: "line 1 has a character in another encoding, save it as UTF-8",
     },
     {
+      name: "text with an invalid byte on line 3",
       text: Buffer.concat([Buffer.from("é\n\n"), Uint8Array.of(0xe4)]),
       want: "line 3 has",
     },
-  ])("explains invalid UTF-8 as: $want", ({ text, want }) => {
+  ])("explains why $name is not valid UTF-8", ({ text, want }) => {
     expect(whyNotUtf8(text)).toContain(want);
   });
 });

@@ -41,10 +41,18 @@ describe("util/formats/varint", () => {
   });
 
   it.each([
-    { name: "64 bits", last: [1], want: 2 ** 63 },
-    { name: "65 bits", last: [2], want: VARINT_OVERFLOW },
-    { name: "11 bytes", last: [0x80, 0], want: VARINT_OVERFLOW },
-  ])("enforces the size limit on $name", ({ last, want }) => {
+    { name: "accepts a 64-bit value", last: [1], want: 2 ** 63 },
+    {
+      name: "reports an overflow for a 65-bit value",
+      last: [2],
+      want: VARINT_OVERFLOW,
+    },
+    {
+      name: "reports an overflow for an 11-byte varint",
+      last: [0x80, 0],
+      want: VARINT_OVERFLOW,
+    },
+  ])("$name", ({ last, want }) => {
     expect(read([...Array<number>(9).fill(0x80), ...last]).value).toBe(want);
   });
 });

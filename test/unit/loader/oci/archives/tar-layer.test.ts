@@ -61,7 +61,7 @@ describe("loader/oci/archives/tar-layer", () => {
         }),
       },
       {
-        name: "a pax path",
+        name: "an entry named by a pax path",
         layer: tar(pax({ mtime: "1.5", path: "fn.wasm" }), {
           ...FN,
           name: "PaxName",
@@ -72,7 +72,7 @@ describe("loader/oci/archives/tar-layer", () => {
         layer: tar(pax({ size: String(MODULE.length) }), FN),
       },
       {
-        name: "a GNU long name",
+        name: "an entry with a GNU long name",
         layer: tar(gnuLongName("./fn.wasm"), { ...FN, name: "cut" }),
       },
       {
@@ -87,16 +87,16 @@ describe("loader/oci/archives/tar-layer", () => {
         name: "an archive padded to 10 KiB records, as GNU tar writes it",
         layer: Buffer.concat([tar(FN), Buffer.alloc(20 * 512)]),
       },
-      { name: "gzip", layer: gzipSync(tar(FN)) },
+      { name: "a gzip archive", layer: gzipSync(tar(FN)) },
       {
-        name: "multi-member gzip",
+        name: "a multi-member gzip archive",
         layer: Buffer.concat([
           gzipSync(tarEntry(FN)),
           gzipSync(""),
           gzipSync(END),
         ]),
       },
-      { name: "zstd", layer: storedZstd(tar(FN)) },
+      { name: "a zstd archive", layer: storedZstd(tar(FN)) },
     ])("$name", async ({ layer }) => {
       expect(await moduleOf(layer)).toEqual(MODULE);
       expect(await moduleOf(layer, { chunkBytes: oddSize(layer) })).toEqual(
@@ -137,7 +137,7 @@ describe("loader/oci/archives/tar-layer", () => {
   describe("refuses", () => {
     it.each<{ name: string; layer: Buffer; code?: string; want: string }>([
       ...["1", "2", "3", "4", "5", "6"].map((typeflag, i) => ({
-        name: `fn.wasm of type ${typeflag}`,
+        name: `fn.wasm with the non-regular typeflag ${typeflag}`,
         layer: tar({ name: "fn.wasm", typeflag, linkName: "/etc/passwd" }),
         want: `"fn.wasm" in the layer is a ${["hard link", "symbolic link", "device", "device", "directory", "FIFO"][i] ?? ""}, expected a regular file`,
       })),
@@ -260,7 +260,7 @@ describe("loader/oci/archives/tar-layer", () => {
         want: `${TAR_PREFIX}has a sparse file`,
       },
       ...["7", "D", "M", "V", "X", "A", "!"].map((typeflag) => ({
-        name: `an entry of type ${typeflag}`,
+        name: `an entry with the unsupported typeflag ${typeflag}`,
         layer: tar({ ...OTHER, typeflag }, FN),
         want: `${TAR_PREFIX}has an entry "README" of type "${typeflag}"`,
       })),
@@ -576,7 +576,7 @@ describe("loader/oci/archives/tar-layer", () => {
       { name: "plain", pack: (bytes: Buffer) => bytes },
       { name: "gzip", pack: (bytes: Buffer) => gzipSync(bytes, { level: 0 }) },
       { name: "zstd", pack: storedZstd },
-    ])("$name", async ({ pack }) => {
+    ])("while reading a $name archive", async ({ pack }) => {
       const bytes = pack(tar({ name: "fn.wasm", data: Buffer.alloc(8 * MIB) }));
       const layer = chunkSource(() => pieces(bytes, 65_536));
       const module = moduleInLayer(layer.chunks, { maxModuleBytes: 8 * MIB });

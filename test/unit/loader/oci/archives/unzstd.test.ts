@@ -287,7 +287,7 @@ describe("loader/oci/archives/unzstd", () => {
 
     // libzstd skips the window check when it receives a complete small frame in one call.
     it.each([1, 1000])(
-      "a large window in a small frame, in chunks of %i bytes",
+      "a large window in a small frame that arrives in %i-byte chunks",
       async (chunkBytes) => {
         const header = [0x28, 0xb5, 0x2f, 0xfd, 0x80, 0x70, 1, 0, 0, 0];
         const bytes = Buffer.from([...header, ...repeatedBlock(0, 1, true)]);

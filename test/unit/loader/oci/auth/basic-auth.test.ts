@@ -4,13 +4,10 @@ import {
   parseBasicAuth,
   tokenCredential,
 } from "../../../../../src/loader/oci/auth/basic-auth.js";
+import { CONTROL_IN_PASSWORD, NO_COLON } from "./messages.js";
 
 const base64 = (text: string | Uint8Array): string =>
   Buffer.from(text).toString("base64");
-
-const NO_COLON = "auth has no colon, expected user:password";
-const CONTROL_IN_PASSWORD =
-  "the password has a control character, maybe a line break";
 
 describe("loader/oci/auth/basic-auth", () => {
   it.each([

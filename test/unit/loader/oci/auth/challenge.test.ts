@@ -108,22 +108,26 @@ describe("loader/oci/auth/challenge", () => {
 
   it.each([
     {
-      name: "8 KiB",
+      name: "accepts 8 KiB of header values",
       values: ["Basic a", `Bearer realm="${"x".repeat(8192 - 22)}"`],
       want: 2,
     },
     {
-      name: "more than 8 KiB",
+      name: "ignores header values above 8 KiB",
       values: ["Basic a", `Bearer realm="${"x".repeat(8192 - 21)}"`],
       want: 0,
     },
-    { name: "16 challenges", values: Array<string>(8).fill("a, b"), want: 16 },
     {
-      name: "17 challenges",
+      name: "accepts 16 challenges",
+      values: Array<string>(8).fill("a, b"),
+      want: 16,
+    },
+    {
+      name: "ignores all challenges if there are 17",
       values: [...Array<string>(8).fill("a, b"), "c"],
       want: 0,
     },
-  ])("returns $want challenges for $name", ({ values, want }) => {
+  ])("$name", ({ values, want }) => {
     expect(parseChallenges(values)).toHaveLength(want);
   });
 

@@ -248,7 +248,7 @@ describe("loader/oci/auth/token-realm", () => {
     },
   );
 
-  it.each([
+  for (const { url, registry, want } of [
     { url: "https://ghcr.io/v2/", registry: "ghcr.io", want: true },
     { url: "https://ghcr.io:444/v2/", registry: "ghcr.io", want: false },
     { url: "http://ghcr.io/v2/", registry: "ghcr.io", want: false },
@@ -268,9 +268,11 @@ describe("loader/oci/auth/token-realm", () => {
     { url: "http://127.0.0.1/", registry: "127.0.0.1", want: true },
     { url: "https://127.0.0.1/", registry: "127.0.0.1", want: false },
     { url: "https://localhost/", registry: "localhost", want: true },
-  ])("isRegistryUrl($url, $registry) is $want", ({ url, registry, want }) => {
-    expect(isRegistryUrl(new URL(url), registry, isInsecure)).toBe(want);
-  });
+  ]) {
+    it(`${url} ${want ? "belongs" : "does not belong"} to the registry ${registry}`, () => {
+      expect(isRegistryUrl(new URL(url), registry, isInsecure)).toBe(want);
+    });
+  }
 });
 
 function isInsecure(authority: string): boolean {

@@ -250,7 +250,7 @@ describe("loader/oci/auth/token", () => {
     `ghcr.io: the token request failed with HTTP ${status} (DENIED: not yours)`;
 
   const DENIED = `{"errors":[{"code":"DENIED","message":"not yours"}]}`;
-  it.each([
+  for (const { status, credential, code, message } of [
     {
       status: 401,
       credential: null,
@@ -287,9 +287,8 @@ describe("loader/oci/auth/token", () => {
       code: "registry-refused",
       message: requestFailed(status),
     })),
-  ])(
-    "maps HTTP $status to $code",
-    async ({ status, credential, code, message }) => {
+  ]) {
+    it(`maps HTTP ${status} to ${code} for a request ${credential === null ? "without" : "with"} a credential`, async () => {
       const { result, unfinished } = await fetchToken(
         { credential },
         { status, body: DENIED },
@@ -297,8 +296,8 @@ describe("loader/oci/auth/token", () => {
 
       expect(await failureOf(result)).toEqual({ code, message });
       expect(unfinished()).toBe(0);
-    },
-  );
+    });
+  }
 
   it.each([
     {

@@ -21,6 +21,7 @@ import {
   type HelperResult,
   runHelper,
 } from "../../../../../src/loader/oci/credentials/credential-helper.js";
+import { INVALID_TOKEN } from "../auth/messages.js";
 
 const HUB = "https://index.docker.io/v1/";
 const U_P = {
@@ -131,7 +132,7 @@ describe("loader/oci/credentials/credential-helper", () => {
     {
       name: "returns an invalid token",
       lines: [`echo '{"Username":"<token>","Secret":"hunter2 "}'`],
-      want: "the token has whitespace, control or non-ASCII characters",
+      want: INVALID_TOKEN,
     },
   ])("fails when the helper $name", async ({ lines, want }) => {
     writeHelper(...lines);

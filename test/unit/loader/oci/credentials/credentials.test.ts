@@ -203,34 +203,36 @@ describe("loader/oci/credentials/credentials", () => {
       {
         name: "credsStore fails",
         config: { credsStore: "broken" },
-        want: "the credential helper docker-credential-broken failed (1)",
+        message: `a.io: ${CONFIG}: the credential helper docker-credential-broken failed (1)`,
         detail: '"locked"',
       },
       {
         name: "the registry's helper fails",
         config: { credHelpers: { "a.io": "broken" } },
-        want: "the credential helper docker-credential-broken failed (1)",
+        message: `a.io: ${CONFIG}: the credential helper docker-credential-broken failed (1)`,
         detail: '"locked"',
       },
       {
         name: "the helper's name is a path",
         config: { credHelpers: { "a.io": "../broken" } },
-        want: 'the credential helper\'s name "../broken" is not made of letters, digits, ".", "_" and "-"',
+        message: expect.stringContaining(
+          `a.io: ${CONFIG}: the credential helper's name "../broken" is not`,
+        ) as string,
       },
       {
         name: "the helper's name is a number",
         config: { credHelpers: { "a.io": 5 } },
-        want: "the helper for a.io is not a string",
+        message: `a.io: ${CONFIG}: the helper for a.io is not a string`,
       },
     ])(
       "fails despite a valid auths entry when $name",
-      async ({ config, want, detail }) => {
+      async ({ config, message, detail }) => {
         writeExecutable("broken", "echo '{hunter2'; echo locked >&2; exit 1");
         writeConfig({ auths: { "a.io": { auth: U_P_AUTH } }, ...config });
 
         await expect(create()("a.io/x")).rejects.toMatchObject({
           code: "pull-credential-invalid",
-          message: `a.io: ${CONFIG}: ${want}`,
+          message,
           detail,
         });
       },

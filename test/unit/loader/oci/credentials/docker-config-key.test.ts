@@ -13,7 +13,7 @@ const isPlainHttp = createIsPlainHttp({
 const ECR = "123.dkr.ecr.eu-west-1.amazonaws.com";
 
 describe("loader/oci/credentials/docker-config-key", () => {
-  it.each([
+  for (const { key, ref, want } of [
     { key: "ghcr.io", ref: "ghcr.io/org/x", want: true },
     { key: "GHCR.io.", ref: "ghcr.io/org/x", want: true },
     { key: "ghcr.io:443", ref: "ghcr.io/org/x", want: true },
@@ -94,15 +94,14 @@ describe("loader/oci/credentials/docker-config-key", () => {
     { key: "*.docker.io", ref: "nginx", want: true },
     { key: "*.example.com/org-a", ref: "a.example.com/org-a/x", want: true },
     { key: "*.example.com/org-a", ref: "a.example.com/org-b/x", want: false },
-  ])(
-    "matching the config key $key against the reference $ref yields $want",
-    ({ key, ref, want }) => {
+  ]) {
+    it(`config key "${key}" ${want ? "matches" : "does not match"} ${ref}`, () => {
       expect(findIn([key], ref)).toBe(want ? key : null);
-    },
-  );
+    });
+  }
 
   it.each([
-    { name: "an empty key", key: "" },
+    { name: "no characters", key: "" },
     { name: "only a scheme", key: "https://" },
     { name: "user info", key: "https://user:hunter2@ghcr.io" },
     { name: "a query", key: "ghcr.io?x" },
@@ -116,7 +115,7 @@ describe("loader/oci/credentials/docker-config-key", () => {
     { name: "other glob characters", key: "[a-z]*.example.com" },
     { name: "an invalid port in a glob", key: "*.example.com:x" },
     { name: "more than 1024 characters", key: `ghcr.io/${"a".repeat(1017)}` },
-  ])("returns null for $name", ({ key }) => {
+  ])("refuses a config key with $name", ({ key }) => {
     expect(parseDockerConfigKey(key, isPlainHttp)).toBeNull();
   });
 

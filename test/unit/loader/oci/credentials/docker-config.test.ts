@@ -5,6 +5,7 @@ import {
   parseLegacyDockerConfig,
 } from "../../../../../src/loader/oci/credentials/docker-config.js";
 import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
+import { INVALID_TOKEN, NO_COLON } from "../auth/messages.js";
 
 const AUTH = btoa("u:hunter2");
 const U_P = { kind: "basic", username: "u", password: "hunter2" };
@@ -69,7 +70,7 @@ describe("loader/oci/credentials/docker-config", () => {
 
   it.each([
     { name: "no fields", entry: {} },
-    { name: "null", entry: null },
+    { name: "the value null", entry: null },
     { name: "only an email address", entry: { email: "a@b.c" } },
     { name: "empty fields", entry: { auth: "", password: "" } },
     { name: "null fields", entry: { auth: null } },
@@ -103,7 +104,7 @@ describe("loader/oci/credentials/docker-config", () => {
     {
       name: "an auth without a colon",
       entry: { auth: base64("hunter2") },
-      want: "auth has no colon, expected user:password",
+      want: NO_COLON,
     },
     {
       name: "an invalid auth next to a valid username and password",
@@ -123,7 +124,7 @@ describe("loader/oci/credentials/docker-config", () => {
     {
       name: "a token with a line break",
       entry: { registrytoken: "hunter2\n" },
-      want: "the token has whitespace, control or non-ASCII characters",
+      want: INVALID_TOKEN,
     },
     {
       name: "an invalid token next to a valid auth",

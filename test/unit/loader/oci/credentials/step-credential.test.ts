@@ -3,6 +3,7 @@ import type { Credential } from "../../../../../src/loader/oci/credentials/crede
 import { readStepCredential } from "../../../../../src/loader/oci/credentials/step-credential.js";
 import { createIsPlainHttp } from "../../../../../src/loader/reference/registry-scheme.js";
 import type { Parsed } from "../../../../../src/common/ports.js";
+import { CONTROL_IN_PASSWORD } from "../auth/messages.js";
 
 const AUTH = btoa("u:hunter2");
 const U_P = { kind: "basic", username: "u", password: "hunter2" };
@@ -198,7 +199,7 @@ describe("loader/oci/credentials/step-credential", () => {
     {
       name: "a password with a trailing line break",
       data: { username: "u", password: "hunter2\n" },
-      want: 'the step credential "regcred": the password has a control character, maybe a line break',
+      want: `the step credential "regcred": ${CONTROL_IN_PASSWORD}`,
     },
     {
       name: "a password that is not UTF-8",

@@ -25,12 +25,11 @@ describe("loader/oci/images/descriptor", () => {
     });
   });
 
-  it.each([
+  for (const { size, annotations } of [
     { size: 0, annotations: null },
     { size: Number.MAX_SAFE_INTEGER, annotations: {} },
-  ])(
-    "parses a descriptor with size $size and no annotations",
-    ({ size, annotations }) => {
+  ]) {
+    it(`parses a descriptor with size ${size} and no annotations`, () => {
       const descriptor = readDescriptor(
         { ...GOOD, size, annotations },
         "config",
@@ -40,8 +39,8 @@ describe("loader/oci/images/descriptor", () => {
         sizeBytes: size,
         annotations: new Map(),
       });
-    },
-  );
+    });
+  }
 
   it.each([
     { value: null, want: "layers[0]: expected an object, got nothing" },

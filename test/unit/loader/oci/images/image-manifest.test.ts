@@ -193,8 +193,11 @@ describe("loader/oci/images/image-manifest", () => {
       expect(refusal(json(document), contentType)).toMatch(ending(want));
     });
 
-    it.each([{ document: MANIFEST }, { document: UNTYPED }])(
-      "disguised as an image manifest, with both layers and manifests",
+    it.each([
+      { name: "with a mediaType", document: MANIFEST },
+      { name: "without a mediaType", document: UNTYPED },
+    ])(
+      "disguised as an image manifest $name, with both layers and manifests",
       ({ document }) => {
         const both = { ...document, manifests: [] };
 

@@ -33,14 +33,14 @@ const MANIFEST = { digest: digestOf("manifest"), sizeBytes: 8 };
 
 describe("loader/oci/images/images", () => {
   it.each([
-    { name: "bare", type: "application/wasm", form: "wasm" },
+    { name: "a Wasm layer", type: "application/wasm", form: "wasm" },
     {
-      name: "packed",
+      name: "a tar layer",
       type: "application/vnd.oci.image.layer.v1.tar",
       form: "tar",
     },
   ])(
-    "caches only a manifest's digests and sizes, not its annotations: $name module",
+    "caches only the digests and sizes, not the annotations, of a manifest with $name",
     async ({ type, form }) => {
       const cacheDir = makeDir();
       const manifest = fetched(annotated(type));

@@ -12,7 +12,7 @@ const OCTETS = "application/octet-stream";
 const EMPTY = "application/vnd.oci.empty.v1+json";
 
 describe("loader/oci/images/layer", () => {
-  it.each([
+  for (const { types, module, form, manifest } of [
     { types: [WASM], module: 0, form: "wasm", manifest: null },
     {
       types: ["application/vnd.wasm.content.layer.v1+wasm", MANIFEST],
@@ -59,9 +59,8 @@ describe("loader/oci/images/layer", () => {
       form: "tar",
       manifest: 1,
     })),
-  ])(
-    "selects the layer at index $module as a $form module from the media types $types",
-    ({ types, module, form, manifest }) => {
+  ]) {
+    it(`selects layer ${module} as the ${form} layer among ${types.join(", ")}`, () => {
       const layers = types.map(descriptor);
 
       const chosen = chooseLayers(manifestOf(layers));
@@ -71,8 +70,8 @@ describe("loader/oci/images/layer", () => {
         form,
         manifestLayer: manifest === null ? null : layers[manifest],
       });
-    },
-  );
+    });
+  }
 
   it.each([
     { config: "application/vnd.oci.empty.v1+json" },
@@ -160,7 +159,7 @@ describe("loader/oci/images/layer", () => {
       "application/zip",
       "Application/X-TAR",
     ].map((type) => ({
-      name: type,
+      name: `a single layer of type ${type}`,
       types: [type],
       want: `a module: got "${type}", expected`,
     })),

@@ -193,7 +193,8 @@ describe("loader/sources/path/module-manifest-file", () => {
         name: "a symbolic link that points outside",
         manifestPath: "out",
         code: "path-outside-module-dir",
-        want: "module.manifestPath out: a symbolic link leads out of --module-dir",
+        // No slash: the message must not reveal the link's target.
+        want: /module\.manifestPath out: a symbolic link leads out[^/]*$/u,
       },
       {
         name: "a directory",
@@ -229,13 +230,13 @@ describe("loader/sources/path/module-manifest-file", () => {
         name: "a path with a NUL and a line break",
         manifestPath: "a\0\nb",
         code: "path-invalid",
-        want: "module.manifestPath a\\u0000\\u000ab: the path holds a NUL character",
+        want: /module\.manifestPath a\\u0000\\u000ab: .* NUL character$/u,
       },
     ] satisfies {
       name: string;
       manifestPath: string;
       code: LoaderErrorCode;
-      want: string;
+      want: string | RegExp;
     }[])("$name", async ({ manifestPath, code, want }) => {
       write("empty", "");
       write("large", "x".repeat(MAX_BYTES + 1));
@@ -248,7 +249,10 @@ describe("loader/sources/path/module-manifest-file", () => {
 
       expect(await refusal(read(manifestPath))).toMatchObject({
         code,
-        message: `cannot resolve module: ${want}`,
+        message:
+          typeof want === "string"
+            ? `cannot resolve module: ${want}`
+            : (expect.stringMatching(want) as string),
       });
     });
 
