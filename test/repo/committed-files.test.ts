@@ -19,8 +19,8 @@ const rules: Rule[] = [
     example: ["", "home", "me", "src"].join("/"),
   },
   {
-    name: "a package registry's host",
-    reason: "the user's own configuration selects the registry",
+    name: "a package registry hostname",
+    reason: "user configuration selects the registry",
     pattern:
       /registry\.(?:npmjs\.org|yarnpkg\.com)|(?:index|static)\.crates\.io|proxy\.golang\.org|deb\.debian\.org/,
     example: ["https://registry", "npmjs", "org/x"].join("."),
@@ -28,7 +28,7 @@ const rules: Rule[] = [
   {
     name: "a crash-signal handler",
     reason:
-      "it would replace wasmtime's handler, and the first trap would hang",
+      "it would replace the wasmtime handler, and the first trap would hang",
     pattern:
       /\.(?:on|once|(?:prepend)?\w*[lL]istener)\(\s*["'`]SIG(?:SEGV|ILL|FPE|BUS)/,
     example: ["process.on('SIG", "SEGV', f)"].join(""),
@@ -43,7 +43,7 @@ const rules: Rule[] = [
   },
   {
     name: "a registry address in an npm lock file",
-    reason: "installing would bypass the user's registry",
+    reason: "installing would bypass the configured registry",
     pattern: /"resolved": "(?!file:)/,
     example: ["", "resolved", ": ", "https://example.test/x.tgz"].join(`"`),
     in: /(?:^|\/)package-lock\.json$/,

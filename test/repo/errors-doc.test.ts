@@ -96,13 +96,16 @@ describe("docs/errors.md", () => {
     }
   });
 
-  it.each(ROWS)("$section $code has a cause and a fix", (row) => {
-    expect(row.cause).not.toBe("");
-    expect(row.fix).not.toBe("");
-  });
+  it.each(ROWS)(
+    "error code $code under $section has a cause and a fix",
+    (row) => {
+      expect(row.cause).not.toBe("");
+      expect(row.fix).not.toBe("");
+    },
+  );
 
   it.each(REQUEST_ROWS)(
-    "$section $code is marked transient if and only if the runtime treats it as transient",
+    "error code $code under $section is marked transient if and only if the runtime treats it as transient",
     (row) => {
       const error = CONSTRUCT[classOf(row)]?.(row.code);
 
@@ -115,7 +118,7 @@ describe("docs/errors.md", () => {
   );
 
   it.each(ROWS.filter(({ section }) => !(section in PHASES)))(
-    "$section $code has no Transient column, because it is never returned as a function result",
+    "error code $code under $section has no Transient column, because it is never returned as a function result",
     ({ transient }) => {
       expect(transient).toBe("");
     },

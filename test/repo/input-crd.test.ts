@@ -168,7 +168,7 @@ describe(FILE, () => {
   });
 
   it.each([{ name: "apiVersion" }, { name: "kind" }])(
-    "refuses an Input without $name, as the runtime does",
+    "the CRD refuses an Input without $name, as the runtime does",
     ({ name }) => {
       const input = { ...inputOf("v1", ociModule()) };
       Reflect.deleteProperty(input, name);
@@ -197,21 +197,24 @@ describe(FILE, () => {
       parts: "0 1 25 . e E - + Mi k m i".split(" "),
       fieldsWith: (memory: string) => withLimits({ memory }),
     },
-  ])("agrees with the runtime on generated values of $field", (property) => {
-    const seen = new Set<string>();
+  ])(
+    "the CRD agrees with the runtime on generated values of $field",
+    (property) => {
+      const seen = new Set<string>();
 
-    fc.assert(
-      fc.property(textOfParts(property), (text) => {
-        const row = { name: text, fields: property.fieldsWith(text) };
-        const verdict = kindOf(byRuntime("v1", row));
-        seen.add(verdict);
-        expect(kindOf(byCrd("v1", row))).toBe(verdict);
-      }),
-      { numRuns: 500 },
-    );
+      fc.assert(
+        fc.property(textOfParts(property), (text) => {
+          const row = { name: text, fields: property.fieldsWith(text) };
+          const verdict = kindOf(byRuntime("v1", row));
+          seen.add(verdict);
+          expect(kindOf(byCrd("v1", row))).toBe(verdict);
+        }),
+        { numRuns: 500 },
+      );
 
-    expect([...seen].sort()).toEqual(["admitted", "refused"]);
-  });
+      expect([...seen].sort()).toEqual(["admitted", "refused"]);
+    },
+  );
 
   it.each([
     {
@@ -232,22 +235,25 @@ describe(FILE, () => {
       parts: "0 1 25 . s m ns \u00b5s h - + d".split(" "),
       fieldsWith: (timeout: string) => withLimits({ timeout }),
     },
-  ])("admits any $field that the runtime admits", (property) => {
-    const seen = new Set<string>();
+  ])(
+    "the CRD admits every $field value that the runtime admits",
+    (property) => {
+      const seen = new Set<string>();
 
-    fc.assert(
-      fc.property(textOfParts(property), (text) => {
-        const fields = property.fieldsWith(text);
-        const row = { name: text, fields, allowUnpinnedTags: true };
-        const verdict = kindOf(byRuntime("v1", row));
-        seen.add(verdict);
-        if (verdict === "admitted") expect(byCrd("v1", row)).toBe("admitted");
-      }),
-      { numRuns: 500 },
-    );
+      fc.assert(
+        fc.property(textOfParts(property), (text) => {
+          const fields = property.fieldsWith(text);
+          const row = { name: text, fields, allowUnpinnedTags: true };
+          const verdict = kindOf(byRuntime("v1", row));
+          seen.add(verdict);
+          if (verdict === "admitted") expect(byCrd("v1", row)).toBe("admitted");
+        }),
+        { numRuns: 500 },
+      );
 
-    expect([...seen].sort()).toEqual(["admitted", "refused"]);
-  });
+      expect([...seen].sort()).toEqual(["admitted", "refused"]);
+    },
+  );
 
   it("is tested with at least the expected number of Inputs and constraints", () => {
     expect(admittedRows.length).toBeGreaterThan(100);

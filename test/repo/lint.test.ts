@@ -80,7 +80,7 @@ describe.each(files)("repo/lint of %s", (file) => {
     'process.once("SIGINT", f);',
     'process.off("SIGSEGV", f);',
     'const crashed = signal === "SIGSEGV";',
-  ])("allows %s", (code) => {
+  ])("allows `%s`", (code) => {
     expect(messagesFor(code)).toEqual([]);
   });
 });

@@ -34,7 +34,7 @@ describe("docs/log-messages.md", () => {
   });
 
   it.each(messages)(
-    "src logs $quoted at the documented levels",
+    "the source code logs $quoted at the documented levels",
     ({ quoted, cells: [levels = "", cause, action] }) => {
       expect(logged.get(quoted)).toEqual(new Set(levels.split(", ")));
       expect(cause).toMatch(/\w/);
@@ -42,9 +42,12 @@ describe("docs/log-messages.md", () => {
     },
   );
 
-  it.each(reasons)("src has the TLS refusal reason $quoted", ({ quoted }) => {
-    expect(tlsStrings).toContain(quoted);
-  });
+  it.each(reasons)(
+    "the documented TLS refusal reason $quoted appears in the source code",
+    ({ quoted }) => {
+      expect(tlsStrings).toContain(quoted);
+    },
+  );
 });
 
 describe("docs/troubleshooting.md", () => {
@@ -58,11 +61,14 @@ describe("docs/troubleshooting.md", () => {
     expect(errors.length).toBeGreaterThan(5);
   });
 
-  it.each(errors)("the source has the startup error $quoted", ({ quoted }) => {
-    expect(piecesOf(quoted).filter((piece) => !source.includes(piece))).toEqual(
-      [],
-    );
-  });
+  it.each(errors)(
+    "the documented startup error $quoted appears in the source code",
+    ({ quoted }) => {
+      expect(
+        piecesOf(quoted).filter((piece) => !source.includes(piece)),
+      ).toEqual([]);
+    },
+  );
 });
 
 /** Returns the levels at which src logs each literal message. */

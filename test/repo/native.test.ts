@@ -19,12 +19,12 @@ describe("repo/native", () => {
   );
 
   it.each([
-    { name: "48.0.8", want: -1 },
-    { name: "48.0.11", want: 0 },
-    { name: "48.0.12", want: 1 },
-    { name: "9.99.99", want: -1 },
+    { relation: "older than", name: "48.0.8", want: -1 },
+    { relation: "equal to", name: "48.0.11", want: 0 },
+    { relation: "newer than", name: "48.0.12", want: 1 },
+    { relation: "older than", name: "9.99.99", want: -1 },
   ])(
-    "compares version $name with the minimum safe wasmtime version",
+    "version $name is $relation the minimum safe wasmtime version",
     ({ name, want }) => {
       expect(compareVersions(name, OLDEST_SAFE_WASMTIME)).toBe(want);
     },

@@ -120,37 +120,52 @@ function samplesOf({ name, matchers }: Selector) {
 
 describe("docs/observability queries", () => {
   it.each([
-    { query: "up", want: ["unknown series up", "up has type unknown"] },
     {
+      name: "a series that the runtime does not export",
+      query: "up",
+      want: ["unknown series up", "up has type unknown"],
+    },
+    {
+      name: "an unknown metric",
       query: "rate(function_wasm_module_runs_total[5m])",
       want: ["unknown series function_wasm_module_runs_total"],
     },
     {
+      name: "an unknown label value",
       query: 'rate(function_wasm_module_requests_total{outcome="failed"}[5m])',
       want: ["unknown series function_wasm_module_requests_total"],
     },
     {
+      name: "a histogram name without a suffix",
       query: "rate(function_wasm_module_run_duration_seconds[5m])",
       want: ["unknown series function_wasm_module_run_duration_seconds"],
     },
     {
+      name: "a counter without rate()",
       query: "sum(function_wasm_module_requests_total)",
       want: ["function_wasm_module_requests_total has type counter"],
     },
     {
+      name: "rate() of a gauge",
       query: "rate(function_wasm_module_runs_in_flight[5m])",
       want: ["function_wasm_module_runs_in_flight has type gauge"],
     },
     {
+      name: "an unknown label",
       query: "sum by (digest) (function_wasm_module_runs_in_flight)",
       want: ["unknown label digest"],
     },
     {
+      name: "an unknown series after a binary operator",
       query: "function_wasm_module_runs_in_flight > 1 and on (job) other",
       want: ["unknown series other", "other has type unknown"],
     },
-    { query: "vector(1)", want: ["no selector"] },
-  ])("the query checker rejects $query", ({ query, want }) => {
+    {
+      name: "a query without a selector",
+      query: "vector(1)",
+      want: ["no selector"],
+    },
+  ])("the query checker rejects $name", ({ query, want }) => {
     expect(problemsOf(query)).toEqual(want);
   });
 });

@@ -315,7 +315,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
 
 describe("docs/install.md and docs/contributing/releasing.md", () => {
   it.each(["install", "contributing/releasing"])(
-    "%s mentions only files that exist",
+    "docs/%s.md mentions only files that exist",
     (name) => {
       const text = textOf(`docs/${name}.md`);
       const named = [

@@ -94,6 +94,7 @@ describe("the documented policies", () => {
   afterAll(() => engine.close());
 
   type Use = Pick<Exchange, "request" | "response">;
+  const named = (name: string, use: Use) => ({ name, ...use });
   const add = (
     resource: object,
     composite = claimedXr,
@@ -117,20 +118,25 @@ describe("the documented policies", () => {
     ...modify(resource),
     response: { desired: {} },
   });
-  const read = (apiVersion: string, kind: string, namespace?: string): Use => ({
+  const read = (apiVersion: string, kind: string, namespace?: string) => ({
+    name: `reading kind ${kind} ${namespace ? `in namespace ${namespace}` : "without a namespace"}`,
     response: {
       requirements: { resources: { a: { apiVersion, kind, namespace } } },
     },
   });
-  const status: Use = {
+  const status = named("writing the XR status", {
     response: { desired: { composite: { resource: { status: { a: 1 } } } } },
-  };
+  });
   const conditions = [{ type: "Approved", status: Status.CONDITION_TRUE }];
   const fatal = [{ severity: Severity.FATAL, message: "own" }];
-  const conditionsAndContext: Use[] = [
-    { response: { conditions } },
-    { response: { conditions, results: fatal } },
+  const conditionsAndContext = [
+    { name: "setting a condition", response: { conditions } },
     {
+      name: "setting a condition with a fatal result",
+      response: { conditions, results: fatal },
+    },
+    {
+      name: "setting a condition through the XR status",
       response: {
         desired: {
           composite: {
@@ -140,6 +146,7 @@ describe("the documented policies", () => {
       },
     },
     {
+      name: "changing the context",
       request: { context: { environment: 1 } },
       response: { context: { environment: 2 } },
     },
@@ -152,29 +159,61 @@ describe("the documented policies", () => {
     const platform = of({ name: "shop-platform" });
     return {
       permitted: [
-        add(of(), namespacedXr),
-        add(of(own)),
-        add(of({ ...own, generateName: "settings-" })),
-        add(
-          of(own),
-          claimedXr,
-          of({ ...own, generateName: "shop-", name: generated("hook-own") }),
+        named("adding a resource to a namespaced XR", add(of(), namespacedXr)),
+        named("adding a resource in the claim namespace", add(of(own))),
+        named(
+          "adding a resource with generateName",
+          add(of({ ...own, generateName: "settings-" })),
+        ),
+        named(
+          "keeping a resource that is observed with a generated name",
+          add(
+            of(own),
+            claimedXr,
+            of({ ...own, generateName: "shop-", name: generated("hook-own") }),
+          ),
         ),
       ],
       refused: [
         {
+          name: "adding a duplicate of a platform resource",
           request: { desired: { resources: { platform } } },
           response: { desired: { resources: { platform, own: platform } } },
         },
-        add(of({ name: "unowned" }), namespacedXr),
-        add(of({ name: "settings", namespace: "team-b" })),
-        add(of({ namespace: "team-b" })),
-        add(of()),
-        add(of(own), claimedXr, of({ name: "settings", namespace: "team-b" })),
-        add(of(own), claimedXr, of({ ...own, name: "taken-over" })),
-        add(object("apps/v1", "Deployment", own)),
-        modify(of()),
-        remove(of()),
+        named(
+          "adding a resource with an explicit name",
+          add(of({ name: "unowned" }), namespacedXr),
+        ),
+        named(
+          "adding a named resource in another namespace",
+          add(of({ name: "settings", namespace: "team-b" })),
+        ),
+        named(
+          "adding an unnamed resource in another namespace",
+          add(of({ namespace: "team-b" })),
+        ),
+        named(
+          "adding a resource without a namespace to a claimed XR",
+          add(of()),
+        ),
+        named(
+          "taking over a resource that is observed in another namespace",
+          add(
+            of(own),
+            claimedXr,
+            of({ name: "settings", namespace: "team-b" }),
+          ),
+        ),
+        named(
+          "taking over a resource that is observed with an explicit name",
+          add(of(own), claimedXr, of({ ...own, name: "taken-over" })),
+        ),
+        named(
+          "adding a resource of another kind",
+          add(object("apps/v1", "Deployment", own)),
+        ),
+        named("modifying a platform resource", modify(of())),
+        named("removing a platform resource", remove(of())),
         status,
         read("v1", "ConfigMap", "team-a"),
         ...conditionsAndContext,
@@ -190,7 +229,7 @@ describe("the documented policies", () => {
 
   describe.each([
     {
-      name: "the changelog's upgrade rules",
+      name: "the upgrade rules in the changelog",
       policy: UPGRADED,
       isComplete: true,
       ...addOnly("v1", "ConfigMap"),
@@ -202,32 +241,48 @@ describe("the documented policies", () => {
       ...addOnly("policy/v1", "PodDisruptionBudget"),
     },
     {
-      name: "the cookbook's policy gate",
+      name: "the policy gate recipe",
       policy: GATE,
       isComplete: true,
-      permitted: [{ response: { results: fatal } }],
+      permitted: [
+        { name: "returning a fatal result", response: { results: fatal } },
+      ],
       refused: [
-        add(configMap(own)),
-        modify(configMap()),
-        remove(configMap()),
+        named("adding a ConfigMap", add(configMap(own))),
+        named("modifying a ConfigMap", modify(configMap())),
+        named("removing a ConfigMap", remove(configMap())),
         status,
         read("v1", "ConfigMap", "team-a"),
         ...conditionsAndContext,
       ],
     },
     {
-      name: "the cookbook's per-team modules",
+      name: "the per-team modules recipe",
       policy: TEAMS,
       isComplete: true,
       permitted: [
-        add(object("apps/v1", "Deployment", { ...own, name: "web" })),
-        add(configMap(), namespacedXr),
+        named(
+          "adding a named Deployment in the claim namespace",
+          add(object("apps/v1", "Deployment", { ...own, name: "web" })),
+        ),
+        named(
+          "adding a ConfigMap to a namespaced XR",
+          add(configMap(), namespacedXr),
+        ),
         status,
         read("v1", "ConfigMap", "team-a"),
       ],
       refused: [
-        add(configMap({ namespace: "team-b" })),
-        add(object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", own)),
+        named(
+          "adding a ConfigMap in another namespace",
+          add(configMap({ namespace: "team-b" })),
+        ),
+        named(
+          "adding a ClusterRoleBinding",
+          add(
+            object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding", own),
+          ),
+        ),
         ...ownReadsOnly,
         ...conditionsAndContext,
       ],
@@ -237,22 +292,28 @@ describe("the documented policies", () => {
       policy: NO_SECRETS,
       isComplete: false,
       permitted: [
-        add(object("apps/v1", "Deployment")),
+        named("adding a Deployment", add(object("apps/v1", "Deployment"))),
         status,
         read("v1", "ConfigMap"),
       ],
       refused: [
-        add(object("v1", "Secret")),
-        remove(object("v1", "Secret")),
-        add(object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding")),
-        modify(object("rbac.authorization.k8s.io/v1", "Role")),
+        named("adding a Secret", add(object("v1", "Secret"))),
+        named("removing a Secret", remove(object("v1", "Secret"))),
+        named(
+          "adding a ClusterRoleBinding",
+          add(object("rbac.authorization.k8s.io/v1", "ClusterRoleBinding")),
+        ),
+        named(
+          "modifying a Role",
+          modify(object("rbac.authorization.k8s.io/v1", "Role")),
+        ),
         read("v1", "secret"),
         read("v1", "SecretList"),
         read("rbac.authorization.k8s.io/v1", "Role"),
       ],
     },
     {
-      name: "limit reads to the tenant's namespace",
+      name: "limit reads to the tenant namespace",
       policy: OWN_NAMESPACE,
       isComplete: false,
       permitted: [
@@ -262,11 +323,11 @@ describe("the documented policies", () => {
       refused: ownReadsOnly,
     },
   ])("$name", ({ policy, isComplete, permitted, refused }) => {
-    it.each(permitted)("permits allowed response %#", async (use) => {
+    it.each(permitted)("permits $name", async (use) => {
       expect(await refusalOf({ composition: policy, ...use })).toBe("");
     });
 
-    it.each(refused)("refuses forbidden response %#", async (use) => {
+    it.each(refused)("refuses $name", async (use) => {
       expect(await refusalOf({ composition: policy, ...use })).toContain(
         "compositionPolicy does not permit",
       );

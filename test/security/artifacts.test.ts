@@ -64,8 +64,11 @@ describe("security/artifacts", () => {
   const fresh = { messages: ["hello world"], compiles: 1 };
   const reused = { messages: ["hello world"], compiles: 0 };
 
-  it.each(["v1/hello", "v2/hello"])(
-    "reuses the artifact of %s from an earlier process with the same key",
+  it.each([
+    ["v1/hello", "core module"],
+    ["v2/hello", "component"],
+  ])(
+    "reuses the artifact of a $1 from an earlier process with the same key",
     async (guest) => {
       expect(await callOnce(guest)).toEqual(fresh);
       expect(await callOnce(guest)).toEqual(reused);

@@ -18,19 +18,19 @@ describe("security/cancellation", () => {
   afterAll(() => engine.close());
 
   it.each([
-    "hostile/loop-run",
-    "hostile/loop-start",
-    "hostile/log-loop",
-    "hostile/http-loop",
-    "hostile/grow-for-ever",
-    "wasi/poll-hour",
-    "wasi/clock-loop",
-    "v2/loop",
-    "v2/async-spin",
-    "v2/async-wait-for-ever",
-    "v2/async-yield-loop",
-    "p2/sleep-hour",
-  ])("frees the slot of %s when its caller cancels", async (guest) => {
+    ["hostile/loop-run", "a module that loops in wasmfn_run"],
+    ["hostile/loop-start", "a module that loops in its start function"],
+    ["hostile/log-loop", "a module that logs in a loop"],
+    ["hostile/http-loop", "a module that sends HTTP requests in a loop"],
+    ["hostile/grow-for-ever", "a module that grows its memory in a loop"],
+    ["wasi/poll-hour", "a module that sleeps for an hour"],
+    ["wasi/clock-loop", "a module that reads the clock in a loop"],
+    ["v2/loop", "a component that loops in run"],
+    ["v2/async-spin", "a component that loops in its async callback"],
+    ["v2/async-wait-for-ever", "a component that waits forever"],
+    ["v2/async-yield-loop", "a component that yields in a loop"],
+    ["p2/sleep-hour", "a component that sleeps for an hour"],
+  ])("frees the run slot when the caller cancels $1", async (guest) => {
     const lease = await engine.load(guest);
     const quick = await engine.load("v1/hello");
 

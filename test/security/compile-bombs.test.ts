@@ -61,7 +61,7 @@ describe("security/compile-bombs", () => {
     { name: "150,000 data segments", make: () => manyDataSegments(150_000) },
     { name: "an export name of 10 MB", make: () => longExportName(10_000_000) },
     { name: "one function of 7 MB", make: () => hugeFunction(7_000_000) },
-  ])("refuses $name without compiling it", async ({ make }) => {
+  ])("refuses a module with $name without compiling it", async ({ make }) => {
     const module = await engine.write(make());
     const compiled = engine.compileAttempts();
 
@@ -84,7 +84,7 @@ describe("security/compile-bombs", () => {
     },
     { name: "one function of 1 MB", make: () => hugeFunction(1_000_000) },
   ])(
-    "finishes the compile of $name and caches the outcome",
+    "finishes the compile of a module with $name, and caches the outcome",
     async ({ make }) => {
       const module = await engine.write(make());
 

@@ -88,7 +88,7 @@ describe.each(["p2", "p3"] as const)(
       { name: "fields", body: repeat(200, steps.holdFields) },
       { name: "methods", body: repeat(3, steps.holdMethod) },
       { name: "authorities", body: repeat(400, steps.holdAuthority) },
-    ])("fails a run that retains too many $name", async ({ body }) => {
+    ])("fails a run that retains too many HTTP $name", async ({ body }) => {
       const error = await refusal(call(body));
 
       expect(error.code).toBe("run-memory");
@@ -259,7 +259,7 @@ describe("security/host-memory wasmfn.http", () => {
       request: { headers: { x: Array(1_000_000).fill("") } },
     },
     { name: "a long method", request: { method: "X".repeat(MiB) } },
-  ])("refuses $name before copying it", async ({ request }) => {
+  ])("refuses a request with $name before copying it", async ({ request }) => {
     expect(await call(request)).toContain(
       "sandbox.egress: the request's method, URL and headers have more than 262144 bytes",
     );

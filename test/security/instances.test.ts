@@ -63,7 +63,7 @@ describe("security/instances", () => {
       want: /too many globals: got 10001, expected at most 10000/,
     },
   ])(
-    "refuses $name and serves other modules meanwhile",
+    "refuses a component with $name, and serves other modules meanwhile",
     async ({ text, want }) => {
       const module = await engine.write(await assembleText(text));
       const resident = watchResident();

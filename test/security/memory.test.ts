@@ -21,16 +21,16 @@ describe("security/memory", () => {
   });
   afterEach(() => engine.close());
 
-  it.each([{ memoryBytes: 1 * MiB }, { memoryBytes: 64 * MiB }])(
-    "limits memory growth to $memoryBytes bytes",
-    async ({ memoryBytes }) => {
-      const response = await engine.call("hostile/grow-loop", { memoryBytes });
+  it.each([
+    { name: "1 MiB", memoryBytes: 1 * MiB },
+    { name: "64 MiB", memoryBytes: 64 * MiB },
+  ])("stops memory growth at a limit of $name", async ({ memoryBytes }) => {
+    const response = await engine.call("hostile/grow-loop", { memoryBytes });
 
-      expect(Number.parseInt(messages(response)[0] ?? "", 16)).toBe(
-        memoryBytes / pageBytes,
-      );
-    },
-  );
+    expect(Number.parseInt(messages(response)[0] ?? "", 16)).toBe(
+      memoryBytes / pageBytes,
+    );
+  });
 
   it("counts tables against the memory limit", async () => {
     const memoryBytes = 4 * MiB;
@@ -47,17 +47,28 @@ describe("security/memory", () => {
   });
 
   it.each([
-    { guest: "hostile/memory-too-large", want: /initial memory.*4294967296/ },
-    { guest: "hostile/table-bomb", want: /initial table/ },
-  ])("refuses $guest at load", async ({ guest, want }) => {
-    const error = await refusal(engine.load(guest));
+    {
+      name: "initial memory",
+      guest: "hostile/memory-too-large",
+      want: /initial memory.*4294967296/,
+    },
+    {
+      name: "initial table",
+      guest: "hostile/table-bomb",
+      want: /initial table/,
+    },
+  ])(
+    "refuses to load a module whose $name exceeds --module-memory-limit",
+    async ({ guest, want }) => {
+      const error = await refusal(engine.load(guest));
 
-    expect(error.code).toBe("module-invalid");
-    expect(error.message).toMatch(/^module Path module-\d+\.wasm /);
-    expect(error.message).toMatch(want);
-    expect(error.message).toContain("--module-memory-limit");
-    expect(engine.compiles()).toBe(0);
-  });
+      expect(error.code).toBe("module-invalid");
+      expect(error.message).toMatch(/^module Path module-\d+\.wasm /);
+      expect(error.message).toMatch(want);
+      expect(error.message).toContain("--module-memory-limit");
+      expect(engine.compiles()).toBe(0);
+    },
+  );
 
   it("fails a run whose initial memory exceeds the step's limit", async () => {
     const lease = await engine.load("hostile/marker");

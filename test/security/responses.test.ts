@@ -20,30 +20,77 @@ describe("security/responses", () => {
   const malformed = /the response is not a RunFunctionResponse: /;
   const tooLarge = /200000000 bytes, expected at most 16777216/;
   it.each([
-    { guest: "hostile/response-outside", want: outside },
-    { guest: "hostile/response-crosses-end", want: outside },
-    { guest: "hostile/response-wraps", want: /4294967295 bytes, expected/ },
-    { guest: "hostile/response-200mb", want: tooLarge },
-    { guest: "v2/response-200mb", want: /bytes|fuel/ },
-    { guest: "hostile/response-garbage", want: malformed },
-    { guest: "hostile/response-truncated", want: malformed },
-    { guest: "hostile/response-bad-submessage", want: malformed },
-    { guest: "hostile/response-text", want: malformed },
-    { guest: "hostile/response-bad-utf8", want: /not valid UTF-8/ },
-    { guest: "v2/response-garbage", want: malformed },
     {
+      name: "a module returns a response outside its memory",
+      guest: "hostile/response-outside",
+      want: outside,
+    },
+    {
+      name: "a module returns a response that crosses the end of its memory",
+      guest: "hostile/response-crosses-end",
+      want: outside,
+    },
+    {
+      name: "a module returns a response range that wraps around 32 bits",
+      guest: "hostile/response-wraps",
+      want: /4294967295 bytes, expected/,
+    },
+    {
+      name: "a module returns a 200 MB response",
+      guest: "hostile/response-200mb",
+      want: tooLarge,
+    },
+    {
+      name: "a component returns a 200 MB response",
+      guest: "v2/response-200mb",
+      want: /bytes|fuel/,
+    },
+    {
+      name: "a module returns invalid protobuf",
+      guest: "hostile/response-garbage",
+      want: malformed,
+    },
+    {
+      name: "a module returns a truncated response",
+      guest: "hostile/response-truncated",
+      want: malformed,
+    },
+    {
+      name: "a module returns a malformed desired state",
+      guest: "hostile/response-bad-submessage",
+      want: malformed,
+    },
+    {
+      name: "a module returns an HTML page",
+      guest: "hostile/response-text",
+      want: malformed,
+    },
+    {
+      name: "a module returns a message that is not UTF-8",
+      guest: "hostile/response-bad-utf8",
+      want: /not valid UTF-8/,
+    },
+    {
+      name: "a component returns invalid protobuf",
+      guest: "v2/response-garbage",
+      want: malformed,
+    },
+    {
+      name: "wasmfn_alloc returns an out-of-bounds pointer",
       guest: "hostile/alloc-oob",
       want: /wasmfn_alloc\(\d+\) returned \d+, expected .*memory/,
     },
     {
+      name: "wasmfn_alloc returns a buffer that crosses the end of memory",
       guest: "hostile/alloc-crosses-end",
       want: /wasmfn_alloc\(\d+\) returned \d+, expected .*memory/,
     },
     {
+      name: "wasmfn_alloc returns -1",
       guest: "hostile/alloc-negative",
       want: /wasmfn_alloc\(\d+\) returned \d+, expected .*memory/,
     },
-  ])("refuses the response of $guest", async ({ guest, want }) => {
+  ])("fails the run when $name", async ({ guest, want }) => {
     const before = residentBytes();
 
     const error = await refusal(

@@ -47,66 +47,159 @@ describe("security/shapes", () => {
 
   const runType = /expected a function \(i32, i32\) -> i64/;
   it.each([
-    { guest: "shape/no-exports", want: ["wasmfn_run", runType, "no such"] },
-    { guest: "shape/no-run", want: ["wasmfn_run", runType, "no such"] },
-    { guest: "shape/command", want: ["wasmfn_run", runType, "no such"] },
-    { guest: "shape/no-memory", want: [/memory.*expected.*no such/] },
     {
+      name: "a module that exports nothing",
+      guest: "shape/no-exports",
+      want: ["wasmfn_run", runType, "no such"],
+    },
+    {
+      name: "a module that does not export wasmfn_run",
+      guest: "shape/no-run",
+      want: ["wasmfn_run", runType, "no such"],
+    },
+    {
+      name: "a module that is a WASI command",
+      guest: "shape/command",
+      want: ["wasmfn_run", runType, "no such"],
+    },
+    {
+      name: "a module that exports no memory",
+      guest: "shape/no-memory",
+      want: [/memory.*expected.*no such/],
+    },
+    {
+      name: "a module that does not export wasmfn_alloc",
       guest: "shape/no-alloc",
       want: [/wasmfn_alloc.*\(i32\) -> i32.*no such/],
     },
-    { guest: "shape/run-is-global", want: ["wasmfn_run", runType, "a global"] },
-    { guest: "shape/run-is-memory", want: ["wasmfn_run", runType, "a memory"] },
-    { guest: "shape/run-is-table", want: ["wasmfn_run", runType, "a table"] },
-    { guest: "shape/run-signature", want: [runType, /got .*\(i32\) -> i32/] },
     {
+      name: "a module that exports wasmfn_run as a global",
+      guest: "shape/run-is-global",
+      want: ["wasmfn_run", runType, "a global"],
+    },
+    {
+      name: "a module that exports wasmfn_run as a memory",
+      guest: "shape/run-is-memory",
+      want: ["wasmfn_run", runType, "a memory"],
+    },
+    {
+      name: "a module that exports wasmfn_run as a table",
+      guest: "shape/run-is-table",
+      want: ["wasmfn_run", runType, "a table"],
+    },
+    {
+      name: "a module that exports wasmfn_run with the wrong signature",
+      guest: "shape/run-signature",
+      want: [runType, /got .*\(i32\) -> i32/],
+    },
+    {
+      name: "a module that exports wasmfn_run without a result",
       guest: "shape/run-result",
       want: [runType, /got .*\(i32, i32\) -> \(\)/],
     },
     {
+      name: "a module that exports wasmfn_alloc with the wrong signature",
       guest: "shape/alloc-signature",
       want: [/wasmfn_alloc.*got .*\(i64\) -> i32/],
     },
     {
+      name: "a module that exports _initialize with a parameter",
       guest: "shape/initialize-signature",
       want: [/_initialize.*got .*\(i32\)/],
     },
-    { guest: "shape/memory-is-function", want: [/memory.*got a function/] },
-    { guest: "shape/import-env", want: ["env.do_evil", "wasmfn.log"] },
     {
+      name: "a module that exports memory as a function",
+      guest: "shape/memory-is-function",
+      want: [/memory.*got a function/],
+    },
+    {
+      name: "a module that imports an unknown function from env",
+      guest: "shape/import-env",
+      want: ["env.do_evil", "wasmfn.log"],
+    },
+    {
+      name: "a module that imports its memory",
       guest: "shape/import-memory",
       want: ["env.memory", "(memory)", "without --import-memory"],
     },
-    { guest: "shape/import-wasi-unknown", want: ["fd_teleport"] },
-    { guest: "shape/import-wasi-kind", want: ["clock_time_get", "(global)"] },
-    { guest: "shape/import-wasi-unstable", want: ["wasi_unstable.proc_exit"] },
-    { guest: "shape/import-wasmfn-unknown", want: ["wasmfn.teleport"] },
     {
+      name: "a module that imports an unknown WASI function",
+      guest: "shape/import-wasi-unknown",
+      want: ["fd_teleport"],
+    },
+    {
+      name: "a module that imports a WASI function as a global",
+      guest: "shape/import-wasi-kind",
+      want: ["clock_time_get", "(global)"],
+    },
+    {
+      name: "a module that imports from wasi_unstable",
+      guest: "shape/import-wasi-unstable",
+      want: ["wasi_unstable.proc_exit"],
+    },
+    {
+      name: "a module that imports an unknown wasmfn function",
+      guest: "shape/import-wasmfn-unknown",
+      want: ["wasmfn.teleport"],
+    },
+    {
+      name: "a module that uses function subtypes",
       guest: "shape/function-subtype",
       want: [/the garbage collection proposal \(gc\) is not supported/],
     },
     {
+      name: "a module that uses a typed function reference",
       guest: "shape/typed-reference",
       want: [
         /the function-references proposal is not supported, .* at offset 0x[0-9a-f]+: .* wasm-opt without -all/,
       ],
     },
-    { guest: "v2/no-run", want: [/expected run: .*got .*without exports/] },
-    { guest: "v2/run-is-instance", want: [/expected run: .*got/] },
-    { guest: "v2/run-signature", want: [/expected run: .*got/] },
-    { guest: "v2/run-other-name", want: [/expected run: .*got .*handle/] },
     {
+      name: "a component that exports nothing",
+      guest: "v2/no-run",
+      want: [/expected run: .*got .*without exports/],
+    },
+    {
+      name: "a component that exports run as an instance",
+      guest: "v2/run-is-instance",
+      want: [/expected run: .*got/],
+    },
+    {
+      name: "a component that exports run with the wrong signature",
+      guest: "v2/run-signature",
+      want: [/expected run: .*got/],
+    },
+    {
+      name: "a component that exports its function under another name",
+      guest: "v2/run-other-name",
+      want: [/expected run: .*got .*handle/],
+    },
+    {
+      name: "a component that exports run inside an interface",
       guest: "v2/run-inside-interface",
       want: [/expected run: .*got .*example:other\/handler/],
     },
-    { guest: "v2/import-unknown", want: ["evil:host/world-domination@1.0.0"] },
-    { guest: "v2/import-root-unknown", want: ["teleport"] },
     {
+      name: "a component that imports an unknown interface",
+      guest: "v2/import-unknown",
+      want: ["evil:host/world-domination@1.0.0"],
+    },
+    {
+      name: "a component that imports an unknown root function",
+      guest: "v2/import-root-unknown",
+      want: ["teleport"],
+    },
+    {
+      name: "a component that imports an unknown WASI version",
       guest: "v2/import-wasi-version",
       want: ["wasi:clocks/monotonic-clock@0.9.0"],
     },
-    { guest: "v2/import-module", want: ["plugin"] },
-  ])("refuses $guest without compiling it", async ({ guest, want }) => {
+    {
+      name: "a component that imports a core module",
+      guest: "v2/import-module",
+      want: ["plugin"],
+    },
+  ])("refuses $name, without compiling it", async ({ guest, want }) => {
     await expectRefused(guest, want);
   });
 
@@ -164,7 +257,7 @@ describe("security/shapes", () => {
     { from: "env", name: "console.log", want: "wasi-shim/asconfig.json" },
     { from: "wasi_unstable", name: "fd_write", want: "a toolchain of today" },
   ])(
-    "suggests the build option that removes an import of $from.$name",
+    "suggests the build option that removes an import of $name from $from",
     async ({ from, name, want }) => {
       const module = await assembleText(`(module
         (import "env" "do_evil" (func))
@@ -192,15 +285,27 @@ describe("security/shapes", () => {
   });
 
   it.each([
-    { guest: "shape/import-wasi-signature", want: ["clock_time_get", "got a"] },
-    { guest: "shape/import-log-signature", want: ["wasmfn.log", "got a"] },
-    { guest: "v2/import-log-signature", want: ["import log: expected log: "] },
-  ])("refuses $guest without compiling it", async ({ guest, want }) => {
+    {
+      name: "a module that imports a WASI function with the wrong signature",
+      guest: "shape/import-wasi-signature",
+      want: ["clock_time_get", "got a"],
+    },
+    {
+      name: "a module that imports wasmfn.log with the wrong signature",
+      guest: "shape/import-log-signature",
+      want: ["wasmfn.log", "got a"],
+    },
+    {
+      name: "a component that imports log with the wrong signature",
+      guest: "v2/import-log-signature",
+      want: ["import log: expected log: "],
+    },
+  ])("refuses $name, without compiling it", async ({ guest, want }) => {
     await expectRefused(guest, want);
   });
 
   // The interface name is valid but a type inside it is not, which only the linker detects.
-  it("refuses v2/import-wasi-signature and names the import", async () => {
+  it("refuses a component that imports a WASI function with the wrong signature, and names the import", async () => {
     const error = await refusal(engine.call("v2/import-wasi-signature"));
 
     expect(error.code).toBe("module-invalid");
@@ -280,17 +385,18 @@ describe("security/shapes", () => {
     expect(error.code).toBe("module-invalid");
   });
 
-  it.each(["v1/echo", "v2/composed", "p2/http"])(
-    "refuses %s truncated at any point",
-    async (name) => {
-      const whole = await guest(name);
-      const cuts = Array.from({ length: 24 }, (_, index) =>
-        Math.floor((whole.length * (index + 1)) / 25),
-      );
+  it.each([
+    ["v1/echo", "a core module"],
+    ["v2/composed", "a composed component"],
+    ["p2/http", "a wasi:http component"],
+  ])("refuses $1 that is truncated at any point", async (name) => {
+    const whole = await guest(name);
+    const cuts = Array.from({ length: 24 }, (_, index) =>
+      Math.floor((whole.length * (index + 1)) / 25),
+    );
 
-      for (const cut of cuts) await expectRefused(whole.subarray(0, cut), []);
-    },
-  );
+    for (const cut of cuts) await expectRefused(whole.subarray(0, cut), []);
+  });
 
   it("survives a flipped byte anywhere in a module", async () => {
     const whole = await guest("v1/hello");
@@ -329,22 +435,43 @@ describe("security/shapes", () => {
   });
 
   it.each([
-    { guest: "shape/memory64", want: /memory64/ },
-    { guest: "shape/multi-memory", want: /multi-memory/ },
-    { guest: "shape/shared-memory", want: /threads|shared/ },
-    { guest: "shape/atomics", want: /threads|atomic/ },
-    { guest: "shape/relaxed-simd", want: /relaxed.simd/i },
-    { guest: "shape/tail-call", want: /tail.?call/ },
-    { guest: "shape/exceptions", want: /exceptions/ },
-    { guest: "shape/gc", want: /gc/ },
+    { name: "a 64-bit memory", guest: "shape/memory64", want: /memory64/ },
     {
+      name: "multiple memories",
+      guest: "shape/multi-memory",
+      want: /multi-memory/,
+    },
+    {
+      name: "shared memory",
+      guest: "shape/shared-memory",
+      want: /threads|shared/,
+    },
+    { name: "atomics", guest: "shape/atomics", want: /threads|atomic/ },
+    {
+      name: "relaxed SIMD",
+      guest: "shape/relaxed-simd",
+      want: /relaxed.simd/i,
+    },
+    { name: "tail calls", guest: "shape/tail-call", want: /tail.?call/ },
+    { name: "exceptions", guest: "shape/exceptions", want: /exceptions/ },
+    { name: "garbage collection", guest: "shape/gc", want: /gc/ },
+    {
+      name: "function references",
       guest: "shape/function-references",
       want: /function.references|reference type/,
     },
-    { guest: "shape/custom-page-size", want: /custom.page.size/ },
-    { guest: "shape/wide-arithmetic", want: /wide.arithmetic/ },
+    {
+      name: "a custom page size",
+      guest: "shape/custom-page-size",
+      want: /custom.page.size/,
+    },
+    {
+      name: "wide arithmetic",
+      guest: "shape/wide-arithmetic",
+      want: /wide.arithmetic/,
+    },
   ])(
-    "refuses $guest and names the unsupported feature",
+    "refuses a module that uses $name, and names the unsupported feature",
     async ({ guest, want }) => {
       const error = await refusal(engine.load(guest));
 
@@ -353,10 +480,13 @@ describe("security/shapes", () => {
     },
   );
 
-  it.each(["shape/simd", "shape/bulk-and-reference-types"])(
-    "accepts %s",
-    async (name) => {
-      expect(messages(await engine.call(name))).toEqual([]);
-    },
-  );
+  it.each([
+    ["shape/simd", "SIMD"],
+    [
+      "shape/bulk-and-reference-types",
+      "bulk memory, multi-value, sign extension and saturating conversions",
+    ],
+  ])("accepts a module that uses $1", async (name) => {
+    expect(messages(await engine.call(name))).toEqual([]);
+  });
 });

@@ -12,37 +12,119 @@ import {
 
 /** Each kind of trap, and the error that the caller gets. */
 const traps = [
-  { guest: "hostile/unreachable", want: /unreachable/ },
-  { guest: "hostile/div-zero", want: /integer divide by zero/ },
-  { guest: "hostile/int-overflow", want: /integer overflow/ },
-  { guest: "hostile/bad-conversion", want: /invalid conversion to integer/ },
-  { guest: "hostile/load-oob", want: /out of bounds memory access/ },
-  { guest: "hostile/store-oob", want: /out of bounds memory access/ },
-  { guest: "hostile/call-null", want: /uninitialized element/ },
-  { guest: "hostile/call-bad-signature", want: /indirect call type mismatch/ },
-  { guest: "hostile/call-oob", want: /out of bounds table access/ },
-  { guest: "hostile/stack-overflow", want: /call stack exhausted/ },
+  {
+    name: "a module executes unreachable",
+    guest: "hostile/unreachable",
+    want: /unreachable/,
+  },
+  {
+    name: "a module divides by zero",
+    guest: "hostile/div-zero",
+    want: /integer divide by zero/,
+  },
+  {
+    name: "an integer division overflows",
+    guest: "hostile/int-overflow",
+    want: /integer overflow/,
+  },
+  {
+    name: "a module converts NaN to an integer",
+    guest: "hostile/bad-conversion",
+    want: /invalid conversion to integer/,
+  },
+  {
+    name: "a module loads from an out-of-bounds address",
+    guest: "hostile/load-oob",
+    want: /out of bounds memory access/,
+  },
+  {
+    name: "a module stores to an out-of-bounds address",
+    guest: "hostile/store-oob",
+    want: /out of bounds memory access/,
+  },
+  {
+    name: "a module calls a null table entry",
+    guest: "hostile/call-null",
+    want: /uninitialized element/,
+  },
+  {
+    name: "an indirect call has the wrong signature",
+    guest: "hostile/call-bad-signature",
+    want: /indirect call type mismatch/,
+  },
+  {
+    name: "an indirect call is out of bounds",
+    guest: "hostile/call-oob",
+    want: /out of bounds table access/,
+  },
+  {
+    name: "direct recursion overflows the stack",
+    guest: "hostile/stack-overflow",
+    want: /call stack exhausted/,
+  },
 ];
 
 const otherTraps = [
-  { guest: "hostile/stack-overflow-table", want: /call stack exhausted/ },
   {
+    name: "indirect recursion overflows the stack",
+    guest: "hostile/stack-overflow-table",
+    want: /call stack exhausted/,
+  },
+  {
+    name: "the start function traps",
     guest: "hostile/trap-start",
     want: /: while it was instantiated: .*unreachable/,
   },
-  { guest: "hostile/trap-initialize", want: /: in _initialize: .*unreachable/ },
-  { guest: "hostile/trap-alloc", want: /unreachable/ },
   {
+    name: "_initialize traps",
+    guest: "hostile/trap-initialize",
+    want: /: in _initialize: .*unreachable/,
+  },
+  {
+    name: "wasmfn_alloc traps",
+    guest: "hostile/trap-alloc",
+    want: /unreachable/,
+  },
+  {
+    name: "a data segment does not fit in memory",
     guest: "hostile/trap-data",
     want: /: while it was instantiated: .*out of bounds/,
   },
-  { guest: "hostile/trap-named", want: /unreachable/ },
-  { guest: "v2/unreachable", want: /unreachable/ },
-  { guest: "v2/async-no-return", want: /./ },
-  { guest: "v2/bad-discriminant", want: /discriminant|variant/ },
-  { guest: "v2/error-bad-utf8", want: /utf-?8/i },
-  { guest: "v2/response-outside", want: /pointer|bounds/ },
-  { guest: "v2/realloc-outside", want: /realloc|bounds|pointer/ },
+  {
+    name: "the trapping function has control characters in its name",
+    guest: "hostile/trap-named",
+    want: /unreachable/,
+  },
+  {
+    name: "a component executes unreachable",
+    guest: "v2/unreachable",
+    want: /unreachable/,
+  },
+  {
+    name: "an async component exits without returning",
+    guest: "v2/async-no-return",
+    want: /./,
+  },
+  {
+    name: "a component returns an invalid result discriminant",
+    guest: "v2/bad-discriminant",
+    want: /discriminant|variant/,
+  },
+  {
+    name: "a component returns an error that is not UTF-8",
+    guest: "v2/error-bad-utf8",
+    want: /utf-?8/i,
+  },
+  {
+    name: "a component returns an out-of-bounds response",
+    guest: "v2/response-outside",
+    want: /pointer|bounds/,
+  },
+  {
+    name: "realloc returns an out-of-bounds pointer",
+    guest: "v2/realloc-outside",
+    want: /realloc|bounds|pointer/,
+  },
 ];
 
 describe("security/traps", () => {
@@ -53,7 +135,7 @@ describe("security/traps", () => {
   afterAll(() => engine.close());
 
   it.each([...traps, ...otherTraps])(
-    "reports the trap reason of $guest",
+    "reports the trap reason when $name",
     async ({ guest, want }) => {
       const error = await refusal(engine.call(guest));
 

@@ -9,9 +9,12 @@ describe("bench/percentile", () => {
     { percent: 99, want: 4 },
     { percent: 100, want: 4 },
     { percent: 0, want: 1 },
-  ])("returns the nearest rank for $percent %", ({ percent, want }) => {
-    expect(percentile(ascending([4, 1, 3, 2]), percent)).toBe(want);
-  });
+  ])(
+    "returns the nearest-rank sample for percentile $percent",
+    ({ percent, want }) => {
+      expect(percentile(ascending([4, 1, 3, 2]), percent)).toBe(want);
+    },
+  );
 
   it("returns NaN without samples", () => {
     expect(percentile([], 50)).toBeNaN();

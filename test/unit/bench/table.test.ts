@@ -5,42 +5,48 @@ import { formatUs, checkTarget } from "../../../bench/table.js";
 describe("bench/table", () => {
   it.each([
     {
+      outcome: "meets the target",
       name: "at an upper limit",
       figure: 1.5,
       kind: "at-most",
       want: "≤ 1.5 × echo: met",
     },
     {
+      outcome: "misses the target",
       name: "above an upper limit",
       figure: 1.51,
       kind: "at-most",
       want: "≤ 1.5 × echo: missed",
     },
     {
+      outcome: "meets the target",
       name: "at a lower limit",
       figure: 1.5,
       kind: "at-least",
       want: "≥ 1.5 × echo: met",
     },
     {
+      outcome: "misses the target",
       name: "below a lower limit",
       figure: 1.49,
       kind: "at-least",
       want: "≥ 1.5 × echo: missed",
     },
     {
+      outcome: "misses an upper limit",
       name: "of NaN",
       figure: NaN,
       kind: "at-most",
       want: "≤ 1.5 × echo: missed",
     },
     {
+      outcome: "misses a lower limit",
       name: "of NaN",
       figure: NaN,
       kind: "at-least",
       want: "≥ 1.5 × echo: missed",
     },
-  ] as const)("checks a figure $name ($kind)", ({ figure, kind, want }) => {
+  ] as const)("a figure $name $outcome", ({ figure, kind, want }) => {
     expect(checkTarget(figure, { kind, limit: 1.5, unit: "× echo" })).toBe(
       want,
     );

@@ -43,12 +43,32 @@ describe("npm run test:cluster", () => {
   }
 
   it.each([
-    ["--registry=127.0.0.1:1", "--kubeconfig and --registry are required"],
-    ["--kubeconfig=named", "--kubeconfig and --registry are required"],
-    ["--kubeconfig= --registry=127.0.0.1:1", "are required"],
-    ["--kubeconfig=missing --registry=127.0.0.1:1", "missing is not a file"],
-    ["--kubeconfig=named --registry=acme", "--registry: expected host"],
-  ])("refuses %s without calling kubectl", (args, message) => {
+    [
+      "--registry=127.0.0.1:1",
+      "--kubeconfig and --registry are required",
+      "a missing --kubeconfig flag",
+    ],
+    [
+      "--kubeconfig=named",
+      "--kubeconfig and --registry are required",
+      "a missing --registry flag",
+    ],
+    [
+      "--kubeconfig= --registry=127.0.0.1:1",
+      "are required",
+      "an empty --kubeconfig",
+    ],
+    [
+      "--kubeconfig=missing --registry=127.0.0.1:1",
+      "missing is not a file",
+      "a --kubeconfig file that does not exist",
+    ],
+    [
+      "--kubeconfig=named --registry=acme",
+      "--registry: expected host",
+      "a --registry without a host",
+    ],
+  ])("refuses $2 without calling kubectl", (args, message) => {
     expect(start(...args.split(" "))).toEqual({
       status: 2,
       stderr: expect.stringContaining(message),

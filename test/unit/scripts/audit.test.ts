@@ -37,18 +37,21 @@ afterEach(() => {
 describe("scripts/audit", () => {
   it.each([
     {
+      outcome: "exits with 0",
       name: "there are no advisories",
       npm: {},
       cargo: 0,
       want: { code: 0, lines: ["npm audit: 0 known", "cargo audit: 0 known"] },
     },
     {
+      outcome: "exits with 1",
       name: "a package has an advisory",
       npm: { undici: [advisory] },
       cargo: 0,
       want: { code: 1, lines: ["npm audit: 1 known", advisory.title] },
     },
     {
+      outcome: "exits with 1",
       name: "a crate has an advisory, and the npm registry has no audit endpoint",
       npm: null,
       cargo: 2,
@@ -58,12 +61,13 @@ describe("scripts/audit", () => {
       },
     },
     {
+      outcome: "exits with 2",
       name: "cargo-audit is not installed",
       npm: {},
       cargo: null,
       want: { code: 2, lines: ["cargo audit: NOT looked up: no such command"] },
     },
-  ])("exits with $want.code when $name", async ({ npm, cargo, want }) => {
+  ])("$outcome when $name", async ({ npm, cargo, want }) => {
     await serveAdvisories(npm);
     writeCargo(cargo);
 

@@ -208,7 +208,7 @@ describe("scripts/lib/xpkg/elf", () => {
   it.each([
     { name: "arm64", bytes: elf(0xb7), want: "arm64" },
     { name: "amd64", bytes: elf(AMD64), want: "amd64" },
-  ])("detects $name", ({ bytes, want }) => {
+  ])("detects the $name architecture from an ELF header", ({ bytes, want }) => {
     expect(architectureOf(bytes, "x")).toBe(want);
   });
 

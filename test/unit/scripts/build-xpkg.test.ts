@@ -321,7 +321,7 @@ describe("scripts/lib/xpkg/command", () => {
       { name, args: ["-h"] },
       { name, args: ["--imgae", "x", "--help"] },
     ]),
-  )("$name $args only prints the usage", ({ name, args }) => {
+  )("$name only prints the usage for the arguments $args", ({ name, args }) => {
     expect(script(name, ...args)).toEqual({
       code: 0,
       output: expect.stringMatching(

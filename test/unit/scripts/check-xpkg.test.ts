@@ -188,7 +188,7 @@ describe("scripts/check-xpkg of an archive", () => {
       ],
     },
     {
-      name: "more than package.yaml in the package's layer",
+      name: "more than package.yaml in the package layer",
       archive: () =>
         imageArchive(
           packageOf(STREAM, [
@@ -202,12 +202,15 @@ describe("scripts/check-xpkg of an archive", () => {
       archive: () => Buffer.from("PK"),
       want: ["the tar archive is cut off"],
     },
-  ])("lists the problems of $name", ({ archive, want }) => {
-    const file = path.join(scratch, "f.xpkg");
-    writeFileSync(file, archive());
+  ])(
+    "reports exactly the expected problems, if any, for $name",
+    ({ archive, want }) => {
+      const file = path.join(scratch, "f.xpkg");
+      writeFileSync(file, archive());
 
-    expect(checkXpkg(file)).toEqual(want);
-  });
+      expect(checkXpkg(file)).toEqual(want);
+    },
+  );
 
   it("reports a missing file", () => {
     expect(checkXpkg("/nowhere")).toEqual(["cannot read /nowhere: ENOENT"]);
@@ -288,7 +291,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       want: [ANNOTATION],
     },
     {
-      name: "a platform that differs from the image's",
+      name: "a platform that differs from the image configuration",
       edit: (files) => {
         const text = files.get("index.json")?.toString() ?? "";
         files.set("index.json", Buffer.from(text.replace("amd64", "arm64")));
@@ -334,7 +337,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       ],
     },
   ])(
-    "lists the problems of $name",
+    "reports exactly the expected problems, if any, for $name",
     ({ images = [smallPackage()], edit, want }) => {
       const files = ociLayout(images);
       edit(files);
@@ -411,7 +414,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
     { name: "a Function without a spec", documents: [meta(undefined)] },
     { name: "a Function followed by a CRD", documents: [meta(undefined), crd] },
     {
-      name: "v1beta1",
+      name: "a Function with apiVersion v1beta1",
       documents: [
         { ...meta(undefined), apiVersion: "meta.pkg.crossplane.io/v1beta1" },
       ],
@@ -421,7 +424,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       documents: [meta({ crossplane: { version } })],
     })),
     {
-      name: "capabilities",
+      name: "the operation and composition capabilities",
       documents: [meta({ capabilities: ["operation", "composition"] })],
     },
   ])("accepts $name", ({ documents }) => {
@@ -460,7 +463,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       want: 'the Function\'s metadata.name must be a DNS label, got "Function_WASM"',
     },
     ...["wasm", "functions-wasm", "a-function-wasm"].map((name) => ({
-      name: `the name ${name}`,
+      name: `the name ${name}, which lacks the function- prefix`,
       documents: [meta(undefined, name)],
       want: `the Function's metadata.name must begin with function-, got "${name}"`,
     })),
@@ -470,7 +473,7 @@ describe("scripts/lib/xpkg/package-rules", () => {
       want: 'the Function\'s metadata.name must be a DNS label, got "function-"',
     },
     ...["newest", "", "  ", 1, undefined].map((version) => ({
-      name: `the Crossplane version ${String(version)}`,
+      name: `the invalid Crossplane version range ${JSON.stringify(version)}`,
       documents: [meta({ crossplane: { version } })],
       want: `the Function's spec.crossplane.version must be a range of versions, got ${shownJson(version)}`,
     })),

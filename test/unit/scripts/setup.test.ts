@@ -53,19 +53,22 @@ describe("scripts/setup", () => {
     { name: "tsconfig.json", want: ["bundle"] },
     { name: "examples/go/main.go", want: ["bundle"] },
     { name: "README.md", want: [] },
-  ])("repeats only the steps that depend on $name", async ({ name, want }) => {
-    const clone = newClone("a");
-    await setup(clone.machine, { install: true });
-    clone.calls();
+  ])(
+    "repeats only the affected steps after $name changes",
+    async ({ name, want }) => {
+      const clone = newClone("a");
+      await setup(clone.machine, { install: true });
+      clone.calls();
 
-    clone.write(name, name.endsWith(".json") ? lockFile("2.0.0") : "two");
-    await setup(clone.machine, { install: true });
+      clone.write(name, name.endsWith(".json") ? lockFile("2.0.0") : "two");
+      await setup(clone.machine, { install: true });
 
-    expect(clone.calls()).toEqual(want);
-  });
+      expect(clone.calls()).toEqual(want);
+    },
+  );
 
   it.each(["node_modules", "dist", "build"])(
-    "restores a deleted %s",
+    "restores a deleted %s directory",
     async (dir) => {
       const clone = newClone("a");
       await setup(clone.machine, { install: true });

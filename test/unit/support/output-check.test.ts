@@ -74,7 +74,7 @@ describe("support/output-check problemsIn", () => {
   });
 
   it.each(["process", "log", "command", "page"] as const)(
-    "requires output of the kind %s only in a full run",
+    "requires recorded %s output only in a full run",
     (kind) => {
       const others = everyKind.filter((each) => each.kind !== kind);
       const started = recorded("process", "");
@@ -183,7 +183,7 @@ describe("support/output-check in a run of vitest", () => {
   });
 
   it.each([
-    { name: "a test", a: fails },
+    { name: "a failing test", a: fails },
     { name: "an unhandled rejection", a: isNotHandled },
   ])("keeps the failing exit code for $name", async ({ a }) => {
     const { code, output } = await runSuite({ a, b: fine }, "a");

@@ -21,52 +21,68 @@ const alignments = ["", "u", "u:"].flatMap((before) =>
 
 describe("support/planted-secret", () => {
   it.each([
-    { name: "itself", output: "password hunter2!", form: "text" },
-    { name: "other letter cases", output: "HUNTER2 Hunter2", form: "text" },
     {
-      name: "JSON in JSON",
+      name: "the secret in plain text",
+      output: "password hunter2!",
+      form: "text",
+    },
+    {
+      name: "the secret in upper or mixed case",
+      output: "HUNTER2 Hunter2",
+      form: "text",
+    },
+    {
+      name: "the secret in doubly encoded JSON",
       output: JSON.stringify(JSON.stringify({ password: "hunter2\n" })),
       form: "text",
     },
     {
-      name: "a URL",
+      name: "the secret in a URL",
       output: new URL("https://u:hunter2@h/?sig=hunter2%3D").href,
       form: "text",
     },
-    { name: "hex", output: bytes.toString("hex"), form: "hex" },
+    { name: "the secret in hex", output: bytes.toString("hex"), form: "hex" },
     {
-      name: "hex in capitals",
+      name: "the secret in uppercase hex",
       output: bytes.toString("hex").toUpperCase(),
       form: "hex",
     },
-    { name: "a Buffer", output: inspect(bytes), form: "hex" },
-    { name: "hex with colons", output: hexWith(":"), form: "hex" },
     {
-      name: "a Buffer as JSON",
+      name: "the secret in an inspected Buffer",
+      output: inspect(bytes),
+      form: "hex",
+    },
+    {
+      name: "the secret in colon-separated hex",
+      output: hexWith(":"),
+      form: "hex",
+    },
+    {
+      name: "the secret in a Buffer serialized as JSON",
       output: JSON.stringify(Buffer.from("u:hunter2")),
       form: "decimal bytes",
     },
     {
-      name: "a Uint8Array",
+      name: "the secret in an inspected Uint8Array",
       output: inspect(new Uint8Array(Buffer.from("a longer text: hunter2"))),
       form: "decimal bytes",
     },
     {
-      name: "a Uint8Array as JSON",
+      name: "the secret in a Uint8Array serialized as JSON",
       output: JSON.stringify(new Uint8Array(bytes)),
       form: "decimal bytes",
     },
     {
-      name: "a private key",
+      name: "an EC private key",
       output: "-----BEGIN EC PRIVATE KEY-----\\nMHcCAQEE",
       form: "private key",
     },
     {
-      name: "a private key of another kind",
+      name: "a PKCS #8 private key",
       output: "-----BEGIN PRIVATE KEY-----",
       form: "private key",
     },
-  ])("finds $name", ({ output, form }) => {
+  ])("finds and masks $name", ({ output, form }) => {
     for (const given of [output, Buffer.from(output)]) {
       const found = findPlantedSecrets(given);
 
@@ -76,7 +92,7 @@ describe("support/planted-secret", () => {
   });
 
   it.each(alignments)(
-    'finds base64 of "$before", the secret and "$after"',
+    "finds the secret in base64 with the prefix $before and the suffix $after",
     ({ text }) => {
       for (const alphabet of ["base64", "base64url"] as const) {
         const output = `auth=${Buffer.from(text).toString(alphabet)}`;
@@ -99,7 +115,7 @@ describe("support/planted-secret", () => {
   });
 
   it.each([
-    { name: "nothing", output: "" },
+    { name: "empty output", output: "" },
     { name: "a partial match", output: "hunter 2, hunter, unter2, aHVudGVy" },
     {
       name: "other byte values with the same digits",

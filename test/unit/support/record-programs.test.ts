@@ -67,26 +67,29 @@ describe("support/record-programs", () => {
     { name: "pipes", stdio: "pipe" },
     { name: "ignored stdio", stdio: "ignore" },
     { name: "mixed stdio", stdio: ["ignore", "ignore", "pipe"] },
-    { name: "null", stdio: [null, null, null] },
-  ] as const)("records a child's output with $name", async (row) => {
-    const word = `async-${row.name.replaceAll(" ", "-")}`;
-    const child = spawn(process.execPath, printerArgs(word), {
-      stdio: row.stdio as "pipe",
-    });
-    // Drain the pipes, as a caller would.
-    for (const stream of [child.stdout, child.stderr])
-      (stream as typeof stream | null)?.resume();
+    { name: "null stdio entries", stdio: [null, null, null] },
+  ] as const)(
+    "records a child's output when it is spawned with $name",
+    async (row) => {
+      const word = `async-${row.name.replaceAll(" ", "-")}`;
+      const child = spawn(process.execPath, printerArgs(word), {
+        stdio: row.stdio as "pipe",
+      });
+      // Drain the pipes, as a caller would.
+      for (const stream of [child.stdout, child.stderr])
+        (stream as typeof stream | null)?.resume();
 
-    await ended(child);
+      await ended(child);
 
-    expect(recordedLines(word)).toEqual(linesOf(word));
-  });
+      expect(recordedLines(word)).toEqual(linesOf(word));
+    },
+  );
 
   it.each([
     { name: "inherit", stdio: "inherit" },
     { name: "descriptor numbers", stdio: [0, 1, 2] },
   ])(
-    "records and forwards output that is inherited through $name",
+    "records and forwards a child's output when stdio is set to $name",
     async ({ name, stdio }) => {
       const word = `inherited-${name.replaceAll(" ", "-")}`;
       const program = `

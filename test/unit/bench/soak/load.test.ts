@@ -57,7 +57,7 @@ describe("bench/soak/load", () => {
       want: { calls: 10, errors: 10, firstError: "digest-1: no such module" },
     },
   ])(
-    "counts the errors of a target with $name",
+    "counts the calls and errors of a target with $name",
     ({ seen, firstResponse, want }) => {
       expect(outcomeOf(seen, firstResponse)).toEqual(want);
     },

@@ -75,21 +75,34 @@ describe("scripts/lib/xpkg/tar", () => {
     );
   });
 
-  it.each(["gnu", "pax", "ustar", "v7"])("reads GNU tar's %s", (format) => {
-    const name = format === "v7" ? "short" : LONG_PATH;
-    mkdirSync(path.join(scratch, LONG_DIR));
-    writeFileSync(path.join(scratch, name), "one");
-    writeFileSync(path.join(scratch, "after"), "two");
-    const file = path.join(scratch, "a.tar");
-    tar(`--format=${format}`, "-cf", file, "-C", scratch, `./${name}`, "after");
+  it.each(["gnu", "pax", "ustar", "v7"])(
+    "reads an archive that GNU tar wrote in the %s format",
+    (format) => {
+      const name = format === "v7" ? "short" : LONG_PATH;
+      mkdirSync(path.join(scratch, LONG_DIR));
+      writeFileSync(path.join(scratch, name), "one");
+      writeFileSync(path.join(scratch, "after"), "two");
+      const file = path.join(scratch, "a.tar");
+      tar(
+        `--format=${format}`,
+        "-cf",
+        file,
+        "-C",
+        scratch,
+        `./${name}`,
+        "after",
+      );
 
-    const read = readTar(readFileSync(file));
+      const read = readTar(readFileSync(file));
 
-    expect(read.map((entry) => [entry.path, entry.bytes.toString()])).toEqual([
-      [name, "one"],
-      ["after", "two"],
-    ]);
-  });
+      expect(read.map((entry) => [entry.path, entry.bytes.toString()])).toEqual(
+        [
+          [name, "one"],
+          ["after", "two"],
+        ],
+      );
+    },
+  );
 
   it("reads a path that is too long for ustar, and refuses to write one", () => {
     const deep = Array.from({ length: 40 }, () => "0123456789").join("/");
@@ -125,16 +138,19 @@ describe("scripts/lib/xpkg/tar", () => {
         want: "two",
       },
       { name: "no path record", records: ["mtime=1"], want: "header" },
-    ])("give the same path as in GNU tar: $name", ({ records, want }) => {
-      const archive = withPax("x", records);
-      const file = path.join(scratch, "a.tar");
-      writeFileSync(file, archive);
+    ])(
+      "reads the same path as GNU tar from a pax header with $name",
+      ({ records, want }) => {
+        const archive = withPax("x", records);
+        const file = path.join(scratch, "a.tar");
+        writeFileSync(file, archive);
 
-      expect(readTar(archive).map((entry) => entry.path)).toEqual([want]);
-      expect(tar("-tf", file)).toBe(`${want}\n`);
-    });
+        expect(readTar(archive).map((entry) => entry.path)).toEqual([want]);
+        expect(tar("-tf", file)).toBe(`${want}\n`);
+      },
+    );
 
-    it("are overridden by a following pax header", () => {
+    it("a following pax header overrides an earlier one", () => {
       const archive = Buffer.concat([
         headerOf("x", paxRecord("path=one")),
         withPax("x", ["mtime=1"]),
@@ -146,7 +162,7 @@ describe("scripts/lib/xpkg/tar", () => {
       expect(tar("-tf", file)).toBe("header\n");
     });
 
-    it("apply only to the next entry", () => {
+    it("a pax header applies only to the next entry", () => {
       const archive = Buffer.concat([
         headerOf("x", paxRecord("path=one")),
         tarOf([EMPTY, { ...EMPTY, path: "after" }]),
@@ -158,7 +174,7 @@ describe("scripts/lib/xpkg/tar", () => {
       ]);
     });
 
-    it("are refused together with a GNU long name, because readers disagree", () => {
+    it("refuses a pax header together with a GNU long name, because readers disagree", () => {
       const archive = Buffer.concat([
         headerOf("L", "gnu\0"),
         withPax("x", ["path=pax"]),
@@ -169,13 +185,13 @@ describe("scripts/lib/xpkg/tar", () => {
       );
     });
 
-    it("may be global if they have no path", () => {
+    it("accepts a global pax header without a path", () => {
       const archive = withPax("g", ["comment=a commit"]);
 
       expect(readTar(archive)).toMatchObject([{ path: "header" }]);
     });
 
-    it("may have binary values, such as file capabilities", () => {
+    it("accepts binary pax values, such as file capabilities", () => {
       const capability = "SCHILY.xattr.security.capability=\u0001\0\0\u0002";
 
       expect(readTar(withPax("x", ["path=one", capability]))).toMatchObject([
@@ -184,12 +200,22 @@ describe("scripts/lib/xpkg/tar", () => {
     });
 
     it.each([
-      { type: "x", record: "size=3", key: "size" },
-      { type: "g", record: "size=3", key: "size" },
-      { type: "x", record: "GNU.sparse.name=other", key: "GNU.sparse" },
-      { type: "x", record: "GNU.sparse.realsize=3", key: "GNU.sparse" },
+      { scope: "per-file", type: "x", record: "size=3", key: "size" },
+      { scope: "global", type: "g", record: "size=3", key: "size" },
+      {
+        scope: "per-file",
+        type: "x",
+        record: "GNU.sparse.name=other",
+        key: "GNU.sparse",
+      },
+      {
+        scope: "per-file",
+        type: "x",
+        record: "GNU.sparse.realsize=3",
+        key: "GNU.sparse",
+      },
     ])(
-      "are refused if other readers would see different content: $type $record",
+      "refuses a $scope pax header with $record, because other readers would see different content",
       ({ type, record, key }) => {
         expect(() => readTar(withPax(type, ["path=one", record]))).toThrow(
           `the tar archive has a pax header with ${key}, which is not read here: write it without`,
@@ -197,13 +223,13 @@ describe("scripts/lib/xpkg/tar", () => {
       },
     );
 
-    it("are refused with an empty path", () => {
+    it("refuses a pax header with an empty path", () => {
       expect(() => readTar(withPax("x", ["path=one", "path="]))).toThrow(
         "the tar archive has a pax header with an empty path",
       );
     });
 
-    it("are refused if they are global and have a path", () => {
+    it("refuses a global pax header with a path", () => {
       expect(() => readTar(withPax("g", ["path=other"]))).toThrow(
         "the tar archive has a global pax header with path, which is not read here: write it without",
       );
@@ -224,7 +250,7 @@ describe("scripts/lib/xpkg/tar", () => {
       },
       { name: "a NUL in a value", text: "13 path=on\0e\n" },
       { name: "a NUL in a key", text: "13 com\0ment=\n" },
-    ])("are refused with $name", ({ text }) => {
+    ])("refuses a pax header with $name", ({ text }) => {
       expect(() => readTar(withPaxText("x", text))).toThrow(
         "the tar archive is damaged: a pax header is none",
       );
