@@ -214,16 +214,16 @@ describe("admission/admission redirect policy", () => {
 
     it.each([
       {
-        name: "policy",
+        name: "the policy",
         step: { compositionPolicy: `${policy}${permit("https://x.test")}` },
       },
-      { name: "namespace", step: { namespace: "team-b" } },
-      { name: "XR kind", step: { kind: "XOther" } },
+      { name: "the namespace", step: { namespace: "team-b" } },
+      { name: "the XR kind", step: { kind: "XOther" } },
       {
         name: "the module.from field (named in the refusal)",
         step: { module: { type: "HTTP", from: "spec.other" } },
       },
-      { name: "whether the XR has a namespace", step: { namespace: "" } },
+      { name: "the presence of an XR namespace", step: { namespace: "" } },
       {
         name: "swapped namespace and kind values",
         step: { namespace: "XApp", kind: "team-a" },
@@ -232,7 +232,7 @@ describe("admission/admission redirect policy", () => {
         name: "the claim",
         step: { namespace: "", claimRef: { namespace: "team-a", kind: "App" } },
       },
-    ])("differs by $name", async ({ step }) => {
+    ])("changes with $name", async ({ step }) => {
       expect((await redirectCheckOf(step)).key).not.toBe(
         (await redirectCheckOf()).key,
       );

@@ -7,7 +7,7 @@ import {
 } from "../../../src/admission/field-path.js";
 
 describe("admission/field-path", () => {
-  describe("parses", () => {
+  describe("valid paths", () => {
     it.each([
       { text: "spec.module", want: ["spec", "module"] },
       { text: "status.module", want: ["status", "module"] },
@@ -41,12 +41,12 @@ describe("admission/field-path", () => {
         text: `spec.${"a".repeat(1019)}`,
         want: ["spec", "a".repeat(1019)],
       },
-    ])("$text", ({ text, want }) => {
+    ])("parses $text", ({ text, want }) => {
       expect(parseFieldPath(text)).toEqual({ kind: "ok", value: want });
     });
   });
 
-  describe("refuses", () => {
+  describe("invalid paths", () => {
     const ROOT = "expected spec.… or status.…, got ";
     const NAME =
       'expected a name of letters, digits, "_" and "-" (others are written ["…"]) at character ';
@@ -119,7 +119,7 @@ describe("admission/field-path", () => {
         text: `spec.${"a".repeat(1020)}`,
         want: "the path is 1025 characters long, expected at most 1024",
       },
-    ])("$text", ({ text, want }) => {
+    ])("refuses $text", ({ text, want }) => {
       expect(parseFieldPath(text)).toEqual({ kind: "error", message: want });
     });
   });

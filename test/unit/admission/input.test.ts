@@ -76,7 +76,7 @@ describe("admission/input", () => {
     });
   });
 
-  describe("admits a static source without --module-dir:", () => {
+  describe("static sources", () => {
     const GREETER = {
       registry: "ghcr.io",
       repository: "example/greeter",
@@ -167,7 +167,7 @@ describe("admission/input", () => {
           },
         },
       },
-    ])("$name", ({ module, want }) => {
+    ])("admits $name without --module-dir", ({ module, want }) => {
       const ceilings = { ...CEILINGS, moduleDirSet: false };
 
       expect(admit(input({ module }), ceilings).module).toEqual({
@@ -177,7 +177,7 @@ describe("admission/input", () => {
     });
   });
 
-  describe("admits module.from for", () => {
+  describe("module.from", () => {
     it.each([
       {
         name: "an OCI module",
@@ -207,7 +207,7 @@ describe("admission/input", () => {
           manifestPath: "wasmfn.yaml",
         },
       },
-    ])("$name", ({ module, want }) => {
+    ])("admits module.from for $name", ({ module, want }) => {
       const admitted = admit(input({ module, compositionPolicy: POLICY }));
 
       expect(admitted.module).toEqual({
@@ -219,7 +219,7 @@ describe("admission/input", () => {
       });
     });
 
-    it("a Path module without a compositionPolicy", () => {
+    it("admits module.from for a Path module without a compositionPolicy", () => {
       const module = { type: "Path", from: "status.module" };
 
       expect(admit(input({ module }))).toMatchObject({
@@ -262,7 +262,7 @@ describe("admission/input", () => {
     ).toMatchObject({ compositionPolicy });
   });
 
-  describe("treats null as absent for", () => {
+  describe("null fields", () => {
     it.each([
       { name: "limits", fields: { limits: null } },
       {
@@ -288,7 +288,7 @@ describe("admission/input", () => {
         },
       },
     ] satisfies { name: string; fields: JsonObject }[])(
-      "$name",
+      "treats null as absent for $name",
       ({ fields }) => {
         const admitted = admit(input({ module: PATH_MODULE, ...fields }));
 
@@ -332,9 +332,14 @@ describe("admission/input", () => {
         },
         same: { type: "Path", from: "status.module" },
       },
-    ])("the optional fields of $name", ({ module, same }) => {
-      expect(admit(input({ module }))).toEqual(admit(input({ module: same })));
-    });
+    ])(
+      "treats null as absent for the optional fields of $name",
+      ({ module, same }) => {
+        expect(admit(input({ module }))).toEqual(
+          admit(input({ module: same })),
+        );
+      },
+    );
   });
 
   describe("limits.memory", () => {
@@ -390,7 +395,7 @@ describe("admission/input", () => {
       [["1Mi"], `${WRONG_TYPE}a list`],
       [{}, `${WRONG_TYPE}an object`],
     ] satisfies [JsonValue, string | RegExp][])(
-      "refuses %j",
+      "refuses the value %o",
       (memory, want) => {
         const { code, message } = refusal(
           input({ module: PATH_MODULE, limits: { memory } }),
@@ -447,7 +452,7 @@ describe("admission/input", () => {
       [5, 'limits.timeout: expected a Go duration such as "5s", got 5'],
       [false, /^limits\.timeout: .* Go duration .* got false$/],
     ] satisfies [JsonValue, string | RegExp][])(
-      "refuses %j",
+      "refuses the value %o",
       (timeout, want) => {
         const { code, message } = refusal(
           input({ module: PATH_MODULE, limits: { timeout } }),
@@ -483,31 +488,46 @@ describe("admission/input", () => {
     },
   );
 
-  describe("does not echo a URL, which may contain a password or signature, given", () => {
+  describe("URLs in error messages", () => {
     const SECRET = "https://u:hunter2@h/x?sig=hunter2";
 
     it.each([
-      { name: "as module", module: SECRET },
-      { name: "as module.type", module: { type: SECRET } },
-      { name: "as module.oci", module: { type: "OCI", oci: SECRET } },
-      { name: "as module.oci.ref", module: oci({ ref: SECRET }) },
-      { name: "as credentials", module: oci({ credentials: SECRET }) },
+      { name: "in a URL in module", module: SECRET },
+      { name: "in a URL in module.type", module: { type: SECRET } },
+      { name: "in a URL in module.oci", module: { type: "OCI", oci: SECRET } },
+      { name: "in a URL in module.oci.ref", module: oci({ ref: SECRET }) },
+      { name: "in a URL in credentials", module: oci({ credentials: SECRET }) },
       {
-        name: "as user:password in credentials",
+        name: "in credentials of the form user:password",
         module: oci({ credentials: "u:hunter2" }),
       },
-      { name: "as module.http", module: { type: "HTTP", http: SECRET } },
-      { name: "as module.http.url", module: http({ url: SECRET }) },
-      { name: "as module.http.digest", module: http({ digest: SECRET }) },
-      { name: "as module.from", module: { type: "HTTP", from: SECRET } },
       {
-        name: "as module.allowEmpty",
+        name: "in a URL in module.http",
+        module: { type: "HTTP", http: SECRET },
+      },
+      { name: "in a URL in module.http.url", module: http({ url: SECRET }) },
+      {
+        name: "in a URL in module.http.digest",
+        module: http({ digest: SECRET }),
+      },
+      {
+        name: "in a URL in module.from",
+        module: { type: "HTTP", from: SECRET },
+      },
+      {
+        name: "in a URL in module.allowEmpty",
         module: { type: "Path", from: "spec.a", allowEmpty: SECRET },
       },
-      { name: "as a field of module", module: { type: "OCI", [SECRET]: 1 } },
-      { name: "as a field of module.http", module: http({ [SECRET]: 1 }) },
+      {
+        name: "in a URL used as a field name of module",
+        module: { type: "OCI", [SECRET]: 1 },
+      },
+      {
+        name: "in a URL used as a field name of module.http",
+        module: http({ [SECRET]: 1 }),
+      },
     ] satisfies { name: string; module: JsonValue }[])(
-      "$name",
+      "does not echo a password $name",
       ({ module }) => {
         const { message } = refusal(
           input({ module, compositionPolicy: POLICY }),
@@ -518,14 +538,17 @@ describe("admission/input", () => {
       },
     );
 
-    it("except as a wrongly typed string outside module, which is echoed", () => {
+    it("echoes a URL given as a wrongly typed value outside module", () => {
       expect(
         refusal(input({ module: PATH_MODULE, limits: SECRET })).message,
       ).toContain(SECRET);
     });
   });
 
-  describe("refuses", () => {
+  describe("invalid Inputs", () => {
+    // Compared exactly, to show that no part of the URL is echoed.
+    const GOT_URL = "expected spec.… or status.…, got a URL";
+
     it.each([
       {
         name: "an empty object",
@@ -939,7 +962,7 @@ describe("admission/input", () => {
           configFrom: "https://u:hunter2@h/x",
         }),
         code: "input-invalid",
-        want: "configFrom: expected spec.… or status.…, got a URL",
+        want: `configFrom: ${GOT_URL}`,
       },
       {
         name: "a module.from that is a URL",
@@ -947,7 +970,7 @@ describe("admission/input", () => {
           module: { type: "Path", from: "https://u:hunter2@h/x" },
         }),
         code: "input-invalid",
-        want: "module.from: expected spec.… or status.…, got a URL",
+        want: `module.from: ${GOT_URL}`,
       },
       {
         name: "allowEmpty that is a string",
@@ -1015,7 +1038,7 @@ describe("admission/input", () => {
       object: JsonObject;
       code: AdmissionErrorCode;
       want: string | RegExp;
-    }[])("$name", ({ object, code, want }) => {
+    }[])("refuses $name", ({ object, code, want }) => {
       expect(refusal(object)).toEqual({
         code,
         message:
@@ -1026,7 +1049,7 @@ describe("admission/input", () => {
     });
   });
 
-  describe("refuses an XR-chosen remote module if the compositionPolicy is", () => {
+  describe("missing compositionPolicy", () => {
     it.each([
       { name: "absent", type: "OCI", from: "status.module", more: {} },
       { name: "absent", type: "HTTP", from: "spec.module", more: {} },
@@ -1053,27 +1076,32 @@ describe("admission/input", () => {
       type: string;
       from: string;
       more: JsonObject;
-    }[])("$name ($type)", ({ type, from, more }) => {
-      const module = { type, from, ...("module" in more ? more.module : {}) };
+    }[])(
+      "refuses an XR-chosen $type module when the compositionPolicy is $name",
+      ({ type, from, more }) => {
+        const module = { type, from, ...("module" in more ? more.module : {}) };
 
-      expect(refusal(input({ ...more, module }))).toEqual({
-        code: "policy-missing",
-        message: `cannot resolve module: module.from: ${from} of the composite resource names a ${type} source, but the Input has no compositionPolicy: a module the composite resource chooses must be permitted by the compositionPolicy's pullModule rules, or its author could point the runtime at any host`,
-      });
-    });
+        expect(refusal(input({ ...more, module }))).toEqual({
+          code: "policy-missing",
+          message: `cannot resolve module: module.from: ${from} of the composite resource names a ${type} source, but the Input has no compositionPolicy: a module the composite resource chooses must be permitted by the compositionPolicy's pullModule rules, or its author could point the runtime at any host`,
+        });
+      },
+    );
   });
 
   it.each([
-    { field: "path", module: PATH_MODULE },
+    { name: "a Path module", field: "path", module: PATH_MODULE },
     {
+      name: "a Path module with a manifestPath",
       field: "path",
       module: { ...PATH_MODULE, manifestPath: "wasmfn.yaml" },
     },
     {
+      name: "an optional XR-chosen Path module",
       field: "from",
       module: { type: "Path", from: "spec.module", allowEmpty: true },
     },
-  ])("refuses $module without --module-dir", ({ field, module }) => {
+  ])("refuses $name without --module-dir", ({ field, module }) => {
     const ceilings = { ...CEILINGS, moduleDirSet: false };
 
     expect(refusal(input({ module }), ceilings)).toEqual({

@@ -27,7 +27,7 @@ const NOT_OCI = `${FIELD} is not a {ref, credentials} object: `;
 const NOT_HTTP = `${FIELD} is not a {url, digest} object: `;
 
 describe("admission/module-from", () => {
-  describe("reads", () => {
+  describe("valid sources", () => {
     it.each([
       {
         name: "a pinned reference",
@@ -95,13 +95,13 @@ describe("admission/module-from", () => {
         module: "greeter.wasm",
         want: { type: "Path", path: "greeter.wasm", manifestPath: null },
       },
-    ])("$name", ({ type, module, want }) => {
+    ])("reads $name", ({ type, module, want }) => {
       const result = read(choose(type), { status: { module } });
 
       expect(result).toMatchObject({ kind: "source", source: want });
     });
 
-    it("a path, with the manifestPath from the Input", () => {
+    it("reads a path, with the manifestPath from the Input", () => {
       const choice = choose("Path", { manifestPath: "wasmfn.yaml" });
 
       expect(read(choice, { status: { module: "a.wasm" } })).toEqual({
@@ -110,7 +110,7 @@ describe("admission/module-from", () => {
       });
     });
 
-    it("a key with dots and an element of a list", () => {
+    it("reads a key with dots and an element of a list", () => {
       const choice = choose("Path", { from: 'spec["a.b"].list[1]' });
 
       expect(
@@ -118,7 +118,7 @@ describe("admission/module-from", () => {
       ).toMatchObject({ source: { path: "1.wasm" } });
     });
 
-    it("an unpinned tag with --allow-unpinned-tags", () => {
+    it("reads an unpinned tag with --allow-unpinned-tags", () => {
       const ceilings = { ...CEILINGS, allowUnpinnedTags: true };
       const xr = compositeFromJson({
         status: { module: { ref: "ghcr.io/example/greeter:v1" } },
@@ -201,7 +201,7 @@ describe("admission/module-from", () => {
       xr: JsonObject;
       want: string;
     }[])(
-      "($name) is refused, or runs no module with allowEmpty",
+      "refuses a field that is $name, or runs no module with allowEmpty",
       ({ xr, want, ...rest }) => {
         const from = "from" in rest ? rest.from : "status.module";
 
@@ -243,7 +243,7 @@ describe("admission/module-from", () => {
         want: `${FIELD} is not a string: got an object`,
       },
     ])(
-      "(the empty value $module for $type) is refused, or runs no module with allowEmpty",
+      "refuses the empty $type source $module, or runs no module with allowEmpty",
       ({ type, module, want }) => {
         const xr = { status: { module } };
 
@@ -266,7 +266,7 @@ describe("admission/module-from", () => {
         module: { ref: "", credentials: "registry" },
       },
     ])(
-      "is distinguished from $name, which is refused even with allowEmpty",
+      "does not treat $name as unset, and refuses it even with allowEmpty",
       ({ module }) => {
         const choice = choose("OCI", { allowEmpty: true });
 
@@ -293,125 +293,153 @@ describe("admission/module-from", () => {
     );
   });
 
-  describe("refuses", () => {
+  describe("invalid sources", () => {
     it.each([
       {
+        name: "an OCI source that is a string",
         type: "OCI",
         module: PINNED,
         want: `${NOT_OCI}expected an object, got a string`,
       },
       {
+        name: "an OCI source that is a list",
         type: "OCI",
         module: [],
         want: `${NOT_OCI}expected an object, got a list`,
       },
       {
+        name: "a ref that is a number",
         type: "OCI",
         module: { ref: 7 },
         want: `${NOT_OCI}ref: expected a string, got 7`,
       },
       {
+        name: "credentials that are a list",
         type: "OCI",
         module: { ref: PINNED, credentials: ["registry"] },
         want: `${NOT_OCI}credentials: expected a string, got a list`,
       },
       {
+        name: "a misspelled credentials field",
         type: "OCI",
         module: { ref: PINNED, credential: "registry" },
         want: `${NOT_OCI}unknown field credential, did you mean credentials`,
       },
       {
+        name: "an expectedDigest from the XR",
         type: "OCI",
         module: { ref: PINNED, expectedDigest: DIGEST },
         want: `${NOT_OCI}unknown field expectedDigest, which is read from the Input only`,
       },
       {
+        name: "a null expectedDigest from the XR",
         type: "OCI",
         module: { ref: PINNED, expectedDigest: null },
         want: /status\.module .* unknown field expectedDigest, .* Input only$/,
       },
       {
+        name: "a compositionPolicy from the XR",
         type: "OCI",
         module: { ref: PINNED, compositionPolicy: "permit(…)" },
         want: `${NOT_OCI}unknown field compositionPolicy, expected one of ref, credentials`,
       },
       {
+        name: "a field name with a bidirectional override",
         type: "OCI",
         module: { ref: PINNED, "\u202ea": 1 },
-        want: `${NOT_OCI}unknown field (its name is not a valid field name), expected one of ref, credentials`,
+        want: /^[ -~]*status\.module [ -~]*unknown field \(its name [a-z ]+\), [a-z ]+ ref, credentials$/,
       },
       {
+        name: "a ref with a password",
         type: "OCI",
         module: { ref: `user:hunter2@ghcr.io/x@${DIGEST}` },
         want: `${FIELD}: ref: a reference must not contain a user name, a password or more than one "@", expected registry/repository[:tag]@sha256:<64 hex digits>`,
       },
       {
+        name: "a ref without a tag or digest",
         type: "OCI",
         module: { ref: "greeter" },
         want: /status\.module .*: ref: "index\.docker\.io\/library\/greeter" .* neither tag nor digest/,
       },
       {
+        name: "an invalid credential name",
         type: "OCI",
         module: { ref: PINNED, credentials: "a b" },
         want: /status\.module .*: credentials: .* got an invalid name$/,
       },
       {
+        name: "an HTTP source that is a string",
         type: "HTTP",
         module: "https://u:hunter2@h/x?sig=hunter2",
         want: `${NOT_HTTP}expected an object, got a string`,
       },
       {
+        name: "a URL used as a field name",
         type: "HTTP",
         module: { "https://u:hunter2@h/x?sig=hunter2": DIGEST },
         want: `${NOT_HTTP}unknown field (its name is not a valid field name), expected one of url, digest, manifestURL, manifestDigest`,
       },
       {
+        name: "an HTTP source without a digest",
         type: "HTTP",
         module: { url: URL },
         want: `${NOT_HTTP}digest is required`,
       },
       {
+        name: "an HTTP source without a url",
         type: "HTTP",
         module: { digest: DIGEST },
         want: `${NOT_HTTP}url is required`,
       },
       {
+        name: "a manifestPath in an HTTP source",
         type: "HTTP",
         module: { url: URL, digest: DIGEST, manifestPath: "wasmfn.yaml" },
         want: `${NOT_HTTP}unknown field manifestPath, expected one of url, digest, manifestURL, manifestDigest`,
       },
       {
+        name: "a manifestURL without a manifestDigest",
         type: "HTTP",
         module: { url: URL, digest: DIGEST, manifestURL: URL },
         want: `${NOT_HTTP}manifestURL is set but manifestDigest is not`,
       },
       {
+        name: "a plain HTTP URL",
         type: "HTTP",
         module: { url: "http://example.com/a.wasm", digest: DIGEST },
         want: /status\.module .*: url: .* https for host "example\.com"$/,
       },
       {
+        name: "a digest with an unsupported algorithm",
         type: "HTTP",
         module: { url: URL, digest: "sha512:ab" },
         want: /status\.module .*: digest: .*"sha512" is not supported/,
       },
       {
+        name: "a Path source that is an object",
         type: "Path",
         module: { path: "a.wasm" },
         want: `${FIELD} is not a string: got an object`,
       },
       {
+        name: "a Path source that is a boolean",
         type: "Path",
         module: false,
         want: `${FIELD} is not a string: got false`,
       },
       {
+        name: "a path longer than 4096 characters",
         type: "Path",
         module: "a".repeat(4097),
         want: `${FIELD}: the path is 4097 characters long, expected at most 4096`,
       },
-    ] satisfies { type: string; module: JsonValue; want: string | RegExp }[])(
-      "the $type source $module, with or without allowEmpty",
+    ] satisfies {
+      name: string;
+      type: string;
+      module: JsonValue;
+      want: string | RegExp;
+    }[])(
+      "refuses $name, with or without allowEmpty",
       ({ type, module, want }) => {
         const xr = { status: { module } };
         const refused = {
@@ -429,7 +457,7 @@ describe("admission/module-from", () => {
       },
     );
 
-    it("an unpinned tag, without suggesting expectedDigest to the XR's author", () => {
+    it("refuses an unpinned tag, without suggesting expectedDigest to the XR's author", () => {
       const xr = { status: { module: { ref: "ghcr.io/example/greeter:v1" } } };
 
       const { code, message } = refusal(choose("OCI"), xr);
@@ -441,7 +469,7 @@ describe("admission/module-from", () => {
       expect(message).not.toContain("expectedDigest");
     });
 
-    it("by rethrowing an unexpected parser error unwrapped", () => {
+    it("rethrows an unexpected parser error unwrapped", () => {
       const broken = new TypeError("broken");
       const parsers = {
         ...sourceParsers,

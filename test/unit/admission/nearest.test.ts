@@ -11,16 +11,20 @@ describe("admission/nearest", () => {
     { name: "meomry", want: "memory", reason: "two letters swapped" },
     { name: "Concurrency", want: "concurrency", reason: "different case" },
     { name: "uri", want: "url", reason: "one of three letters differs" },
-    { name: "xyz", want: undefined, reason: "nothing in common" },
-    { name: "mem", want: undefined, reason: "half the letters" },
-    { name: "", want: undefined, reason: "an empty name" },
-    {
-      name: `timeout${"t".repeat(60)}`,
-      want: undefined,
-      reason: "too long to compare",
-    },
   ])("suggests $want for $name ($reason)", ({ name, want }) => {
     expect(nearestName(name, NAMES)).toBe(want);
+  });
+
+  it.each([
+    { name: "xyz", reason: "nothing in common" },
+    { name: "mem", reason: "half the letters" },
+    { name: "", reason: "an empty name" },
+    {
+      name: `timeout${"t".repeat(60)}`,
+      reason: "too long to compare",
+    },
+  ])("suggests nothing for $name ($reason)", ({ name }) => {
+    expect(nearestName(name, NAMES)).toBeUndefined();
   });
 
   it("prefers the closer of two candidates", () => {

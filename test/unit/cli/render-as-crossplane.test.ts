@@ -93,13 +93,33 @@ describe("cli/render parity with Crossplane", () => {
   );
 
   it.each([
-    { prefix: `${"a".repeat(49)}-`, want: `${"a".repeat(49)}-efa26b8f087e` },
-    { prefix: `${"a".repeat(50)}-`, want: `${"a".repeat(50)}-efa26b8f087e` },
-    { prefix: `${"a".repeat(51)}-`, want: `${"a".repeat(50)}-efa26b8f087e` },
-    { prefix: `${"a".repeat(49)}-b-`, want: `${"a".repeat(49)}--efa26b8f087e` },
-    { prefix: "short", want: "short-efa26b8f087e" },
+    {
+      name: "a 50-character generateName",
+      prefix: `${"a".repeat(49)}-`,
+      want: `${"a".repeat(49)}-efa26b8f087e`,
+    },
+    {
+      name: "a 51-character generateName",
+      prefix: `${"a".repeat(50)}-`,
+      want: `${"a".repeat(50)}-efa26b8f087e`,
+    },
+    {
+      name: "a 52-character generateName",
+      prefix: `${"a".repeat(51)}-`,
+      want: `${"a".repeat(50)}-efa26b8f087e`,
+    },
+    {
+      name: "a generateName that is truncated after a hyphen",
+      prefix: `${"a".repeat(49)}-b-`,
+      want: `${"a".repeat(49)}--efa26b8f087e`,
+    },
+    {
+      name: "a short generateName without a trailing hyphen",
+      prefix: "short",
+      want: "short-efa26b8f087e",
+    },
   ])(
-    "generates a name of at most 63 characters from the generateName $prefix",
+    "generates a name of at most 63 characters from $name",
     async ({ prefix, want }) => {
       const metadata = { generateName: prefix };
       await serve(() => ({

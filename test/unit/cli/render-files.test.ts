@@ -84,28 +84,28 @@ describe("cli/render files", () => {
 
     it.each([
       {
+        name: "there are several XRs and no --xr-name",
         flags: [],
         want: "expected one composite resource, got 3 (XThing team-a/thing, XThing team-a/other, XThing team-b/thing): choose one with --xr-name\n",
       },
       {
+        name: "--xr-name matches two XRs",
         flags: ["--xr-name=thing"],
         want: "expected one composite resource, got 2 (XThing team-a/thing, XThing team-b/thing)",
       },
       {
+        name: "--xr-name matches no XR",
         flags: ["--xr-name=none"],
         want: "is named none: it has XThing team-a/thing, XThing team-a/other, XThing team-b/thing\n",
       },
-    ])(
-      "lists the candidates when the flags $flags do not select exactly one XR",
-      async ({ flags, want }) => {
-        await write("xr.yaml", [xrYaml, other, elsewhere].join("---\n"));
+    ])("lists the candidates when $name", async ({ flags, want }) => {
+      await write("xr.yaml", [xrYaml, other, elsewhere].join("---\n"));
 
-        const { code, stderr } = await run(...flags);
+      const { code, stderr } = await run(...flags);
 
-        expect(code).toBe(2);
-        expect(stderr).toContain(want);
-      },
-    );
+      expect(code).toBe(2);
+      expect(stderr).toContain(want);
+    });
   });
 
   describe("with unexpected content", () => {

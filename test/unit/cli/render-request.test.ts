@@ -55,26 +55,35 @@ describe("cli/render request", () => {
 
   describe("observed resources", () => {
     it.each([
-      [controlledBy("XChild", "child", "other"), "XChild child, not the XR"],
-      [controlledBy("XThing", "thing", "other"), 'has the UID "other"'],
-      [{ namespace: "team-b" }, "not in the XR's namespace"],
-    ])(
-      "exclude a resource that belongs to another XR, with the metadata %j",
-      async (metadata, reason) => {
-        await write("xr.yaml", xrYaml.replace("thing", `thing\n  uid: ${UID}`));
-        const own = composed(controlledBy("XThing", "thing", UID));
-        const other = composed({ ...metadata, name: "other" });
+      [
+        "whose controller is another XR",
+        controlledBy("XChild", "child", "other"),
+        "XChild child, not the XR",
+      ],
+      [
+        "whose controller has the XR's name but another UID",
+        controlledBy("XThing", "thing", "other"),
+        'has the UID "other"',
+      ],
+      [
+        "in another namespace",
+        { namespace: "team-b" },
+        "not in the XR's namespace",
+      ],
+    ])("exclude a resource %s", async (_name, metadata, reason) => {
+      await write("xr.yaml", xrYaml.replace("thing", `thing\n  uid: ${UID}`));
+      const own = composed(controlledBy("XThing", "thing", UID));
+      const other = composed({ ...metadata, name: "other" });
 
-        const { request, stderr, xr } = await rendered(
-          ...["-o", await file("o.yaml", other, own)],
-        );
+      const { request, stderr, xr } = await rendered(
+        ...["-o", await file("o.yaml", other, own)],
+      );
 
-        expect(request.observed.resources.note.resource).toEqual(own);
-        expect(xr.spec.crossplane.resourceRefs).toHaveLength(1);
-        expect(stderr).toMatch(/^render: warning: .*ignoring ConfigMap.*\n$/u);
-        expect(stderr).toContain(reason);
-      },
-    );
+      expect(request.observed.resources.note.resource).toEqual(own);
+      expect(xr.spec.crossplane.resourceRefs).toHaveLength(1);
+      expect(stderr).toMatch(/^render: warning: .*ignoring ConfigMap.*\n$/u);
+      expect(stderr).toContain(reason);
+    });
 
     it("are matched to an XR without a UID by kind and name, and inherit its namespace", async () => {
       const own = composed(controlledBy("XThing", "thing", UID));
@@ -92,9 +101,12 @@ describe("cli/render request", () => {
   describe("required resources", () => {
     const labels = { role: "settings" };
 
-    it.each([{ name: "note" }, { matchLabels: labels }])(
-      "contain only the later copy of a duplicate object, selected by %j",
-      async (match) => {
+    it.each([
+      ["name", { name: "note" }],
+      ["labels", { matchLabels: labels }],
+    ])(
+      "contain only the later copy of a duplicate object that is selected by %s",
+      async (_name, match) => {
         await requiring({ ...configMap, namespace: "team-a", ...match });
         const [base, prod] = ["base", "prod"].map((tier) =>
           composed({ labels }, { data: { tier } }),
@@ -186,35 +198,77 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
     });
 
     it.each([
-      [{ type: "string" }, "3", 1],
-      [{ enum: [1, 2] }, "3", 1],
-      [{ minimum: 3, exclusiveMinimum: true }, "3", 1],
-      [{ minimum: 3, exclusiveMinimum: false }, "3", 0],
-      [{ "x-kubernetes-int-or-string": true }, "3", 0],
-      [{ "x-kubernetes-int-or-string": true }, "1.5", 1],
-      [{ "x-kubernetes-list-type": "set", items: {} }, "[a, a]", 1],
-      [{ type: "string", nullable: true }, "null", 0],
-      [{ pattern: "^[a-z]+$" }, "A", 1],
-      [{ required: ["a"], properties: { a: { default: 1 } } }, "{}", 0],
-      [{ required: ["a"], properties: { a: {} } }, "{}", 1],
-      [{ additionalProperties: { type: "string" } }, "{a: 1, b: 2}", 2],
-    ])(
-      "validates a field with the schema %j and the value %s, and prints %i warnings",
-      async (size, value, n) => {
-        await write("xr.yaml", xrYaml.replace("3", value));
+      ["warns about a value of the wrong type", { type: "string" }, "3", 1],
+      ["warns about a value outside an enum", { enum: [1, 2] }, "3", 1],
+      [
+        "warns about a value equal to an exclusive minimum",
+        { minimum: 3, exclusiveMinimum: true },
+        "3",
+        1,
+      ],
+      [
+        "accepts a value equal to an inclusive minimum",
+        { minimum: 3, exclusiveMinimum: false },
+        "3",
+        0,
+      ],
+      [
+        "accepts an integer for x-kubernetes-int-or-string",
+        { "x-kubernetes-int-or-string": true },
+        "3",
+        0,
+      ],
+      [
+        "warns about a fraction for x-kubernetes-int-or-string",
+        { "x-kubernetes-int-or-string": true },
+        "1.5",
+        1,
+      ],
+      [
+        "warns about duplicates in a set",
+        { "x-kubernetes-list-type": "set", items: {} },
+        "[a, a]",
+        1,
+      ],
+      [
+        "accepts null in a nullable field",
+        { type: "string", nullable: true },
+        "null",
+        0,
+      ],
+      ["warns about a pattern mismatch", { pattern: "^[a-z]+$" }, "A", 1],
+      [
+        "accepts a missing required field that has a default",
+        { required: ["a"], properties: { a: { default: 1 } } },
+        "{}",
+        0,
+      ],
+      [
+        "warns about a missing required field",
+        { required: ["a"], properties: { a: {} } },
+        "{}",
+        1,
+      ],
+      [
+        "warns about each additional property of the wrong type",
+        { additionalProperties: { type: "string" } },
+        "{a: 1, b: 2}",
+        2,
+      ],
+    ])("%s", async (_name, size, value, n) => {
+      await write("xr.yaml", xrYaml.replace("3", value));
 
-        const { stderr } = await withXrd({ spec: { properties: { size } } });
+      const { stderr } = await withXrd({ spec: { properties: { size } } });
 
-        expect(stderr.split("\n").slice(0, -1)).toEqual(
-          Array(n).fill(expect.stringMatching(/server rejects spec\.size/u)),
-        );
-      },
-    );
+      expect(stderr.split("\n").slice(0, -1)).toEqual(
+        Array(n).fill(expect.stringMatching(/server rejects spec\.size/u)),
+      );
+    });
 
     it.each([
-      ["default", []],
-      ["team-a", [composed()]],
-    ])("gives a namespaced XR the namespace %s", async (want, observed) => {
+      ["the default namespace", "default", []],
+      ["the namespace of its observed resources", "team-a", [composed()]],
+    ])("gives an XR without a namespace %s", async (_name, want, observed) => {
       await write("xr.yaml", withoutNamespace);
       const flags = ["-o", await file("o.yaml", ...observed)];
 

@@ -93,28 +93,49 @@ describe("cli/render warnings", () => {
   });
 
   it.each([
-    [{ labels: { a: "has space" } }, 'labels["a"]: expected at most 63'],
-    [{ labels: { a: "x".repeat(64) } }, 'labels["a"]: expected at most 63'],
-    [{ labels: { "a/b/c": "" } }, 'labels["a/b/c"]: expected a key'],
-    [{ annotations: { a: "x".repeat(2 ** 18) } }, "at most 262144 bytes"],
-    [{ labels: { a: 1, b: "c" } }, "discards all labels"],
-    [{ annotations: { a: true } }, "discards all annotations"],
-  ])(
-    "report invalid labels or annotations (case %#)",
-    async (metadata, want) => {
-      const valid = {
-        labels: { "a.b/C_d": "", e: "F.g" },
-        annotations: { "A.b/c": " " },
-      };
+    [
+      "a label value with a space",
+      { labels: { a: "has space" } },
+      'labels["a"]: expected at most 63',
+    ],
+    [
+      "a label value longer than 63 characters",
+      { labels: { a: "x".repeat(64) } },
+      'labels["a"]: expected at most 63',
+    ],
+    [
+      "a label key with two slashes",
+      { labels: { "a/b/c": "" } },
+      'labels["a/b/c"]: expected a key',
+    ],
+    [
+      "annotations larger than 256 KiB",
+      { annotations: { a: "x".repeat(2 ** 18) } },
+      "at most 262144 bytes",
+    ],
+    [
+      "a label value that is not a string",
+      { labels: { a: 1, b: "c" } },
+      "discards all labels",
+    ],
+    [
+      "an annotation value that is not a string",
+      { annotations: { a: true } },
+      "discards all annotations",
+    ],
+  ])("report %s", async (_name, metadata, want) => {
+    const valid = {
+      labels: { "a.b/C_d": "", e: "F.g" },
+      annotations: { "A.b/c": " " },
+    };
 
-      const warnings = await warningsOf({
-        a: { ...configMap, metadata },
-        b: { ...configMap, metadata: valid },
-      });
+    const warnings = await warningsOf({
+      a: { ...configMap, metadata },
+      b: { ...configMap, metadata: valid },
+    });
 
-      expect(warnings).toEqual([expect.stringContaining(want)]);
-    },
-  );
+    expect(warnings).toEqual([expect.stringContaining(want)]);
+  });
 
   it("report non-string Secret data without printing the value", async () => {
     const secret = { apiVersion: "v1", kind: "Secret" };
@@ -152,45 +173,48 @@ describe("cli/render warnings", () => {
 
   it.each([
     [
+      "an XR name longer than 63 characters",
       "xr.yaml",
       xrYaml.replace("name: thing", `name: ${"a".repeat(64)}`),
       "metadata.name: expected at most 63",
     ],
     [
+      "an invalid XR namespace",
       "xr.yaml",
       xrYaml.replace("team-a", "Team_A"),
       "metadata.namespace: expected",
     ],
     [
+      "a compositionRef that names another Composition",
       "xr.yaml",
       xrYaml.replace("size: 3", "crossplane: {compositionRef: {name: other}}"),
       'would use the Composition "other"',
     ],
     [
+      "an unknown field in a pipeline step",
       "composition.yaml",
       compositionYaml("inputs: {}"),
       "pipeline[0].inputs: a cluster rejects this unknown field",
     ],
     [
+      "a step input without apiVersion and kind",
       "composition.yaml",
       compositionYaml("input: {a: b}"),
       "an input without apiVersion and kind",
     ],
     [
+      "a required resource with both name and matchLabels",
       "composition.yaml",
       compositionYaml(
         "requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: A, name: a, matchLabels: {}}]}",
       ),
       "both name and matchLabels",
     ],
-  ])(
-    "report content of %s that a cluster would reject or ignore (case %#)",
-    async (file, content, want) => {
-      await write(file, content);
+  ])("report %s", async (_name, file, content, want) => {
+    await write(file, content);
 
-      expect(await warningsOf({})).toEqual([expect.stringContaining(want)]);
-    },
-  );
+    expect(await warningsOf({})).toEqual([expect.stringContaining(want)]);
+  });
 
   it.each([
     "--observed-resources=",

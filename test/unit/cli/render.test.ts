@@ -501,15 +501,17 @@ stringData: {pass: hunter2}
 
     it.each([
       {
+        name: "several match the XR",
         spec: "size: 3",
         want: "more than one Composition matches XThing thing, of Composition a, Composition b: choose one by compositionRef.name",
       },
       {
+        name: "none matches the XR's compositionRef",
         spec: "crossplane: {compositionRef: {name: c}}",
         want: "no Composition matches XThing thing",
       },
     ])(
-      "fails and lists the Compositions when the XR spec $spec does not select exactly one",
+      "fails and lists the Compositions when $name",
       async ({ spec, want }) => {
         await write("xr.yaml", choosing(spec));
         await write(
@@ -882,7 +884,7 @@ spec: {package: "${reference}"}
       );
 
     it.each(["Operation", "CronOperation", "WatchOperation"])(
-      "runs the steps of a %s without a composite resource",
+      "runs the steps of the kind %s without a composite resource",
       async (kind) => {
         const requests = await serve(() => ({
           desired: { resources: { b: named("one"), a: named("two") } },
@@ -1090,11 +1092,11 @@ metadata: {name: top}
     });
 
     it.each([
-      [1, {}],
-      [2, { changed: true }],
+      ["once if the context is unchanged", 1, {}],
+      ["twice if it changes the context", 2, { changed: true }],
     ])(
-      "calls a step %i times when its requirements are already met and it returns the context %j",
-      async (calls, context) => {
+      "calls a step whose requirements are already met %s",
+      async (_name, calls, context) => {
         const requests = await serve(() => ({
           context,
           requirements: {

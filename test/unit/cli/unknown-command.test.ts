@@ -40,7 +40,7 @@ describe("cli/unknown-command", () => {
     { argv: ["servee", "--insecure"], like: "serve" },
     { argv: ["modul", "push"], like: "module" },
   ])(
-    "reports $argv as an unknown command and suggests a similar one",
+    "suggests $like for the unknown command $argv.0",
     async ({ argv, like }) => {
       expect(await parse(...argv)).toEqual({
         ran: [],
@@ -60,10 +60,10 @@ describe("cli/unknown-command", () => {
   );
 
   it.each([
-    { argv: ["serve", "extra"] },
-    { argv: ["--insecure", "extra"] },
-    { argv: ["serve", "--", "extra"] },
-  ])("lets serve report the extra argument in $argv", async ({ argv }) => {
+    { name: "serve extra", argv: ["serve", "extra"] },
+    { name: "--insecure extra", argv: ["--insecure", "extra"] },
+    { name: "serve -- extra", argv: ["serve", "--", "extra"] },
+  ])("reports too many arguments for $name", async ({ argv }) => {
     expect(await parse(...argv)).toEqual({
       ran: [],
       stderr:
@@ -72,14 +72,15 @@ describe("cli/unknown-command", () => {
   });
 
   it.each([
-    { argv: [], want: "serve" },
-    { argv: ["--insecure"], want: "serve" },
-    { argv: ["serve"], want: "serve" },
-    { argv: ["validate", "validat"], want: "validate" },
-  ])(
-    "runs the command $want for the arguments $argv",
-    async ({ argv, want }) => {
-      expect(await parse(...argv)).toEqual({ ran: [want], stderr: "" });
+    { name: "no arguments", argv: [], want: "serve" },
+    { name: "only a flag", argv: ["--insecure"], want: "serve" },
+    { name: "the serve command", argv: ["serve"], want: "serve" },
+    {
+      name: "an argument that resembles a misspelled command",
+      argv: ["validate", "validat"],
+      want: "validate",
     },
-  );
+  ])("runs $want when given $name", async ({ argv, want }) => {
+    expect(await parse(...argv)).toEqual({ ran: [want], stderr: "" });
+  });
 });

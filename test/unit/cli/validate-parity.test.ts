@@ -624,7 +624,7 @@ describe("cli/validate parity with the server", () => {
   });
 
   it.each(rows)(
-    "refuses $name with the server's code ($code) and message",
+    "refuses $name with the same code and message as the server",
     async (row) => {
       const server = await runServer(row);
 

@@ -467,7 +467,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
 
       it.each(["Operation", "CronOperation", "WatchOperation"])(
-        "checks the steps of a %s",
+        "checks the steps of the kind %s",
         async (kind) => {
           expect(await found([operation(kind, pathInput)])).toEqual({
             code: 0,
@@ -2175,14 +2175,11 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       { name: "an unknown output format", argv: ["f.yaml", "--output=xml"] },
       { name: "an unknown flag", argv: ["f.yaml", "--adress=:1"] },
       { name: "a missing file argument", argv: [] },
-    ])(
-      "is left to commander, which throws a usage error for $name",
-      async ({ argv }) => {
-        const { code } = await validate(argv);
+    ])("throws a commander usage error for $name", async ({ argv }) => {
+      const { code } = await validate(argv);
 
-        expect(code).toBeInstanceOf(CommanderError);
-      },
-    );
+      expect(code).toBeInstanceOf(CommanderError);
+    });
   });
 
   describe("flags", () => {
@@ -2272,10 +2269,22 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     });
 
     it.each([
-      { argv: ["--allow-unpinned-tags=true"], code: 0 },
-      { argv: ["--allow-unpinned-tags=false"], code: 1 },
-      { argv: ["--allow-unpinned-tags", "--no-allow-unpinned-tags"], code: 1 },
-    ])("parses the boolean flag $argv", async ({ argv, code }) => {
+      {
+        name: "admits an unpinned tag with --allow-unpinned-tags=true",
+        argv: ["--allow-unpinned-tags=true"],
+        code: 0,
+      },
+      {
+        name: "refuses an unpinned tag with --allow-unpinned-tags=false",
+        argv: ["--allow-unpinned-tags=false"],
+        code: 1,
+      },
+      {
+        name: "lets --no-allow-unpinned-tags override an earlier --allow-unpinned-tags",
+        argv: ["--allow-unpinned-tags", "--no-allow-unpinned-tags"],
+        code: 1,
+      },
+    ])("$name", async ({ argv, code }) => {
       const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
       const env = { ALLOW_UNPINNED_TAGS: String(code === 1) };
 

@@ -299,66 +299,75 @@ describe("function/credentials", () => {
     });
 
     it.each([
-      { name: "one granted name", fields: [text(1, "db")], kept: true },
-      { name: "an ungranted name", fields: [text(1, "registry")], kept: false },
-      { name: "no name", fields: [], kept: false },
-      { name: "an empty name", fields: [text(1, "")], kept: false },
       {
-        name: "two granted names",
+        name: "forwards an entry with one granted name",
+        fields: [text(1, "db")],
+        kept: true,
+      },
+      {
+        name: "withholds an entry with an ungranted name",
+        fields: [text(1, "registry")],
+        kept: false,
+      },
+      { name: "withholds an entry without a name", fields: [], kept: false },
+      {
+        name: "withholds an entry with an empty name",
+        fields: [text(1, "")],
+        kept: false,
+      },
+      {
+        name: "forwards an entry with two granted names",
         fields: [text(1, "db"), text(1, "cmdb")],
         kept: true,
       },
       {
-        name: "a granted name after an ungranted one",
+        name: "withholds an entry with a granted name after an ungranted one",
         fields: [text(1, "registry"), text(1, "db")],
         kept: false,
       },
       {
-        name: "a granted name before an ungranted one",
+        name: "withholds an entry with a granted name before an ungranted one",
         fields: [text(1, "db"), text(1, "registry")],
         kept: false,
       },
       {
-        name: "the name of an inherited property",
+        name: "withholds an entry named like an inherited property",
         fields: [text(1, "__proto__")],
         kept: false,
       },
       {
-        name: "a name encoded as a varint",
+        name: "withholds an entry with a name encoded as a varint",
         fields: [text(1, "db"), varint(1, 2)],
         kept: false,
       },
       {
-        name: "a name encoded as a group",
+        name: "withholds an entry with a name encoded as a group",
         fields: [group(1, text(1, "db").wire), text(1, "db")],
         kept: false,
       },
       {
-        name: "a value encoded as a varint",
+        name: "forwards a granted entry whose value is encoded as a varint",
         fields: [text(1, "db"), varint(2, 2)],
         kept: true,
       },
       {
-        name: "a granted name, and an ungranted one in an unknown group",
+        name: "forwards a granted entry that has an ungranted name inside an unknown group",
         fields: [group(1023, text(1, "registry").wire), text(1, "db")],
         kept: true,
       },
-    ])(
-      "forwards an entry only if all of its names are granted: $name (forwarded: $kept)",
-      ({ fields, kept }) => {
-        for (const bytes of [
-          credential(...fields, secretOf("x")),
-          credential(secretOf("x"), ...fields),
-        ]) {
-          const forwarded = withholdCredentials(
-            scanRequest(concat(bytes, requestBytes())),
-            granting("db", "cmdb"),
-          );
+    ])("$name", ({ fields, kept }) => {
+      for (const bytes of [
+        credential(...fields, secretOf("x")),
+        credential(secretOf("x"), ...fields),
+      ]) {
+        const forwarded = withholdCredentials(
+          scanRequest(concat(bytes, requestBytes())),
+          granting("db", "cmdb"),
+        );
 
-          expect(includes(forwarded, "hunter2")).toBe(kept);
-        }
-      },
-    );
+        expect(includes(forwarded, "hunter2")).toBe(kept);
+      }
+    });
 
     it("treats an entry without a key as the credential with the empty name", () => {
       const bytes = credential(secretOf("x"));

@@ -9,6 +9,7 @@ import {
 import {
   fakeEngine,
   greeterInput,
+  MESSAGE_WITHHELD,
   openScope,
   pipelineAround,
   requestBytes,
@@ -96,9 +97,7 @@ describe("function/run-function, a fatal result after a failed HTTP request", ()
       message: FAILURE.error,
       isClaim: true,
       hasSecrets: true,
-      want: [
-        `${FATAL}; its message is on the composite resource; ${FAILED} ${FAILURE.summary}`,
-      ],
+      want: [`${FATAL}; ${MESSAGE_WITHHELD}; ${FAILED} ${FAILURE.summary}`],
     },
   ])("$name", async (row) => {
     const {

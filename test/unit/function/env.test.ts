@@ -173,20 +173,23 @@ describe("function/env", () => {
 
   describe("requireCredentials", () => {
     it.each([
-      { name: "no required credentials", names: [] },
-      { name: "one credential", names: ["cmdb"] },
-      { name: "a credential without data", names: ["empty"] },
-      { name: "several credentials", names: ["empty", "cmdb", "cmdb"] },
-    ])(
-      "accepts a request that has every required credential: $name",
-      ({ names }) => {
-        const request = requestWith({ cmdb: { a: "b" }, empty: {} });
-
-        expect(
-          refusal(() => requireCredentials(request, names, description)),
-        ).toBeUndefined();
+      { name: "no credentials", names: [] },
+      { name: "one credential that the request has", names: ["cmdb"] },
+      {
+        name: "a credential that is present but has no data",
+        names: ["empty"],
       },
-    );
+      {
+        name: "several credentials that the request has",
+        names: ["empty", "cmdb", "cmdb"],
+      },
+    ])("accepts a request when the module requires $name", ({ names }) => {
+      const request = requestWith({ cmdb: { a: "b" }, empty: {} });
+
+      expect(
+        refusal(() => requireCredentials(request, names, description)),
+      ).toBeUndefined();
+    });
 
     it("reports the first missing credential with its index", () => {
       const request = requestWith({ cmdb: { a: "hunter2" } });

@@ -42,38 +42,39 @@ describe("function/explain", () => {
   }
 
   it.each([
-    { name: "the explain annotation", request: {}, want: 1 },
     {
-      name: "the explain annotation in a large request",
+      name: "logs an explanation for the explain annotation",
+      request: {},
+      want: 1,
+    },
+    {
+      name: "logs an explanation for the explain annotation in a large request",
       request: { spec: { a: "x".repeat(1e5) } },
       want: 1,
     },
     {
-      name: "the explain annotation set to false",
+      name: "logs no explanation when the annotation is false",
       request: { annotations: { [KEY]: "false" } },
       want: 0,
     },
     {
-      name: "an annotation that is too long to read",
+      name: "logs no explanation when the annotation is too long to read",
       request: { annotations: { [KEY]: "x".repeat(1e5) } },
       want: 0,
     },
     {
-      name: "the explain annotation's key in another field",
+      name: "logs no explanation when the annotation's key is in another field",
       request: { annotations: {}, spec: { [KEY]: "true" } },
       want: 0,
     },
-  ])(
-    "logs $want lines for $name, and runs the module normally",
-    async ({ request, want }) => {
-      const { call, engine, lines } = serve();
+  ])("$name, and runs the module normally", async ({ request, want }) => {
+    const { call, engine, lines } = serve();
 
-      await call(request);
+    await call(request);
 
-      expect(lines).toHaveLength(want);
-      expect(engine.runs.map(({ replay }) => replay)).toEqual([undefined]);
-    },
-  );
+    expect(lines).toHaveLength(want);
+    expect(engine.runs.map(({ replay }) => replay)).toEqual([undefined]);
+  });
 
   it("explains a refused request", async () => {
     const { call, lines } = serve();

@@ -258,3 +258,6 @@ function head(fieldNumber: number, length: number): Uint8Array {
     .uint32(length)
     .finish();
 }
+
+/** Replaces a module's fatal message in the claim's warning when the request has secrets. */
+export const MESSAGE_WITHHELD = "its message is on the composite resource";

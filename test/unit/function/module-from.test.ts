@@ -19,6 +19,7 @@ import {
   concat,
   fakeEngine,
   greeterInput,
+  MESSAGE_WITHHELD,
   openScope,
   pipelineAround,
   recordingLogger,
@@ -357,7 +358,7 @@ describe("function claim warning", () => {
       ...ownFatal.results,
     ]);
     expect(withSecrets.results[0].message).toBe(
-      `${prefix}; its message is on the composite resource`,
+      `${prefix}; ${MESSAGE_WITHHELD}`,
     );
   });
 });
@@ -382,9 +383,12 @@ describe("function unrestricted module.from steps", () => {
       .map(({ fields }) => fields.unrestricted);
 
   it.each([
-    { name: "no policy", want: [[namespaces, required, conditions, context]] },
     {
-      name: "an add-only policy",
+      name: "logs the unrestricted response fields when there is no policy",
+      want: [[namespaces, required, conditions, context]],
+    },
+    {
+      name: "logs the response fields that an add-only policy leaves unrestricted",
       policy:
         rule(
           "permit",
@@ -394,7 +398,7 @@ describe("function unrestricted module.from steps", () => {
       want: [[namespaces, conditions, context]],
     },
     {
-      name: "permits that match everything",
+      name: "logs the response fields that unconditional permits leave unrestricted",
       policy:
         ownNamespace +
         rule("permit", "composeResource") +
@@ -403,32 +407,29 @@ describe("function unrestricted module.from steps", () => {
       want: [[namespaces, required, context]],
     },
     {
-      name: "rules in both layers",
+      name: "logs nothing when the two policy layers together restrict every field",
       policy: ownNamespace + rule("forbid", "requireResource"),
       operator:
         rule("forbid", "setCondition") +
         rule("permit", "setContext", 'when { context.change == "add" }'),
       want: [],
     },
-  ])(
-    "logs which response fields remain unrestricted given $name",
-    async ({ policy, operator, want }) => {
-      const { logger, lines } = recordingLogger();
-      const compiled = operator
-        ? (await policies.compile(operator, "operator")).policy
-        : null;
+  ])("$name", async ({ policy, operator, want }) => {
+    const { logger, lines } = recordingLogger();
+    const compiled = operator
+      ? (await policies.compile(operator, "operator")).policy
+      : null;
 
-      await pipeline(
-        {},
-        { logger },
-        compiled,
-      )({
-        input: { ...fromInput, ...(policy && { compositionPolicy: policy }) },
-      });
+    await pipeline(
+      {},
+      { logger },
+      compiled,
+    )({
+      input: { ...fromInput, ...(policy && { compositionPolicy: policy }) },
+    });
 
-      expect(logged(lines)).toEqual(want);
-    },
-  );
+    expect(logged(lines)).toEqual(want);
+  });
 
   it("logs once per step, regardless of the Input's key order", async () => {
     const { logger, lines } = recordingLogger();

@@ -41,14 +41,14 @@ function requestWithValue(...values: readonly Uint8Array[]): ScannedRequest {
 
 describe("function/request", () => {
   it.each([
-    { name: "no meta", bytes: [], want: "" },
+    { name: "an empty tag from a request without meta", bytes: [], want: "" },
     {
-      name: "one meta",
+      name: "the tag from a request with one meta",
       bytes: [requestBytes({ meta: { tag: "a" } })],
       want: "a",
     },
     {
-      name: "the last tag of several metas",
+      name: "the last tag from a request with several metas",
       bytes: [
         requestBytes({ meta: { tag: "a" } }),
         requestBytes({ meta: { tag: "b" } }),
@@ -69,7 +69,7 @@ describe("function/request", () => {
       bytes: [requestBytes({ meta: { tag: "\ufeffä\0" } })],
       want: "\ufeffä\0",
     },
-  ])("reads meta.tag from a request with $name", ({ bytes, want }) => {
+  ])("reads $name", ({ bytes, want }) => {
     expect(scanRequest(concat(...bytes)).tag).toBe(want);
   });
 
@@ -86,27 +86,24 @@ describe("function/request", () => {
   });
 
   it.each([
-    { name: "a digest", tag: "0123456789abcdef".repeat(4) },
+    { name: "logs a digest tag unchanged", tag: "0123456789abcdef".repeat(4) },
     {
-      name: "a long string",
+      name: "truncates a long tag for the log",
       tag: "x".repeat(2000),
       logTag: `${"x".repeat(128)}…`,
     },
     {
-      name: "a forged log line",
+      name: "escapes a tag that imitates a log line",
       tag: 'a\n{"b":1}',
       logTag: 'a\\u000a{\\"b\\":1}',
     },
-    { name: "empty", tag: "" },
-  ])(
-    "escapes and truncates the tag for the log when it is $name",
-    ({ tag, logTag = tag }) => {
-      const request = scanRequest(requestBytes({ meta: { tag } }));
+    { name: "logs an empty tag unchanged", tag: "" },
+  ])("$name", ({ tag, logTag = tag }) => {
+    const request = scanRequest(requestBytes({ meta: { tag } }));
 
-      expect(request.tag).toBe(tag);
-      expect(logTagOf(request)).toBe(logTag);
-    },
-  );
+    expect(request.tag).toBe(tag);
+    expect(logTagOf(request)).toBe(logTag);
+  });
 
   it("decodes only the last of 1,000 tags", () => {
     const tags = Array.from({ length: 1000 }, (_, i) => text(1, `t${i}`));

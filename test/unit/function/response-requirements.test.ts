@@ -36,32 +36,32 @@ function providing(field: string, ...names: string[]): Uint8Array {
 describe("function/response-requirements", () => {
   for (const { required, provided } of kinds) {
     it.each([
-      { name: "no keys", request: providing(provided), want: true },
-      {
-        name: "another key",
-        request: providing(provided, "b"),
-        want: true,
-      },
+      { name: "no keys", request: providing(provided) },
+      { name: "another key", request: providing(provided, "b") },
       {
         name: "a key with the same prefix",
         request: providing(provided, "aa", ""),
-        want: true,
       },
-      {
-        name: "the required key",
-        request: providing(provided, "a"),
-        want: false,
+    ])(
+      `reports required ${required} as unmet when the request has $name`,
+      ({ request }) => {
+        expect(hasUnmetRequirements(requiring(required, "a"), request)).toBe(
+          true,
+        );
       },
+    );
+
+    it.each([
+      { name: "the required key", request: providing(provided, "a") },
       {
         name: "the required key among others",
         request: providing(provided, "b", "a", "c"),
-        want: false,
       },
     ])(
-      `returns $want for required ${required} when the request has $name`,
-      ({ request, want }) => {
+      `reports required ${required} as met when the request has $name`,
+      ({ request }) => {
         expect(hasUnmetRequirements(requiring(required, "a"), request)).toBe(
-          want,
+          false,
         );
       },
     );
@@ -79,15 +79,26 @@ describe("function/response-requirements", () => {
 
   // Bit masks with one bit per kind.
   const subsets = [0, 1, 2, 3, 4, 5, 6, 7];
+  const chosen = (subset: number) =>
+    kinds.filter((_, index) => (subset >> index) & 1);
+  const namesOf = (subset: number) =>
+    chosen(subset)
+      .map(({ required }) => required)
+      .join(", ") || "nothing";
   it.each(
     subsets.flatMap((requiredMask) =>
-      subsets.map((providedMask) => ({ requiredMask, providedMask })),
+      subsets.map((providedMask) => ({
+        requiredMask,
+        providedMask,
+        required: namesOf(requiredMask),
+        provided: namesOf(providedMask),
+        outcome:
+          (requiredMask & providedMask) === requiredMask ? "met" : "unmet",
+      })),
     ),
   )(
-    "treats requirements as met only if every required kind is provided (required bit mask $requiredMask, provided bit mask $providedMask)",
-    ({ requiredMask, providedMask }) => {
-      const chosen = (subset: number) =>
-        kinds.filter((_, index) => (subset >> index) & 1);
+    "reports requirements for $required as $outcome when the request provides $provided",
+    ({ requiredMask, providedMask, outcome }) => {
       const response = concat(
         ...chosen(requiredMask).map(({ required }) => requiring(required, "a")),
       );
@@ -95,8 +106,7 @@ describe("function/response-requirements", () => {
         ...chosen(providedMask).map((kind) => providing(kind.provided, "a")),
       );
 
-      const isMet = (requiredMask & providedMask) === requiredMask;
-      expect(hasUnmetRequirements(response, request)).toBe(!isMet);
+      expect(hasUnmetRequirements(response, request)).toBe(outcome === "unmet");
     },
   );
 
@@ -118,7 +128,7 @@ describe("function/response-requirements", () => {
       name: "a mistyped selector map",
       response: bytesField(5, Uint8Array.of(2 * 8, 1)),
     },
-  ])("is false for a response with $name", ({ response }) => {
+  ])("finds no unmet requirement in a response with $name", ({ response }) => {
     expect(hasUnmetRequirements(response, requestBytes())).toBe(false);
   });
 

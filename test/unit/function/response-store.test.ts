@@ -47,7 +47,7 @@ function cycle(
 
 describe("ResponseStore", () => {
   it.each([1, 10])(
-    "has a 50% hit rate for a working set twice the cache size, polled every %i minutes",
+    "has a 50% hit rate for a working set twice the cache size, with a %i-minute poll interval",
     (minutes) => {
       const rates = Array.from({ length: 5 }, () =>
         cycle(200, undefined, minutes * MINUTE_MS),
@@ -69,9 +69,12 @@ describe("ResponseStore", () => {
     expect([poll(), poll()]).toEqual([0, 0.5]);
   });
 
-  it.each(["observed", "rest"])(
+  it.each([
+    ["observed state", "observed"],
+    ["request outside the observed state and Input", "rest"],
+  ])(
     "is neither flushed nor filled by an XR whose %s changes constantly",
-    (part) => {
+    (_name, part) => {
       let version = 0;
       const withChurn = (index: number) => {
         for (let count = 0; count < 5; count++) {
@@ -177,9 +180,12 @@ describe("ResponseStore tenants", () => {
     }).length;
   }
 
-  it.each(["victim", null])(
-    "evicts entries of a tenant that filled the cache to make room for tenant %s",
-    (victim) => {
+  it.each([
+    ["another tenant", "victim"],
+    ["XRs without a tenant", null],
+  ])(
+    "evicts entries of a tenant that filled the cache to make room for %s",
+    (_name, victim) => {
       poll("hostile", 500);
       poll(victim, 30);
       poll("hostile", 500);

@@ -117,7 +117,7 @@ describe("function/response", () => {
       ttlNanos: 2n ** 63n - 1n,
     },
   ])(
-    "encodes a meta that the generated decoder reads: $name",
+    "encodes a meta with $name that the generated decoder reads",
     ({ tag, ttlNanos }) => {
       const request = scanRequest(requestBytes({ meta: { tag } }));
 
@@ -136,32 +136,37 @@ describe("function/response", () => {
   );
 
   it.each([
-    { name: "keeps the module's own TTL", own: 5n, provided: [], want: 5n },
     {
-      name: "adds no TTL to a meta that has none",
+      name: "keeps the module's own TTL in a response with requirements",
+      own: 5n,
+      provided: [],
+      want: 5n,
+    },
+    {
+      name: "adds no TTL to the existing meta of a response with requirements",
       own: null,
       provided: [],
       want: undefined,
     },
     {
-      name: "is 0 if the response has no meta and no requirement is met",
+      name: "adds a meta with TTL 0 when no requirement is met",
       own: undefined,
       provided: [],
       want: 0n,
     },
     {
-      name: "is 0 if the response has no meta and only some requirements are met",
+      name: "adds a meta with TTL 0 when only some requirements are met",
       own: undefined,
       provided: ["a"],
       want: 0n,
     },
     {
-      name: "is the default if the response has no meta and all requirements are met",
+      name: "adds a meta with the default TTL when all requirements are met",
       own: undefined,
       provided: ["a", "b"],
       want: 61n,
     },
-  ])("TTL of a response with requirements: $name", (row) => {
+  ])("$name", (row) => {
     const selector = { apiVersion: "v1", kind: "ConfigMap" };
     const bytes = responseBytes({
       requirements: { resources: { a: selector, b: selector } },
@@ -310,16 +315,16 @@ describe("function/response", () => {
   it.each([
     { name: "finds a meta in the first field", at: 0, want: "accepted" },
     {
-      name: "finds a meta at the limit",
+      name: "finds a meta at the scan limit of 100,000 fields",
       at: 100_000,
       want: "accepted",
     },
     {
-      name: "refuses a response whose meta is beyond the limit",
+      name: "refuses a response whose meta is beyond the scan limit of 100,000 fields",
       at: 100_001,
       want: "refused",
     },
-  ])("scans at most 100,000 fields: $name", ({ at, want }) => {
+  ])("$name", ({ at, want }) => {
     const field = bytesField(9, new Uint8Array());
     const bytes = concat(
       ...new Array<Uint8Array>(at).fill(field),
@@ -597,17 +602,26 @@ describe("function/response findFatalResult", () => {
   });
 
   it.each([
-    { fatalText: 'a\tb "c" \\d', want: 'a\tb "c" \\d' },
-    { fatalText: "a\nb\u202ec\u009b", want: "a\\u{a}b\\u{202e}c\\u{9b}" },
-    { fatalText: "日".repeat(1_000_000), want: `${"日".repeat(1_000)}…` },
-  ])(
-    "escapes and truncates the message for the log: $want",
-    ({ fatalText, want }) => {
-      const results = [{ severity: Severity.FATAL, message: fatalText }];
-
-      expect(findFatalResult(responseBytes({ results }))).toBe(want);
+    {
+      name: "keeps tabs, quotes and backslashes in the message",
+      fatalText: 'a\tb "c" \\d',
+      want: 'a\tb "c" \\d',
     },
-  );
+    {
+      name: "escapes control characters in the message",
+      fatalText: "a\nb\u202ec\u009b",
+      want: "a\\u{a}b\\u{202e}c\\u{9b}",
+    },
+    {
+      name: "truncates the message to 1,000 characters",
+      fatalText: "日".repeat(1_000_000),
+      want: `${"日".repeat(1_000)}…`,
+    },
+  ])("$name for the log", ({ fatalText, want }) => {
+    const results = [{ severity: Severity.FATAL, message: fatalText }];
+
+    expect(findFatalResult(responseBytes({ results }))).toBe(want);
+  });
 
   it("scans at most 100,000 fields, including those inside results", () => {
     const last = [{ severity: Severity.FATAL, message: "last" }];

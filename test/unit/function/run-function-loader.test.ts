@@ -251,50 +251,53 @@ describe("function/run-function pull context", () => {
   const http = { url: "https://files.example.com/m.wasm", digest };
 
   it.each([
-    { name: "a Path from the Input", module: { type: "Path", path: "m.wasm" } },
     {
-      name: "an OCI reference from the Input",
+      name: "sets no redirect policy for a Path from the Input",
+      module: { type: "Path", path: "m.wasm" },
+    },
+    {
+      name: "sets no redirect policy for an OCI reference from the Input",
       module: { type: "OCI", oci: { ref } },
     },
-    { name: "a URL from the Input", module: { type: "HTTP", http } },
     {
-      name: "a Path that the XR chose",
+      name: "sets no redirect policy for a URL from the Input",
+      module: { type: "HTTP", http },
+    },
+    {
+      name: "sets no redirect policy for a Path that the XR chose",
       module: { type: "Path", from: "spec.module" },
       chosen: "m.wasm",
     },
     {
-      name: "an OCI reference that the XR chose",
+      name: "sets no redirect policy for an OCI reference that the XR chose",
       module: { type: "OCI", from: "spec.module" },
       chosen: { ref },
     },
     {
-      name: "a URL that the XR chose",
+      name: "sets a redirect policy for a URL that the XR chose",
       module: { type: "HTTP", from: "spec.module" },
       chosen: http,
       hasRedirectPolicy: true,
     },
-  ])(
-    "restricts redirects only for XR-chosen URLs: $name",
-    async ({ module, chosen, hasRedirectPolicy = false }) => {
-      const loader = recordingLoader();
-      const run = pipelineAround(okEngine(), { loader });
-      const resource = { kind: "XApp", spec: { module: chosen ?? null } };
+  ])("$name", async ({ module, chosen, hasRedirectPolicy = false }) => {
+    const loader = recordingLoader();
+    const run = pipelineAround(okEngine(), { loader });
+    const resource = { kind: "XApp", spec: { module: chosen ?? null } };
 
-      const outcome = await run(
-        requestBytes({
-          observed: { composite: { resource } },
-          input: { ...greeterInput, module, compositionPolicy: "composition" },
-        }),
-        openScope(),
-      );
+    const outcome = await run(
+      requestBytes({
+        observed: { composite: { resource } },
+        input: { ...greeterInput, module, compositionPolicy: "composition" },
+      }),
+      openScope(),
+    );
 
-      expect(bytesOf(outcome)).toEqual(okResponse);
-      expect(loader.calls).toMatchObject([{ source: { type: module.type } }]);
-      expect(loader.calls[0]?.context.redirectPolicy !== null).toBe(
-        hasRedirectPolicy,
-      );
-    },
-  );
+    expect(bytesOf(outcome)).toEqual(okResponse);
+    expect(loader.calls).toMatchObject([{ source: { type: module.type } }]);
+    expect(loader.calls[0]?.context.redirectPolicy !== null).toBe(
+      hasRedirectPolicy,
+    );
+  });
 
   it("passes admission's redirect policy to the loader unchanged", async () => {
     const admission = testAdmission();

@@ -341,19 +341,28 @@ describe("function/run-function manifest", () => {
   });
 
   it.each([
-    { manifest: null, want: true },
-    { manifest: "abi: 1", want: true },
-    { manifest: "{abi: 1, snapshot: off}", want: false },
-  ])(
-    "sets maySnapshot to $want when the module manifest is $manifest",
-    async (row) => {
-      const { call, engine } = setUp(() => true, row.manifest);
-
-      await call(credentialRequest());
-
-      expect(engine.snapshots).toEqual([row.want]);
+    {
+      name: "allows snapshots for a module without a manifest",
+      manifest: null,
+      want: true,
     },
-  );
+    {
+      name: "allows snapshots when the manifest does not set snapshot",
+      manifest: "abi: 1",
+      want: true,
+    },
+    {
+      name: "disables snapshots when the manifest sets snapshot: off",
+      manifest: "{abi: 1, snapshot: off}",
+      want: false,
+    },
+  ])("$name", async (row) => {
+    const { call, engine } = setUp(() => true, row.manifest);
+
+    await call(credentialRequest());
+
+    expect(engine.snapshots).toEqual([row.want]);
+  });
 
   it("warns on every call about a config format mismatch, and still runs the module", async () => {
     const { call, engine } = setUp(

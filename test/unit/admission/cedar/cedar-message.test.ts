@@ -53,7 +53,7 @@ describe("admission/cedar/cedar-message", () => {
     expect(message).toBe(`${"x".repeat(600)}…`);
   });
 
-  describe("computes the line number", () => {
+  describe("line number", () => {
     it.each([
       {
         name: "before the first line break",
@@ -78,19 +78,19 @@ describe("admission/cedar/cedar-message", () => {
         want: 2,
       },
       { name: "at the end of the text", text: "a\nb", start: 3, want: 2 },
-    ])("$name", ({ text, start, want }) => {
+    ])("computes the line number $name", ({ text, start, want }) => {
       const given = error({ sourceLocations: [locationAt(start)] });
 
       expect(cedarMessage([given], text)).toBe(`line ${want}: it is wrong`);
     });
 
-    it("relative to the start of the fragment that has the error", () => {
+    it("computes the line number relative to the start of the fragment that has the error", () => {
       const given = error({ sourceLocations: [locationAt(2)] });
 
       expect(cedarMessage([given], "é\nb\nc", 3)).toBe("line 3: it is wrong");
     });
 
-    it("only when the policy text is provided", () => {
+    it("computes the line number only when the policy text is provided", () => {
       const given = error({ sourceLocations: [locationAt(2)] });
 
       expect(cedarMessage([given], null)).toBe("it is wrong");

@@ -70,37 +70,38 @@ describe("admission/cedar/decision", () => {
       {
         name: "a permit matches",
         verdict: { allowed: true, deciding: [0], failed: [] },
-        want: true,
-      },
-      {
-        name: "no rule matches",
-        verdict: { allowed: false, deciding: [], failed: [] },
-        want: false,
-      },
-      {
-        name: "a forbid matches",
-        verdict: { allowed: false, deciding: [1], failed: [] },
-        want: false,
       },
       {
         name: "a permit errors",
         verdict: { allowed: false, deciding: [], failed: [2] },
-        want: true,
       },
       {
         name: "a forbid errors",
         verdict: { allowed: true, deciding: [0], failed: [1] },
-        want: true,
       },
       {
         name: "an unidentified rule errors",
         verdict: { allowed: false, deciding: [], failed: [NaN] },
-        want: true,
       },
-    ])("returns $want for requireSignature when $name", ({ verdict, want }) => {
+    ])("requires a signature when $name", ({ verdict }) => {
       const { allowed } = decisionOf(verdict, RULES, SIGNATURE);
 
-      expect(allowed).toBe(want);
+      expect(allowed).toBe(true);
+    });
+
+    it.each([
+      {
+        name: "no rule matches",
+        verdict: { allowed: false, deciding: [], failed: [] },
+      },
+      {
+        name: "a forbid matches",
+        verdict: { allowed: false, deciding: [1], failed: [] },
+      },
+    ])("requires no signature when $name", ({ verdict }) => {
+      const { allowed } = decisionOf(verdict, RULES, SIGNATURE);
+
+      expect(allowed).toBe(false);
     });
 
     it("lists at most 32 rule IDs", () => {

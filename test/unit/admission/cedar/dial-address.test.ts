@@ -16,7 +16,7 @@ beforeAll(async () => {
 });
 
 describe("admission/cedar/dial-address", () => {
-  describe("compiles to CIDRs", () => {
+  describe("supported rules", () => {
     it.each([
       {
         name: "a range",
@@ -34,12 +34,12 @@ describe("admission/cedar/dial-address", () => {
         want: ["192.0.2.7/32"],
       },
       {
-        name: "an IPv6 address, in its shortest form",
+        name: "an IPv6 address (normalized to its shortest form)",
         when: '{ context.ip.isInRange(ip("2001:0DB8:0:0:0:0:0:1")) }',
         want: ["2001:db8::1/128"],
       },
       {
-        name: "a range with host bits, as its network",
+        name: "a range with host bits (normalized to its network)",
         when: '{ context.ip.isInRange(ip("10.1.2.3/8")) || context.ip.isInRange(ip("2001:db8::1/32")) }',
         want: ["10.0.0.0/8", "2001:db8::/32"],
       },
@@ -54,7 +54,7 @@ describe("admission/cedar/dial-address", () => {
         want: ["127.0.0.0/8", "::1/128"],
       },
       {
-        name: "IP tests joined by ||, from left to right",
+        name: "IP tests joined by || (kept in order)",
         when: '{ context.ip.isInRange(ip("10.0.0.0/8")) || (context.ip.isLoopback() || context.ip.isInRange(ip("192.0.2.0/24"))) || context.ip.isInRange(ip("198.51.100.0/24")) }',
         want: [
           "10.0.0.0/8",
@@ -69,21 +69,21 @@ describe("admission/cedar/dial-address", () => {
         when: '{ context["ip"].isLoopback() }',
         want: ["127.0.0.0/8", "::1/128"],
       },
-    ])("$name", ({ when, want }) => {
+    ])("compiles a rule with $name to CIDRs", ({ when, want }) => {
       expect(cidrsOf(`${dialRule("permit")} when ${when};`)).toEqual({
         permit: want,
         forbid: [],
       });
     });
 
-    it("a rule without a condition, as all addresses", () => {
+    it("compiles a rule without a condition to all addresses", () => {
       expect(cidrsOf(`${dialRule("forbid")};`)).toEqual({
         permit: [],
         forbid: ["0.0.0.0/0", "::/0"],
       });
     });
 
-    it("a chain of 100 IP tests joined by ||", () => {
+    it("compiles a chain of 100 IP tests joined by ||", () => {
       // 500 IP tests sometimes overflow this thread's stack before V8 has optimized Cedar's
       // WebAssembly. In production, policies are parsed on worker threads.
       const tests = Array.from(
@@ -99,7 +99,7 @@ describe("admission/cedar/dial-address", () => {
       expect(permit[99]).toBe("10.1.99.0/24");
     });
 
-    it("several rules in order, with the rule ID of each CIDR", () => {
+    it("compiles several rules in order, with the rule ID of each CIDR", () => {
       const compiled = compile(`
         permit (principal, action == Action::"setEnv", resource);
         ${dialRule("permit")} when { context.ip.isInRange(ip("10.0.0.0/8")) };
@@ -121,7 +121,7 @@ describe("admission/cedar/dial-address", () => {
       });
     });
 
-    it("only the rules whose scope names dialAddress", () => {
+    it("compiles only the rules whose scope names dialAddress", () => {
       expect(
         cidrsOf(`permit (principal, action, resource);
           forbid (principal, action, resource) when { action == Action::"dialAddress" };
@@ -177,7 +177,7 @@ describe("admission/cedar/dial-address", () => {
     );
   });
 
-  describe("refuses", () => {
+  describe("unsupported rules", () => {
     it.each([
       {
         name: "an action in a set",
@@ -259,7 +259,7 @@ describe("admission/cedar/dial-address", () => {
         rule: `${dialRule("permit")} when { context.ip.isInRange(context.ip) };`,
         want: 'isInRange takes context.ip and one ip("CIDR") literal',
       },
-    ])("$name", ({ rule, want }) => {
+    ])("refuses a rule with $name", ({ rule, want }) => {
       expect(compile(`@id("r") ${rule}`)).toEqual({
         kind: "error",
         message: expect.stringContaining(
@@ -324,7 +324,7 @@ describe("admission/cedar/dial-address", () => {
         body: { isInRange: [contextIp(), { ip: [{ Value: value }] }] },
         want: `"${value.replace("\n", "\\u000a")}" is not an ip literal: `,
       })),
-    ])("$name", ({ body, want }) => {
+    ])("refuses a rule with $name", ({ body, want }) => {
       const compiled = compileDialAddress(
         [
           {

@@ -100,28 +100,33 @@ describe("admission/cedar/literals", () => {
 
   it.each([
     [
+      'a Request principal other than "self"',
       'forbid (principal == Request::"me", action == Action::"setEnv", resource);',
       'rule "policy0": Request::"me": expected Request::"self", the only one',
     ],
     [
+      'a Module principal other than "module"',
       'forbid (principal == Module::"me", action, resource);',
       'rule "policy0": Module::"me": expected Module::"module", the only one',
     ],
     [
+      "a requireSignature rule whose condition reads the principal",
       'permit (principal, action == Action::"requireSignature", resource) when { principal.namespace == "prod" };',
       'rule "policy0": a requireSignature rule cannot refer to the principal: the requirement applies to every principal',
     ],
     [
+      "a trustSigner rule whose condition reads the principal",
       'permit (principal, action == Action::"trustSigner", resource) when { principal.namespace == "prod" };',
       'rule "policy0": a trustSigner rule cannot refer to the principal: a signer is trusted for every principal',
     ],
     [
+      "a requireSignature rule whose scope constrains the principal",
       '@id("s") permit (principal is Module, action in [Action::"requireSignature"], resource);',
       expect.stringMatching(
         /^rule "s": a requireSignature rule .* the principal:/,
       ) as string,
     ],
-  ])("refuses %s", (text, want) => {
+  ])("refuses %s", (_name, text, want) => {
     expect(refusalOf(text)).toEqual(want);
   });
 

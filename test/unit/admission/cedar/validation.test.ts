@@ -12,7 +12,7 @@ beforeAll(async () => {
 });
 
 describe("admission/cedar/validation", () => {
-  describe("accepts", () => {
+  describe("valid policies", () => {
     it.each([
       { name: "an empty policy", text: "", rules: 0 },
       {
@@ -79,7 +79,7 @@ describe("admission/cedar/validation", () => {
         text: 'permit (principal, action == Action::"pullModule", resource in HostPattern::"x");',
         rules: 1,
       },
-    ])("$name", ({ text, rules }) => {
+    ])("accepts $name", ({ text, rules }) => {
       const validated = validatePolicy(cedar, text);
 
       expect(validated).toMatchObject({ kind: "ok" });
@@ -146,7 +146,7 @@ describe("admission/cedar/validation", () => {
     ).toEqual(Array.from({ length: 12 }, (_, i) => String(i)));
   });
 
-  describe("refuses with Cedar's message and the line number", () => {
+  describe("invalid policies", () => {
     it.each([
       {
         name: "a syntax error",
@@ -258,14 +258,17 @@ describe("admission/cedar/validation", () => {
         text: "permit (principal, action, resource) when { ?resource == resource };",
         want: "line 1: found template slot ?resource in a `when` clause; slots are currently unsupported in `when` clauses",
       },
-    ])("$name", ({ text, want }) => {
-      expect(validatePolicy(cedar, text)).toEqual({
-        kind: "error",
-        message: want,
-      });
-    });
+    ])(
+      "refuses $name, with Cedar's message and the line number",
+      ({ text, want }) => {
+        expect(validatePolicy(cedar, text)).toEqual({
+          kind: "error",
+          message: want,
+        });
+      },
+    );
 
-    it("a rule with many errors, always reporting the same error", () => {
+    it("always reports the same error for a rule with many errors", () => {
       const text = "permit (principal, action, resource) when { context.x };";
       const messages = Array.from({ length: 20 }, () =>
         validatePolicy(cedar, text),

@@ -4,19 +4,27 @@ import { isRuntimeTooOld } from "../../../../src/admission/manifest/compatibilit
 
 describe("admission/manifest/compatibility", () => {
   it.each([
-    { minRuntime: "0.3.0", want: false },
-    { minRuntime: "0.99.0", want: false },
-    { minRuntime: "1.0.0-rc.1", want: false },
-    { minRuntime: "1.0.0", want: false },
-    { minRuntime: "1.0.0+build", want: false },
-    { minRuntime: "1.0.1-rc.1", want: true },
-    { minRuntime: "1.0.1", want: true },
-    { minRuntime: "1.1.0", want: true },
-    { minRuntime: "10.0.0", want: true },
+    { minRuntime: "1.0.1-rc.1" },
+    { minRuntime: "1.0.1" },
+    { minRuntime: "1.1.0" },
+    { minRuntime: "10.0.0" },
   ])(
-    "isRuntimeTooOld is $want for minRuntime $minRuntime",
-    ({ minRuntime, want }) => {
-      expect(isRuntimeTooOld(minRuntime)).toBe(want);
+    "compatibility level 1.0.0 is too old for minRuntime $minRuntime",
+    ({ minRuntime }) => {
+      expect(isRuntimeTooOld(minRuntime)).toBe(true);
+    },
+  );
+
+  it.each([
+    { minRuntime: "0.3.0" },
+    { minRuntime: "0.99.0" },
+    { minRuntime: "1.0.0-rc.1" },
+    { minRuntime: "1.0.0" },
+    { minRuntime: "1.0.0+build" },
+  ])(
+    "compatibility level 1.0.0 satisfies minRuntime $minRuntime",
+    ({ minRuntime }) => {
+      expect(isRuntimeTooOld(minRuntime)).toBe(false);
     },
   );
 });

@@ -10,7 +10,7 @@ const LIMIT_EXCEEDED =
   "/: validation exceeds the step or depth limit for a module's schema";
 
 describe("admission/manifest/config-schema", () => {
-  describe("reports", () => {
+  describe("invalid configs", () => {
     it.each<{
       name: string;
       schema: JsonValue;
@@ -288,11 +288,11 @@ describe("admission/manifest/config-schema", () => {
         config: { "a/b~c": 1 },
         want: "/a~1b~0c: got number, want string",
       },
-    ])("$name", ({ schema, config, want }) => {
+    ])("reports $name", ({ schema, config, want }) => {
       expect(compileConfigSchema(schema).check(config)).toBe(want);
     });
 
-    it("a failure on one line of at most 300 characters, without config values", () => {
+    it("reports a failure on one line of at most 300 characters, without config values", () => {
       const name = `\n\u001b[31m\u202e"${"😀\u0000".repeat(1000)}`;
       const value = "secret ".repeat(10_000);
       const schemas = [
@@ -314,7 +314,7 @@ describe("admission/manifest/config-schema", () => {
       }
     });
 
-    it("the same failure regardless of the config's field order", () => {
+    it("reports the same failure regardless of the config's field order", () => {
       const check = checkerOf({
         patternProperties: { "^p": { type: "string" } },
         propertyNames: { maxLength: 3 },
@@ -335,7 +335,7 @@ describe("admission/manifest/config-schema", () => {
     });
   });
 
-  describe("accepts", () => {
+  describe("valid configs", () => {
     it.each<{ name: string; schema: JsonValue; config: JsonValue }>([
       {
         name: "any config when the schema is true",
@@ -432,11 +432,11 @@ describe("admission/manifest/config-schema", () => {
         },
         config: {},
       },
-    ])("$name", ({ schema, config }) => {
+    ])("accepts $name", ({ schema, config }) => {
       expect(compileConfigSchema(schema).check(config)).toBeNull();
     });
 
-    it("an object without prototype", () => {
+    it("accepts an object without prototype", () => {
       const config = Object.assign(Object.create(null) as object, { a: "x" });
 
       const check = checkerOf({
@@ -632,7 +632,7 @@ describe("admission/manifest/config-schema", () => {
     });
   });
 
-  describe("refuses to publish a schema with", () => {
+  describe("invalid schemas", () => {
     it.each<{ name: string; schema: JsonValue; want: string | RegExp }>([
       {
         name: "a list as its root",
@@ -799,7 +799,7 @@ describe("admission/manifest/config-schema", () => {
         schema: { $ref: 1 },
         want: "config.schema/$ref: expected a string, got 1",
       },
-    ])("$name", ({ schema, want }) => {
+    ])("refuses to publish a schema with $name", ({ schema, want }) => {
       expect(() => compileConfigSchema(schema, "publish")).toThrow(want);
     });
   });
@@ -1145,8 +1145,14 @@ describe("admission/manifest/config-schema", () => {
     });
   });
 
-  it.each<{ schema: JsonValue; config: JsonValue; isRefused: boolean }>([
+  it.each<{
+    name: string;
+    schema: JsonValue;
+    config: JsonValue;
+    isRefused: boolean;
+  }>([
     {
+      name: 'refuses a property that only a failed "if" evaluates',
       schema: {
         if: { properties: { a: { const: 1 } } },
         then: { minProperties: 1 },
@@ -1157,6 +1163,7 @@ describe("admission/manifest/config-schema", () => {
       isRefused: true,
     },
     {
+      name: "refuses a property that only a failed anyOf alternative evaluates",
       schema: {
         items: {
           anyOf: [
@@ -1176,6 +1183,7 @@ describe("admission/manifest/config-schema", () => {
       isRefused: true,
     },
     {
+      name: "refuses an item that only a failed oneOf alternative evaluates",
       schema: {
         oneOf: [{ maxItems: 1 }, { prefixItems: [{ type: "string" }] }],
         unevaluatedItems: { type: "null" },
@@ -1184,11 +1192,13 @@ describe("admission/manifest/config-schema", () => {
       isRefused: true,
     },
     {
+      name: 'refuses an unevaluated item that does not match "contains"',
       schema: { contains: { type: "string" }, unevaluatedItems: false },
       config: ["a", 1],
       isRefused: true,
     },
     {
+      name: 'accepts a property that an "if" without "then" evaluates',
       schema: {
         if: { additionalProperties: true },
         unevaluatedProperties: false,
@@ -1196,12 +1206,9 @@ describe("admission/manifest/config-schema", () => {
       config: { a: 1 },
       isRefused: false,
     },
-  ])(
-    "handles an unevaluated* case that ajv gets wrong: $schema",
-    ({ schema, config, isRefused }) => {
-      expect(checkerOf(schema)(config) !== null).toBe(isRefused);
-    },
-  );
+  ])("$name, unlike ajv", ({ schema, config, isRefused }) => {
+    expect(checkerOf(schema)(config) !== null).toBe(isRefused);
+  });
 
   it("agrees with ajv", () => {
     fc.assert(

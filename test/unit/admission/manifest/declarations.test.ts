@@ -33,31 +33,37 @@ describe("admission/manifest/declarations", () => {
 
   it.each([
     {
+      name: "a composes kind without a group",
       document: { composes: [{ kind: "Secret" }] },
       want: 'composes[0].kind: expected a group and a kind, such as "core/ConfigMap", got "Secret"',
     },
     {
+      name: "an unknown change in composes",
       document: { composes: [{ kind: KIND, changes: ["delete"] }] },
       want: 'composes[0].changes[0]: expected one of add, modify, remove, got "delete"',
     },
     {
+      name: "an empty list of changes in composes",
       document: { composes: [{ kind: KIND, changes: [] }] },
       want: "composes[0].changes: expected at least one",
     },
     {
+      name: "a composes entry without a kind",
       document: { composes: [{ changes: ["add"] }] },
       want: "composes[0].kind is required",
     },
     {
+      name: "an unknown selector type in requires.resources",
       document: { requires: { resources: [{ kind: KIND, by: ["uid"] }] } },
       want: 'requires.resources[0].by[0]: expected one of name, labels, got "uid"',
     },
     {
+      name: "a requires.resources that is not a list",
       document: { requires: { resources: {} } },
       want: "requires.resources: expected a list, got an object",
     },
   ])(
-    "refuses an invalid declaration when publishing, but ignores it when running: $want",
+    "refuses $name when publishing, but ignores it when running",
     ({ document, want }) => {
       const bytes = bytesOf(document);
 

@@ -55,7 +55,11 @@ describe("admission/manifest/document", () => {
     expect(() => readDocument("layer", bytes)).toThrow("it is not UTF-8: ");
   });
 
-  it.each(["", " \r\n", "\uFEFF"])("refuses %j, which is empty", (text) => {
+  it.each([
+    ["no bytes", ""],
+    ["only whitespace", " \r\n"],
+    ["only a byte order mark", "\uFEFF"],
+  ])("refuses a document with %s as empty", (_name, text) => {
     expect(() => readDocument("file", utf8(text))).toThrow("it is empty");
     expect(() => readDocument("layer", utf8(text))).toThrow("it is empty");
   });

@@ -151,16 +151,16 @@ describe("admission/manifest/host", () => {
     });
 
     it.each([
-      { name: "mapped", text: "::ffff:127.0.0.1" },
+      { name: "IPv4-mapped", text: "::ffff:127.0.0.1" },
       { name: "IPv4-mapped, in hex", text: "::FFFF:7f00:1" },
       { name: "IPv4-mapped, in brackets", text: "[::ffff:10.0.0.1]" },
       { name: "IPv4-mapped, uncompressed", text: "0:0:0:0:0:ffff:a00:1" },
-      { name: "compatible", text: "::127.0.0.1" },
+      { name: "IPv4-compatible", text: "::127.0.0.1" },
       { name: "IPv4-compatible, adjacent to loopback", text: "::2" },
-      { name: "translated", text: "::ffff:0:127.0.0.1" },
+      { name: "IPv4-translated", text: "::ffff:0:127.0.0.1" },
       { name: "NAT64", text: "64:ff9b::169.254.169.254" },
       { name: "local-use NAT64", text: "64:ff9b:1::a9fe:a9fe" },
-      { name: "by 6to4", text: "2002:7f00:1::1" },
+      { name: "6to4", text: "2002:7f00:1::1" },
       { name: "Teredo", text: "2001:0:a00:1::1" },
     ])("refuses an IPv4 address embedded in IPv6 ($name)", ({ text }) => {
       expect(parseHost(text)).toEqual({

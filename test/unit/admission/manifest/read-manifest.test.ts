@@ -162,12 +162,13 @@ describe("admission/manifest/read-manifest", () => {
     expect(value.requires.env[0]).toSatisfy(Object.isFrozen);
   });
 
-  it.each(["", "one line", "l\n".repeat(512)])(
-    "accepts and discards the description %j",
-    (description) => {
-      expect(manifestWith({ description })).toEqual(manifestWith({}));
-    },
-  );
+  it.each([
+    ["an empty description", ""],
+    ["a one-line description", "one line"],
+    ["a 512-line description", "l\n".repeat(512)],
+  ])("accepts and discards %s", (_name, description) => {
+    expect(manifestWith({ description })).toEqual(manifestWith({}));
+  });
 
   describe("unknown fields", () => {
     it.each([
@@ -252,7 +253,7 @@ describe("admission/manifest/read-manifest", () => {
     );
   });
 
-  describe("refuses to publish", () => {
+  describe("invalid manifests", () => {
     it.each([
       { name: "no abi", manifest: {}, want: "abi is required" },
       {
@@ -281,7 +282,7 @@ describe("admission/manifest/read-manifest", () => {
         want: "expected an object, got a list",
       },
       {
-        name: "null",
+        name: "null as the document root",
         manifest: null,
         want: "expected an object, got null",
       },
@@ -356,7 +357,7 @@ describe("admission/manifest/read-manifest", () => {
         manifest: { abi: 2, config: { schema: { tipe: "object" } } },
         want: 'config.schema: unknown keyword "tipe", did you mean "type"',
       },
-    ])("$name", ({ manifest, want }) => {
+    ])("refuses to publish a manifest with $name", ({ manifest, want }) => {
       expect(readLayer(manifest, "publish")).toEqual({
         kind: "error",
         message: want,
@@ -364,7 +365,7 @@ describe("admission/manifest/read-manifest", () => {
     });
   });
 
-  describe("tolerates invalid informational fields in a published module:", () => {
+  describe("informational fields of a published module", () => {
     it.each([
       { name: "a short version", fields: { version: "1.0" }, want: "1.0" },
       { name: "a word as version", fields: { version: "latest" } },
@@ -385,7 +386,7 @@ describe("admission/manifest/read-manifest", () => {
         fields: { version: "v1.2.3" },
         want: "1.2.3",
       },
-    ])("$name", ({ fields, want = fields.version }) => {
+    ])("tolerates $name", ({ fields, want = fields.version }) => {
       expect(manifestWith(fields).version).toBe(want);
     });
 
@@ -394,11 +395,11 @@ describe("admission/manifest/read-manifest", () => {
       { name: "a description that is a list", fields: { description: ["a"] } },
       { name: "an empty name", fields: { name: "" } },
       { name: "a source that is an object", fields: { source: { git: "x" } } },
-    ])("$name", ({ fields }) => {
+    ])("tolerates $name", ({ fields }) => {
       expect(manifestWith(fields)).toEqual(manifestWith({}));
     });
 
-    it("long or unprintable values, which are truncated and escaped", () => {
+    it("tolerates long or unprintable values, which are truncated and escaped", () => {
       expect(
         manifestWith({ name: "n".repeat(200), source: "a\nb\tc\u202e" }),
       ).toMatchObject({
@@ -407,7 +408,7 @@ describe("admission/manifest/read-manifest", () => {
       });
     });
 
-    it("non-string version and description values in a wasmfn.yaml", () => {
+    it("tolerates non-string version and description values in a wasmfn.yaml", () => {
       const text = "abi: 2\nversion: 1.10\ndescription: 7";
 
       expect(readModuleManifest("file", utf8(text))).toEqual({

@@ -74,6 +74,7 @@ describe("admission/policy/operator-policy", () => {
   const TRUST = "trustSigner" as const;
   it.each([
     {
+      name: "warns when --cosign-key is set and the policy has no requireSignature rule",
       scoped: [],
       signatureFlags: { hasKey: true, hasTrustedRoot: false },
       want: [
@@ -81,6 +82,7 @@ describe("admission/policy/operator-policy", () => {
       ],
     },
     {
+      name: "warns when --cosign-trusted-root is set and the policy has no trustSigner rule",
       scoped: [REQUIRE],
       signatureFlags: { hasKey: true, hasTrustedRoot: true },
       want: [
@@ -88,6 +90,7 @@ describe("admission/policy/operator-policy", () => {
       ],
     },
     {
+      name: "warns when the policy has a trustSigner rule and --cosign-trusted-root is not set",
       scoped: [REQUIRE, TRUST],
       signatureFlags: { hasKey: true, hasTrustedRoot: false },
       want: [
@@ -95,18 +98,16 @@ describe("admission/policy/operator-policy", () => {
       ],
     },
     {
+      name: "does not warn when --cosign-trusted-root is set and the policy has both signature rules",
       scoped: [REQUIRE, TRUST],
       signatureFlags: { hasKey: false, hasTrustedRoot: true },
       want: [],
     },
-  ])(
-    "checks rules for $scoped against the cosign flags $signatureFlags (warnings: $want)",
-    ({ scoped, signatureFlags, want }) => {
-      const policy = compiledPolicy("permit (1);", scoped);
+  ])("$name", ({ scoped, signatureFlags, want }) => {
+    const policy = compiledPolicy("permit (1);", scoped);
 
-      expect(operatorPolicyWarnings(policy, signatureFlags)).toEqual(want);
-    },
-  );
+    expect(operatorPolicyWarnings(policy, signatureFlags)).toEqual(want);
+  });
 
   it.each(["utf8", "utf16le"] as const)(
     "reads a %s file with a byte order mark",

@@ -144,14 +144,17 @@ describe("admission/policy/source-policy", () => {
       code: "spend-refused",
       message: `${messagePrefix} credentials "registry", which the compositionPolicy does not permit (spendCredential) for "index.docker.io/someone/else": a module chosen by the composite resource cannot spend a step credential (the registry host would be its author's) unless the compositionPolicy permits it for that repository; otherwise pull it with the runtime's Docker config or anonymously`,
     },
-  ])("refuses $name and stops evaluating", async (row) => {
-    const { requests, error } = await authorize(
-      row.source,
-      (request) => JSON.stringify(request) !== JSON.stringify(row.refused),
-    );
+  ])(
+    "refuses $name that the policy denies, and stops evaluating",
+    async (row) => {
+      const { requests, error } = await authorize(
+        row.source,
+        (request) => JSON.stringify(request) !== JSON.stringify(row.refused),
+      );
 
-    expect(error?.code).toBe(row.code);
-    expect(error?.message).toBe(row.message);
-    expect(requests).toHaveLength(row.requests);
-  });
+      expect(error?.code).toBe(row.code);
+      expect(error?.message).toBe(row.message);
+      expect(requests).toHaveLength(row.requests);
+    },
+  );
 });

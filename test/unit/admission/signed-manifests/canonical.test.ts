@@ -94,33 +94,44 @@ const frontend = {
 };
 const always = { applies: "always", contract: 1 };
 
-const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
+const vectors: [
+  id: string,
+  name: string,
+  fields: Fields,
+  bytes: number,
+  sha256: string,
+][] = [
   [
     "C1",
+    "a minimal manifest",
     wiki,
     289,
     "9e0b18a7e76c057aece936e7f1166b26c72157f1c1b3d4cd7b8d02cac006a71e",
   ],
   [
     "C2",
+    "a manifest with a frontend, endpoints and authority",
     full,
     1235,
     "50c2051e49911d33416c1b7dd0fa3a4caf767d735bb8f7942f9ac658be2ef35e",
   ],
   [
     "C3",
+    "a manifest with reversed lists and keys",
     reversed(full) as Fields,
     1235,
     "50c2051e49911d33416c1b7dd0fa3a4caf767d735bb8f7942f9ac658be2ef35e",
   ],
   [
     "C4",
+    "a withdrawal",
     withdrawn,
     246,
     "1b38d20dae5ea553cccbf7ddfc6e1879b5fff058a6d7ad693b3cda0e7f153558",
   ],
   [
     "C5",
+    "edge dependencies",
     {
       ...wiki,
       authority: {
@@ -134,6 +145,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
   [
     "C5b",
+    "edge dependencies in reverse order",
     {
       ...wiki,
       authority: {
@@ -147,24 +159,28 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
   [
     "C6",
+    "a title with HTML and non-ASCII characters",
     { ...wiki, frontend: { ...frontend, title: 'Wiki <b> & "é" \u2028 end' } },
     411,
     "105156bfc796a4fe3fb90f64b488a2c9675c8ca16433d454817d50549ec107bc",
   ],
   [
     "C7",
+    "the maximum generation",
     { ...wiki, generation: "=18446744073709551615" },
     308,
     "4b22bca7ad80d38f088895b83b326cc33973ed6a03cb1ab5e812a811d6034b05",
   ],
   [
     "C7b",
+    "a generation above 2^53",
     { ...wiki, generation: "=9007199254740993" },
     304,
     "b564d46ce3e6a6f446a940a0f64de13595839b8d7ccf870ca2f2ba241c4619ca",
   ],
   [
     "C8",
+    "empty authority fields",
     {
       ...wiki,
       authority: {
@@ -182,6 +198,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
   [
     "C9",
+    "non-ASCII queue names",
     {
       ...wiki,
       authority: { principal: "wiki", queues: ["😀", "｡", "z", "é"] },
@@ -191,6 +208,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
   [
     "C10",
+    "a solution with a group",
     {
       ...wiki,
       kind: "solution",
@@ -201,6 +219,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
   [
     "C11",
+    "a wasm endpoint with an egress binding",
     {
       ...wiki,
       workloads: [{ service: "greeter", container: "greeter" }],
@@ -228,12 +247,14 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   ],
   [
     "C12",
+    "a renamed container",
     { ...wiki, workloads: [{ service: "backend", container: "backend2" }] },
     290,
     "3e02062416ca35fe14fae387676dbd23398e77ec1a6824a36a1cc8d4874291ff",
   ],
   [
     "C13",
+    "frontend surfaces",
     {
       ...wiki,
       frontend: {
@@ -274,6 +295,7 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
   // Output of Codefly's own library.
   [
     "C14",
+    "a manifest that Codefly's library wrote",
     {
       ...wiki,
       frontend: {
@@ -329,9 +351,9 @@ const vectors: [id: string, fields: Fields, bytes: number, sha256: string][] = [
 
 describe("admission/signed-manifests/canonical", () => {
   it.each(vectors)(
-    "[%s] produces the reference length and digest",
+    "[%s] produces the reference length and digest for %s",
     (...vector) => {
-      const [, fields, length, sha256] = vector;
+      const [, , fields, length, sha256] = vector;
       const bytes = canonicalBytes(read(fields));
 
       expect(bytes.length).toBe(length);

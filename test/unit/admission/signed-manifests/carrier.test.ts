@@ -97,11 +97,22 @@ const text = payload.toString();
 
 describe("admission/signed-manifests/carrier", () => {
   it.each([
-    ["D1", {}, "valid"],
-    ["D2", { keyid: "ec", sig: D2 }, "valid"],
-    ["D3", { keyid: "ec", sig: D3 }, "valid"],
+    ["D1", "accepts an Ed25519 signature", {}, "valid"],
+    [
+      "D2",
+      "accepts a low-S P-256 signature",
+      { keyid: "ec", sig: D2 },
+      "valid",
+    ],
+    [
+      "D3",
+      "accepts a high-S P-256 signature",
+      { keyid: "ec", sig: D3 },
+      "valid",
+    ],
     [
       "D4",
+      "refuses a P-256 signature that is not DER-encoded",
       {
         keyid: "ec",
         sig: "mTlQR44718Cinw3dvsaFsxkIDp/O/9d/0vB8NEquOZIOLKzXD8gvUKcry3w3skt0eLmgSNEAI8/E7+3WgIawfA==",
@@ -110,6 +121,7 @@ describe("admission/signed-manifests/carrier", () => {
     ],
     [
       "D5",
+      "refuses a signature made without DSSE's pre-authentication encoding",
       {
         sig: "cFMkfJ0M+79cZ922U8LtZ0mZ7RYeexZ/vp+K7qihK3lz40Ei9t7lhYjQHtVUjyPHDfXfo5JkuFh+nMXd9lbUBQ==",
       },
@@ -117,22 +129,49 @@ describe("admission/signed-manifests/carrier", () => {
     ],
     [
       "D6",
+      "refuses a signed payload that is not canonical",
       {
         payload: text.replace('"alias":', '"alias": '),
         sig: "71gsD/zZz1uPOCxUldQl365bYcYAtvNeoJGhvI+eVLFjqCG9S/d87NFmH3lPI+ThTIOjzA57KOGCiarQQKuxBw==",
       },
       "not-canonical",
     ],
-    ["D8", { keyid: "https://k/x" }, "unsigned"],
-    ["D9", { keyid: "other" }, "unsigned"],
-    ["D9", { keyid: "ec" }, "unsigned"],
-    ["D11", validlySigned(text, "application/json"), "unsigned"],
-    ["D12", { document: text.replace('"wiki"', '"wikj"') }, "unsigned"],
-    ["D12", { document: `{"a":${text}}` }, "unsigned"],
-    ["D12", { document: `[${text}]` }, "unsigned"],
-    ["D12", { payload: text.replace('"wiki"', '"wikj"') }, "unsigned"],
+    ["D8", "refuses a URL as the key ID", { keyid: "https://k/x" }, "unsigned"],
+    ["D9", "refuses an unknown key ID", { keyid: "other" }, "unsigned"],
+    ["D9", "refuses the ID of another pinned key", { keyid: "ec" }, "unsigned"],
+    [
+      "D11",
+      "refuses a validly signed payload of another type",
+      validlySigned(text, "application/json"),
+      "unsigned",
+    ],
+    [
+      "D12",
+      "refuses a document that differs from the payload",
+      { document: text.replace('"wiki"', '"wikj"') },
+      "unsigned",
+    ],
+    [
+      "D12",
+      "refuses a document that wraps the payload in an object",
+      { document: `{"a":${text}}` },
+      "unsigned",
+    ],
+    [
+      "D12",
+      "refuses a document that wraps the payload in a list",
+      { document: `[${text}]` },
+      "unsigned",
+    ],
+    [
+      "D12",
+      "refuses a payload that was changed after signing",
+      { payload: text.replace('"wiki"', '"wikj"') },
+      "unsigned",
+    ],
     [
       "D15",
+      "accepts a signed withdrawal",
       {
         payload: canonicalBytes(read(withdrawn)),
         sig: "TneebZ6Ik/wJI7ak+V2ElI1DSnWepTK5XM57S1/QszqvyAaSLIzHT8trjtCp7p4fg8AzAcUelnxyOhvdUEH9Bg==",
@@ -141,20 +180,37 @@ describe("admission/signed-manifests/carrier", () => {
     ],
     [
       "D17",
+      "refuses a validly signed document with a replaced schema",
       validlySigned('{"schema":"codefly/endpoint-delivery/v1"}'),
       "schema",
     ],
     [
       "D18",
+      "refuses a validly signed manifest with an unknown field",
       validlySigned(text.replace("{", '{"approved_builds":[],')),
       "invalid",
     ],
-    ["D19", { sig: D1.replaceAll("+", "-").replaceAll("/", "_") }, "valid"],
-    ["padding", { sig: D1.replaceAll("=", "") }, "unsigned"],
-    ["base64", { sig: ` ${D1}` }, "unsigned"],
-  ] satisfies [string, Parts, string][])(
-    "[%s] accepts or refuses a signed file with %j, as specified",
-    (_id, parts, want) => {
+    [
+      "D19",
+      "accepts a signature in URL-safe base64",
+      { sig: D1.replaceAll("+", "-").replaceAll("/", "_") },
+      "valid",
+    ],
+    [
+      "padding",
+      "refuses a signature without base64 padding",
+      { sig: D1.replaceAll("=", "") },
+      "unsigned",
+    ],
+    [
+      "base64",
+      "refuses a signature with leading whitespace",
+      { sig: ` ${D1}` },
+      "unsigned",
+    ],
+  ] satisfies [string, string, Parts, string][])(
+    "[%s] %s",
+    (_id, _name, parts, want) => {
       expect(codeOf(carrier(parts))).toBe(want);
     },
   );
@@ -168,34 +224,47 @@ describe("admission/signed-manifests/carrier", () => {
   it.each([
     [
       "D10",
+      "no signature",
       (original: string) =>
         original.replace(/"signatures":\[.*\]/u, '"signatures":[]'),
     ],
     [
       "D10",
+      "two signatures",
       (original: string) => original.replace(/\[(\{"keyid".*\})\]/u, "[$1,$1]"),
     ],
-    ["D13", (original: string) => original.replace("{", '{"cert":"",')],
     [
       "D13",
+      "an unknown top-level field",
+      (original: string) => original.replace("{", '{"cert":"",'),
+    ],
+    [
+      "D13",
+      "an unknown field in the envelope",
       (original: string) =>
         original.replace('"envelope":{', '"envelope":{"public_key":"",'),
     ],
     [
       "D13",
+      "an unknown field in the signature",
       (original: string) => original.replace('{"keyid"', '{"cert":"","keyid"'),
     ],
-    ["D14", (original: string) => `${original}]`],
-    ["D14", (original: string) => `${original}{}`],
-    ["twice", (original: string) => original.replace("{", '{"document":{},')],
-    ["YAML", (original: string) => `document: 1 # ${original}`],
-    ["size", (original: string) => original + " ".repeat(3 * 1024 * 1024)],
-  ])(
-    "[%s] refuses a signed file with extra members, extra data or not exactly one signature: %#",
-    (_id, change) => {
-      expect(codeOf(change(carrier()))).toBe("unsigned");
-    },
-  );
+    ["D14", "a trailing bracket", (original: string) => `${original}]`],
+    ["D14", "a second JSON object", (original: string) => `${original}{}`],
+    [
+      "twice",
+      "a duplicate document field",
+      (original: string) => original.replace("{", '{"document":{},'),
+    ],
+    ["YAML", "YAML syntax", (original: string) => `document: 1 # ${original}`],
+    [
+      "size",
+      "3 MiB of trailing whitespace",
+      (original: string) => original + " ".repeat(3 * 1024 * 1024),
+    ],
+  ])("[%s] refuses a signed file with %s", (_id, _name, change) => {
+    expect(codeOf(change(carrier()))).toBe("unsigned");
+  });
 
   it("[D14] accepts a trailing newline", () => {
     expect(codeOf(`${carrier()}\n`)).toBe("valid");

@@ -97,12 +97,14 @@ describe("admission/signed-manifests/gate", () => {
 
   it.each([
     {
+      name: "no signed manifest declares",
       lookup: absent,
       code: "module-absent",
       message:
         'module Path m.wasm is not present on host "example-org/prod": no signed module manifest declares path:m.wasm',
     },
     {
+      name: "two signed manifests declare",
       lookup: {
         kind: "ambiguous",
         bindings: ["acme.prod.a", "acme.prod.b"],
@@ -112,7 +114,7 @@ describe("admission/signed-manifests/gate", () => {
         'module Path m.wasm is declared by more than one signed module manifest on host "example-org/prod": acme.prod.a, acme.prod.b',
     },
   ])(
-    "refuses a module with $code, or logs the refusal once in audit mode",
+    "refuses a module that $name, or logs the refusal once in audit mode",
     ({ lookup, code, message }) => {
       const enforced = gateOf(lookup);
       expect(refusal(enforced.admit)).toEqual({ code, message });

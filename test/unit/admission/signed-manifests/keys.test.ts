@@ -23,16 +23,16 @@ describe("admission/signed-manifests/keys", () => {
   });
 
   it.each([
-    ["an object", key, "the file: expected a list"],
-    ["no id", [{ ...key, id: undefined }], "[0].id is required"],
+    ["an object instead of a list", key, "the file: expected a list"],
+    ["a key without an id", [{ ...key, id: undefined }], "[0].id is required"],
     [
-      "whitespace around the id",
+      "whitespace around an id",
       [{ ...key, id: " a" }],
       "[0].id: expected no surrounding whitespace",
     ],
     ["a duplicate id", [key, key], '[1].id: "a" is in [0].id already'],
     [
-      "no domain",
+      "a key without a domain",
       [{ ...key, domains: [] }],
       "[0].domains: expected at least one domain",
     ],
@@ -77,7 +77,7 @@ describe("admission/signed-manifests/keys", () => {
       ],
       "of an Ed25519 or P-256 key, got one of rsa",
     ],
-  ])("refuses %s", (_name, value, want) => {
+  ])("refuses a key file with %s", (_name, value, want) => {
     expect(() => readKeys(value)).toThrow(want);
   });
 });

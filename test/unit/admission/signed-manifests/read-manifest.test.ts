@@ -70,102 +70,169 @@ const sample = {
   ],
 };
 
-const refused: [id: string, change: Fields, path: string][] = [
+type Refusal = [id: string, name: string, change: Fields, path: string];
+
+const refused: Refusal[] = [
   [
     "R1",
+    "a workload with a spiffe_id",
     { workloads: [{ ...workload, spiffe_id: "spiffe://a/b" }], group },
     "workloads[0].spiffe_id",
   ],
-  ["R2", { group }, "group"],
-  ["R5", { approved_builds: [] }, "approved_builds"],
-  ["R5", { public_key: "x" }, "public_key"],
-  ["R5", { ["__proto__"]: {} }, "__proto__"],
-  ["R5", { host: { ...host, component: "x" } }, "host.component"],
-  ["R8", { authority: null }, "authority"],
-  ["R8", { group: null }, "group"],
-  ["R8", authority({ queues: ["a", null] }), "authority.queues[1]"],
+  ["R2", "a group on a module", { group }, "group"],
+  [
+    "R5",
+    "the unknown field approved_builds",
+    { approved_builds: [] },
+    "approved_builds",
+  ],
+  ["R5", "the unknown field public_key", { public_key: "x" }, "public_key"],
+  ["R5", "a field named __proto__", { ["__proto__"]: {} }, "__proto__"],
+  [
+    "R5",
+    "an unknown field in host",
+    { host: { ...host, component: "x" } },
+    "host.component",
+  ],
+  ["R8", "a null authority", { authority: null }, "authority"],
+  ["R8", "a null group", { group: null }, "group"],
+  [
+    "R8",
+    "a null queue",
+    authority({ queues: ["a", null] }),
+    "authority.queues[1]",
+  ],
   ...["7.0", "7.5", "7e0", "18446744073709551616", "0", "-1"].map(
-    (generation): [string, Fields, string] => [
+    (generation): Refusal => [
       "R9",
+      `the generation ${generation}`,
       { generation: `=${generation}` },
       "generation",
     ],
   ),
-  ["R10", { generation: "7" }, "generation"],
-  ...["0x7", "007", "+7", "1_0"].map((generation): [string, Fields, string] => [
+  ["R10", "a quoted generation", { generation: "7" }, "generation"],
+  ...["0x7", "007", "+7", "1_0"].map((generation): Refusal => [
     "R11",
+    `the generation ${generation}`,
     { generation: `=${generation}` },
     "generation",
   ]),
   ...["base", "a", "wiki-", "acme local", "acme/wiki", "a".repeat(129)].map(
-    (binding): [string, Fields, string] => ["R16", { binding }, "binding"],
-  ),
-  ...["wiki/admin", "Wiki", "a--b", ""].map(
-    (alias): [string, Fields, string] => ["R17", { alias }, "alias"],
-  ),
-  ...["obin//dev", "Obin", "/a", ""].map(
-    (coordinate): [string, Fields, string] => [
-      "R18",
-      { host: { ...host, coordinate } },
-      "host.coordinate",
+    (binding): Refusal => [
+      "R16",
+      `the binding "${binding}"`,
+      { binding },
+      "binding",
     ],
   ),
-  ["R18", { host: { coordinate: "a" } }, "host.domain"],
+  ...["wiki/admin", "Wiki", "a--b", ""].map((alias): Refusal => [
+    "R17",
+    `the alias "${alias}"`,
+    { alias },
+    "alias",
+  ]),
+  ...["obin//dev", "Obin", "/a", ""].map((coordinate): Refusal => [
+    "R18",
+    `the host coordinate "${coordinate}"`,
+    { host: { ...host, coordinate } },
+    "host.coordinate",
+  ]),
+  [
+    "R18",
+    "a host without a domain",
+    { host: { coordinate: "a" } },
+    "host.domain",
+  ],
   ...["1.0", "v1.0.0", "01.0.0", ">=1.0.0", "^0.1.0", " 1.0.0"].map(
-    (version): [string, Fields, string] => [
+    (version): Refusal => [
       "R19",
+      `the version "${version}"`,
       { release: { ...release, version } },
       "release.version",
     ],
   ),
   [
     "R20",
+    "a publisher with a slash",
     { release: { ...release, publisher: "obin/crm" } },
     "release.publisher",
   ],
-  ["R21", { workloads: undefined }, "workloads"],
-  ["R21", { workloads: [] }, "workloads"],
-  ["R21", { workloads: [workload, workload] }, "workloads[1]"],
-  ["R21", { workloads: [{ service: "a" }] }, "workloads[0].container"],
+  [
+    "R21",
+    "a manifest without workloads",
+    { workloads: undefined },
+    "workloads",
+  ],
+  ["R21", "an empty list of workloads", { workloads: [] }, "workloads"],
+  [
+    "R21",
+    "a duplicate workload",
+    { workloads: [workload, workload] },
+    "workloads[1]",
+  ],
+  [
+    "R21",
+    "a workload without a container",
+    { workloads: [{ service: "a" }] },
+    "workloads[0].container",
+  ],
   [
     "R22",
+    "an endpoint whose service is not a workload",
     { endpoints: [{ ...endpoint, service: "other" }] },
     "endpoints[0].service",
   ],
   [
     "R22",
+    "an endpoint without an address",
     { endpoints: [{ ...endpoint, address: undefined }] },
     "endpoints[0].address",
   ],
   [
     "R22",
+    "an address with a newline",
     { endpoints: [{ ...endpoint, address: "a\nb" }] },
     "endpoints[0].address",
   ],
   [
     "R22",
+    "an address longer than 4096 characters",
     { endpoints: [{ ...endpoint, address: "a".repeat(4097) }] },
     "endpoints[0].address",
   ],
-  ["R22", { endpoints: [endpoint, { ...endpoint, api: "x" }] }, "endpoints[1]"],
-  ["R23", withOperations({}), "authority.bindings[0].operations"],
+  [
+    "R22",
+    "a duplicate endpoint",
+    { endpoints: [endpoint, { ...endpoint, api: "x" }] },
+    "endpoints[1]",
+  ],
   [
     "R23",
+    "a binding without operations",
+    withOperations({}),
+    "authority.bindings[0].operations",
+  ],
+  [
+    "R23",
+    "an operation without scopes",
     withOperations({ invoke: [] }),
     "authority.bindings[0].operations.invoke",
   ],
   [
     "R23",
+    "an unknown operation",
     withOperations({ admin: ["a:b"] }),
     "authority.bindings[0].operations.admin",
   ],
   [
     "R23",
+    "a binding without an audience",
     withOperations({ invoke: ["a:b"] }, { audience: undefined }),
     "authority.bindings[0].audience",
   ],
   [
     "R23",
+    "a duplicate binding ID",
     authority({
       bindings: [1, 2].map(() => ({
         id: "db",
@@ -175,60 +242,95 @@ const refused: [id: string, change: Fields, path: string][] = [
     }),
     "authority.bindings[1]",
   ],
-  ...["modelservice", ":x", "a:", "a:b:c", "a b:c"].map(
-    (scope): [string, Fields, string] => [
-      "R24",
-      withOperations({ invoke: [scope] }),
-      "authority.bindings[0].operations.invoke[0]",
-    ],
-  ),
+  ...["modelservice", ":x", "a:", "a:b:c", "a b:c"].map((scope): Refusal => [
+    "R24",
+    `the scope "${scope}"`,
+    withOperations({ invoke: [scope] }),
+    "authority.bindings[0].operations.invoke[0]",
+  ]),
   [
     "R24",
+    "a duplicate scope",
     withOperations({ invoke: ["a:b", "a:b"] }),
     "authority.bindings[0].operations.invoke[1]",
   ],
-  ...["queues", "namespaces", "resource_kinds"].flatMap(
-    (name): [string, Fields, string][] => [
-      ["R25", authority({ [name]: ["a", "a"] }), `authority.${name}[1]`],
-      ...["a b", "", "a\nb"].map((item): [string, Fields, string] => [
-        "R25",
-        authority({ [name]: [item] }),
-        `authority.${name}[0]`,
-      ]),
+  ...["queues", "namespaces", "resource_kinds"].flatMap((name): Refusal[] => [
+    [
+      "R25",
+      `a duplicate entry in ${name}`,
+      authority({ [name]: ["a", "a"] }),
+      `authority.${name}[1]`,
     ],
-  ),
-  ["R26", authority({ principal: "p" }), "authority.principal"],
-  ["R30", { frontend: { ...frontend, order: undefined } }, "frontend.order"],
-  ["R30", { frontend: { ...frontend, order: "=0x0a" } }, "frontend.order"],
-  ["R30", { frontend: { ...frontend, order: "=-0" } }, "frontend.order"],
+    ...["a b", "", "a\nb"].map((item): Refusal => [
+      "R25",
+      `the entry ${JSON.stringify(item)} in ${name}`,
+      authority({ [name]: [item] }),
+      `authority.${name}[0]`,
+    ]),
+  ]),
+  [
+    "R26",
+    "a one-character principal",
+    authority({ principal: "p" }),
+    "authority.principal",
+  ],
   [
     "R30",
+    "a frontend without an order",
+    { frontend: { ...frontend, order: undefined } },
+    "frontend.order",
+  ],
+  [
+    "R30",
+    "a hexadecimal frontend order",
+    { frontend: { ...frontend, order: "=0x0a" } },
+    "frontend.order",
+  ],
+  [
+    "R30",
+    "a frontend order of -0",
+    { frontend: { ...frontend, order: "=-0" } },
+    "frontend.order",
+  ],
+  [
+    "R30",
+    "a frontend order above the int64 range",
     { frontend: { ...frontend, order: "=9223372036854775808" } },
     "frontend.order",
   ],
   [
     "R30",
+    "a host_contract of 0",
     { frontend: { ...frontend, host_contract: 0 } },
     "frontend.host_contract",
   ],
-  ["R30", { frontend: { ...frontend, title: "a\nb" } }, "frontend.title"],
   [
     "R30",
+    "a title with a newline",
+    { frontend: { ...frontend, title: "a\nb" } },
+    "frontend.title",
+  ],
+  [
+    "R30",
+    "a title longer than 1024 characters",
     { frontend: { ...frontend, title: "a".repeat(1025) } },
     "frontend.title",
   ],
   [
     "R30",
+    "an MD5 payload digest",
     { frontend: { ...frontend, payload: { ...payload, digest: "md5:x" } } },
     "frontend.payload.digest",
   ],
   [
     "R30",
+    "a payload artifact with a leading slash",
     { frontend: { ...frontend, payload: { ...payload, artifact: "/a" } } },
     "frontend.payload.artifact",
   ],
   [
     "R30",
+    "a media type with a parameter",
     {
       frontend: {
         ...frontend,
@@ -239,11 +341,13 @@ const refused: [id: string, change: Fields, path: string][] = [
   ],
   [
     "R30",
+    "a duplicate surface",
     { frontend: { ...frontend, surfaces: [surface, surface] } },
     "frontend.surfaces[1]",
   ],
   [
     "R30",
+    "a protocol-relative URL as a surface module",
     {
       frontend: {
         ...frontend,
@@ -254,11 +358,13 @@ const refused: [id: string, change: Fields, path: string][] = [
   ],
   [
     "R30",
+    "an unknown applies value",
     { frontend: { ...frontend, surfaces: [{ ...surface, applies: "never" }] } },
     "frontend.surfaces[0].applies",
   ],
   [
     "R30",
+    "an empty list of tags",
     {
       frontend: {
         ...frontend,
@@ -269,6 +375,7 @@ const refused: [id: string, change: Fields, path: string][] = [
   ],
   [
     "R30",
+    "a duplicate surface event",
     {
       frontend: { ...frontend, surfaces: [{ ...surface, events: ["a", "a"] }] },
     },
@@ -276,6 +383,7 @@ const refused: [id: string, change: Fields, path: string][] = [
   ],
   [
     "R30",
+    "65 surfaces",
     {
       frontend: {
         ...frontend,
@@ -289,6 +397,7 @@ const refused: [id: string, change: Fields, path: string][] = [
   ],
   [
     "R30",
+    "an oversized frontend",
     {
       frontend: {
         ...frontend,
@@ -303,32 +412,60 @@ const refused: [id: string, change: Fields, path: string][] = [
   ],
   [
     "R31",
+    "a group without an order",
     { kind: "solution", group: { ...group, order: undefined } },
     "group.order",
   ],
-  ["R31", { kind: "solution", group: { ...group, id: "a b" } }, "group.id"],
-  ["kind", { kind: "service" }, "kind"],
-  ["removed", { removed: "true" }, "removed"],
+  [
+    "R31",
+    "a group ID with a space",
+    { kind: "solution", group: { ...group, id: "a b" } },
+    "group.id",
+  ],
+  ["kind", "an unknown kind", { kind: "service" }, "kind"],
+  ["removed", "a quoted boolean in removed", { removed: "true" }, "removed"],
   [
     "edge",
+    "an edge dependency without presence",
     authority({ edge_dependencies: [{ module: "a" }] }),
     "authority.edge_dependencies[0].presence",
   ],
 ];
 
-const accepted: [id: string, change: Fields][] = [
-  ["R0", sample],
-  ["R2", { kind: "solution", group }],
-  ["R16", { binding: "a".repeat(128) }],
-  ["R17", { alias: "codefly.admin" }],
-  ["R18", { host: { coordinate: "obin/local/dev", domain: "obin/x" } }],
-  ["R19", { release: { ...release, version: "1.0.0-rc.1+b5" } }],
-  ["R24", withOperations({ invoke: ["a:B"] })],
-  ["R25", authority({ queues: ["é", "\u0085"] })],
-  ["R26", authority({ principal: "principal:operator" })],
-  ["R28", authority({ installation_role: "weird role" })],
+const accepted: [id: string, name: string, change: Fields][] = [
+  ["R0", "the specification's sample document", sample],
+  ["R2", "a group on a solution", { kind: "solution", group }],
+  ["R16", "a 128-character binding", { binding: "a".repeat(128) }],
+  ["R17", "an alias with a dot", { alias: "codefly.admin" }],
+  [
+    "R18",
+    "a domain with a slash",
+    { host: { coordinate: "obin/local/dev", domain: "obin/x" } },
+  ],
+  [
+    "R19",
+    "a version with pre-release and build metadata",
+    { release: { ...release, version: "1.0.0-rc.1+b5" } },
+  ],
+  [
+    "R24",
+    "a scope with an upper-case letter",
+    withOperations({ invoke: ["a:B"] }),
+  ],
+  ["R25", "non-ASCII queue names", authority({ queues: ["é", "\u0085"] })],
+  [
+    "R26",
+    "a principal with a colon",
+    authority({ principal: "principal:operator" }),
+  ],
+  [
+    "R28",
+    "an installation_role with a space",
+    authority({ installation_role: "weird role" }),
+  ],
   [
     "R33",
+    "20,000 queues",
     authority({
       queues: Array.from({ length: 20_000 }, (_, i) => `queue-${i}`),
     }),
@@ -336,8 +473,8 @@ const accepted: [id: string, change: Fields][] = [
 ];
 
 describe("admission/signed-manifests/read-manifest", () => {
-  it.each(refused)("[%s] refuses %j, naming the field", (...row) => {
-    const [, change, path] = row;
+  it.each(refused)("[%s] refuses %s, and names the field", (...row) => {
+    const [, , change, path] = row;
     const { code, message } = refusalOf({ ...wiki, ...change });
 
     expect(code).toBe("invalid");
@@ -347,8 +484,8 @@ describe("admission/signed-manifests/read-manifest", () => {
     ).toBe(true);
   });
 
-  it.each(accepted)("[%s] accepts a valid variant: %#", (...row) => {
-    expect(() => read({ ...wiki, ...row[1] })).not.toThrow();
+  it.each(accepted)("[%s] accepts %s", (...row) => {
+    expect(() => read({ ...wiki, ...row[2] })).not.toThrow();
   });
 
   it.each([
@@ -363,7 +500,7 @@ describe("admission/signed-manifests/read-manifest", () => {
   });
 
   it.each(["codefly/module-manifest/v2", undefined, "x", 7])(
-    "[R4, R29] reports the schema %s before any other error",
+    "[R4, R29] reports the unsupported schema %j before any other error",
     (schema) => {
       const { code, message } = refusalOf({ ...wiki, schema, unknown: null });
 
@@ -373,43 +510,78 @@ describe("admission/signed-manifests/read-manifest", () => {
   );
 
   it.each([
-    ["R6", text.replace("{", '{"alias":"x",'), 'duplicate key "alias"'],
     [
       "R6",
+      "a duplicate key",
+      text.replace("{", '{"alias":"x",'),
+      'duplicate key "alias"',
+    ],
+    [
+      "R6",
+      "a duplicate key written as a YAML alias",
       text.replace('"alias"', '&k "alias"').replace(/\}$/u, ",*k : b}"),
       'duplicate key "alias"',
     ],
-    ["R7", text.replace("{", "{<<: {alias: x},"), "merge key"],
     [
       "R7",
+      "a top-level merge key",
+      text.replace("{", "{<<: {alias: x},"),
+      "merge key",
+    ],
+    [
+      "R7",
+      "a nested merge key",
       text.replace('"host":{', '"host":{<<: {domain: x},'),
       "host: the merge key",
     ],
-    ["R8", text.replace("{", "{authority: ,"), "authority is null"],
-    ["R8", text.replace("{", "{group: ~,"), "group is null"],
-    ["R8", text.replace("{", "{~: a,"), "null"],
-    ["R12", `${text}\n---\n${text}`, "expected one document"],
-    ["R12", `${text} x`, "line 1"],
-    ["R13", text.replace("{", "{!!binary YWxpYXM=: a,"), "tag"],
-    ["R13", text.replace("{", "{7: a,"), "expected strings as keys"],
-    ["R33", `${text}${" ".repeat(1024 * 1024)}`, "1 MiB"],
-    ["R34", "[]", "expected an object"],
-    ["R34", "a: b: c", "line 1"],
-    ["R34", "", "empty"],
+    [
+      "R8",
+      "a key without a value",
+      text.replace("{", "{authority: ,"),
+      "authority is null",
+    ],
+    ["R8", "~ as a value", text.replace("{", "{group: ~,"), "group is null"],
+    ["R8", "~ as a key", text.replace("{", "{~: a,"), "null"],
+    [
+      "R12",
+      "two YAML documents",
+      `${text}\n---\n${text}`,
+      "expected one document",
+    ],
+    ["R12", "text after the document", `${text} x`, "line 1"],
+    [
+      "R13",
+      "a !!binary key",
+      text.replace("{", "{!!binary YWxpYXM=: a,"),
+      "tag",
+    ],
+    [
+      "R13",
+      "a number as a key",
+      text.replace("{", "{7: a,"),
+      "expected strings as keys",
+    ],
+    [
+      "R33",
+      "a file larger than 1 MiB",
+      `${text}${" ".repeat(1024 * 1024)}`,
+      "1 MiB",
+    ],
+    ["R34", "a list as the document root", "[]", "expected an object"],
+    ["R34", "invalid YAML syntax", "a: b: c", "line 1"],
+    ["R34", "an empty file", "", "empty"],
     [
       "boolean",
+      "True as a boolean",
       text.replace("{", "{removed: True,"),
       "removed: expected true or false",
     ],
-  ])(
-    "[%s] refuses malformed YAML that a lenient parser might accept: %#",
-    (_id, document, want) => {
-      const { code, message } = refusalOf(document);
+  ])("[%s] refuses %s", (_id, _name, document, want) => {
+    const { code, message } = refusalOf(document);
 
-      expect(code).toBe("invalid");
-      expect(message).toContain(want);
-    },
-  );
+    expect(code).toBe("invalid");
+    expect(message).toContain(want);
+  });
 
   it("reports when a module manifest and a signed manifest are mixed up", () => {
     expect(refusalOf("abi: 1\nname: greeter")).toEqual({

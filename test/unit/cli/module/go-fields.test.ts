@@ -55,7 +55,7 @@ describe("cli/module/init/go-fields missingFields", () => {
     ["other types", "other.Function{ttl: 1}; MyFunction{ttl: 1}", []],
     ["a method's assignment", "func (f *Function) Reset() { f.ttl = 0 }", []],
   ])(
-    "finds the struct fields that module.go does not set, in source with %s",
+    "lists the fields that main.go sets and module.go omits, when main.go has %s",
     (_, source, expected) => {
       expect(missing(source)).toEqual(expected);
     },

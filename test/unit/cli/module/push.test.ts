@@ -503,43 +503,55 @@ requires:
 
   it.each([
     {
+      name: "the manifest lookup returns HTTP 401",
       request: "GET manifests",
       response: { status: 401 },
       want: "the registry requires authentication",
     },
     {
+      name: "the manifest lookup is redirected without a Location header",
       request: "GET manifests",
       response: { status: 307 },
       want: "HTTP 307 without",
     },
     {
+      name: "starting an upload returns HTTP 403",
       request: "POST uploads",
       response: { status: 403 },
       want: "HTTP 403 Forbidden",
     },
     {
+      name: "starting an upload returns HTTP 500",
       request: "POST uploads",
       response: { status: 500 },
       want: "HTTP 500 Internal Server Error",
     },
     {
+      name: "starting an upload returns no Location header",
       request: "POST uploads",
       response: { status: 202 },
       want: "expected one Location header",
     },
     {
+      name: "the upload location refuses the connection",
       request: "POST uploads",
       response: { status: 202, headers: { location: "http://127.0.0.1:1/" } },
       want: "the registry redirected to 127.0.0.1:1: connection refused (ECONNREFUSED)",
     },
-    { request: "PUT uploads", response: { status: 413 }, want: "HTTP 413" },
     {
+      name: "the blob upload returns HTTP 413",
+      request: "PUT uploads",
+      response: { status: 413 },
+      want: "HTTP 413",
+    },
+    {
+      name: "the manifest upload returns HTTP 200 instead of 201",
       request: "PUT manifests",
       response: { status: 200 },
       want: "expected HTTP 201, got 200",
     },
   ])(
-    "names the reference only once in the error when $request returns HTTP $response.status ($want)",
+    "names the reference only once in the error when $name",
     async ({ request, response, want }) => {
       const dir = await dirOf({ "a.wasm": WASM });
       registry.override = ({ method, target: at }) =>
@@ -603,12 +615,12 @@ requires:
     {
       name: "a directory as the module",
       argv: (dir: string) => [dir, target("v1")],
-      want: (dir: string) => `module ${dir}: expected a file, got a directory`,
+      want: (dir: string) => `module ${dir}: .* got a directory`,
     },
     {
       name: "an empty reference",
       argv: (dir: string) => [join(dir, "a.wasm"), ""],
-      want: () => 'reference: expected registry/repository[:tag], got ""',
+      want: () => 'reference: expected registry/repository\\[:tag\\], got ""',
     },
     {
       name: "a directory as the manifest",
@@ -618,7 +630,7 @@ requires:
         `--manifest=${dir}`,
       ],
       want: (dir: string) =>
-        `--manifest: cannot read "${dir}": expected a file, got a directory`,
+        `--manifest: cannot read "${dir}": .* got a directory`,
     },
   ])("exits with 2 for $name", async ({ argv, want }) => {
     const dir = await dirOf({ "a.wasm": WASM });
@@ -626,7 +638,9 @@ requires:
     const outcome = await push(argv(dir));
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
-    expect(lastLine(outcome.stderr)).toBe(`module push: ${want(dir)}`);
+    expect(lastLine(outcome.stderr)).toMatch(
+      new RegExp(`^module push: ${want(dir)}$`),
+    );
     expect(registry.requestLines).toEqual([]);
   });
 

@@ -526,22 +526,22 @@ describe("cli/module/step", () => {
   });
 
   it.each([
-    "a\nb: 1",
-    "a\r- step: evil",
-    "\u2028x: 1",
-    "\u0085x: 1",
-    "\u001b[2J",
-    "# x",
-    "'",
-    '"',
-    "? x",
-    "__proto__",
-    "no",
-    "12",
-    " ",
-    "",
-    "x".repeat(300),
-  ])("does not let the schema text %j inject YAML", async (text) => {
+    ["a newline", "a\nb: 1"],
+    ["a carriage return", "a\r- step: evil"],
+    ["a Unicode line separator", "\u2028x: 1"],
+    ["a next-line character (U+0085)", "\u0085x: 1"],
+    ["an ANSI escape sequence", "\u001b[2J"],
+    ["a comment marker", "# x"],
+    ["a single quote", "'"],
+    ["a double quote", '"'],
+    ["an explicit key marker", "? x"],
+    ["the name __proto__", "__proto__"],
+    ["a YAML 1.1 boolean", "no"],
+    ["a numeric string", "12"],
+    ["a blank string", " "],
+    ["an empty string", ""],
+    ["a 300-character string", "x".repeat(300)],
+  ])("does not let %s in a schema inject YAML", async (_name, text) => {
     const property = { description: text, default: text, title: text };
     const properties = { [text]: property, b: property, c: { enum: [text] } };
 

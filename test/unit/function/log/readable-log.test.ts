@@ -19,7 +19,7 @@ describe("function/log/readable-log", () => {
     { level: "warn", want: `${TIME} WARN  a message\n` },
     { level: "error", want: `${TIME} ERROR a message\n` },
   ] as const)(
-    "starts a $level entry with the time and level",
+    "starts an entry with the time and the level $level",
     ({ level, want }) => {
       expect(readableEntry(AT_MS, level, "a message", {})).toBe(want);
     },

@@ -175,7 +175,7 @@ describe("function/metrics/metrics-format", () => {
         want: "openmetrics",
       }),
     ),
-  ])("negotiates the format $want for $name", ({ accept, want }) => {
+  ])("chooses the $want format for $name", ({ accept, want }) => {
     expect(chooseMetricsFormat(accept)).toBe(want);
   });
 

@@ -129,27 +129,45 @@ describe("function/recording/redact", () => {
     },
   );
 
-  it.each<JsonObject>([
-    { apiVersion: "v1", kind: "secret", data: bytes },
-    { apiVersion: "/v1", kind: "Secret", data: bytes },
-    { apiVersion: "v1", kind: "SecretList", data: bytes },
-    { apiVersion: "v1", kind: "secretList", stringData: { a: PASSWORD } },
-    { apiVersion: "v1", kind: "secretList", items: [{ data: bytes }] },
-    { apiVersion: "/v1", kind: "secretlist", items: [{ data: bytes }] },
-    { apiVersion: "v1", kind: "secret", items: [{ data: bytes }] },
-  ])(
-    "redacts a Secret with apiVersion $apiVersion and kind $kind (%#)",
-    (object) => {
-      const request = structuredClone({
-        requiredResources: { a: { items: [resource(object)] } },
-        context: COPIES,
-      });
+  it.each<[string, JsonObject]>([
+    [
+      "the data of a lower-case secret",
+      { apiVersion: "v1", kind: "secret", data: bytes },
+    ],
+    [
+      "the data of a Secret with apiVersion /v1",
+      { apiVersion: "/v1", kind: "Secret", data: bytes },
+    ],
+    [
+      "the data of a SecretList",
+      { apiVersion: "v1", kind: "SecretList", data: bytes },
+    ],
+    [
+      "the stringData of a secretList",
+      { apiVersion: "v1", kind: "secretList", stringData: { a: PASSWORD } },
+    ],
+    [
+      "the items of a secretList",
+      { apiVersion: "v1", kind: "secretList", items: [{ data: bytes }] },
+    ],
+    [
+      "the items of a secretlist with apiVersion /v1",
+      { apiVersion: "/v1", kind: "secretlist", items: [{ data: bytes }] },
+    ],
+    [
+      "the items of a lower-case secret",
+      { apiVersion: "v1", kind: "secret", items: [{ data: bytes }] },
+    ],
+  ])("redacts %s", (_name, object) => {
+    const request = structuredClone({
+      requiredResources: { a: { items: [resource(object)] } },
+      context: COPIES,
+    });
 
-      redactSecrets(request);
+    redactSecrets(request);
 
-      expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
-    },
-  );
+    expect(findPlantedSecrets(JSON.stringify(request))).toEqual([]);
+  });
 
   it("keeps the data of a kind whose name only starts with Secret", () => {
     const store = { kind: "SecretStore", data: { region: "eu-central-1" } };

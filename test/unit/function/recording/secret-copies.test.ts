@@ -59,13 +59,17 @@ describe("redaction of non-secret connection details", () => {
 
   it.each([
     [
-      "username",
+      "a username",
       "postgres",
       details({ username: "postgres", password: "hunter2-pass" }),
     ],
-    ["an Azure user", "admin@server", details({ userName: "admin@server" })],
     [
-      "host and port",
+      "an Azure username",
+      "admin@server",
+      details({ userName: "admin@server" }),
+    ],
+    [
+      "a host and port",
       "db.example.org:5432",
       details({ endpoint: "db.example.org:5432" }),
     ],
@@ -131,7 +135,7 @@ describe("redaction of non-secret connection details", () => {
       "hunter2-id",
       details({ "attribute.id": "hunter2-id" }),
     ],
-  ])("still redacts a copy of %s", (_, copy, secrets) => {
+  ])("redacts a copy of %s", (_, copy, secrets) => {
     expect(redact(copy, secrets)).toBe(REDACTED_MARKER);
   });
 

@@ -102,24 +102,32 @@ describe("function/response-policy selectors", () => {
   const mayBeCrossplane1 = { meta: {} };
   it.each([
     {
+      name: "does not trust a selector's namespace in extraResources when the caller may be Crossplane 1",
       field: "extraResources",
       request: mayBeCrossplane1,
       want: /Crossplane 1 ignores the namespace/u,
     },
-    { field: "extraResources", request: {}, want: /^$/u },
-    { field: "resources", request: mayBeCrossplane1, want: /^$/u },
-  ])(
-    "trusts a selector's namespace in $field only if the calling Crossplane version honours it (request: $request)",
-    async ({ field, request, want }) => {
-      const module = requiring({
-        [field]: { a: { ...CONFIG_MAPS, namespace: "team-a" } },
-      });
-
-      expect(await call({ policy: OWN_NAMESPACE, module, request })).toMatch(
-        want,
-      );
+    {
+      name: "trusts a selector's namespace in extraResources when the caller is Crossplane 2",
+      field: "extraResources",
+      request: {},
+      want: /^$/u,
     },
-  );
+    {
+      name: "trusts a selector's namespace in resources even when the caller may be Crossplane 1",
+      field: "resources",
+      request: mayBeCrossplane1,
+      want: /^$/u,
+    },
+  ])("$name", async ({ field, request, want }) => {
+    const module = requiring({
+      [field]: { a: { ...CONFIG_MAPS, namespace: "team-a" } },
+    });
+
+    expect(await call({ policy: OWN_NAMESPACE, module, request })).toMatch(
+      want,
+    );
+  });
 
   it("still applies a forbid to a selector's namespace when Crossplane 1 may ignore that namespace", async () => {
     const policy = PERMIT_ALL + OWN_NAMESPACE.replace("permit", "forbid");
@@ -137,39 +145,42 @@ describe("function/response-policy selectors", () => {
       Array.from({ length: count }, (_, at) => [`s${at}`, CONFIG_MAPS]),
     );
   it.each([
-    { counts: [32, 50, 50], want: "" },
     {
+      name: "accepts 32 schema selectors and 100 resource selectors",
+      counts: [32, 50, 50],
+      want: "",
+    },
+    {
+      name: "refuses 33 schema selectors only in a module.from step",
       counts: [33, 0, 0],
       want: "returned 33 schema selectors, expected at most 32 from a module that module.from chooses",
     },
     {
+      name: "refuses 101 resource selectors only in a module.from step",
       counts: [0, 51, 50],
       want: expect.stringMatching(
         /^returned 101 resource selectors, .* at most 100 /,
       ) as string,
     },
-  ])(
-    "limits the selector count only for module.from steps, even without a policy: $counts",
-    async ({ counts, want }) => {
-      const [schemas, resources, extraResources] = counts.map(selectors);
-      const step = {
-        policy: null,
-        module: requiring({ schemas, resources, extraResources }),
-      };
-      const composite = {
-        resource: { ...namespacedXr.resource, spec: { hook: "greeter.wasm" } },
-      };
+  ])("$name, without a policy", async ({ counts, want }) => {
+    const [schemas, resources, extraResources] = counts.map(selectors);
+    const step = {
+      policy: null,
+      module: requiring({ schemas, resources, extraResources }),
+    };
+    const composite = {
+      resource: { ...namespacedXr.resource, spec: { hook: "greeter.wasm" } },
+    };
 
-      expect(
-        await call({
-          ...step,
-          input: { module: { type: "Path", from: "spec.hook" } },
-          request: { observed: { composite } },
-        }),
-      ).toEqual(want);
-      expect(await call(step)).toBe("");
-    },
-  );
+    expect(
+      await call({
+        ...step,
+        input: { module: { type: "Path", from: "spec.hook" } },
+        request: { observed: { composite } },
+      }),
+    ).toEqual(want);
+    expect(await call(step)).toBe("");
+  });
 
   it("needs no permit to require a schema outside the restricted profile", async () => {
     expect(
@@ -210,17 +221,42 @@ requires:
   };
 
   it.each([
-    ['resource == Credential::"db")', 'credential "db"'],
-    ["resource is Credential)", 'credential "db"'],
-    ['resource in HostPattern::"example.com")', "egress GET"],
     [
+      "a credential by name",
+      'resource == Credential::"db")',
+      'credential "db"',
+    ],
+    [
+      "a credential by entity type",
+      "resource is Credential)",
+      'credential "db"',
+    ],
+    [
+      "egress by host pattern",
+      'resource in HostPattern::"example.com")',
+      "egress GET",
+    ],
+    [
+      "egress by a condition on the host",
       'resource) when { resource has host && resource.host like "*.example.com" }',
       "egress GET",
     ],
-    ['resource == Capability::"privateTmp")', "a private /tmp"],
-    ['resource == Capability::"env")', "env [TOKEN]"],
-    ['resource) when { action == Action::"usePrivateTmp" }', "a private /tmp"],
-  ])("denies a capability in the compositionPolicy: %s", async (rest, what) => {
+    [
+      "a private /tmp by capability",
+      'resource == Capability::"privateTmp")',
+      "a private /tmp",
+    ],
+    [
+      "environment variables by capability",
+      'resource == Capability::"env")',
+      "env [TOKEN]",
+    ],
+    [
+      "a private /tmp by a condition on the action",
+      'resource) when { action == Action::"usePrivateTmp" }',
+      "a private /tmp",
+    ],
+  ])("denies %s in the compositionPolicy", async (_name, rest, what) => {
     const refusal = await call({
       ...step,
       operator: PERMIT_ALL,

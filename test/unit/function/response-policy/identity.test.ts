@@ -217,23 +217,35 @@ describe("function/response-policy object identity", () => {
   });
 
   it.each([
-    ["own-a", "own-b", ""],
-    ["platform", "own-b", 'the name "platform"'],
-    ["own-a", "victim", 'the name "victim"'],
-  ])(
-    "checks both identities of a rename from %s to %s",
-    async (from, to, want) => {
-      const refusal = await refusalOf({
-        composition: permit(
-          'context has objectName && context.objectName like "own-*"',
-        ),
-        request: { desired: { resources: { a: configMap({ name: from }) } } },
-        response: { desired: { resources: { a: configMap({ name: to }) } } },
-      });
+    [
+      "accepts a rename when the policy permits both names",
+      "own-a",
+      "own-b",
+      "",
+    ],
+    [
+      "refuses a rename when the policy denies the old name",
+      "platform",
+      "own-b",
+      'the name "platform"',
+    ],
+    [
+      "refuses a rename when the policy denies the new name",
+      "own-a",
+      "victim",
+      'the name "victim"',
+    ],
+  ])("%s", async (_name, from, to, want) => {
+    const refusal = await refusalOf({
+      composition: permit(
+        'context has objectName && context.objectName like "own-*"',
+      ),
+      request: { desired: { resources: { a: configMap({ name: from }) } } },
+      response: { desired: { resources: { a: configMap({ name: to }) } } },
+    });
 
-      expect(/the name "[^"]*"|^$/u.exec(refusal)?.[0]).toBe(want);
-    },
-  );
+    expect(/the name "[^"]*"|^$/u.exec(refusal)?.[0]).toBe(want);
+  });
 
   it("names the object in a refusal when the policy reads its identity", async () => {
     const refusal = await refusalOf({
@@ -268,33 +280,36 @@ describe("function/response-policy object identity", () => {
 
   it.each([
     [
+      "shares one decision among resources when the policy mentions their names only in a comment",
       permit("context.nameGenerated && context has objectNamespace") +
         "// name objectName",
       1,
     ],
     [
+      "shares one decision among resources when only a requireResource rule reads a name",
       permit("true") +
         'permit (principal, action == Action::"requireResource", resource) when { context has name };',
       1,
     ],
-    [permit('context["n\\u{61}me"] != ""'), 3],
-  ])(
-    "shares one decision among resources that differ only in attributes that the policy ignores: %s",
-    async (composition, want) => {
-      const { logger, lines } = recordingLogger();
-      const resources = { a: configMap(), b: configMap(), c: configMap() };
+    [
+      "evaluates each resource when the policy reads the name through an escaped attribute",
+      permit('context["n\\u{61}me"] != ""'),
+      3,
+    ],
+  ])("%s", async (_name, composition, want) => {
+    const { logger, lines } = recordingLogger();
+    const resources = { a: configMap(), b: configMap(), c: configMap() };
 
-      await refusalOf({
-        composition,
-        logger,
-        response: { desired: { resources } },
-      });
+    await refusalOf({
+      composition,
+      logger,
+      response: { desired: { resources } },
+    });
 
-      expect(
-        lines.filter(({ message }) => message === "policy decision"),
-      ).toHaveLength(want);
-    },
-  );
+    expect(
+      lines.filter(({ message }) => message === "policy decision"),
+    ).toHaveLength(want);
+  });
 
   it("still loads a rule that compares the whole context", async () => {
     const composition = permit(

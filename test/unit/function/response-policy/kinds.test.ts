@@ -47,7 +47,7 @@ describe.each(uses)(
         "SecretList",
         "secretList",
         "SecretListList",
-      ])("refuses %s", async (kind) => {
+      ])("refuses the kind %s", async (kind) => {
         for (const apiVersion of ["v1", "/v1"])
           expect(
             await refusalOf({
@@ -112,20 +112,44 @@ describe.each(["composition", "operator"])(
     };
 
     it.each([
-      'forbid (principal, action, resource) when { resource == Kind::"core/Secret" };',
-      'forbid (principal, action, resource == Kind::"core/Secret");',
-      'forbid (principal, action, resource in Group::"core");',
-      'forbid (principal, action, resource is Kind) unless { resource in [Group::"apps", Group::"example.org"] };',
-      'forbid (principal, action, resource == Kind::"core/Secret"); forbid (principal, action, resource) when { principal.namespace == "team-a" };',
-      'forbid (principal, action, resource == Kind::"core/Secret"); permit (principal, action == Action::"composeResource", resource);',
-      'forbid (principal, action, resource == Kind::"core/Secret") when { 9223372036854775807 + 1 == 0 };',
-    ])("denies only the resources that it matches: %s", async (policy) => {
-      for (const [, response] of uses)
-        expect(await refusal(policy, response("v1", "Secret"))).toContain(
-          "core/Secret",
-        );
-      expect(await refusal(policy, everythingElse)).toBe("");
-    });
+      [
+        "names a kind in its when clause",
+        'forbid (principal, action, resource) when { resource == Kind::"core/Secret" };',
+      ],
+      [
+        "names a kind in its scope",
+        'forbid (principal, action, resource == Kind::"core/Secret");',
+      ],
+      [
+        "names a group in its scope",
+        'forbid (principal, action, resource in Group::"core");',
+      ],
+      [
+        "exempts other groups in an unless clause",
+        'forbid (principal, action, resource is Kind) unless { resource in [Group::"apps", Group::"example.org"] };',
+      ],
+      [
+        "is followed by a forbid on the principal",
+        'forbid (principal, action, resource == Kind::"core/Secret"); forbid (principal, action, resource) when { principal.namespace == "team-a" };',
+      ],
+      [
+        "is followed by a composeResource permit",
+        'forbid (principal, action, resource == Kind::"core/Secret"); permit (principal, action == Action::"composeResource", resource);',
+      ],
+      [
+        "has a condition that fails to evaluate",
+        'forbid (principal, action, resource == Kind::"core/Secret") when { 9223372036854775807 + 1 == 0 };',
+      ],
+    ])(
+      "denies only the matching resources when the forbid %s",
+      async (_name, policy) => {
+        for (const [, response] of uses)
+          expect(await refusal(policy, response("v1", "Secret"))).toContain(
+            "core/Secret",
+          );
+        expect(await refusal(policy, everythingElse)).toBe("");
+      },
+    );
 
     it("applies only when its when clause holds", async () => {
       const policy = (namespace: string) =>

@@ -31,15 +31,17 @@ const wrapping = (manifest) => ({
 
 const FORMS = {
   "a Secret": secret(),
-  "a lower-case kind": secret("secret"),
+  "a Secret with a lower-case kind": secret("secret"),
   "a SecretList": {
     kind: "SecretList",
     items: [{ stringData: { password: PASSWORD } }],
   },
-  "a list with a Secret": [configMap().resource, secret()],
-  JSON: JSON.stringify(secret()),
-  "JSON in JSON": JSON.stringify({ manifest: JSON.stringify(secret()) }),
-  YAML: `apiVersion: v1\nkind: 'Secret'\nstringData:\n  password: ${PASSWORD}\n`,
+  "a Secret in a list": [configMap().resource, secret()],
+  "a Secret in JSON text": JSON.stringify(secret()),
+  "a Secret in doubly encoded JSON": JSON.stringify({
+    manifest: JSON.stringify(secret()),
+  }),
+  "a Secret in YAML text": `apiVersion: v1\nkind: 'Secret'\nstringData:\n  password: ${PASSWORD}\n`,
 };
 
 const everywhere = (form) => {
@@ -65,7 +67,7 @@ const everywhere = (form) => {
 
 describe("function/restricted secrets", () => {
   it.each(Object.entries(FORMS))(
-    "hides %s everywhere, and restores the desired state and context",
+    "removes %s from the module's request, and restores it in the response",
     async (_, form) => {
       const { refusal, response, seen, seenBytes, sent } = await call({
         request: everywhere(form),

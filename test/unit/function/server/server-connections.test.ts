@@ -246,7 +246,7 @@ describe("function/server/server connections", () => {
     );
 
     it.each(["597H", "1194H", "99999999H", "99999999M", "99999999S"])(
-      "treats %s as no deadline",
+      "treats the very long timeout %s as no deadline",
       async (timeout) => {
         const { scopes, stop } = await scopeOf(timeout);
         await expect.poll(() => scopes.length).toBe(1);
@@ -262,7 +262,7 @@ describe("function/server/server connections", () => {
     );
 
     it.each(["0n", "0H", "1n", "100u", "1m"])(
-      "fails a call with DEADLINE_EXCEEDED after %s",
+      "fails a call with DEADLINE_EXCEEDED when the timeout is %s",
       async (timeout) => {
         const { ended } = await scopeOf(timeout);
 
@@ -472,7 +472,7 @@ describe("function/server/server connections", () => {
     });
 
     it.each([{ maxConnectionAgeMs: 0 }, { maxConnectionAgeMs: 1e12 }])(
-      "does not close a connection for its age with %j",
+      "keeps a connection open when maxConnectionAgeMs is $maxConnectionAgeMs",
       async (options) => {
         const port = await serve(emptyResponse, options);
         const session = open(port);

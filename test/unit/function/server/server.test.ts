@@ -390,7 +390,7 @@ describe("function/server/server", () => {
       { service: "apiextensions.fn.proto.v1.FunctionRunnerService" },
       { service: "apiextensions.fn.proto.v1beta1.FunctionRunnerService" },
     ])(
-      "reports SERVING for '$service' only after setServing",
+      "reports SERVING for the service $service only after setServing",
       async ({ service }) => {
         const server = await serve(echoEngine());
         const client = clientOf(server);

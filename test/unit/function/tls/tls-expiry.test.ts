@@ -53,37 +53,34 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-expiry", () => {
 
   it.each([
     {
-      name: "exactly 30 days before expiry",
+      name: "does not warn exactly 30 days before tls.crt expires",
       nowMs: endMs - 30 * dayMs,
       want: [],
     },
     {
-      name: "less than 30 days before expiry",
+      name: "warns less than 30 days before tls.crt expires",
       nowMs: endMs - 30 * dayMs + 1,
       want: ["certificate expires soon"],
     },
     {
-      name: "after expiry",
+      name: "warns that tls.crt has expired",
       nowMs: endMs + 1,
       want: ["certificate has expired"],
     },
-  ])(
-    "logs the warnings $want when tls.crt is checked $name",
-    ({ nowMs, want }) => {
-      const { warn, lines } = at(nowMs);
+  ])("$name", ({ nowMs, want }) => {
+    const { warn, lines } = at(nowMs);
 
-      warn(identity(leaf, authority));
+    warn(identity(leaf, authority));
 
-      expect(lines.map((line) => line.message)).toEqual(want);
-      for (const { level, fields } of lines) {
-        expect(level).toBe("warn");
-        expect(fields).toEqual({
-          file: "tls.crt",
-          notAfter: "2030-01-31T00:00:00.000Z",
-        });
-      }
-    },
-  );
+    expect(lines.map((line) => line.message)).toEqual(want);
+    for (const { level, fields } of lines) {
+      expect(level).toBe("warn");
+      expect(fields).toEqual({
+        file: "tls.crt",
+        notAfter: "2030-01-31T00:00:00.000Z",
+      });
+    }
+  });
 
   it("checks every CA in ca.crt", () => {
     const { warn, lines } = at(endMs - dayMs);

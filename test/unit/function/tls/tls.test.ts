@@ -230,7 +230,7 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
     });
 
     it.each(["ca", "server", "client"])(
-      "match Crossplane's format: %s",
+      "include a %s certificate in Crossplane's format",
       (name) => {
         const { cert, key } = pairOf(name);
         const certificate = new X509Certificate(readFileSync(cert));
@@ -761,23 +761,21 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls", () => {
         ]);
     });
 
-    it.each(["GET / HTTP/1.1\r\n\r\n", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"])(
-      "is logged for a plaintext client: %j",
-      async (text) => {
-        const port = await start();
-        const socket = connectPlainly({ host: "127.0.0.1", port });
-        socket.on("error", () => undefined);
-        socket.end(text);
-        await new Promise((resolve) => socket.on("close", resolve));
+    it.each([
+      ["HTTP/1.1", "GET / HTTP/1.1\r\n\r\n"],
+      ["HTTP/2", "PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n"],
+    ])("is logged for a plaintext %s client", async (_name, text) => {
+      const port = await start();
+      const socket = connectPlainly({ host: "127.0.0.1", port });
+      socket.on("error", () => undefined);
+      socket.end(text);
+      await new Promise((resolve) => socket.on("close", resolve));
 
-        await expect
-          .poll(() => lines)
-          .toMatchObject([
-            { fields: { reason: "the client does not use TLS" } },
-          ]);
-        expect(refusals).toEqual(["handshake"]);
-      },
-    );
+      await expect
+        .poll(() => lines)
+        .toMatchObject([{ fields: { reason: "the client does not use TLS" } }]);
+      expect(refusals).toEqual(["handshake"]);
+    });
   });
 
   it.each([

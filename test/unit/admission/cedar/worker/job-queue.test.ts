@@ -235,7 +235,7 @@ describe("admission/cedar/worker/job-queue", () => {
       { name: "a compile", job: compileJob("a"), limitMs: 10_000 },
       { name: "a decision", job: decideJob("a"), limitMs: 5_000 },
     ])(
-      "of $name starts when the worker receives the job",
+      "starts when the worker receives $name job",
       async ({ job, limitMs }) => {
         const { queue, workers } = open();
         const outcome = run(queue, job);

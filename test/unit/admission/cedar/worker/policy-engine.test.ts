@@ -683,7 +683,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       for (const other of others) expect(other).toBe(first);
     });
 
-    describe("recovers from a stack overflow caused by", () => {
+    describe("stack overflow", () => {
       it.each([
         {
           name: "ten thousand nested parentheses",
@@ -709,7 +709,7 @@ describe("admission/cedar/worker/policy-engine", () => {
             ).join("||"),
           ),
         },
-      ])("$name", async ({ text }) => {
+      ])("recovers from a stack overflow caused by $name", async ({ text }) => {
         const good = await compiled(`// before\n${PERMIT_ALL}`);
         const before = workersStarted;
 
@@ -743,7 +743,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         expect(workersStarted).toBe(after);
       });
 
-      it("a deeply nested policy, without failing the policies queued behind it", async () => {
+      it("recovers from a stack overflow caused by a deeply nested policy, without failing the policies queued behind it", async () => {
         const bad = when(`${"[".repeat(5_000)}1${"]".repeat(5_000)} == [1]`);
 
         const results = await Promise.all([
@@ -808,7 +808,7 @@ describe("admission/cedar/worker/policy-engine", () => {
     }
   });
 
-  describe("refuses before starting a worker", () => {
+  describe("policy text checks", () => {
     const { workers, startWorker } = createScriptedWorkers();
     const engine = createPolicyEngine({ startWorker, monotonicMs });
 
@@ -833,7 +833,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         text: `// \ud83d\n${PERMIT_ALL}`,
         want: "expected Unicode text, got half of a surrogate pair",
       },
-    ])("$name", async ({ text, want }) => {
+    ])("refuses $name before starting a worker", async ({ text, want }) => {
       await expect(engine.compile(text)).resolves.toEqual({
         kind: "error",
         message: want,
@@ -1008,8 +1008,8 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    describe("compiling a compositionPolicy does not delay", () => {
-      it("decisions or the operator policy", async () => {
+    describe("compiling a compositionPolicy", () => {
+      it("does not delay decisions or the operator policy", async () => {
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
         void engine.compile("large");
@@ -1036,7 +1036,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         ]);
       });
 
-      it("an operator policy with the same text", async () => {
+      it("does not delay an operator policy with the same text", async () => {
         const { engine, worker } = open();
         void engine.compile("a");
 
@@ -1046,7 +1046,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         await expect(operators).resolves.toMatchObject({ kind: "ok" });
       });
 
-      it("shorter queued compositionPolicies", async () => {
+      it("does not delay shorter queued compositionPolicies", async () => {
         const { engine, worker } = open();
         for (const text of ["first", "longest", "long", "a"])
           void engine.compile(text);
