@@ -221,9 +221,12 @@ describe("function/response-policy with arbitrary desired states", () => {
   });
 
   it("compares two bodies like a decoder, including non-standard encodings", async () => {
-    const rules = { subject: "a", maxDepth: 100, maxValues: 100_000 };
-    const decoded = (bytes: Uint8Array) =>
-      decodeStruct(bytes, [{ start: 0, end: bytes.length }], rules);
+    const decoded = (bytes: Uint8Array, maxValues = 100_000) =>
+      decodeStruct(bytes, [{ start: 0, end: bytes.length }], {
+        subject: "a",
+        maxDepth: 100,
+        maxValues,
+      });
     const composed = (body: Uint8Array) =>
       bytesField(2, concat(text(1, "x"), bytesField(2, bytesField(1, body))));
     await fc.assert(
@@ -236,8 +239,12 @@ describe("function/response-policy with arbitrary desired states", () => {
         try {
           if (next() < 0.5) b = struct(decoded(a) as JsonObject, next);
           isSame = isDeepStrictEqual(decoded(a), decoded(b));
+          if (isSame)
+            for (const bytes of [a, b])
+              decoded(bytes, Math.floor(bytes.length / 4));
         } catch {
-          // Skip values that are not valid JSON, such as NaN, because they cannot be compared.
+          // Skip values that are not valid JSON, such as NaN. Also skip equal bodies with less than
+          // 4 bytes per value: the comparison fails closed on them, and may report a change.
           return;
         }
 
