@@ -25,6 +25,7 @@ const CEILINGS = {
 const FIELD = "module.from: status.module of the composite resource";
 const NOT_OCI = `${FIELD} is not a {ref, credentials} object: `;
 const NOT_HTTP = `${FIELD} is not a {url, digest} object: `;
+const INVALID_NAME = "unknown field (its name is not a valid field name)";
 
 describe("admission/module-from", () => {
   describe("valid sources", () => {
@@ -347,7 +348,7 @@ describe("admission/module-from", () => {
         name: "a field name with a bidirectional override",
         type: "OCI",
         module: { ref: PINNED, "\u202ea": 1 },
-        want: /^[ -~]*status\.module [ -~]*unknown field \(its name [a-z ]+\), [a-z ]+ ref, credentials$/,
+        want: `${NOT_OCI}${INVALID_NAME}, expected one of ref, credentials`,
       },
       {
         name: "a ref with a password",
@@ -377,7 +378,7 @@ describe("admission/module-from", () => {
         name: "a URL used as a field name",
         type: "HTTP",
         module: { "https://u:hunter2@h/x?sig=hunter2": DIGEST },
-        want: `${NOT_HTTP}unknown field (its name is not a valid field name), expected one of url, digest, manifestURL, manifestDigest`,
+        want: `${NOT_HTTP}${INVALID_NAME}, expected one of url, digest, manifestURL, manifestDigest`,
       },
       {
         name: "an HTTP source without a digest",

@@ -615,12 +615,12 @@ requires:
     {
       name: "a directory as the module",
       argv: (dir: string) => [dir, target("v1")],
-      want: (dir: string) => `module ${dir}: .* got a directory`,
+      want: (dir: string) => `module ${dir}: expected a file, got a directory`,
     },
     {
       name: "an empty reference",
       argv: (dir: string) => [join(dir, "a.wasm"), ""],
-      want: () => 'reference: expected registry/repository\\[:tag\\], got ""',
+      want: () => 'reference: expected registry/repository[:tag], got ""',
     },
     {
       name: "a directory as the manifest",
@@ -630,7 +630,7 @@ requires:
         `--manifest=${dir}`,
       ],
       want: (dir: string) =>
-        `--manifest: cannot read "${dir}": .* got a directory`,
+        `--manifest: cannot read "${dir}": expected a file, got a directory`,
     },
   ])("exits with 2 for $name", async ({ argv, want }) => {
     const dir = await dirOf({ "a.wasm": WASM });
@@ -638,9 +638,7 @@ requires:
     const outcome = await push(argv(dir));
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
-    expect(lastLine(outcome.stderr)).toMatch(
-      new RegExp(`^module push: ${want(dir)}$`),
-    );
+    expect(lastLine(outcome.stderr)).toBe(`module push: ${want(dir)}`);
     expect(registry.requestLines).toEqual([]);
   });
 

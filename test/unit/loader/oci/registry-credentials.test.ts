@@ -13,6 +13,7 @@ import {
   type Rig,
   WASM,
 } from "../pulling.js";
+import { embeddedIpv4 } from "../reference/messages.js";
 
 const LOGIN = { username: "u", password: "hunter2:w" };
 const LOGIN_AUTH = auth(LOGIN.username, LOGIN.password);
@@ -324,8 +325,7 @@ describe("loader/oci/registry: credentials", () => {
   it.each([
     {
       location: "http://storage.test/blob",
-      want: "HOST redirected to another server over http, which --insecure-registry does not allow (storage.test: http is for",
-      end: "--insecure-registry only)",
+      want: "HOST redirected to another server over http, which --insecure-registry does not allow (storage.test: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only)",
     },
     { location: "file:///etc/passwd", want: "HOST: redirect to file:" },
     { location: "gopher://storage.test/", want: "HOST: redirect to gopher:" },
@@ -335,8 +335,7 @@ describe("loader/oci/registry: credentials", () => {
     },
     {
       location: "http://[::ffff:7f00:1]:PORT/blob",
-      want: "HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob;",
-      end: "write the IPv4 address)",
+      want: `HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob; ${embeddedIpv4("[::ffff:7f00:1]")})`,
     },
   ])(
     "names the target in the error when it refuses a redirect to $location",
@@ -359,8 +358,7 @@ describe("loader/oci/registry: credentials", () => {
       const want = row.want
         .replace("HOST", registry.authority)
         .replace("PORT", port);
-      expect(message).toContain(`: ${want}`);
-      expect(message.endsWith(row.end ?? `: ${want}`), message).toBe(true);
+      expect(message.endsWith(`: ${want}`), message).toBe(true);
     },
   );
 

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseHttpUrl } from "../../../../src/loader/reference/http-url.js";
+import { embeddedIpv4 } from "./messages.js";
 
 describe("loader/reference/http-url", () => {
   describe("accepts and canonicalizes", () => {
@@ -112,8 +113,6 @@ describe("loader/reference/http-url", () => {
       `expected a URL with https, got "${scheme}"`;
     const invalidHost = (host: string) =>
       `host "${host}" is not a valid host name`;
-    const embeddedIpv4 = (host: string) =>
-      `host "${host}" is an IPv6 address with an IPv4 address inside, write the IPv4 address`;
 
     it.each([
       { text: "", want: EXAMPLE },

@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { parseReference } from "../../../../src/loader/reference/reference.js";
 import { createIsPlainHttp } from "../../../../src/loader/reference/registry-scheme.js";
+import { embeddedIpv4 } from "./messages.js";
 
 const HEX = "0123456789abcdef".repeat(4);
 const DIGEST = `sha256:${HEX}`;
@@ -202,7 +203,7 @@ describe("loader/reference/reference", () => {
         ...["64:ff9b:1::7f00:1", "2002:7f00:1::1", "2001:0:a00:1::1"],
       ].map((address) => ({
         text: `[${address}]:5000/x:v1`,
-        want: `registry host "[${address}]" is an IPv6 address with an IPv4 address inside, write the IPv4 address`,
+        want: `registry ${embeddedIpv4(`[${address}]`)}`,
       })),
       {
         text: "256.0.0.1/x:v1",

@@ -35,6 +35,7 @@ import {
 } from "../pulling.js";
 import { digestOf } from "../store/store-content.js";
 import { createCertificateAuthorities, type KeyPair } from "./certificates.js";
+import { embeddedIpv4 } from "../reference/messages.js";
 
 const HEADERS = {
   accept: "a/b",
@@ -284,9 +285,7 @@ describe("loader/transport/redirects", () => {
     { location: "data:,x", want: "h.test: redirect to data:" },
     {
       location: "https://[::ffff:127.0.0.1]/a",
-      want: expect.stringMatching(
-        /^h\.test: redirect to an invalid host \(redirected to https:\/\/\[::ffff:7f00:1\]\/a; host .* IPv4 address inside/u,
-      ) as string,
+      want: `h.test: redirect to an invalid host (redirected to https://[::ffff:7f00:1]/a; ${embeddedIpv4("[::ffff:7f00:1]")})`,
     },
   ])("refuses a redirect to $location", async ({ location, want }) => {
     const moved = redirect(location);
@@ -300,7 +299,7 @@ describe("loader/transport/redirects", () => {
     );
 
     expect(error.code).toBe("redirect-refused");
-    expect(textWithDetail(error)).toEqual(want);
+    expect(textWithDetail(error)).toBe(want);
     expect(admitted).toEqual([]);
     expect(moved.discards).toBe(1);
   });

@@ -111,15 +111,15 @@ describe.skipIf(missingTool("openssl"))(
       "does not trust a server when configured with $name",
       async ({ casFor, hasCa }) => {
         const port = await serve(leaf.ofOne);
-        const hint = hasCa ? "chain does not lead" : "--registry-ca names a CA";
+        const hint = hasCa
+          ? "its chain does not lead to a CA in --registry-ca for this host"
+          : "--registry-ca names a CA to trust for this host";
 
         await expect(
           fetchText(`https://localhost:${port}/`, casFor(port)),
         ).rejects.toMatchObject({
           code: "tls-failed",
-          message: expect.stringMatching(
-            `^localhost:${port}: .*${hint} .*UNABLE_TO_GET_ISSUER_CERT_LOCALLY`,
-          ) as string,
+          message: `localhost:${port}: the TLS certificate does not verify, ${hint} (UNABLE_TO_GET_ISSUER_CERT_LOCALLY)`,
         });
       },
     );

@@ -29,6 +29,7 @@ import type {
   ModuleFile,
 } from "../../../../../src/common/ports.js";
 import { scopeFromSignal } from "../../../../../src/common/request-scope.js";
+import { LINK_OUTSIDE, NUL_IN_PATH, PATH_OUTSIDE } from "./messages.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 65_536;
@@ -38,7 +39,7 @@ let root: string;
 let dir: string;
 
 const outside = (manifestPath: string) =>
-  `module.manifestPath ${manifestPath}: the path leads out of --module-dir`;
+  `module.manifestPath ${manifestPath}: ${PATH_OUTSIDE}`;
 const tooLarge = (manifestPath: string, sizeBytes: number) =>
   `module.manifestPath ${manifestPath}: the file has ${sizeBytes} bytes, a module manifest may have 65536`;
 
@@ -193,8 +194,7 @@ describe("loader/sources/path/module-manifest-file", () => {
         name: "a symbolic link that points outside",
         manifestPath: "out",
         code: "path-outside-module-dir",
-        // No slash: the message must not reveal the link's target.
-        want: /module\.manifestPath out: a symbolic link leads out[^/]*$/u,
+        want: `module.manifestPath out: ${LINK_OUTSIDE}`,
       },
       {
         name: "a directory",
@@ -230,13 +230,13 @@ describe("loader/sources/path/module-manifest-file", () => {
         name: "a path with a NUL and a line break",
         manifestPath: "a\0\nb",
         code: "path-invalid",
-        want: /module\.manifestPath a\\u0000\\u000ab: .* NUL character$/u,
+        want: `module.manifestPath a\\u0000\\u000ab: ${NUL_IN_PATH}`,
       },
     ] satisfies {
       name: string;
       manifestPath: string;
       code: LoaderErrorCode;
-      want: string | RegExp;
+      want: string;
     }[])("$name", async ({ manifestPath, code, want }) => {
       write("empty", "");
       write("large", "x".repeat(MAX_BYTES + 1));
@@ -249,10 +249,7 @@ describe("loader/sources/path/module-manifest-file", () => {
 
       expect(await refusal(read(manifestPath))).toMatchObject({
         code,
-        message:
-          typeof want === "string"
-            ? `cannot resolve module: ${want}`
-            : (expect.stringMatching(want) as string),
+        message: `cannot resolve module: ${want}`,
       });
     });
 

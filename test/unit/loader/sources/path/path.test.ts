@@ -24,6 +24,7 @@ import {
 import { createPathSource } from "../../../../../src/loader/sources/path/path.js";
 import type { Clock, ModuleFile } from "../../../../../src/common/ports.js";
 import { scopeFromSignal } from "../../../../../src/common/request-scope.js";
+import { LINK_OUTSIDE, NUL_IN_PATH, PATH_OUTSIDE } from "./messages.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 1000;
@@ -203,7 +204,7 @@ describe("loader/sources/path/path", () => {
         name: "a path that escapes with ..",
         modulePath: "../secret",
         code: "path-outside-module-dir",
-        want: "the path leads out of --module-dir",
+        want: PATH_OUTSIDE,
       },
       {
         name: "a path that escapes with .. from a subdirectory",
@@ -245,7 +246,7 @@ describe("loader/sources/path/path", () => {
         name: "a symbolic link that points outside",
         modulePath: "out",
         code: "path-outside-module-dir",
-        want: "a symbolic link leads out of --module-dir",
+        want: LINK_OUTSIDE,
       },
       {
         name: "a path through a symlinked directory that points outside",
@@ -317,7 +318,7 @@ describe("loader/sources/path/path", () => {
         name: "a path with a NUL",
         modulePath: "a.wasm\0.txt",
         code: "path-invalid",
-        want: "module Path a.wasm\\u0000.txt: the path holds a NUL character",
+        want: `module Path a.wasm\\u0000.txt: ${NUL_IN_PATH}`,
       },
       {
         name: "a name that is too long",
