@@ -37,7 +37,7 @@ export default defineConfig({
     hookTimeout: 120_000,
     expect: { poll: { timeout: 30_000 } },
     passWithNoTests: false,
-    // The default cuts `$name` in the titles of parameterized tests after 40 characters.
+    // The default truncates `$name` in the titles of parameterized tests to 40 characters.
     chaiConfig: { truncateThreshold: 160 },
     // Program output is recorded, and searched for secrets at the end.
     setupFiles: [

@@ -21,10 +21,8 @@ describe("security/memory", () => {
   });
   afterEach(() => engine.close());
 
-  it.each([
-    { name: "1 MiB", memoryBytes: 1 * MiB },
-    { name: "64 MiB", memoryBytes: 64 * MiB },
-  ])("stops memory growth at a limit of $name", async ({ memoryBytes }) => {
+  it.each([1, 64])("stops memory growth at a limit of %i MiB", async (mib) => {
+    const memoryBytes = mib * MiB;
     const response = await engine.call("hostile/grow-loop", { memoryBytes });
 
     expect(Number.parseInt(messages(response)[0] ?? "", 16)).toBe(

@@ -16,7 +16,7 @@ export const VARINT_OVERFLOW = -2;
  * Errors are negative return values, because each caller has its own error type.
  */
 export function readVarint(cursor: Cursor, end: number): number {
-  // Fast path: tags and lengths fit in 28 bits, which V8 keeps in an integer register.
+  // Fast path: tags and lengths fit in 28 bits, so 32-bit integer arithmetic is enough.
   const { bytes } = cursor;
   let value = 0;
   for (let at = cursor.at, shift = 0; shift < 28 && at < end; shift += 7) {

@@ -18,6 +18,12 @@ const REFUSAL = {
   afterRedirect: false,
 } as const;
 
+const HTTP_GUESTS = [
+  ["v1/http", "wasmfn.http"],
+  ["p2/http", "wasi:http 0.2"],
+  ["p3/http", "wasi:http 0.3"],
+];
+
 /**
  * Tests how a guest's HTTP request reaches the egress client and how the response returns, for each
  * ABI.
@@ -97,11 +103,7 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.each([
-    ["v1/http", "wasmfn.http"],
-    ["p2/http", "wasi:http 0.2"],
-    ["p3/http", "wasi:http 0.3"],
-  ])(
+  it.each(HTTP_GUESTS)(
     "reports why a $1 request failed, even without an egress grant",
     async (guest) => {
       const reported: unknown[] = [];
@@ -118,11 +120,7 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.concurrent.each([
-    ["v1/http", "wasmfn.http"],
-    ["p2/http", "wasi:http 0.2"],
-    ["p3/http", "wasi:http 0.3"],
-  ])(
+  it.concurrent.each(HTTP_GUESTS)(
     "does not count the wait for a $1 response against limits.timeout",
     async (guest) => {
       const egress: RunEgress = {
@@ -138,27 +136,26 @@ describe("integration/engine/egress", () => {
     },
   );
 
-  it.concurrent.each([
-    ["v1/http", "wasmfn.http"],
-    ["p2/http", "wasi:http 0.2"],
-    ["p3/http", "wasi:http 0.3"],
-  ])("aborts a pending $1 request at the request deadline", async (guest) => {
-    const signals: AbortSignal[] = [];
-    const egress: RunEgress = {
-      send: (_request, signal) =>
-        new Promise((resolve) => {
-          signals.push(signal);
-          signal.addEventListener("abort", () => resolve(REFUSAL));
-        }),
-    };
+  it.concurrent.each(HTTP_GUESTS)(
+    "aborts a pending $1 request at the request deadline",
+    async (guest) => {
+      const signals: AbortSignal[] = [];
+      const egress: RunEgress = {
+        send: (_request, signal) =>
+          new Promise((resolve) => {
+            signals.push(signal);
+            signal.addEventListener("abort", () => resolve(REFUSAL));
+          }),
+      };
 
-    const { outcome } = await timed(
-      engine.call(guest, { egress, timeoutMs: HOUR_MS, deadlineMs: 1_500 }),
-    );
+      const { outcome } = await timed(
+        engine.call(guest, { egress, timeoutMs: HOUR_MS, deadlineMs: 1_500 }),
+      );
 
-    expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
-    expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
-  });
+      expect(outcome).toMatchObject({ reason: { code: "run-deadline" } });
+      expect(signals.map(({ aborted }) => aborted)).toEqual([true]);
+    },
+  );
 
   it("times out a guest that loops on empty body writes, without buffering them", async () => {
     const { requests, egress } = fakeEgress(REFUSAL);

@@ -139,11 +139,12 @@ describe.skipIf(missingTool("clang"))(
     });
 
     it.each([
-      { name: "32 MiB", memoryBytes: 32 * MiB, wantMiB: 16 },
-      { name: "512 MiB", memoryBytes: 512 * MiB, wantMiB: 64 },
+      { memoryMiB: 32, wantMiB: 16 },
+      { memoryMiB: 512, wantMiB: 64 },
     ])(
-      "limits /tmp to $wantMiB MiB under a memory limit of $name",
-      async ({ memoryBytes, wantMiB }) => {
+      "limits /tmp to $wantMiB MiB under a memory limit of $memoryMiB MiB",
+      async ({ memoryMiB, wantMiB }) => {
+        const memoryBytes = memoryMiB * MiB;
         const before = residentBytes();
 
         const lines = await runScenario(engine, lease, "fill", { memoryBytes });

@@ -13,17 +13,17 @@ describe("integration/engine/repeated runs", () => {
 
   it.each([
     {
-      name: "repeats a tenant run that is denied memory after only GET and HEAD requests",
+      name: "retries a tenant run that is denied memory after only GET and HEAD requests",
       methods: ["GET", "head"],
       attempts: 2,
     },
     {
-      name: "does not repeat a tenant run that is denied memory after a POST and a GET request",
+      name: "does not retry a tenant run that is denied memory after a POST and a GET request",
       methods: ["POST", "GET"],
       attempts: 1,
     },
     {
-      name: "does not repeat a tenant run that is denied memory after an OPTIONS request",
+      name: "does not retry a tenant run that is denied memory after an OPTIONS request",
       methods: ["OPTIONS"],
       attempts: 1,
     },

@@ -19,42 +19,36 @@ describe("scripts/clippy", () => {
       outcome: "reported",
       name: "a warning in a new file",
       spans: [span(NEW)],
-      fails: true,
     },
     {
       outcome: "ignored",
       name: "a warning in an exempt file",
       spans: [span(OLD)],
-      fails: false,
     },
     {
       outcome: "ignored",
       name: "a warning that only refers to a new file",
       spans: [span(OLD), { ...span(NEW), is_primary: false }],
-      fails: false,
     },
     {
       outcome: "reported",
       name: "a warning in a macro that a new file calls",
       spans: [span("/registry/macros.rs", span(OLD, span(NEW)))],
-      fails: true,
     },
     {
       outcome: "ignored",
       name: "a warning without a location",
       spans: [],
-      fails: false,
     },
     {
       outcome: "reported",
       name: "a compile error in an exempt file",
       level: "error",
       spans: [span(OLD)],
-      fails: true,
     },
-  ])("$name is $outcome", ({ level = "warning", spans, fails }) => {
+  ])("$name is $outcome", ({ level = "warning", spans, outcome }) => {
     expect(findings(diagnostic(level, spans), new Set([NEW]))).toEqual(
-      fails ? ["the finding"] : [],
+      outcome === "reported" ? ["the finding"] : [],
     );
   });
 
