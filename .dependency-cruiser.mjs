@@ -97,6 +97,17 @@ const rules = [
     to: { path: "^src/cli/render/" },
   },
   {
+    name: "function-features-do-not-import-each-other",
+    comment: "Move shared code to src/function/protobuf, state or secrets.",
+    from: {
+      path: "^src/function/(protobuf|state|secrets|recording|response-policy|restricted)/",
+    },
+    to: {
+      path: "^src/function/(recording|response-policy|restricted)/",
+      pathNot: "^src/function/$1/",
+    },
+  },
+  {
     name: "only-engine-native-loads-the-addon",
     comment: "Ask src/engine for it.",
     from: { path: "^src/", pathNot: "^src/engine/native\\.ts$" },

@@ -11,7 +11,7 @@ export { withheldNames } from "./credentials.js";
 export { createExplainLog } from "./explain/explainer.js";
 export type { Explanation, ExplainedDecision } from "./explain/explanation.js";
 export { fatalFrom, withModuleName, type Fatal } from "./fatal.js";
-export { COMPOSITE_LABEL, generatedName } from "./generated-name.js";
+export { COMPOSITE_LABEL, generatedName } from "./state/generated-name.js";
 export {
   createLogger,
   openLogOutput,
@@ -25,7 +25,7 @@ export {
 export { copyFromPeers, peerKey, startPeerServer } from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
-export { isSecretField } from "./recording/secret-fields.js";
+export { isSecretField } from "./secrets/secret-fields.js";
 export {
   logXrOf,
   readConfig,

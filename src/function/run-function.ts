@@ -50,7 +50,10 @@ import {
   scanRequest,
   type ScannedRequest,
 } from "./request.js";
-import { containsSecrets, redactQuotedSecrets } from "./request-secrets.js";
+import {
+  containsSecrets,
+  redactQuotedSecrets,
+} from "./secrets/request-secrets.js";
 import {
   fatalResponse,
   findFatalResult,

@@ -9,7 +9,7 @@ import { serializeRecording, type RequestHeader } from "./format.js";
 import { redactSecrets } from "./redact.js";
 import { createRecordStore, type RecordStoreOptions } from "./record-store.js";
 import type { RecordJob, RecordReply, RecordResult } from "./record-thread.js";
-import { requestJson } from "./request-json.js";
+import { requestJson } from "../secrets/request-json.js";
 
 const options = workerData as RecordStoreOptions;
 /** `module run --request` reads files of up to 16 MiB. */

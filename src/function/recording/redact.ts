@@ -1,7 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { appendFieldPath } from "../../util/formats/field-path.js";
-import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./format.js";
+import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "../secrets/markers.js";
 import {
   forEachSecret,
   isSecret,
@@ -9,8 +9,11 @@ import {
   shapesIn,
   type SecretShape,
   type Shape,
-} from "./secret-fields.js";
-import { createSecretMatcher, type SecretMatcher } from "./secret-matcher.js";
+} from "../secrets/secret-fields.js";
+import {
+  createSecretMatcher,
+  type SecretMatcher,
+} from "../secrets/secret-matcher.js";
 
 /** A field path as a linked list; null is the root of the request. */
 type PathNode = {

@@ -1,103 +1,12 @@
 import { isDeepStrictEqual } from "node:util";
 
 import type { DesiredChange, ObjectIdentity } from "../../admission/index.js";
-import { FunctionError } from "../error.js";
-import { readMapEntry } from "../protobuf/map-entry.js";
-import {
-  piecesOf,
-  WireReader,
-  wireType,
-  type WireRange,
-} from "../protobuf/wire.js";
-import type { ScannedRequest } from "../request.js";
+import { QuickCompare } from "../protobuf/quick-compare.js";
+import type { Part } from "../protobuf/same-struct.js";
+import type { IdentityResolver } from "../state/identity.js";
+import { sameResource } from "../state/resource.js";
+import type { State } from "../state/state.js";
 import { aliasedChanges, type NamedObject } from "./aliases.js";
-import type { IdentityResolver } from "./identity.js";
-import { QuickCompare } from "./quick-compare.js";
-import { sameResource } from "./resource.js";
-import type { Part } from "./same-struct.js";
-
-/** Field numbers of State. */
-export const stateField = { composite: 1, resources: 2 } as const;
-
-/** A desired or observed state with only its resource names decoded. */
-export interface State {
-  readonly composite: Part;
-  readonly resources: ReadonlyMap<string, StateResource>;
-}
-
-export interface StateResource extends Part {
-  /**
-   * The resource's whole map entry, including tag and key. Copying it is faster than encoding it
-   * again.
-   */
-  readonly field: WireRange;
-}
-
-/** The bytes of {@link StateResource.field}. */
-export function entryBytesOf({ bytes, field }: StateResource): Uint8Array {
-  return bytes.subarray(field.start, field.end);
-}
-
-/**
- * Locates the resources of a state. For duplicate names, the last entry wins without merging.
- * @param state the byte ranges of the State message
- * @throws FunctionError wire-malformed, also when there are more than `maxResources`
- */
-export function readState(
-  { bytes, pieces: state }: Part,
-  maxResources = Infinity,
-): State {
-  const resources = new Map<string, StateResource>();
-  let count = 0;
-  for (const piece of state) {
-    const reader = new WireReader(bytes, piece);
-    while (reader.next()) {
-      if (
-        reader.fieldNumber !== stateField.resources ||
-        reader.wireType !== wireType.bytes
-      )
-        continue;
-      if (++count > maxResources) {
-        throw new FunctionError(
-          "wire-malformed",
-          `it has more than ${maxResources} desired resources`,
-        );
-      }
-      const { key, values } = readMapEntry(bytes, reader.value());
-      const field = { start: reader.start, end: reader.end };
-      resources.set(key, { bytes, pieces: values, field });
-    }
-  }
-  const composite = piecesOf(
-    bytes,
-    state,
-    stateField.composite,
-    "desired.composite",
-  );
-  return { composite: { bytes, pieces: composite }, resources };
-}
-
-const requestStates = new WeakMap<
-  ScannedRequest,
-  { observed?: State; desired?: State }
->();
-
-/**
- * Reads a request's desired or observed state once, for both the restricted profile and the
- * response policy.
- * @throws FunctionError wire-malformed
- */
-export function stateOf(
-  request: ScannedRequest,
-  name: "desired" | "observed",
-): State {
-  const states = requestStates.get(request) ?? {};
-  requestStates.set(request, states);
-  return (states[name] ??= readState({
-    bytes: request.bytes,
-    pieces: request[name],
-  }));
-}
 
 /**
  * Compares two desired states by value, not by encoding. Returns the composite resource's change

@@ -18,8 +18,8 @@ import {
   type WireRange,
 } from "../protobuf/wire.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
-import { bodyOf } from "./resource.js";
-import type { Part } from "./same-struct.js";
+import { bodyOf } from "../state/resource.js";
+import type { Part } from "../protobuf/same-struct.js";
 
 /** Field numbers of Condition. */
 const conditionField = { type: 1, status: 2, target: 5 } as const;

@@ -1,34 +1,7 @@
 import type { ContextChange } from "../../admission/index.js";
-import { readMapEntry } from "../protobuf/map-entry.js";
-import { structFieldsNumber } from "../protobuf/struct.js";
-import { tooManyOccurrences, WireReader, wireType } from "../protobuf/wire.js";
-import { QuickCompare } from "./quick-compare.js";
-import { type Part, sameStruct } from "./same-struct.js";
-
-/** The entries of a pipeline context by key. Each is a Struct with only that key. */
-export type ContextEntries = ReadonlyMap<string, Part>;
-
-/** @throws FunctionError wire-malformed, also when there are more than `maxKeys` */
-export function readContext(
-  { bytes, pieces }: Part,
-  maxKeys = Infinity,
-): ContextEntries {
-  const entries = new Map<string, Part>();
-  let count = 0;
-  for (const piece of pieces) {
-    const reader = new WireReader(bytes, piece);
-    while (reader.next()) {
-      if (reader.fieldNumber !== structFieldsNumber) continue;
-      if (reader.wireType !== wireType.bytes) continue;
-      if (++count > maxKeys)
-        throw tooManyOccurrences("context.fields", maxKeys);
-      const { key } = readMapEntry(bytes, reader.value());
-      const { start, end } = reader;
-      entries.set(key, { bytes, pieces: [{ start, end }] });
-    }
-  }
-  return entries;
-}
+import { QuickCompare } from "../protobuf/quick-compare.js";
+import { sameStruct } from "../protobuf/same-struct.js";
+import type { ContextEntries } from "../state/state.js";
 
 /**
  * The context keys that differ, sorted. A response replaces the whole context, so an omitted key is

@@ -12,12 +12,13 @@ import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
 import { asMalformedResponse } from "../response.js";
-import { changesBetween, readState, stateOf, type State } from "./changes.js";
+import { readContext, readState, stateOf, type State } from "../state/state.js";
+import { changesBetween } from "./changes.js";
 import { readConditions, statusConditionChanges } from "./conditions.js";
-import { contextChanges, readContext } from "./context.js";
-import { IdentityResolver } from "./identity.js";
-import { bodyOf } from "./resource.js";
-import { decodePart, type Part } from "./same-struct.js";
+import { contextChanges } from "./context.js";
+import { IdentityResolver } from "../state/identity.js";
+import { bodyOf } from "../state/resource.js";
+import { decodePart, type Part } from "../protobuf/same-struct.js";
 import { readSelectors } from "./selectors.js";
 
 /** A module's response to validate against the policies. */

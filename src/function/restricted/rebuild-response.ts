@@ -29,9 +29,8 @@ import {
 } from "../protobuf/wire.js";
 import { type ScannedRequest, scanRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
-import { readState, stateOf, type State } from "../response-policy/changes.js";
-import { readContext } from "../response-policy/context.js";
-import { chunksOf, type Part, sizeOf } from "../response-policy/same-struct.js";
+import { readContext, readState, stateOf, type State } from "../state/state.js";
+import { chunksOf, type Part, sizeOf } from "../protobuf/same-struct.js";
 import { readTtlNanos } from "../response-ttl.js";
 import { asMalformedResponse, copyState, encodeMeta } from "../response.js";
 import {

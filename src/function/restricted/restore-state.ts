@@ -9,12 +9,12 @@ import { encodeStruct } from "../protobuf/encode-struct.js";
 import { mapEntryChunks } from "../protobuf/map-entry.js";
 import { type Chunks, fieldChunks } from "../protobuf/wire.js";
 import {
+  type ContextEntries,
   entryBytesOf,
   type State,
   stateField,
-} from "../response-policy/changes.js";
-import type { ContextEntries } from "../response-policy/context.js";
-import { QuickCompare } from "../response-policy/quick-compare.js";
+} from "../state/state.js";
+import { QuickCompare } from "../protobuf/quick-compare.js";
 import {
   bodyOf,
   detailsOf,
@@ -22,14 +22,14 @@ import {
   readResource,
   resourceField,
   sameResource,
-} from "../response-policy/resource.js";
+} from "../state/resource.js";
 import {
   chunksOf,
   decodePart,
   type Part,
   sameStruct,
   sizeOf,
-} from "../response-policy/same-struct.js";
+} from "../protobuf/same-struct.js";
 import { hideInStruct, restoreSecrets } from "./secrets.js";
 
 /**

@@ -17,7 +17,7 @@ import {
   WireReader,
   wireType,
 } from "../protobuf/wire.js";
-import { isSecretKind } from "../recording/secret-fields.js";
+import { isSecretKind } from "../secrets/secret-fields.js";
 import { requestField, type ScannedRequest } from "../request.js";
 import { maxScannedFields } from "../response-fields.js";
 import {
@@ -25,10 +25,10 @@ import {
   type State,
   stateField,
   stateOf,
-} from "../response-policy/changes.js";
-import { HeaderReader, stringAt } from "../response-policy/object-header.js";
-import { encodeResource, readResource } from "../response-policy/resource.js";
-import { chunksOf, type Part } from "../response-policy/same-struct.js";
+} from "../state/state.js";
+import { HeaderReader, stringAt } from "../state/object-header.js";
+import { encodeResource, readResource } from "../state/resource.js";
+import { chunksOf, type Part } from "../protobuf/same-struct.js";
 import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
 type RequirePolicy = Pick<ResponsePolicy, "mayRequire">;

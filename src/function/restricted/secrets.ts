@@ -13,8 +13,8 @@ import {
   embedsSecret,
   isSecretObject,
   mayContainSecret,
-} from "../recording/secret-fields.js";
-import { decodePart, type Part } from "../response-policy/same-struct.js";
+} from "../secrets/secret-fields.js";
+import { decodePart, type Part } from "../protobuf/same-struct.js";
 
 /**
  * A fast prefilter without decoding. False guarantees that the Struct is not a Secret and contains

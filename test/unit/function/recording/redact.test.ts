@@ -6,7 +6,7 @@ import { redactSecrets } from "../../../../src/function/recording/redact.js";
 import {
   REDACTED_MARKER,
   REDACTED_MARKER_BASE64,
-} from "../../../../src/function/recording/format.js";
+} from "../../../../src/function/recording/index.js";
 import { findPlantedSecrets } from "../../../support/planted-secret.js";
 
 const PASSWORD = 'hunter2 & "Schlüssel"\n';

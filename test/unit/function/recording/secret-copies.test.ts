@@ -5,9 +5,9 @@ import { describe, expect, it } from "vitest";
 import {
   REDACTED_MARKER,
   REDACTED_MARKER_BASE64,
-} from "../../../../src/function/recording/format.js";
+} from "../../../../src/function/recording/index.js";
 import { redactSecrets } from "../../../../src/function/recording/redact.js";
-import { PUBLIC_DETAIL_KEYS } from "../../../../src/function/recording/public-details.js";
+import { PUBLIC_DETAIL_KEYS } from "../../../../src/function/secrets/public-details.js";
 import { textOf } from "../../../repo/committed-files.js";
 
 const base64 = (text: string) => Buffer.from(text).toString("base64");

@@ -2,7 +2,7 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { resourceKindOf } from "../../../../src/admission/index.js";
-import { HeaderReader } from "../../../../src/function/response-policy/object-header.js";
+import { HeaderReader } from "../../../../src/function/state/object-header.js";
 import { generatedName } from "../../../../src/function/index.js";
 import { decodeStruct } from "../../../../src/function/protobuf/struct.js";
 import {

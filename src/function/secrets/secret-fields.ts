@@ -1,7 +1,7 @@
 /** Which fields of a RunFunctionRequest in protojson hold secrets. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { LAST_APPLIED } from "./format.js";
+import { LAST_APPLIED } from "./markers.js";
 import { isPublicDetail } from "./public-details.js";
 
 /** A redaction schema: describes which fields of a value in the request hold secrets. */

@@ -1,4 +1,4 @@
-import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./format.js";
+import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./markers.js";
 import { normalize, sourceRanges } from "./normalized-text.js";
 import type { SecretValue } from "./secret-fields.js";
 import { type Form, formsOf, minSecretChars } from "./secret-forms.js";

@@ -8,10 +8,10 @@ import {
   COMPOSITE_LABEL,
   generatedName,
   isRandomName,
-} from "../generated-name.js";
+} from "./generated-name.js";
 import { advertisesCapabilities, type ScannedRequest } from "../request.js";
 import { HeaderReader, type ObjectHeader, stringAt } from "./object-header.js";
-import type { Part } from "./same-struct.js";
+import type { Part } from "../protobuf/same-struct.js";
 
 /**
  * Resolves composed resources to the objects that Crossplane applies, as its `FunctionComposer` and

@@ -1,7 +1,7 @@
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
 import { describe, expect, it } from "vitest";
 
-import { requestJson } from "../../../../src/function/recording/request-json.js";
+import { requestJson } from "../../../../src/function/secrets/request-json.js";
 import {
   Capability,
   Ready,
@@ -15,7 +15,7 @@ const resource = {
 };
 const data = { a: Buffer.from("hunter2") };
 
-describe("function/recording/request-json", () => {
+describe("function/secrets/request-json", () => {
   it("converts every field like the generated decoder", () => {
     const request = create(RunFunctionRequestSchema, {
       meta: {

@@ -8,10 +8,10 @@ import { afterAll, describe, expect, it } from "vitest";
 import {
   type RunFunctionRequestSchema,
   RunFunctionResponseSchema,
-} from "../../../src/gen/run_function_pb.js";
-import type { Logger } from "../../../src/common/ports.js";
-import { LAST_APPLIED } from "../../../src/function/recording/format.js";
-import { createTestPolicyEngine } from "../../support/policy-engine.js";
+} from "../../../../src/gen/run_function_pb.js";
+import type { Logger } from "../../../../src/common/ports.js";
+import { LAST_APPLIED } from "../../../../src/function/secrets/markers.js";
+import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 import {
   fakeEngine,
   greeterInput,
@@ -21,7 +21,7 @@ import {
   requestBytes,
   responseBytes,
   testAdmission,
-} from "./fixtures.js";
+} from "../fixtures.js";
 
 type Request = Exclude<
   MessageInitShape<typeof RunFunctionRequestSchema>,
@@ -75,7 +75,7 @@ async function call(request: Request, response: Response = {}) {
   };
 }
 
-describe("function/request-secrets: a module's crash output", () => {
+describe("function/secrets/request-secrets: a module's crash output", () => {
   it.each<[string, Request]>([
     [
       "the observed XR's connection details",
@@ -152,7 +152,7 @@ describe("function/request-secrets: a module's crash output", () => {
   });
 });
 
-describe("function/request-secrets: refusal messages", () => {
+describe("function/secrets/request-secrets: refusal messages", () => {
   const composing = (name: string, text = ""): Response => ({
     desired: {
       resources: {

@@ -2,8 +2,8 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { JsonObject } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
-import { decodeStruct } from "../protobuf/struct.js";
-import type { Chunks, WireRange } from "../protobuf/wire.js";
+import { decodeStruct } from "./struct.js";
+import type { Chunks, WireRange } from "./wire.js";
 import type { QuickCompare } from "./quick-compare.js";
 
 /** An encoded message: one or more byte ranges that decoders merge. */

@@ -5,7 +5,7 @@ import { StructSchema } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { QuickCompare } from "../../../../src/function/response-policy/quick-compare.js";
+import { QuickCompare } from "../../../../src/function/protobuf/quick-compare.js";
 import { fromBinary } from "../../../../src/util/formats/protobuf-decode.js";
 
 // Few keys and values, so that two objects are often equal or nearly so.
@@ -47,7 +47,7 @@ function decode(bytes: Uint8Array) {
   }
 }
 
-describe("function/response-policy/quick-compare", () => {
+describe("function/protobuf/quick-compare", () => {
   it("ignores the order of keys at any depth", () => {
     fc.assert(
       fc.property(object, (value) => {

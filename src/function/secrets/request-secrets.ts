@@ -2,12 +2,9 @@
  * Keeps a request's secrets out of results, which are visible to anyone who can read the composite
  * resource. These functions decode the whole request, so call them only after a failure.
  */
-import { requestJson } from "./recording/request-json.js";
-import { forEachSecret, type SecretValue } from "./recording/secret-fields.js";
-import {
-  createSecretMatcher,
-  type SecretMatcher,
-} from "./recording/secret-matcher.js";
+import { requestJson } from "./request-json.js";
+import { forEachSecret, type SecretValue } from "./secret-fields.js";
+import { createSecretMatcher, type SecretMatcher } from "./secret-matcher.js";
 
 /**
  * Matches the response text that a refusal quotes: strings from `quoted`, and a selector's unquoted

@@ -9,8 +9,8 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { bytesEqual, type QuickCompare } from "./quick-compare.js";
-import { type Part, sameStruct } from "./same-struct.js";
+import { bytesEqual, type QuickCompare } from "../protobuf/quick-compare.js";
+import { type Part, sameStruct } from "../protobuf/same-struct.js";
 
 /** Field numbers of Resource. */
 export const resourceField = {

@@ -4,9 +4,9 @@ import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
 import { decodeText } from "../protobuf/wire.js";
-import { bytesEqual, readLength } from "./quick-compare.js";
+import { bytesEqual, readLength } from "../protobuf/quick-compare.js";
 import { bodyOf } from "./resource.js";
-import type { Part } from "./same-struct.js";
+import type { Part } from "../protobuf/same-struct.js";
 
 /** The fields of a resource that identify it. A string is "" when it is absent or of another type. */
 export interface ObjectHeader {

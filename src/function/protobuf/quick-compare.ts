@@ -1,6 +1,6 @@
 import { type Cursor, readVarint } from "../../util/formats/varint.js";
-import { tag } from "../protobuf/struct.js";
-import type { WireRange } from "../protobuf/wire.js";
+import { tag } from "./struct.js";
+import type { WireRange } from "./wire.js";
 
 /** The result of a byte-level comparison. `unclear` means that the values must be decoded. */
 export type QuickResult = "same" | "different" | "unclear";
