@@ -1,6 +1,7 @@
 import {
   claimOf,
   formatFieldPath,
+  isJsonObject,
   textOf,
   type CompositeResource,
   type FieldLookup,
@@ -28,6 +29,26 @@ export const maxFieldBytes = 64 * 1024;
  */
 export function readComposite(request: ScannedRequest): CompositeResource {
   return new ObservedComposite(request);
+}
+
+/**
+ * Whether a condition of the XR already contains a fatal result's message, so that returning it again
+ * changes nothing. Never throws.
+ */
+export function reportsFailure(
+  xr: CompositeResource,
+  message: string,
+): boolean {
+  try {
+    const found = xr.field(["status", "conditions"]);
+    if (found.kind === "missing" || !Array.isArray(found.value)) return false;
+    return found.value.some((condition: JsonValue) => {
+      const text = isJsonObject(condition) ? condition["message"] : null;
+      return typeof text === "string" && text.endsWith(message);
+    });
+  } catch {
+    return false;
+  }
 }
 
 class ObservedComposite implements CompositeResource {

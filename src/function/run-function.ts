@@ -32,7 +32,7 @@ import type {
 import type { RecordedOutcome } from "./recording/format.js";
 import { withLogFields } from "../common/request-scope.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
-import { readComposite } from "./composite.js";
+import { readComposite, reportsFailure } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";
 import { readCredentials, withholdCredentials } from "./credentials.js";
 import { FunctionError } from "./error.js";
@@ -165,6 +165,12 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
           trace.end({ ...fatal, reason: fatal.message }),
           logFields(),
         );
+      if (
+        call &&
+        tenantCall?.throttled() &&
+        !reportsFailure(call.xr, fatal.message)
+      )
+        await tenantCall.delayRefusal();
       if (caller.cancelled) return { kind: "cancelled" };
       if (request === undefined || fatal.code === "wire-malformed") {
         return { kind: "malformed", message: fatal.message };

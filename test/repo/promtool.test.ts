@@ -282,6 +282,30 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
     expect(testRules(test)).toMatchObject({ code: 0 });
   });
 
+  it("fires no alert for a rollout in which most calls are throttled for three minutes", () => {
+    const burst = (step: number) =>
+      `0x20 ${step}+${step}x2 ${3 * step}x${MINUTES}`;
+    const rollout = {
+      ...healthy,
+      'function_wasm_module_requests_total{job="fn",instance="b",outcome="error"}':
+        burst(5000),
+      'function_wasm_throttled_total{job="fn",instance="b",reason="slow-load"}':
+        burst(5000),
+      [`${RUN_SECONDS}{job="fn",instance="b",outcome="timeout"}`]: burst(500),
+      [`${QUEUE_SECONDS}{job="fn",instance="b",le="5"}`]: burst(500),
+      [`${QUEUE_SECONDS}{job="fn",instance="b",le="+Inf"}`]: burst(500),
+    };
+    const minutes = Array.from({ length: 40 }, (_, at) => `${20 + at}m`);
+    const test = {
+      ...inputOf(rollout),
+      alert_rule_test: alertNames().flatMap((alertname) =>
+        minutes.map((eval_time) => ({ alertname, eval_time })),
+      ),
+    };
+
+    expect(testRules(test)).toMatchObject({ code: 0 });
+  });
+
   it.each(firings)(
     "fires $alert at the expected time, with its labels and value",
     (firing) => {

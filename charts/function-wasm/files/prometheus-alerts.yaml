@@ -1,5 +1,7 @@
 # Alert rules for Prometheus (`rule_files`); for the Prometheus operator, put `groups` under `spec` of a
 # PrometheusRule. The numbers are where to begin: a function that serves experiments may fail more often.
+# Where a burst is normal, as in a rollout, `for` is longer than the range: a burst stays in the range
+# for its whole length.
 groups:
   - name: function-wasm
     rules:
@@ -15,8 +17,8 @@ groups:
 
       - alert: FunctionWasmRequestsFail
         expr: |
-          sum by (job) (rate(function_wasm_module_requests_total{outcome="error"}[10m]))
-            / sum by (job) (rate(function_wasm_module_requests_total[10m])) > 0.05
+          sum by (job) (rate(function_wasm_module_requests_total{outcome="error"}[5m]))
+            / sum by (job) (rate(function_wasm_module_requests_total[5m])) > 0.05
         for: 10m
         labels:
           severity: warning
@@ -39,8 +41,8 @@ groups:
 
       - alert: FunctionWasmRunsTimeOut
         expr: |
-          sum by (job) (rate(function_wasm_module_run_duration_seconds_count{outcome="timeout"}[10m]))
-            / sum by (job) (rate(function_wasm_module_run_duration_seconds_count[10m])) > 0.05
+          sum by (job) (rate(function_wasm_module_run_duration_seconds_count{outcome="timeout"}[5m]))
+            / sum by (job) (rate(function_wasm_module_run_duration_seconds_count[5m])) > 0.05
         for: 10m
         labels:
           severity: warning
@@ -52,7 +54,7 @@ groups:
       - alert: FunctionWasmRunsWait
         expr: |
           histogram_quantile(0.99,
-            sum by (job, le) (rate(function_wasm_module_queue_duration_seconds_bucket[10m]))) > 1
+            sum by (job, le) (rate(function_wasm_module_queue_duration_seconds_bucket[5m]))) > 1
         for: 10m
         labels:
           severity: warning

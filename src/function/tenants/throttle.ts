@@ -13,6 +13,7 @@ import type {
   ThrottleReason,
 } from "../../common/ports.js";
 import {
+  awaitInScope,
   type CancellableScope,
   createRequestScope,
 } from "../../common/request-scope.js";
@@ -26,17 +27,20 @@ import { TimeoutBreaker } from "./timeout-breaker.js";
  */
 const MAX_WAITING = 4;
 const SLOW_WAIT_MS = 5_000;
-/**
- * A long queue is throttled only if the tenant's runs take at least this long, so that a burst of
- * fast runs is not throttled.
- */
-const SLOW_RUN_MS = 1_000;
-/** How long a tenant stays throttled after its last slow load or run. */
+/** A shorter queue time is throttled only when it persists, so that a burst of fast runs passes. */
+const BACKLOG_WAIT_MS = 1_000;
+const BACKLOG_DURATION_MS = 20_000;
+/** How long a tenant stays throttled after its last slow load or refused run. */
 const COOLDOWN_MS = 10_000;
 /**
  * Grace period in which a throttled tenant's call can still get a cached module or a free run slot.
  */
 const GRACE_MS = 100;
+/**
+ * The delay of a refusal that changes the XR's status. Each change triggers a reconcile on the next
+ * replica, and Crossplane's circuit breaker opens if they average more than one in 2 s.
+ */
+const REFUSAL_DELAY_MS = 5_000;
 const CHECK_INTERVAL_MS = 50;
 const MAX_TENANTS = 10_000;
 
@@ -48,7 +52,7 @@ type Reason = Exclude<ThrottleReason, "cache-full" | "queue-full">;
  */
 const EXPLANATIONS: Record<Reason, string> = {
   "slow-load": `a module has been loading for more than ${SLOW_WAIT_MS / 1000} s, and ${MAX_WAITING} of its calls are already waiting; the load continues, and Crossplane will retry`,
-  "slow-run": `its runs are slow, and ${MAX_WAITING} of its calls are already running or waiting; Crossplane will retry`,
+  "slow-run": `its calls are queued for too long, and ${MAX_WAITING} of them are already running or waiting; Crossplane will retry`,
   timeouts:
     "its runs keep timing out; deploy a module that finishes within limits.timeout, and Crossplane will retry",
 };
@@ -70,6 +74,11 @@ export interface TenantCall {
    * throttled.
    */
   throttled(): FunctionError | null;
+  /**
+   * Waits before a refusal is returned, at most until the call's deadline. Without this, an XR that
+   * another replica still serves would flip its `Synced` condition as fast as Crossplane reconciles.
+   */
+  delayRefusal(): Promise<void>;
   /** @param thrown the call's error, if it failed */
   end(thrown?: unknown): void;
 }
@@ -100,12 +109,13 @@ class TenantState {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, "tenantThrottled">;
   readonly breaker = new TimeoutBreaker();
-  lastStartAtMs = -Infinity;
+  delayedRefusals = 0;
   /** The tenant's calls in order of arrival. */
   readonly #calls = new Set<Call>();
   #slowLoadAtMs = -Infinity;
   #slowRunAtMs = -Infinity;
-  #hasRunBacklog = false;
+  /** Since when some call has always been queued for {@link BACKLOG_WAIT_MS}. */
+  #backlogSinceMs = Infinity;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(
@@ -132,15 +142,14 @@ class TenantState {
     if (this.#timer === undefined || this.#calls.size > MAX_WAITING) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
+    this.#backlogSinceMs = Infinity;
   }
 
-  /** Records a slow load or run if the call has been in its current phase for too long. */
+  /** Records a slow load or run if the call has been waiting for too long. */
   observe({ phase, sinceMs }: Call, nowMs: number): void {
-    if (phase === "load" && nowMs - sinceMs >= SLOW_WAIT_MS)
-      this.#slowLoadAtMs = nowMs;
-    if (nowMs - this.#slowRunAtMs >= COOLDOWN_MS) this.#hasRunBacklog = false;
-    if (phase === "run" && nowMs - sinceMs >= SLOW_RUN_MS)
-      this.#slowRunAtMs = nowMs;
+    if (nowMs - sinceMs < SLOW_WAIT_MS) return;
+    if (phase === "load") this.#slowLoadAtMs = nowMs;
+    if (phase === "queue") this.#slowRunAtMs = nowMs;
   }
 
   /**
@@ -164,23 +173,29 @@ class TenantState {
     const inPhase = (phase: Call["phase"]) =>
       calls.filter((call) => call.phase === phase);
     const shed = (waiting: readonly Call[], keep: number, reason: Reason) => {
-      for (const call of waiting.slice(Math.max(0, keep)))
-        if (nowMs - call.sinceMs >= GRACE_MS) call.throttle(reason);
+      const excess = waiting
+        .slice(Math.max(0, keep))
+        .filter(({ sinceMs }) => nowMs - sinceMs >= GRACE_MS);
+      for (const call of excess) call.throttle(reason);
+      return excess.length;
     };
 
     if (nowMs - this.#slowLoadAtMs < COOLDOWN_MS)
       shed(inPhase("load"), MAX_WAITING, "slow-load");
     const queued = inPhase("queue");
-    const hasWaitedLong = queued.some(
-      ({ sinceMs }) => nowMs - sinceMs >= SLOW_WAIT_MS,
+    const hasBacklog = queued.some(
+      ({ sinceMs }) => nowMs - sinceMs >= BACKLOG_WAIT_MS,
     );
-    // Runs that cannot start at all block Crossplane's workers just as slow runs do.
-    if (hasWaitedLong && nowMs - this.lastStartAtMs >= SLOW_WAIT_MS)
+    this.#backlogSinceMs = hasBacklog
+      ? Math.min(this.#backlogSinceMs, nowMs)
+      : Infinity;
+    const isThrottled =
+      nowMs - this.#slowRunAtMs < COOLDOWN_MS ||
+      nowMs - this.#backlogSinceMs >= BACKLOG_DURATION_MS;
+    // Refusals keep the queue short, so they extend the throttling in place of long queue times.
+    const keep = MAX_WAITING - inPhase("run").length;
+    if (isThrottled && shed(queued, keep, "slow-run") > 0)
       this.#slowRunAtMs = nowMs;
-    if (nowMs - this.#slowRunAtMs >= COOLDOWN_MS) return;
-    this.#hasRunBacklog ||= hasWaitedLong;
-    if (this.#hasRunBacklog)
-      shed(queued, MAX_WAITING - inPhase("run").length, "slow-run");
   }
 }
 
@@ -191,12 +206,14 @@ class Call implements TenantCall {
   sinceMs: number;
   digest: Digest | null = null;
   readonly #tenant: TenantState;
+  readonly #caller: RequestScope;
   readonly #stopListening: () => void;
   #error: FunctionError | null = null;
   #isProbe = false;
 
   constructor(tenant: TenantState, caller: RequestScope) {
     this.#tenant = tenant;
+    this.#caller = caller;
     this.sinceMs = tenant.clock.monotonicMs();
     this.scope = createRequestScope({ deadlineAtMs: caller.deadlineAtMs });
     this.#stopListening = caller.onCancel(() => this.scope.cancel());
@@ -216,7 +233,7 @@ class Call implements TenantCall {
   }
 
   started(): void {
-    this.#tenant.lastStartAtMs = this.#enter("run");
+    this.#enter("run");
   }
 
   requeued(): void {
@@ -240,6 +257,18 @@ class Call implements TenantCall {
 
   throttled(): FunctionError | null {
     return this.#error;
+  }
+
+  async delayRefusal(): Promise<void> {
+    const tenant = this.#tenant;
+    // A delayed refusal also holds a worker, so the delay shrinks as their number grows. Many XRs
+    // settle without it: their calls mix, and two responses in a row from one replica end the flips.
+    const share = Math.min(1, MAX_WAITING / ++tenant.delayedRefusals);
+    const delay = new Promise<void>((resolve) => {
+      setTimeout(resolve, REFUSAL_DELAY_MS * share).unref();
+    });
+    await awaitInScope(delay, this.#caller, tenant.clock, () => undefined);
+    tenant.delayedRefusals -= 1;
   }
 
   end(thrown?: unknown): void {

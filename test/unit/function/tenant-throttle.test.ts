@@ -1,10 +1,24 @@
+import { fromBinary } from "@bufbuild/protobuf";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
+import {
+  awaitInScope,
+  createRequestScope,
+} from "../../../src/common/request-scope.js";
 import { EngineError } from "../../../src/engine/index.js";
 import { createTenantThrottle } from "../../../src/function/tenants/throttle.js";
+import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { clock, scope } from "../../support/engine.js";
 import { digestOf, useFakeTime } from "../engine/fixtures.js";
-import { recordingMetrics } from "./fixtures.js";
+import {
+  fakeEngine,
+  greeterInput,
+  openScope,
+  pipelineAround,
+  recordingMetrics,
+  requestBytes,
+} from "./fixtures.js";
+import { namespacedXr } from "./response-policy/pipeline.js";
 
 let metrics;
 let throttle;
@@ -124,14 +138,152 @@ describe("tenant throttle: slow runs", () => {
     ]);
   });
 
-  it("serves a burst of 300 fast runs, however long the queue is", () => {
-    for (const call of queue(300)) {
-      call.started();
-      vi.advanceTimersByTime(100);
-      call.end();
+  /**
+   * Simulates Crossplane's workers: `workers` calls at a time, of which four run, until `total` have
+   * ended. Returns when the first call was throttled, and how many were held from then on.
+   */
+  function saturate({ workers, runMs, total }) {
+    let calls = [];
+    let throttledAtMs = null;
+    let mostHeld = 0;
+    for (let ended = 0, nowMs = 0; ended < total; nowMs += runMs) {
+      calls.push(...queue(Math.min(workers, total - ended) - calls.length));
+      for (const call of calls.slice(0, 4)) call.started();
+      vi.advanceTimersByTime(runMs);
+      const refused = calls.filter((call) => call.throttled());
+      if (refused.length > 0) throttledAtMs ??= nowMs + runMs;
+      if (throttledAtMs !== null) mostHeld = Math.max(mostHeld, waiting(calls));
+      const done = new Set([...calls.slice(0, 4), ...refused]);
+      for (const call of done) call.end();
+      ended += done.size - refused.length;
+      calls = calls.filter((call) => !done.has(call));
     }
+    return { throttledAtMs, mostHeld };
+  }
 
-    expect(metrics.counted).toEqual([]);
+  it.each([
+    { runMs: 800, withinMs: 6_000 },
+    { runMs: 200, withinMs: 22_000 },
+  ])(
+    "throttles a tenant that holds 50 workers with runs of $runMs ms, for as long as it tries",
+    ({ runMs, withinMs }) => {
+      const { throttledAtMs, mostHeld } = saturate({
+        workers: 50,
+        runMs,
+        total: 1000,
+      });
+
+      expect(throttledAtMs).toBeLessThanOrEqual(withinMs);
+      expect(mostHeld).toBe(4);
+    },
+  );
+
+  it.each([
+    { workers: 100, runMs: 100 },
+    { workers: 300, runMs: 60 },
+  ])(
+    "serves a burst of 300 runs of $runMs ms from $workers workers",
+    (burst) => {
+      expect(saturate({ ...burst, total: 300 }).throttledAtMs).toBeNull();
+      expect(metrics.counted).toEqual([]);
+    },
+  );
+
+  it("stops throttling 10 s after the last refusal", () => {
+    saturate({ workers: 50, runMs: 800, total: 100 });
+    vi.advanceTimersByTime(10_000);
+
+    const later = queue(50);
+    vi.advanceTimersByTime(4_000);
+
+    expect(waiting(later)).toBe(50);
+  });
+});
+
+describe("tenant throttle: delayed refusals", () => {
+  /** Returns the number of refusals that are still delayed after each interval. */
+  async function delayedAfter(calls, ...intervalsMs) {
+    let delayed = calls.length;
+    for (const call of calls) void call.delayRefusal().then(() => delayed--);
+    const counts = [];
+    for (const intervalMs of intervalsMs) {
+      await vi.advanceTimersByTimeAsync(intervalMs);
+      counts.push(delayed);
+    }
+    return counts;
+  }
+
+  it("delays a few refusals by 5 s, every time", async () => {
+    expect(await delayedAfter(enter(4), 4_900, 100)).toEqual([4, 0]);
+    expect(await delayedAfter(enter(4), 4_900, 100)).toEqual([4, 0]);
+  });
+
+  it("delays most of 100 refusals by less than a second", async () => {
+    expect(await delayedAfter(enter(100), 1_000, 4_000)).toEqual([19, 0]);
+  });
+
+  it("ends the delay at the call's deadline", async () => {
+    const caller = createRequestScope({
+      deadlineAtMs: clock.monotonicMs() + 500,
+    });
+
+    expect(await delayedAfter([throttle.enter("a", caller)], 400, 100)).toEqual(
+      [1, 0],
+    );
+  });
+});
+
+describe("tenant throttle: a replica that is still loading a module", () => {
+  /** Starts a pipeline whose loads never end, with the four calls that may wait for them. */
+  async function loadingReplica() {
+    const run = pipelineAround(
+      {
+        ...fakeEngine(),
+        load: (_, waiter) =>
+          awaitInScope(new Promise(() => undefined), waiter, clock, () => {
+            throw new EngineError("still-compiling", "");
+          }),
+      },
+      { throttle, clock },
+    );
+    const call = async (message) => {
+      const resource = {
+        ...namespacedXr.resource,
+        spec: { hook: "greeter.wasm" },
+        status: {
+          conditions: [{ type: "Synced", ...(message && { message }) }],
+        },
+      };
+      const input = {
+        ...greeterInput,
+        module: { type: "Path", from: "spec.hook" },
+      };
+      const { bytes } = await run(
+        requestBytes({ input, observed: { composite: { resource } } }),
+        openScope(),
+      );
+      return fromBinary(RunFunctionResponseSchema, bytes).results[0].message;
+    };
+    for (let waiter = 0; waiter < 4; waiter++) void call();
+    await vi.advanceTimersByTimeAsync(6_000);
+    return call;
+  }
+
+  it("delays a refusal that would flip Synced, but not one that the XR already reports", async () => {
+    const call = await loadingReplica();
+    const refusals = [];
+
+    void call().then((message) => refusals.push(message));
+    await vi.advanceTimersByTimeAsync(5_000);
+    expect(refusals).toEqual([]);
+    await vi.advanceTimersByTimeAsync(200);
+    expect(refusals).toEqual([expect.stringContaining("(slow-load)")]);
+
+    void call(
+      `pipeline step "hook" returned a fatal result: ${refusals[0]}`,
+    ).then((message) => refusals.push(message));
+    await vi.advanceTimersByTimeAsync(200);
+    expect(refusals).toEqual([refusals[0], refusals[0]]);
   });
 });
 
