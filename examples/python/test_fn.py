@@ -67,6 +67,22 @@ def test_reports_an_invalid_config() -> None:
     )
 
 
+def test_computes_the_name_that_crossplane_generates() -> None:
+    xr = {"name": "shop", "uid": "0fcde164-eaed-483f-8010-81ea6b6dc699"}
+    for labels, prefix in [
+        ({}, "shop"),
+        ({"crossplane.io/composite": "a" * 63}, "a" * 50),
+    ]:
+        observed = {
+            "composite": {"resource": {"metadata": {**xr, "labels": labels}}},
+            "resources": {"hook-b": {"resource": {"metadata": {"name": "restored"}}}},
+        }
+        req = ParseDict({"observed": observed}, fnv1.RunFunctionRequest())
+
+        assert fn.generated_name(req, "hook-a") == f"{prefix}-c14236fce3d0"
+        assert fn.generated_name(req, "hook-b") == "restored"
+
+
 def respond(request: dict[str, Any]) -> fnv1.RunFunctionResponse:
     composite = {"resource": {"metadata": {"name": "world"}}}
     request = {"observed": {"composite": composite}, **request}

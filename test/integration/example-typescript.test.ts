@@ -22,6 +22,7 @@ import {
 } from "vitest";
 import { parseAllDocuments } from "yaml";
 
+import { generatedName as crossplaneName } from "../../src/function/index.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import {
   importFromTemplate,
@@ -182,13 +183,36 @@ describe("integration/example-typescript/helpers", () => {
     observed: { composite: { resource: { spec: { replicas: "three" } } } },
     input: { zones: ["a", "b"], network: { mtu: 1500 }, size: null },
   };
-  let childName, getComposite, getConfig;
+  let childName, generatedName, getComposite, getConfig;
 
   beforeAll(async () => {
-    ({ childName, getComposite, getConfig } = await importFromTemplate(
-      'export * from "./src/helpers.ts";',
-    ));
+    ({ childName, generatedName, getComposite, getConfig } =
+      await importFromTemplate('export * from "./src/helpers.ts";'));
   });
+
+  it.each([1, 49, 50, 51, 63])(
+    "computes the name that Crossplane generates from a prefix of %i characters",
+    async (length) => {
+      const prefix = "a-".repeat(32).slice(0, length);
+      const metadataOf = (metadata) => ({ resource: { metadata } });
+      const nameOf = (metadata, resourceName) =>
+        generatedName(
+          {
+            observed: {
+              composite: metadataOf({ uid: "a-uid", ...metadata }),
+              resources: { "hook-b": metadataOf({ name: "restored" }) },
+            },
+          },
+          resourceName,
+        );
+      const labels = { "crossplane.io/composite": prefix };
+      const expected = crossplaneName(`${prefix}-`, "a-uid", "hook-é");
+
+      expect(await nameOf({ name: prefix }, "hook-é")).toBe(expected);
+      expect(await nameOf({ name: "child", labels }, "hook-é")).toBe(expected);
+      expect(await nameOf({ name: prefix }, "hook-b")).toBe("restored");
+    },
+  );
 
   it("reads the config by type", () => {
     const config = getConfig(request);

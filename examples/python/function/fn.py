@@ -1,5 +1,6 @@
 """Greets the composite resource in a ConfigMap, and labels every desired resource."""
 
+import hashlib
 from typing import Any
 
 import grpc
@@ -72,6 +73,22 @@ def namespace_of(xr: dict[str, Any]) -> str:
         or xr.get("spec", {}).get("claimRef", {}).get("namespace")
         or "default"
     )
+
+
+def generated_name(req: fnv1.RunFunctionRequest, name: str) -> str:
+    """Returns the `metadata.name` of a resource that sets none, even before it exists.
+
+    `name` is its key in the desired state. Use it to refer to another resource: if you
+    wait until that one is observed, Crossplane deletes what you omit.
+    """
+    # Crossplane never renames an object, and the XR's UID changes when it is restored.
+    if name in req.observed.resources:
+        observed = resource.struct_to_dict(req.observed.resources[name].resource)
+        return str(observed["metadata"]["name"])
+    xr = resource.struct_to_dict(req.observed.composite.resource)["metadata"]
+    prefix = xr.get("labels", {}).get("crossplane.io/composite") or xr["name"]
+    digest = hashlib.sha256(f"{xr.get('uid', '')}{name}".encode()).hexdigest()
+    return f"{prefix[:50]}-{digest[:12]}"
 
 
 def describe(error: pydantic.ValidationError) -> str:

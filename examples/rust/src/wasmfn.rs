@@ -10,6 +10,7 @@ use std::collections::BTreeMap;
 use prost_types::Duration;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 pub use self::abi::{debug, info};
 pub use self::json::{from_struct, to_struct};
@@ -79,6 +80,22 @@ impl RunFunctionRequest {
         let observed = self.observed.as_ref();
         let resource = observed.and_then(|state| state.resources.get(name));
         resource.map(Resource::to_json).unwrap_or_default()
+    }
+
+    /// Returns the `metadata.name` of a composed resource that sets no name, even before it exists.
+    /// `name` is its key in the desired state. Use it to refer to another resource: if you wait
+    /// until that one is observed, Crossplane deletes what you omit.
+    pub fn generated_name(&self, name: &str) -> String {
+        // Crossplane never renames an object, and the XR's UID changes when it is restored.
+        if let Some(existing) = self.observed_resource(name)["metadata"]["name"].as_str() {
+            return existing.into();
+        }
+        let xr = &self.composite()["metadata"];
+        let label = xr["labels"]["crossplane.io/composite"].as_str();
+        let prefix = label.or(xr["name"].as_str()).unwrap_or_default();
+        let uid = xr["uid"].as_str().unwrap_or_default();
+        let digest = Sha256::digest(format!("{uid}{name}"));
+        format!("{prefix:.50}-{digest:.12x}")
     }
 }
 

@@ -31,6 +31,31 @@ export function getNamespace(request: RunFunctionRequest): string {
 }
 
 /**
+ * The `metadata.name` of a composed resource that sets no name, even before it exists. Use it to refer
+ * to another resource: if you wait until that one is observed, Crossplane deletes what you omit.
+ * @param resourceName its key in the desired state
+ */
+export async function generatedName(
+  request: RunFunctionRequest,
+  resourceName: string,
+): Promise<string> {
+  // Crossplane never renames an object, and the XR's UID changes when it is restored.
+  const observed = request.observed?.resources[resourceName]?.resource ?? {};
+  const existing = new Fields(observed).object("metadata").string("name", "");
+  if (existing !== "") return existing;
+  const xr = getComposite(request).object("metadata");
+  const prefix =
+    xr.object("labels").string("crossplane.io/composite", "") ||
+    xr.string("name");
+  const text = new TextEncoder().encode(xr.string("uid", "") + resourceName);
+  const digest = await crypto.subtle.digest("SHA-256", text);
+  const suffix = Array.from(new Uint8Array(digest, 0, 6), (byte) =>
+    byte.toString(16).padStart(2, "0"),
+  );
+  return `${prefix.slice(0, 50)}-${suffix.join("")}`;
+}
+
+/**
  * A name for a resource, such as `childName("my-app", "bucket")`: the parts joined by `-`. If that
  * is not a valid DNS label of at most 63 characters, it is sanitized and ends with a hash.
  */

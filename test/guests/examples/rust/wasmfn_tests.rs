@@ -26,6 +26,38 @@ fn child_names_are_dns_labels() {
     }
 }
 
+#[test]
+fn generated_names_match_crossplane() {
+    let resource = |metadata: Value| crate::fnv1::Resource {
+        resource: Some(to_struct(json!({ "metadata": metadata }))),
+        ..Default::default()
+    };
+    let long = "a".repeat(63);
+    for (label, prefix) in [
+        (None, "shop"),
+        (Some("root"), "root"),
+        (Some(&*long), &long[..50]),
+    ] {
+        let request = RunFunctionRequest {
+            observed: Some(State {
+                composite: Some(resource(json!({
+                    "name": "shop",
+                    "uid": "0fcde164-eaed-483f-8010-81ea6b6dc699",
+                    "labels": { "crossplane.io/composite": label },
+                }))),
+                resources: [("hook-b".into(), resource(json!({ "name": "restored" })))].into(),
+            }),
+            ..Default::default()
+        };
+
+        assert_eq!(
+            request.generated_name("hook-a"),
+            format!("{prefix}-c14236fce3d0")
+        );
+        assert_eq!(request.generated_name("hook-b"), "restored");
+    }
+}
+
 #[derive(Debug, Deserialize, PartialEq)]
 struct Config {
     name: String,
