@@ -31,6 +31,11 @@ policy: |
 # "restricted" applies the restricted profile to every module.from step, in every CompositionRevision.
 # Set it if tenants choose modules; see docs/restricted-profile.md.
 moduleFromProfile: ""
+# A ValidatingAdmissionPolicy that stops tenants from editing the objects of their claims' hooks. It
+# needs Kubernetes 1.30.
+#   enabled: true  # default: whether moduleFromProfile is set
+#   namespaceSelector: {}  # the tenants' namespaces; default: all
+admissionPolicy: {}
 
 # More flags for `serve`; see docs/flags.md. They override the chart's flags.
 args: []

@@ -24,6 +24,7 @@ keys in it. In that case the booleans that the same release added to values.yaml
 {{/* The part of values.yaml that templates cannot do without. A test keeps the two equal. */}}
 {{- define "function-wasm.defaults" -}}
 enabled: true
+admissionPolicy: {}
 replicas: 2
 maxTotalRunMemory: 1536
 maxTotalCompileMemory: 3400

@@ -53,6 +53,55 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     );
   });
 
+  it.each([
+    { values: {}, isOn: false },
+    { values: { moduleFromProfile: "restricted" }, isOn: true },
+    {
+      values: { moduleFromProfile: "restricted", admissionPolicy: null },
+      isOn: true,
+    },
+    {
+      values: {
+        moduleFromProfile: "restricted",
+        admissionPolicy: { enabled: null },
+      },
+      isOn: true,
+    },
+    {
+      values: {
+        moduleFromProfile: "restricted",
+        admissionPolicy: { enabled: false },
+      },
+      isOn: false,
+    },
+    { values: { admissionPolicy: { enabled: true } }, isOn: true },
+  ])(
+    "renders the admission policy ($isOn) with $values",
+    ({ values, isOn }) => {
+      const { objects } = render(values);
+
+      expect(
+        objects.filter(({ kind }) => kind.startsWith("ValidatingAdmission")),
+      ).toHaveLength(isOn ? 2 : 0);
+    },
+  );
+
+  it("binds the admission policy to the selected namespaces", () => {
+    const namespaceSelector = { matchLabels: { tenant: "true" } };
+
+    const { find } = render({
+      name: "wasm",
+      admissionPolicy: { enabled: true, namespaceSelector },
+    });
+
+    expect(find("ValidatingAdmissionPolicy").metadata.name).toBe("wasm");
+    expect(find("ValidatingAdmissionPolicyBinding").spec).toEqual({
+      policyName: "wasm",
+      validationActions: ["Deny"],
+      matchResources: { namespaceSelector },
+    });
+  });
+
   it("selects the Function's pods for monitoring, the NetworkPolicy and the PodDisruptionBudget", () => {
     const enabled = { enabled: true };
 
