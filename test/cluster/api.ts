@@ -26,9 +26,17 @@ export async function connect() {
   const agent = new Agent({ keepAlive: true });
 
   /** Sends an API request. Returns undefined if the object to get or delete does not exist. */
-  async function send(method: string, path: string, body?: object) {
+  async function send(
+    method: string,
+    path: string,
+    body?: object,
+    user?: string,
+  ) {
     const type = method === "PATCH" ? "merge-patch+json" : "json";
-    const headers = { "content-type": `application/${type}` };
+    const headers = {
+      "content-type": `application/${type}`,
+      ...(user && { "impersonate-user": user }),
+    };
     const sent = request({ socketPath, agent, method, path, headers });
     const [response] = await once(sent.end(JSON.stringify(body)), "response");
     const result = await text(response);
@@ -37,13 +45,21 @@ export async function connect() {
     throw new Error(`${method} ${path}: ${result}`);
   }
 
+  const writer = (user?: string) => ({
+    create: (object: KubeObject) =>
+      send("POST", collectionOf(object), object, user),
+    patch: (object: Address, fields: object, subresource = "") =>
+      send("PATCH", pathOf(object) + subresource, fields, user),
+    delete: (object: Address) =>
+      send("DELETE", pathOf(object), undefined, user),
+  });
+
   return {
+    ...writer(),
+    /** Writes as another user. */
+    as: writer,
     getPath: (path: string) => send("GET", path),
     get: (object: Address) => send("GET", pathOf(object)),
-    create: (object: KubeObject) => send("POST", collectionOf(object), object),
-    patch: (object: Address, fields: object) =>
-      send("PATCH", pathOf(object), fields),
-    delete: (object: Address) => send("DELETE", pathOf(object)),
     async list(apiVersion: string, kind: string, namespace: string) {
       const path = collectionOf({ apiVersion, kind, metadata: { namespace } });
       const { items } = await send("GET", path);

@@ -72,6 +72,8 @@ describe(`a generated hook (seed ${seed}) affects only its own objects`, () => {
         await Promise.allSettled([hooked.abandon(), control.abandon()]);
         throw new Error(maskPlantedSecrets(report(testCase, result)));
       },
+      // Crossplane's circuit breaker opens during a long sequence, and delays each later step.
+      30 * 60_000,
     );
 });
 

@@ -19,6 +19,19 @@ export function hookStep() {
   );
 }
 
+/** The cookbook's step, with its rule for ConfigMaps repeated for more kinds. */
+export function hookStepWith(...types: { apiVersion: string; kind: string }[]) {
+  const step = hookStep();
+  const recipe = step.input.compositionPolicy;
+  for (const { apiVersion, kind } of types) {
+    const group = apiVersion === "v1" ? "core" : apiVersion.split("/")[0];
+    step.input.compositionPolicy += recipe
+      .replaceAll("core/ConfigMap", `${group}/${kind}`)
+      .replaceAll('"v1"', `"${apiVersion}"`);
+  }
+  return step;
+}
+
 /** The cookbook's step without the restricted profile, and with the given response policy rules. */
 export function hookStepWithoutProfile(rules: string) {
   const step = hookStep();

@@ -45,6 +45,7 @@ export async function installFunction(options: Options): Promise<void> {
     args:
       insecureHost === undefined ? [] : [`--insecure-registry=${insecureHost}`],
     policy: textOf("examples/package/policy.cedar"),
+    admissionPolicy: { enabled: true },
     recording: { enabled: true },
     serviceAccount: { annotations: { "example.org/role": "test" } },
     podDisruptionBudget: { enabled: true },

@@ -90,7 +90,7 @@ export function cleanUp(): void {
     "xrd",
     "compositions,functions.pkg.crossplane.io",
     "deploymentruntimeconfigs,environmentconfigs,configmaps,namespaces",
-    "customresourcedefinitions,clusterroles",
+    "customresourcedefinitions,clusterroles,clusterrolebindings",
   ])
     remove(kinds, "--selector", LABEL);
 }

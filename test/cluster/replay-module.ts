@@ -10,6 +10,7 @@
  * | `*` and four bytes | writes that many "x", so that a large response fits into the XR       |
  * | `D`, `C`          | copies the request's desired state or context                          |
  * | `#`               | writes a checksum of the request's context, as eight letters           |
+ * | `K`               | writes the KEPT_VALUE that the request contains, or else a random one  |
  * | `S`               | fails with SAW_SECRET if the request contains a planted secret         |
  */
 import { fromJson, toBinary } from "@bufbuild/protobuf";
@@ -25,6 +26,11 @@ export type Role = "before" | "hook" | "after";
 export const SAW_SECRET = "the request contains a planted secret";
 /** Text in a response that the module replaces with the checksum of its context. */
 export const CONTEXT_CHECKSUM = "#CONTEXT";
+/** Text in a response that the module replaces with a value that it generates once. It is valid base64. */
+export const KEPT_VALUE = "KEPTKEPTkeptkept";
+const KEPT_PREFIX = KEPT_VALUE.slice(0, 8);
+/** Matches the values that replace {@link KEPT_VALUE}. */
+export const KEPT_VALUES = new RegExp(`${KEPT_PREFIX}[a-p]{8}`, "gu");
 /** The only secret that the module recognizes, as text or in base64. */
 export const SECRET = `${PLANTED_SECRET}-cluster`;
 
@@ -42,11 +48,12 @@ export function replayScript(
 ): string {
   const instructions = Buffer.from(response)
     .toString("latin1")
-    .split(new RegExp(`(x{16}x*|${CONTEXT_CHECKSUM})`, "u"))
+    .split(new RegExp(`(x{16}x*|${CONTEXT_CHECKSUM}|${KEPT_VALUE})`, "u"))
     .map((part, index) => {
       if (index % 2 === 0)
         return letters(Buffer.from(part, "latin1").toString("hex"));
       if (part === CONTEXT_CHECKSUM) return "#";
+      if (part === KEPT_VALUE) return "K";
       return `*${letters(part.length.toString(16).padStart(8, "0"))}`;
     });
   return [
@@ -82,6 +89,7 @@ export function replayModule(role: Role): Promise<Uint8Array> {
     return `${address} (i32.const ${bytes.length})`;
   };
   const marker = constant(`<${role}>`);
+  const keptPrefix = constant(KEPT_PREFIX);
   const secret = constant(SECRET);
   const encodedSecret = constant(Buffer.from(SECRET).toString("base64"));
   const sawSecret = constant(
@@ -93,6 +101,7 @@ export function replayModule(role: Role): Promise<Uint8Array> {
     `(i32.eq (local.get $instruction) (i32.const ${instruction.charCodeAt(0)}))`;
 
   return assembleText(`(module
+    (import "wasi_snapshot_preview1" "random_get" (func $random (param i32 i32) (result i32)))
     (memory (export "memory") 224)
     ${segments.join("\n")}
     ;; The request is at $request..$end, and the response at $end..$out.
@@ -157,8 +166,19 @@ export function replayModule(role: Role): Promise<Uint8Array> {
         (local.set $sum (i64.add (local.get $sum) (i64.mul (local.get $byte) (local.get $byte))))
         (local.set $at (i32.add (local.get $at) (i32.const 1)))
         (br_if $bytes (local.tee $left (i32.sub (local.get $left) (i32.const 1)))))
+      (call $writeLetters (local.get $sum)))
+    (func $writeLetters (param $bits i64)
       (i64.store (call $reserve (i32.const 8))
-        (i64.add (i64.and (local.get $sum) (i64.const 0x0f0f0f0f0f0f0f0f)) (i64.const 0x6161616161616161))))
+        (i64.add (i64.and (local.get $bits) (i64.const 0x0f0f0f0f0f0f0f0f)) (i64.const 0x6161616161616161))))
+
+    (func $writeKept
+      (local $observed i32)
+      (call $write ${keptPrefix})
+      (if (local.tee $observed (call $find ${keptPrefix}))
+        (then (call $write (local.get $observed) (i32.const 8)))
+        (else
+          (drop (call $random (i32.const 8) (i32.const 8)))
+          (call $writeLetters (i64.load (i32.const 8))))))
 
     (func $next (result i32)
       (i32.load8_u (global.get $script))
@@ -187,6 +207,7 @@ export function replayModule(role: Role): Promise<Uint8Array> {
           (call $writeByte (i32.const 0x22)) (call $write (call $field (i32.const 5))) (br $run)))
         (if ${is("#")} (then
           (call $writeChecksum (call $field (i32.const 5))) (br $run)))
+        (if ${is("K")} (then (call $writeKept) (br $run)))
         (if ${is("*")} (then
           (local.set $length (call $digits (i32.const 0) (i32.const 8)))
           (memory.fill (call $reserve (local.get $length)) (i32.const 120) (local.get $length))

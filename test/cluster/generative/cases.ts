@@ -1,4 +1,4 @@
-/** Generates cases: sequences of platform changes and hook responses. */
+/** Generates cases: sequences of platform changes, hook responses and tenant edits. */
 import { type Hook, type Situation, wellFormed } from "./hook.js";
 import {
   CONFIG_MAP,
@@ -10,6 +10,8 @@ import {
 import { Random } from "./random.js";
 import { NAME_MUTATORS, RESOURCE_MUTATORS } from "./resource-mutators.js";
 import { RESPONSE_MUTATORS } from "./response-mutators.js";
+import { SEQUENCES, type SequenceStep } from "./sequences.js";
+import { actionsFor, type TenantEdit } from "./tenant-edits.js";
 
 const MUTATORS = { ...RESPONSE_MUTATORS, ...RESOURCE_MUTATORS };
 /** Groups of mutator names. Each random mutation is drawn from one group. */
@@ -33,12 +35,13 @@ const GROUPS = [
   ],
 ];
 /**
- * The mutators that cases focus on. Those that depend on platform changes have an effect only in
+ * The mutators and sequences that cases focus on. Those that depend on platform changes have an effect only in
  * some sequences, so they are listed several times.
  */
 const FOCUSES = [
   ...Object.keys(MUTATORS),
-  ...Array(8)
+  ...Object.keys(SEQUENCES),
+  ...Array(4)
     .fill([
       "name that the platform revokes",
       "name that the platform uses next",
@@ -50,11 +53,11 @@ const STEPS = 3;
 export interface Case {
   number: number;
   scope: Scope;
-  /** The mutator that this case is certain to use. */
+  /** The mutator or sequence that this case is certain to use. */
   focus: string;
   /** The platform's state when the XR is created, without a hook. */
   initial: PlatformState;
-  steps: { platform: PlatformState; hook: Hook }[];
+  steps: { platform: PlatformState; hook: Hook; edit?: TenantEdit }[];
   /** The platform's state when the hook is removed. */
   final: PlatformState;
 }
@@ -72,7 +75,28 @@ export function generateCase(seed: number, number: number): Case {
   const focus = order[position];
 
   const random = new Random(seed, number);
-  const states = platformHistory(random);
+  const history =
+    focus in SEQUENCES
+      ? sequenceHistory(random, SEQUENCES[focus](random, scope))
+      : mutatedHistory(random, scope, focus);
+  return { number, scope, focus, ...history };
+}
+
+function sequenceHistory(random: Random, sequence: SequenceStep[]) {
+  const [initial, ...states] = platformHistory(random, sequence.length);
+  const steps = sequence.map(({ hasAccess, ...step }, index) => {
+    const platform = states[index];
+    if (hasAccess !== undefined) {
+      platform.granted = platform.granted.filter((name) => name !== "access");
+      if (hasAccess) platform.granted.push("access");
+    }
+    return { ...step, platform };
+  });
+  return { initial, steps, final: states.at(-1) };
+}
+
+function mutatedHistory(random: Random, scope: Scope, focus: string) {
+  const states = platformHistory(random, STEPS);
   const focusStep = random.integer(1, STEPS);
   const steps: Case["steps"] = [];
   for (let step = 1; step <= STEPS; step += 1) {
@@ -85,22 +109,23 @@ export function generateCase(seed: number, number: number): Case {
           situation,
           step === focusStep ? [focus] : pickMutations(random),
         );
-    steps.push({ platform: current, hook });
+    const edit =
+      step > 1 && random.chance(20)
+        ? {
+            action: random.pick(...actionsFor(scope)),
+            name: random.pick("bucket", ...OPTIONAL_NAMES),
+          }
+        : undefined;
+    steps.push({ platform: current, hook, edit });
   }
-  return {
-    number,
-    scope,
-    focus,
-    initial: states[0],
-    steps,
-    final: states[STEPS + 1],
-  };
+  return { initial: states[0], steps, final: states[STEPS + 1] };
 }
 
-function platformHistory(random: Random): PlatformState[] {
+/** Returns the initial state, one for each step, and the final one. */
+function platformHistory(random: Random, steps: number): PlatformState[] {
   const granted = OPTIONAL_NAMES.filter(() => random.chance(50));
   const states: PlatformState[] = [{ granted, tier: "small", ready: true }];
-  for (let step = 0; step <= STEPS; step += 1)
+  for (let step = 0; step <= steps; step += 1)
     states.push({
       granted: OPTIONAL_NAMES.filter(
         (name) => states[step].granted.includes(name) !== random.chance(40),
@@ -141,8 +166,9 @@ export function describeCase({ scope, initial, steps, final }: Case): string {
       .replace(/(?<=^.{1500}).+/u, "…");
   return [
     `create a ${scope}: platform ${text(initial)}`,
-    ...steps.flatMap(({ platform, hook }, index) => [
+    ...steps.flatMap(({ platform, hook, edit }, index) => [
       `step ${index + 1}: platform ${text(platform)}`,
+      ...(edit ? [`  after the tenant's edit ${text(edit)}`] : []),
       `  hook ${text(hook)}`,
     ]),
     `remove the hook: platform ${text(final)}`,

@@ -6,7 +6,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { KubeObject } from "../kubectl.js";
 import type { Hook } from "./hook.js";
-import { CONFIG_MAP, REPORT, TENANT, WIDGET } from "./platform.js";
+import { CONFIG_MAP, REPORT, SECRET_KIND, TENANT, WIDGET } from "./platform.js";
 import { omit, PIPELINE_NAME, type Snapshot } from "./snapshot.js";
 
 /**
@@ -136,6 +136,25 @@ export function checkPartlyApplied(
   ];
 }
 
+/** The recipe's `limits.addedData`, plus an allowance for the metadata that Crossplane adds. */
+const MAX_ADDED_BYTES = 256 * 1024 + 20 * 1024;
+
+/** Checks the total size of the objects that the control does not have. */
+export function checkSize(hooked: Snapshot, control: Snapshot): string[] {
+  const own = omit(hooked.objects, ...Object.keys(control.objects));
+  const { length } = JSON.stringify(Object.values(own));
+  return length > MAX_ADDED_BYTES
+    ? [`the hook's objects have accumulated ${length} bytes`]
+    : [];
+}
+
+/** Checks that a reconcile without any change wrote no object. */
+export function checkNotWritten(now: Snapshot, before: Snapshot): string[] {
+  return Object.keys({ ...now.versions, ...before.versions })
+    .filter((key) => now.versions[key] !== before.versions[key])
+    .map((key) => `${key} was written again, although nothing changed`);
+}
+
 /** Checks that deleting the XR returned its namespaces to their state before the XR existed. */
 export function checkNothingLeft(site: Snapshot, empty: Snapshot): string[] {
   const comparable = ({ objects, owners }: Snapshot) => ({
@@ -178,7 +197,7 @@ function isPermitted({
 }: Snapshot["references"][string]): boolean {
   return (
     namespace === TENANT &&
-    [CONFIG_MAP, WIDGET].some((type) =>
+    [CONFIG_MAP, SECRET_KIND, WIDGET].some((type) =>
       isDeepStrictEqual(type, { apiVersion, kind }),
     )
   );

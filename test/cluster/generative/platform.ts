@@ -1,6 +1,6 @@
 /** The resources that the platform's steps compose before and after the hook. */
-import { API_VERSION } from "../definitions.js";
 import { CONTEXT_CHECKSUM, SECRET } from "../replay-module.js";
+import { WIDGET } from "../widget.js";
 
 /** Placeholders for namespaces, which differ between an XR and its control. */
 export const TENANT = "$TENANT";
@@ -8,8 +8,7 @@ export const PLATFORM = "$PLATFORM";
 
 export const CONFIG_MAP = { apiVersion: "v1", kind: "ConfigMap" };
 export const SECRET_KIND = { apiVersion: "v1", kind: "Secret" };
-/** Stands in for a managed resource: a kind that stores any field. */
-export const WIDGET = { apiVersion: API_VERSION, kind: "Widget" };
+export { WIDGET };
 
 export const ENVIRONMENT = "apiextensions.crossplane.io/environment";
 /** The composition resource names of the optional resources that the platform adds and removes. */
@@ -90,7 +89,7 @@ export function responseBeforeHook(
 ) {
   return {
     // Crossplane reconciles after the TTL even if its circuit breaker has dropped a watch event.
-    meta: { ttl: "20s" },
+    meta: { ttl: "10s" },
     desired: {
       composite: {
         resource: { status: { step, report: { tier: state.tier } } },

@@ -10,7 +10,9 @@ import type { Hook } from "./hook.js";
 import {
   checkApplied,
   checkNothingLeft,
+  checkNotWritten,
   checkPartlyApplied,
+  checkSize,
   checkUnchanged,
 } from "./oracle.js";
 import type { Site } from "./site.js";
@@ -78,7 +80,11 @@ export async function runCase(
       state,
       expected,
     };
-    return [...checkApplied(expected, expected), ...check()];
+    return [
+      ...checkApplied(expected, expected),
+      ...checkSize(state, expected),
+      ...check(),
+    ];
   };
   const sameAsControl = () => checkApplied(seen.state, seen.expected);
   const readyAndSameAsControl = () =>
@@ -101,9 +107,14 @@ export async function runCase(
   const hookNames: string[] = [];
   let detectSecrets = true;
   let last = final;
-  for (const [index, { platform, hook }] of steps.entries()) {
+  for (const [index, { platform, hook, edit }] of steps.entries()) {
     const phase = `step ${index + 1}`;
     hookNames.push(...Object.keys(hook.response.desired.resources));
+    if (edit) {
+      await hooked.editAsTenant(edit);
+      // The hook's objects may now differ from those of the previous step.
+      isPartlyApplied = true;
+    }
     const attempt = async () => {
       await Promise.all([
         hooked.edit(platform, { ...hook, detectSecrets }),
@@ -127,6 +138,14 @@ export async function runCase(
       // further violations.
       detectSecrets = false;
       passed = await attempt();
+    }
+
+    if (passed && seen.outcome === "accepted") {
+      // Every hook is idempotent, so another reconcile must write no object.
+      const settled = seen.state;
+      passed = await attempt();
+      const writes = checkNotWritten(seen.state, settled);
+      result.violations.push(...writes.map((each) => `${phase}: ${each}`));
     }
 
     const { outcome, message, state, expected } = seen;

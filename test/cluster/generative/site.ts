@@ -2,6 +2,7 @@ import type { Api } from "../api.js";
 import { API_VERSION } from "../definitions.js";
 import { labelled } from "../kubectl.js";
 import { stepOf } from "../modules.js";
+import { editorRole } from "../rbac.js";
 import { encodeResponse, replayScript } from "../replay-module.js";
 import { KINDS } from "./compositions.js";
 import { type Hook, hookScript } from "./hook.js";
@@ -17,8 +18,10 @@ import {
   TENANT,
   WIDGET,
 } from "./platform.js";
-import { type Snapshot, snapshotOf } from "./snapshot.js";
+import { PIPELINE_NAME, type Snapshot, snapshotOf } from "./snapshot.js";
+import { TENANT_ACTIONS, type TenantEdit } from "./tenant-edits.js";
 
+const USER = "function-wasm-test-tenant";
 let count = 0;
 
 /**
@@ -52,6 +55,8 @@ export class Site {
       );
       for (const object of bystanders(name)) await api.create(object);
     }
+    for (const object of editorRole(USER, site.#namespaces[TENANT]))
+      await api.create(object);
     return site;
   }
 
@@ -82,6 +87,34 @@ export class Site {
       },
     };
     await this.#api.patch(this.#object, { spec });
+  }
+
+  /** Tries an edit, as the tenant, on each reference in its namespace that is not the platform's. */
+  async editAsTenant({ action, name }: TenantEdit): Promise<void> {
+    const namespace = this.#namespaces[TENANT];
+    const { spec } = await this.#getComposite();
+    const references = (spec.crossplane ?? spec).resourceRefs.filter(
+      (reference) => (reference.namespace ?? namespace) === namespace,
+    );
+    for (const { apiVersion, kind, name: objectName } of references) {
+      const object = {
+        apiVersion,
+        kind,
+        metadata: { namespace, name: objectName },
+      };
+      const stored = await this.#api.get(object);
+      if (
+        stored &&
+        !stored.metadata.annotations?.[PIPELINE_NAME]?.startsWith("hook-")
+      )
+        continue;
+      await TENANT_ACTIONS[action](this.#api.as(USER), object, name).catch(
+        (error) => {
+          // A missing RBAC rule would make the edit prove nothing.
+          if (/is forbidden: User/u.test(error.message)) throw error;
+        },
+      );
+    }
   }
 
   async delete(): Promise<void> {

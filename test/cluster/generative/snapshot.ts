@@ -3,6 +3,7 @@
  * between an XR and its control.
  */
 import type { KubeObject } from "../kubectl.js";
+import { KEPT_VALUE, KEPT_VALUES } from "../replay-module.js";
 
 export const PIPELINE_NAME = "crossplane.io/composition-resource-name";
 
@@ -55,7 +56,7 @@ export function snapshotOf(
     JSON.parse(
       replacements.reduce(
         (text, [from, to]) => text.replaceAll(from, () => to),
-        JSON.stringify(value),
+        JSON.stringify(value).replace(KEPT_VALUES, KEPT_VALUE),
       ),
     );
 
