@@ -40,7 +40,10 @@ import {
   type ResponsePolicy,
   createResponsePolicy,
 } from "./policy/response-policy.js";
-import { declaredRefusals } from "./policy/declared-refusals.js";
+import {
+  declaredRefusals,
+  type DeclaringStep,
+} from "./policy/declared-refusals.js";
 import {
   authorizeChosenSource,
   authorizeRedirect,
@@ -52,6 +55,7 @@ import {
   createLayer,
   type Layer,
 } from "./policy/layer.js";
+import { permittedUnsafeKinds } from "./policy/unsafe-kinds.js";
 import { policyWarnings } from "./policy/warnings.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
 import {
@@ -164,6 +168,16 @@ export interface Admission {
    */
   unrestrictedExposures(input: AdmittedInput): Promise<readonly Exposure[]>;
   /**
+   * Lists the kinds that the compositionPolicy of a `module.from` step permits, although they are
+   * never safe for tenants.
+   * @throws AdmissionError policy-invalid, policy-unavailable
+   */
+  unsafeKinds(
+    input: AdmittedInput,
+    xr: CompositeResource,
+    logger: Logger,
+  ): Promise<readonly ResourceKind[]>;
+  /**
    * Parses a module manifest, cached by digest.
    * @throws AdmissionError manifest-invalid
    */
@@ -242,7 +256,11 @@ export function createAdmission(options: AdmissionOptions): Admission {
    * Returns the policy layers that check the step's responses; null when responses are not checked.
    */
   function responseLayers(
-    { compositionPolicy: composition, input, xr }: ResponsePolicyRequest,
+    {
+      compositionPolicy: composition,
+      input,
+      xr,
+    }: Omit<ResponsePolicyRequest, "module">,
     context: EvaluationContext,
   ): ResponseLayers | null {
     const operator = options.operatorPolicy();
@@ -344,6 +362,17 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return exposures.filter((exposure) => !restricted.includes(exposure));
     },
 
+    async unsafeKinds(input, xr, logger) {
+      const text = input.compositionPolicy;
+      if (input.module.kind !== "from" || text === null) return [];
+      const context = { engine, logger, scope: null };
+      const compositionPolicy = await compileComposition(text, context);
+      const layers = responseLayers({ compositionPolicy, input, xr }, context);
+      return layers
+        ? await permittedUnsafeKinds(stepOf(input, xr), layers)
+        : [];
+    },
+
     readModuleManifest(manifest, module) {
       const result = manifests.get(manifest);
       if (result.kind === "ok") return result.value;
@@ -396,18 +425,18 @@ export function createAdmission(options: AdmissionOptions): Admission {
       const layers = responseLayers(request, { engine, logger, scope: null });
       if (layers === null) return [];
       const { input, manifest, module, xr } = request;
-      const step = {
-        xrKind: kindOf(xr),
-        namespace: tenantNamespaceOf(xr),
-        namePrefix: input.profile?.namePrefix ?? "",
-      };
+      const step = stepOf(input, xr);
       return await declaredRefusals(manifest.declares, module, step, layers);
     },
   };
 }
 
-function kindOf(xr: CompositeResource): ResourceKind | null {
-  return resourceKindOf(textOf(xr.field(["apiVersion"])), xr.kind);
+function stepOf(input: AdmittedInput, xr: CompositeResource): DeclaringStep {
+  return {
+    xrKind: resourceKindOf(textOf(xr.field(["apiVersion"])), xr.kind),
+    namespace: tenantNamespaceOf(xr),
+    namePrefix: input.profile?.namePrefix ?? "",
+  };
 }
 
 async function compileComposition(

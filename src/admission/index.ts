@@ -48,7 +48,11 @@ export {
 } from "../util/formats/json.js";
 export type { ModuleChoice } from "./module-choice.js";
 export type { ProfileName, RestrictedProfile } from "./profile.js";
-export { profileRefusal, type ResourceBodies } from "./policy/fixed-rules.js";
+export {
+  isReservedKey,
+  profileRefusal,
+  type ResourceBodies,
+} from "./policy/fixed-rules.js";
 export { compileConfigSchema } from "./manifest/config-schema.js";
 export { configSchemaOf } from "./manifest/config-schema-of.js";
 export {
@@ -63,7 +67,12 @@ export {
   type ConditionChange,
   type ContextChange,
 } from "./policy/response-policy.js";
-export type { DesiredChange, ObjectIdentity } from "./policy/desired-change.js";
+export {
+  ADOPTED_BY,
+  type DesiredChange,
+  hasHashSuffix,
+  type ObjectIdentity,
+} from "./policy/desired-change.js";
 export type {
   RequiredObject,
   RequiredResource,

@@ -154,6 +154,8 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
       denyLists: {},
       reads: [],
       kinds: new Map(),
+      groups: [],
+      composed: [],
       restricted: [],
     },
     dialAddress: { permit: [], forbid: [] },

@@ -91,6 +91,14 @@ describe.concurrent("integration/cookbook", () => {
     expect((await render(hook, changed)).output).toContain(hook.message);
   });
 
+  it("the hook recipe keeps its ConfigMap while the bucket does not exist", async () => {
+    const { desired } = await runRecipe(hook, {});
+
+    expect(desired?.resources["hook-settings"]?.resource).toMatchObject({
+      data: { BUCKET: expect.stringMatching(/^shop-[0-9a-f]{12}$/u) },
+    });
+  });
+
   it("the labelling recipe labels every resource, and requires a cost center", async () => {
     const desired = stateWithBucket("eu-west-1");
 

@@ -63,6 +63,13 @@ export interface ResponseRules {
   readonly reads: readonly ResourceAttribute[];
   /** The `Kind` literals of the policy, keyed by their lower-case form. */
   readonly kinds: ReadonlyMap<string, readonly string[]>;
+  /** The `Group` literals of the policy. */
+  readonly groups: readonly string[];
+  /**
+   * The kinds and groups in the scopes of the `composeResource` permits, and "*" for a scope that has
+   * neither. The permits' conditions are ignored.
+   */
+  readonly composed: readonly string[];
   /**
    * The exposures that the policy restricts at least in part. Used for warnings, never for a
    * decision.
@@ -93,12 +100,27 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
     denyLists,
     reads: attributesRead(rules),
     kinds: kindLiterals(rules),
+    groups: rules
+      .flatMap(entitiesIn)
+      .flatMap(({ type, id }) => (type === "Group" ? [id] : [])),
+    composed: rules
+      .filter((rule) => rule.effect === "permit" && mayCompose(rule))
+      .map(resourceInScope),
     restricted: exposures.filter((exposure) => restricts[exposure]),
   };
 }
 
 function namesAction(rule: PolicyJson, action: ActionName): boolean {
   return actionsNamedBy(rule).includes(action);
+}
+
+function mayCompose(rule: PolicyJson): boolean {
+  return isForEveryAction(rule) || namesAction(rule, "composeResource");
+}
+
+function resourceInScope(rule: PolicyJson): string {
+  const entities = entitiesIn({ ...rule, conditions: [] });
+  return entities.find(({ type }) => type !== "Request")?.id ?? "*";
 }
 
 /** Whether a `forbid` with an unconstrained action mentions the action or a type of its resources. */
@@ -120,8 +142,7 @@ function isGeneralForbidOf(rule: PolicyJson, action: ActionName): boolean {
 function attributesRead(rules: readonly PolicyJson[]): ResourceAttribute[] {
   const read = new Set<string>();
   for (const rule of rules) {
-    if (!isForEveryAction(rule) && !namesAction(rule, "composeResource"))
-      continue;
+    if (!mayCompose(rule)) continue;
     for (const part of objectsIn(rule.conditions)) {
       // `attr` is a path in a `has` expression. A rule may also compare the whole context with a
       // record.

@@ -108,7 +108,7 @@ function mayReadLabels(rule: string): boolean {
   return rule.includes("labels") || rule.includes("\\");
 }
 
-/** Like {@link mayReadLabels}, for the attributes that identify a composed object. */
+/** Like {@link mayReadLabels}, for the attributes that describe a composed object. */
 function mayReadIdentity(text: string): boolean {
   return [...identityAttributes, "\\"].some((name) => text.includes(name));
 }

@@ -6,6 +6,7 @@ import type {
 import type { ResponseAction } from "../cedar/response-rules.js";
 import type { Declarations } from "../manifest/manifest.js";
 import {
+  type EvaluatingLayer,
   evaluatingLayers,
   permitsResponse,
   type ResponseLayers,
@@ -13,7 +14,7 @@ import {
 } from "./response-layer.js";
 
 /** The facts about a step that are known before its module runs. */
-interface DeclaringStep {
+export interface DeclaringStep {
   readonly xrKind: ResourceKind | null;
   readonly namespace: string;
   /** The restricted profile's name prefix; "" without the profile. */
@@ -30,48 +31,32 @@ interface DeclaringStep {
 export async function declaredRefusals(
   { composes, resources }: Declarations,
   module: string,
-  { namePrefix, namespace, xrKind }: DeclaringStep,
+  step: DeclaringStep,
   layers: ResponseLayers,
 ): Promise<string[]> {
+  const { namespace } = step;
   const refusals: string[] = [];
   const check = async (
     what: string,
     action: ResponseAction,
     requests: readonly ResponseActionRequest[],
   ) => {
-    for (const evaluator of evaluatingLayers(layers, action)) {
-      const decisions = await Promise.all(
-        requests.map((request) => permitsResponse(evaluator, request)),
-      );
-      if (decisions.includes(true)) continue;
+    for (const { displayName } of await refusingLayers(
+      action,
+      requests,
+      layers,
+    ))
       refusals.push(
-        `module ${module} declares that it ${what}, which the ${evaluator.displayName} does not permit (${action})`,
+        `module ${module} declares that it ${what}, which the ${displayName} does not permit (${action})`,
       );
-    }
   };
-  const identities = [undefined, namespace].flatMap((objectNamespace) => [
-    { objectNamespace, nameGenerated: true },
-    { objectNamespace, nameGenerated: false, objectName: "" },
-  ]);
-  for (const { kind, changes } of composes) {
-    const target = kind === xrKind ? "composite" : "composed";
-    for (const change of changes) {
-      const action = "composeResource";
-      const name = target === "composed" && change === "add" ? namePrefix : "";
-      const request = { action, kind, change, name, target } as const;
+  for (const { kind, changes } of composes)
+    for (const change of changes)
       await check(
         `composes ${kind} (${change})`,
-        action,
-        apiVersionsOf(kind, layers).flatMap((apiVersion) =>
-          identities.map((object): ComposeResourceRequest => ({
-            ...request,
-            ...object,
-            apiVersion,
-          })),
-        ),
+        "composeResource",
+        composeSamples(kind, change, step, layers),
       );
-    }
-  }
   for (const { kind, by } of resources) {
     for (const selectorType of by) {
       const action = "requireResource";
@@ -89,6 +74,49 @@ export async function declaredRefusals(
     }
   }
   return refusals;
+}
+
+/** Lists the layers that permit none of the requests. */
+export async function refusingLayers(
+  action: ResponseAction,
+  requests: readonly ResponseActionRequest[],
+  layers: ResponseLayers,
+): Promise<EvaluatingLayer[]> {
+  const refusing: EvaluatingLayer[] = [];
+  for (const evaluator of evaluatingLayers(layers, action)) {
+    const decisions = await Promise.all(
+      requests.map((request) => permitsResponse(evaluator, request)),
+    );
+    if (!decisions.includes(true)) refusing.push(evaluator);
+  }
+  return refusing;
+}
+
+/** Returns one request for each combination of namespace, naming mode and API version. */
+export function composeSamples(
+  kind: ResourceKind,
+  change: ComposeResourceRequest["change"],
+  { namePrefix, namespace, xrKind }: DeclaringStep,
+  layers: ResponseLayers,
+): ComposeResourceRequest[] {
+  const target = kind === xrKind ? "composite" : "composed";
+  const identities = [undefined, namespace].flatMap((objectNamespace) => [
+    { objectNamespace, nameGenerated: true },
+    { objectNamespace, nameGenerated: false, objectName: "" },
+  ]);
+  return apiVersionsOf(kind, layers).flatMap((apiVersion) =>
+    identities.map((object) => ({
+      action: "composeResource",
+      kind,
+      change,
+      name: target === "composed" && change === "add" ? namePrefix : "",
+      target,
+      ...object,
+      apiVersion,
+      labelKeys: [],
+      annotationKeys: [],
+    })),
+  );
 }
 
 /**

@@ -1,5 +1,16 @@
 import type { ComposeResourceRequest, ResourceKind } from "../cedar/actions.js";
 
+/**
+ * The annotation that gives an object with a generated name to the XR whose UID is its value. It is
+ * on the object, so that only a user who may edit the object can set it.
+ */
+export const ADOPTED_BY = "wasm.fn.crossplane.io/adopted-by";
+
+/** Whether a name ends like those that Crossplane generates. */
+export function hasHashSuffix(name: string): boolean {
+  return /-[0-9a-f]{12}$/u.test(name);
+}
+
 /** An object in the cluster, as Crossplane will address it. */
 export interface ObjectIdentity {
   /** Null = the resource does not specify a kind. */

@@ -7,13 +7,19 @@ import {
   type JsonObject,
   type JsonValue,
   member,
+  objectAt,
 } from "../../util/formats/json.js";
 import type { PathSegment } from "../composite.js";
 import { AdmissionError } from "../error.js";
 import { formatFieldPath } from "../field-path.js";
 import type { RestrictedProfile } from "../profile.js";
 import type { Selectors } from "./required-resources.js";
-import type { DesiredChange, ObjectIdentity } from "./desired-change.js";
+import {
+  ADOPTED_BY,
+  type DesiredChange,
+  hasHashSuffix,
+  type ObjectIdentity,
+} from "./desired-change.js";
 
 /** A rule's name, as used in refusals and in the docs. */
 type Rule =
@@ -158,7 +164,7 @@ function* additionViolations(
     yield {
       rule: "generated-name",
       what: `added ${subject} with a name that Crossplane does not generate`,
-      fix: "omit metadata.name; if the object already exists, use a new composition resource name",
+      fix: generatedNameFix(object, metadata),
     };
   }
   // Crossplane puts a namespaced XR's resources in its namespace, regardless of their metadata.
@@ -179,6 +185,17 @@ function* additionViolations(
   }
   const before = { metadata: { namespace: metadata["namespace"] ?? null } };
   yield* bodyViolations("set", subject, { before, after: body });
+}
+
+function generatedNameFix(
+  { name }: ObjectIdentity,
+  metadata: JsonObject,
+): string {
+  if ("name" in metadata) return "omit metadata.name";
+  if (name === "") return "add no resources in an Operation";
+  return hasHashSuffix(name)
+    ? `if the composite resource was restored from a backup, ask an administrator to annotate the existing object with ${ADOPTED_BY}`
+    : "use a new composition resource name; Crossplane then deletes the existing object";
 }
 
 /** @param composite the XR's identity, if the XR is the modified resource */
@@ -301,7 +318,7 @@ function* bodyViolations(
 const RESERVED_KEY =
   /^(?:[^/]*\.)?(?:crossplane\.io|upbound\.io|kubernetes\.io|k8s\.io)\//iu;
 
-function isReservedKey(key: string): boolean {
+export function isReservedKey(key: string): boolean {
   return RESERVED_KEY.test(key) && !key.startsWith("app.kubernetes.io/");
 }
 
@@ -357,7 +374,7 @@ function changedSecretReference(
  * Lists the keys whose values differ. Treats null as absent, because Go's Kubernetes types write
  * `creationTimestamp: null`.
  */
-function changedKeys(before: JsonObject, after: JsonObject): string[] {
+export function changedKeys(before: JsonObject, after: JsonObject): string[] {
   return keysOf(before, after).filter(
     (key) => !isDeepStrictEqual(member(before, key), member(after, key)),
   );
@@ -375,11 +392,6 @@ function isContainer(
   value: JsonValue,
 ): value is JsonObject | readonly JsonValue[] {
   return typeof value === "object" && value !== null;
-}
-
-function objectAt(object: JsonObject, field: string): JsonObject {
-  const value = object[field];
-  return isJsonObject(value) ? value : {};
 }
 
 function isStringMap(value: JsonValue): boolean {

@@ -19,6 +19,10 @@ export function resourceKindOf(
   return `${group === "" ? "core" : group}/${kind}`;
 }
 
+export function groupOf(kind: ResourceKind): string {
+  return kind.slice(0, kind.indexOf("/"));
+}
+
 /**
  * Lists the kinds that must all be permitted for a module to use `stated`: the kind itself, and
  * each kind in the policy that a Kubernetes client may resolve it to. client-go also accepts the

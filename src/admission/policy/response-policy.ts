@@ -9,18 +9,26 @@ import type { CompiledPolicy } from "../cedar/policy.js";
 import type { ResponseAction } from "../cedar/response-rules.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { RestrictedProfile } from "../profile.js";
-import type { DesiredChange } from "./desired-change.js";
+import type { DesiredChange, ObjectIdentity } from "./desired-change.js";
 import {
   enforceFixedRules,
   enforceSelectorRules,
   type ResourceBodies,
 } from "./fixed-rules.js";
 import {
+  hasTooManyKeys,
+  keysHint,
+  MAX_KEY_CHARS,
+  type MetadataKeys,
+  metadataKeysOf,
+} from "./metadata-keys.js";
+import {
   limitSelectors,
   mayRequire,
   type RequiredObject,
   type Selectors,
 } from "./required-resources.js";
+import { groupOf } from "./resource-kind.js";
 import {
   evaluatingLayers,
   permitsResponse,
@@ -51,10 +59,13 @@ export interface ResponsePolicy {
   readonly checksSelectors: boolean;
   /** Whether the policies permit some selector that matches an object. */
   mayRequire(object: RequiredObject): Promise<boolean>;
+  /** Whether an observed object is one that a restricted module of this step could have added. */
+  mayHaveAdded(resourceName: string, object: ObjectIdentity): boolean;
   /** @throws AdmissionError require-refused, profile-refused */
   admitRequired(selectors: Selectors): Promise<void>;
   /**
-   * @param bodiesOf called only for the restricted profile, with the `name` of a change
+   * @param bodiesOf called with the `name` of a change, only for the restricted profile and for
+   * rules that read label or annotation keys
    * @throws AdmissionError compose-refused, profile-refused
    */
   admitChanges(
@@ -146,6 +157,19 @@ export function createResponsePolicy(
     checksSelectors: isTenantStep || evaluates("requireResource"),
     mayRequire: (object) => mayRequire(object, step.namespace(), layers),
 
+    mayHaveAdded(name, { kind, nameGenerated, namespace }) {
+      if (profile === null || kind === null) return false;
+      const scopes = ["*", kind, groupOf(kind)];
+      const permitted = layers.composition?.policy.responseRules.composed ?? [];
+      return (
+        name.startsWith(profile.namePrefix) &&
+        nameGenerated &&
+        namespace !== "" &&
+        namespace === step.namespace() &&
+        scopes.some((scope) => permitted.includes(scope))
+      );
+    },
+
     async admitRequired(selectors) {
       const action = "requireResource";
       if (profile) enforceSelectorRules(selectors, profile, module);
@@ -202,13 +226,25 @@ export function createResponsePolicy(
             "a composed resource has an empty composition resource name",
           );
       }
+      const request = (change: DesiredChange, policy: CompiledPolicy) =>
+        composeRequest(change, policy, () => {
+          const keys = metadataKeysOf(change, bodiesOf);
+          if (!hasTooManyKeys(keys)) return keys;
+          throw cannotEvaluate(
+            action,
+            `the label and annotation keys of resource ${quoted(change.name ?? "", 253)} exceed ${MAX_KEY_CHARS} characters`,
+          );
+        });
       await admit(changes, {
         action,
-        request: composeRequest,
-        refusal: (change, policy) => [
-          `composed ${actions[action].describe({ ...composeRequest(change, policy), name: change.name ?? "" })}`,
-          identityHint(change, policy),
-        ],
+        request,
+        refusal(change, policy) {
+          const refused = request(change, policy);
+          return [
+            `composed ${actions[action].describe({ ...refused, name: change.name ?? "" })}`,
+            identityHint(change, policy) + keysHint(refused),
+          ];
+        },
       });
       if (profile === null) return;
       const { namePrefix } = profile;
@@ -272,7 +308,11 @@ function isRepeated<Q extends ResponseActionRequest>(
 function composeRequest(
   { change, name, object }: DesiredChange,
   { responseRules: { reads } }: CompiledPolicy,
+  readKeys: () => MetadataKeys,
 ): ComposeResourceRequest {
+  const hasLabels = reads.includes("labelKeys");
+  const hasAnnotations = reads.includes("annotationKeys");
+  const keys = hasLabels || hasAnnotations ? readKeys() : undefined;
   const hasName = reads.includes("objectName") && !object.isNamePending;
   const hasNamespace = reads.includes("objectNamespace");
   return {
@@ -287,6 +327,8 @@ function composeRequest(
       ? object.nameGenerated
       : undefined,
     apiVersion: reads.includes("apiVersion") ? object.apiVersion : undefined,
+    labelKeys: hasLabels ? keys?.labelKeys : undefined,
+    annotationKeys: hasAnnotations ? keys?.annotationKeys : undefined,
   };
 }
 
@@ -305,15 +347,11 @@ function identityHint(
   const version = reads.includes("apiVersion")
     ? `apiVersion ${quoted(object.apiVersion, 253)}`
     : "";
-  if (
-    name === null ||
-    reads.every(
-      (attribute) => attribute === "name" || attribute === "apiVersion",
-    )
-  )
+  const naming = ["objectName", "objectNamespace", "nameGenerated"];
+  if (name === null || !reads.some((attribute) => naming.includes(attribute)))
     return version && `: the object has ${version}`;
   const { namespace, nameGenerated } = object;
-  const naming = nameGenerated
+  const nameText = nameGenerated
     ? "a generated name"
     : object.name === ""
       ? "no name"
@@ -322,5 +360,5 @@ function identityHint(
     namespace === ""
       ? "no namespace"
       : `the namespace ${quoted(namespace, 253)}`;
-  return `: the object has ${version && `${version}, `}${naming} and ${namespaceText}`;
+  return `: the object has ${version && `${version}, `}${nameText} and ${namespaceText}`;
 }

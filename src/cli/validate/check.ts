@@ -31,6 +31,7 @@ import {
   inputWarnings,
   policyWarnings,
   pullWarnings,
+  unsafeKindWarnings,
   withheldWarnings,
 } from "./warning.js";
 
@@ -127,8 +128,14 @@ async function admit(
   try {
     const lintWarnings = await admission.policyWarnings(input);
     const unrestricted = await admission.unrestrictedExposures(input);
+    const unsafeKinds = await admission.unsafeKinds(
+      input,
+      xr ?? parts.unknownXr,
+      parts.logger,
+    );
     findings.warnings.push(
       ...policyWarnings(lintWarnings, unrestricted, input),
+      ...unsafeKindWarnings(unsafeKinds),
     );
     chosen = await chooseSource(input, xr, parts);
   } catch (thrown) {

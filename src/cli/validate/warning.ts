@@ -6,7 +6,7 @@ import {
   guestfnConfigWarning,
   type InputCeilings,
 } from "../../admission/index.js";
-import { quoted } from "../../common/errors.js";
+import { escaped, quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
 import type { ModuleSource } from "../../common/ports.js";
 import { objectOrEmpty } from "../files/fields.js";
@@ -42,6 +42,7 @@ export type WarningCode =
   | "policy-remark"
   | "tag-not-answered"
   | "unrestricted"
+  | "unsafe-kind"
   | "xr-mismatch"
   /** --signed-manifests=audit admits the step, but enforce would refuse it. */
   | "not-enforced";
@@ -130,6 +131,18 @@ export function policyWarnings(
     });
   }
   return warnings;
+}
+
+/** Warns if a tenant step permits kinds that are never safe. */
+export function unsafeKindWarnings(kinds: readonly string[]): Warning[] {
+  if (kinds.length === 0) return [];
+  return [
+    {
+      code: "unsafe-kind",
+      message: `the composite resource chooses the module (module.from), and the compositionPolicy permits ${escaped(kinds.join(", "), 1000)}: such kinds let a tenant reach Secrets in other namespaces, so permit only other kinds, by name`,
+      field: ["compositionPolicy"],
+    },
+  ];
 }
 
 /** Warns if the step does not declare the credential that its module is pulled with. */

@@ -7,7 +7,6 @@
  * (src/admission/policy/response-policy.ts).
  */
 import type { ResponsePolicy } from "../../admission/index.js";
-import { readComposite } from "../composite.js";
 import { piecesOf } from "../protobuf/wire.js";
 import type { ScannedRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
@@ -63,12 +62,7 @@ async function checkDesired(
     readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
   if (policy.evaluates("composeResource")) {
-    const observed = stateOf(request, "observed");
-    const identities = new IdentityResolver(
-      request,
-      readComposite(request),
-      observed.resources,
-    );
+    const identities = new IdentityResolver(request);
     const bodyIn = ({ composite, resources }: State, name: string | null) => {
       const resource = name === null ? composite : resources.get(name);
       return resource ? decodePart(bodyOf(resource), "a desired resource") : {};

@@ -4,10 +4,7 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 
-import {
-  profileRefusal,
-  type RestrictedProfile,
-} from "../../admission/index.js";
+import type { RestrictedProfile } from "../../admission/index.js";
 import {
   ConditionSchema,
   RequirementsSchema,
@@ -20,6 +17,7 @@ import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import {
   addPiece,
+  type Chunks,
   concatChunks,
   fieldChunks,
   maxPieces,
@@ -29,16 +27,16 @@ import {
 } from "../protobuf/wire.js";
 import { type ScannedRequest, scanRequest } from "../request.js";
 import { maxScannedFields, responseField } from "../response-fields.js";
-import { readContext, readState, stateOf, type State } from "../state/state.js";
+import { readContext, readState, stateOf } from "../state/state.js";
 import { chunksOf, type Part, sizeOf } from "../protobuf/same-struct.js";
 import { readTtlNanos } from "../response-ttl.js";
 import { asMalformedResponse, copyState, encodeMeta } from "../response.js";
+import { limitAddedData, type LimitedCall, limitResources } from "./limits.js";
 import {
   decodeReturned,
   planContext,
   planDesired,
   type PlannedPart,
-  type Versions,
 } from "./restore-state.js";
 import { truncateResults } from "./results.js";
 
@@ -59,7 +57,7 @@ type ResponseFields = Record<FieldName, Part>;
 /**
  * Rebuilds a module's response for Crossplane from only the fields that the runtime knows. Every
  * field is either copied from the request or newly encoded, so no unknown field from the module is
- * forwarded, at any depth. The limits are checked before anything is decoded.
+ * forwarded, at any depth.
  * @throws AdmissionError profile-refused; FunctionError response-malformed
  */
 export function rebuildResponse(
@@ -69,17 +67,27 @@ export function rebuildResponse(
   try {
     const fields = readFields(returned);
     const results = truncateResults(returned, fields.results.pieces);
-    const parts = [
-      ...(results.isFatal ? [] : planState(fields, call)),
-      ...planOtherFields(fields),
-    ];
-    limitAddedData(parts, call);
-    return concatChunks([
-      rebuildMeta(fields.meta, call.request),
-      results.fields,
+    const { module, profile, request } = call;
+    const original = stateOf(request, "desired");
+    const states: LimitedCall = {
+      observed: stateOf(request, "observed"),
+      original,
       // Crossplane ignores the desired state and context of a fatal response.
-      results.isFatal ? copyState(call.request) : [],
-      ...parts.map((part) => part.encode()),
+      returned: results.isFatal
+        ? original
+        : readState(fields.desired, maxScannedFields),
+      profile,
+      module,
+    };
+    limitResources(states);
+    const state = results.isFatal ? null : planState(fields, states, call);
+    const others = planOtherFields(fields);
+    limitAddedData([...Object.values(state ?? {}), others].flat(), states);
+    return concatChunks([
+      rebuildMeta(fields.meta, request),
+      results.fields,
+      state ? encodeState(state, fields) : copyState(request),
+      ...others.map((part) => part.encode()),
     ]);
   } catch (thrown) {
     throw asMalformedResponse(thrown, call.module);
@@ -134,36 +142,33 @@ function rebuildMeta(
   return [encodeMeta({ tag, ttlNanos })];
 }
 
+type PlannedState = Record<"desired" | "context", PlannedPart[]>;
+
 function planState(
   fields: ResponseFields,
+  { original, returned }: LimitedCall,
   call: RestrictedCall,
-): PlannedPart[] {
+): PlannedState {
   const { module, request } = call;
   const visible = scanRequest(call.visible);
-  const desired = {
-    original: stateOf(request, "desired"),
-    visible: stateOf(visible, "desired"),
-    returned: readState(fields.desired, maxScannedFields),
-  };
+  const desired = { original, visible: stateOf(visible, "desired"), returned };
   const context = {
     original: readContext({ bytes: request.bytes, pieces: request.context }),
     visible: readContext({ bytes: visible.bytes, pieces: visible.context }),
     returned: readContext(fields.context, maxScannedFields),
   };
-  limitResources(desired, call);
-  return (
-    [
-      ["desired", planDesired(desired, module)],
-      ["context", planContext(context, module)],
-    ] as const
-  ).map(([name, entries]) => ({
-    addedBytes: sumAddedBytes(entries),
-    encode() {
-      const content = entries.flatMap((entry) => entry.encode());
-      const isPresent = content.length > 0 || fields[name].pieces.length > 0;
-      return isPresent ? fieldChunks(responseField[name], content) : content;
-    },
-  }));
+  return {
+    desired: planDesired(desired, module),
+    context: planContext(context, module),
+  };
+}
+
+function encodeState(state: PlannedState, fields: ResponseFields): Chunks {
+  return (["desired", "context"] as const).flatMap((name) => {
+    const content = state[name].flatMap((entry) => entry.encode());
+    const isPresent = content.length > 0 || fields[name].pieces.length > 0;
+    return isPresent ? fieldChunks(responseField[name], content) : content;
+  });
 }
 
 /**
@@ -229,36 +234,4 @@ function decodeKnown<Schema extends DescMessage>(
       { cause },
     );
   }
-}
-
-function limitResources(
-  { original, returned }: Versions<State>,
-  { module, profile }: RestrictedCall,
-): void {
-  const { length } = [...returned.resources.keys()].filter(
-    (name) => !original.resources.has(name),
-  );
-  if (length <= profile.limits.resources) return;
-  throw profileRefusal(module, {
-    rule: "limits.resources",
-    what: `added ${length} composed resources`,
-    fix: `add at most ${profile.limits.resources}`,
-  });
-}
-
-function limitAddedData(
-  parts: readonly PlannedPart[],
-  { module, profile }: RestrictedCall,
-): void {
-  const addedBytes = sumAddedBytes(parts);
-  if (addedBytes <= profile.limits.addedBytes) return;
-  throw profileRefusal(module, {
-    rule: "limits.addedData",
-    what: `added ${addedBytes} bytes of data`,
-    fix: `add at most ${profile.limits.addedBytes} bytes`,
-  });
-}
-
-function sumAddedBytes(parts: readonly PlannedPart[]): number {
-  return parts.reduce((sum, { addedBytes }) => sum + addedBytes, 0);
 }

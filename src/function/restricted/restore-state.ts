@@ -47,6 +47,8 @@ export type Versions<T> = Readonly<
 export interface PlannedPart {
   /** The number of bytes that the module added to this section. */
   readonly addedBytes: number;
+  /** Set if the section is a composed resource that the module added or modified. */
+  readonly resourceName?: string;
   /** @throws AdmissionError profile-refused; FunctionError wire-malformed, input-unreadable */
   encode(): Chunks;
 }
@@ -98,6 +100,7 @@ export function planDesired(
     }
     parts.push({
       addedBytes: growthOf(present) + (kept ? 0 : Buffer.byteLength(name)),
+      resourceName: name,
       encode: () =>
         mapEntryChunks(
           stateField.resources,

@@ -29,22 +29,24 @@ import {
 import { HeaderReader, stringAt } from "../state/object-header.js";
 import { encodeResource, readResource } from "../state/resource.js";
 import { chunksOf, type Part } from "../protobuf/same-struct.js";
+import { IdentityResolver } from "../state/identity.js";
 import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
-type RequirePolicy = Pick<ResponsePolicy, "mayRequire">;
+type RequestPolicy = Pick<ResponsePolicy, "mayRequire" | "mayHaveAdded">;
 
 /** Called with the path of each request field in which data is hidden. */
 type OnHidden = (path: string) => void;
 
 /**
  * The request as a restricted module sees it: without connection details, Secrets, required resources
- * that the policies would not let it require, and fields that this version does not know.
+ * that the policies would not let it require, and fields that this version does not know. The bodies
+ * of the objects that the step added are not filtered, because the module wrote them.
  * @param request carries only the granted credentials
  * @throws FunctionError wire-malformed, input-unreadable; AdmissionError policy-unavailable
  */
 export async function restrictRequest(
   request: ScannedRequest,
-  policy: RequirePolicy | null,
+  policy: RequestPolicy | null,
   onHidden?: OnHidden,
 ): Promise<Uint8Array> {
   const { bytes } = request;
@@ -63,7 +65,11 @@ export async function restrictRequest(
       name === "meta"
         ? chunksOf(part)
         : name === "observed" || name === "desired"
-          ? filter.state(stateOf(request, name), name)
+          ? filter.state(
+              stateOf(request, name),
+              name,
+              name === "observed" ? ownershipTest(request, policy) : undefined,
+            )
           : filter.struct(part, [name]);
     fields.push(fieldChunks(requestField[name], visible));
   }
@@ -92,6 +98,21 @@ export async function restrictRequest(
   return concatChunks(fields);
 }
 
+/** Returns a function that reports whether the step added an observed resource. */
+function ownershipTest(
+  request: ScannedRequest,
+  policy: RequestPolicy | null,
+): (resourceName: string) => boolean {
+  let identities: IdentityResolver | undefined;
+  return (name) => {
+    if (stateOf(request, "desired").resources.has(name)) return false;
+    const object = (identities ??= new IdentityResolver(request)).observed(
+      name,
+    );
+    return object !== undefined && policy?.mayHaveAdded(name, object) === true;
+  };
+}
+
 const REQUIRED_FIELDS = new Map<number, string>([
   [requestField.extraResources, "extraResources"],
   [requestField.requiredResources, "requiredResources"],
@@ -108,13 +129,17 @@ class RequestFilter {
     this.#onHidden = onHidden;
   }
 
-  state({ composite, resources }: State, name: string): Chunks {
+  state(
+    { composite, resources }: State,
+    name: string,
+    isOwn?: (resourceName: string) => boolean,
+  ): Chunks {
     const fields: Uint8Array[] = [];
     if (composite.pieces.length > 0)
       fields.push(
         ...fieldChunks(
           stateField.composite,
-          this.#resource(composite, [name, "composite"], false) ?? [],
+          this.#resource(composite, [name, "composite"], "composite") ?? [],
         ),
       );
     for (const [key, resource] of resources) {
@@ -122,7 +147,11 @@ class RequestFilter {
         fields.push(entryBytesOf(resource));
         continue;
       }
-      const visible = this.#resource(resource, [name, "resources", key]);
+      const visible = this.#resource(
+        resource,
+        [name, "resources", key],
+        isOwn?.(key) ? "own" : "other",
+      );
       if (visible)
         fields.push(...mapEntryChunks(stateField.resources, key, visible));
     }
@@ -139,7 +168,7 @@ class RequestFilter {
   async required(
     { bytes, pieces }: Part,
     path: readonly PathSegment[],
-    policy: RequirePolicy | null,
+    policy: RequestPolicy | null,
   ): Promise<Chunks> {
     const fields: Uint8Array[] = [];
     for (const item of pieces.flatMap((piece) => [
@@ -159,19 +188,20 @@ class RequestFilter {
   }
 
   /**
-   * Returns the visible part of a resource, or null if it is a Secret.
-   * @param mayBeSecret false for the composite resource, whatever its kind
+   * Returns the visible part of a resource, or null if it is a Secret. The composite resource is
+   * never a Secret, whatever its kind.
    */
   #resource(
     resource: Part,
     path: readonly PathSegment[],
-    mayBeSecret = true,
+    role: "composite" | "own" | "other" = "other",
   ): Chunks | null {
     const { body, connectionDetails, ready } = readResource(resource);
     if (connectionDetails.length > 0)
       this.#hide([...path, "connectionDetails"]);
-    if (!mayHaveSecrets(body)) return encodeResource(chunksOf(body), ready);
-    if (!mayBeSecret || !isSecretKind(stringAt(resource, "kind")))
+    if (role === "own" || !mayHaveSecrets(body))
+      return encodeResource(chunksOf(body), ready);
+    if (role === "composite" || !isSecretKind(stringAt(resource, "kind")))
       return encodeResource(this.struct(body, path), ready);
     this.#hide(path);
     return null;

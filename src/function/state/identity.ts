@@ -1,9 +1,12 @@
 import {
+  ADOPTED_BY,
   type CompositeResource,
+  hasHashSuffix,
   type ObjectIdentity,
   resourceKindOf,
   textOf,
 } from "../../admission/index.js";
+import { readComposite } from "../composite.js";
 import {
   COMPOSITE_LABEL,
   generatedName,
@@ -12,6 +15,7 @@ import {
 import { advertisesCapabilities, type ScannedRequest } from "../request.js";
 import { HeaderReader, type ObjectHeader, stringAt } from "./object-header.js";
 import type { Part } from "../protobuf/same-struct.js";
+import { stateOf } from "./state.js";
 
 /**
  * Resolves composed resources to the objects that Crossplane applies, as its `FunctionComposer` and
@@ -29,14 +33,11 @@ export class IdentityResolver {
   /** The composite resource itself. */
   readonly composite: ObjectIdentity;
 
-  constructor(
-    request: ScannedRequest,
-    xr: CompositeResource,
-    observed: ReadonlyMap<string, Part>,
-  ) {
+  constructor(request: ScannedRequest) {
+    const xr = readComposite(request);
     this.#request = request;
     this.#xr = xr;
-    this.#observed = observed;
+    this.#observed = stateOf(request, "observed").resources;
     const name = this.#xrMetadata("name");
     this.#uid = this.#xrMetadata("uid");
     this.#defaultPrefix = `${this.#xrMetadata("labels", COMPOSITE_LABEL) || name}-`;
@@ -108,9 +109,9 @@ export class IdentityResolver {
   }
 
   /**
-   * Whether Crossplane generated the object's name. Only the hash in the name can be trusted,
-   * because a module can write `generateName`, labels and annotations to an object that it took
-   * over.
+   * Whether Crossplane generated the object's name. This relies on the hash in the name, because a
+   * module without the restricted profile can write `generateName`, labels and annotations to an
+   * object that it took over.
    */
   #wasGenerated(
     resourceName: string,
@@ -120,6 +121,9 @@ export class IdentityResolver {
     const prefix = generateName || this.#defaultPrefix;
     if (name === generatedName(prefix, this.#uid, resourceName))
       return this.#uid !== "";
+    // After a restore, the hash is that of the XR's previous UID.
+    const adopter = stringAt(part, "metadata", "annotations", ADOPTED_BY);
+    if (adopter !== "" && adopter === this.#uid) return hasHashSuffix(name);
     // Crossplane 1's random names cannot be verified, so accept them only from a caller that may be
     // Crossplane 1.
     if (!isRandomName(name, this.#defaultPrefix)) return false;

@@ -19,3 +19,9 @@ export function isJsonObject(value: unknown): value is JsonObject {
 export function member(object: JsonObject, name: string): JsonValue {
   return Object.hasOwn(object, name) ? (object[name] ?? null) : null;
 }
+
+/** The object in a field; `{}` if the field is missing or has another type. */
+export function objectAt(object: JsonObject, name: string): JsonObject {
+  const value = member(object, name);
+  return isJsonObject(value) ? value : {};
+}

@@ -30,7 +30,7 @@ export interface VaryingContext {
   /** The labels that the policy reads in `requireResource`. */
   readonly labels: string;
   /**
-   * Whether the `composeResource` context declares the identity attributes. Omitting them keeps a
+   * Whether the `composeResource` context declares the object attributes. Omitting them keeps a
    * rule valid if it compares the whole context with a record literal.
    */
   readonly hasIdentity: boolean;

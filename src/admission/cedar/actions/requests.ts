@@ -64,14 +64,22 @@ export interface ComposeResourceRequest {
    * attribute.
    */
   readonly apiVersion?: string | undefined;
+  /**
+   * The keys that the module set, changed or removed, sorted. Absent when no rule reads the
+   * attribute.
+   */
+  readonly labelKeys?: readonly string[] | undefined;
+  readonly annotationKeys?: readonly string[] | undefined;
 }
 
-/** The context attributes of `composeResource` that identify the object in the cluster. */
+/** The context attributes of `composeResource` that describe the object in the cluster. */
 export const identityAttributes = [
   "objectName",
   "objectNamespace",
   "nameGenerated",
   "apiVersion",
+  "labelKeys",
+  "annotationKeys",
 ] as const satisfies readonly (keyof ComposeResourceRequest)[];
 
 /** Whether a module may require the objects that a selector matches, or a kind's schema. */

@@ -11,7 +11,7 @@ export const responseActionTable = {
     context: ({ hasIdentity }) =>
       "change: String, name: String, target: String" +
       (hasIdentity
-        ? ", objectName?: String, objectNamespace?: String, nameGenerated: Bool, apiVersion: String"
+        ? ", objectName?: String, objectNamespace?: String, nameGenerated: Bool, apiVersion: String, labelKeys: Set<String>, annotationKeys: Set<String>"
         : ""),
     layers: ["composition", "operator"],
     toCedar(request) {
@@ -19,7 +19,8 @@ export const responseActionTable = {
       const context: CedarContext = { change, name, target };
       for (const attribute of identityAttributes) {
         const value = request[attribute];
-        if (value !== undefined) context[attribute] = value;
+        if (value === undefined) continue;
+        context[attribute] = typeof value === "object" ? [...value] : value;
       }
       return withContext(kindEntity(kind), context);
     },
@@ -32,6 +33,8 @@ export const responseActionTable = {
       objectNamespace: request.objectNamespace,
       nameGenerated: request.nameGenerated,
       apiVersion: request.apiVersion,
+      labelKeys: request.labelKeys,
+      annotationKeys: request.annotationKeys,
     }),
     sampleRequests: [
       {
@@ -44,6 +47,8 @@ export const responseActionTable = {
         objectNamespace: "team",
         nameGenerated: false,
         apiVersion: "apps/v1",
+        labelKeys: ["team"],
+        annotationKeys: [],
       },
     ],
     describe: ({ kind, name, change, target }) =>

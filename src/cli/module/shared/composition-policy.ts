@@ -11,6 +11,12 @@ const ANY_CREDENTIAL_RULE = `permit (principal, action == Action::"spendCredenti
 unless { context has repository };
 `;
 
+/** The cookbook's label and annotation keys. Other controllers act on many others. */
+const HOOK_KEYS = `
+       && ["app.kubernetes.io/name", "app.kubernetes.io/component",
+           "app.kubernetes.io/managed-by"].containsAll(context.labelKeys)
+       && ["description"].containsAll(context.annotationKeys)`;
+
 const EMPTY_MANIFEST: Manifest = {
   requires: { privateTmp: false, egress: [], env: [], credentials: [] },
   declares: { composes: [], resources: [] },
@@ -60,7 +66,7 @@ export function hookPolicyFor(
       const rule = kindRule(
         "composeResource",
         kind,
-        `${changeCondition(changes)} && context.apiVersion == "${apiVersion}"`,
+        `${changeCondition(changes)} && context.apiVersion == "${apiVersion}"${HOOK_KEYS}`,
       );
       // A manifest declares no API version, so v1 is a guess outside the core group.
       return group === "core"

@@ -1,0 +1,50 @@
+/** The label and annotation keys that a change touches, for `composeResource` rules. */
+import { quoted } from "../../common/errors.js";
+import { objectAt } from "../../util/formats/json.js";
+import type { DesiredChange } from "./desired-change.js";
+import { changedKeys, type ResourceBodies } from "./fixed-rules.js";
+
+export interface MetadataKeys {
+  readonly labelKeys: readonly string[];
+  readonly annotationKeys: readonly string[];
+}
+
+/** Limits the size of one authorization request, which the module controls. */
+export const MAX_KEY_CHARS = 16 * 1024;
+const MAX_LISTED_KEYS = 10;
+
+/** Returns the keys that the module set, changed or removed. Removing a resource has none. */
+export function metadataKeysOf(
+  { change, name, through }: DesiredChange,
+  bodiesOf: (name: string | null) => ResourceBodies,
+): MetadataKeys {
+  if (change === "remove") return { labelKeys: [], annotationKeys: [] };
+  const { before, after } = bodiesOf(through ?? name);
+  // An object that is new to this composition resource name gets every key of the response.
+  const isNew = change === "add" || through !== undefined;
+  const old = isNew ? {} : objectAt(before, "metadata");
+  const now = objectAt(after, "metadata");
+  const keysIn = (field: string) =>
+    changedKeys(objectAt(old, field), objectAt(now, field));
+  return { labelKeys: keysIn("labels"), annotationKeys: keysIn("annotations") };
+}
+
+export function hasTooManyKeys(keys: MetadataKeys): boolean {
+  const all = [...keys.labelKeys, ...keys.annotationKeys];
+  return all.join().length > MAX_KEY_CHARS;
+}
+
+/** Lists the keys for a refusal; "" when there are none. */
+export function keysHint({
+  labelKeys = [],
+  annotationKeys = [],
+}: Partial<Record<keyof MetadataKeys, readonly string[] | undefined>>): string {
+  const lists = Object.entries({ labelKeys, annotationKeys })
+    .filter(([, keys]) => keys.length > 0)
+    .map(([attribute, keys]) => {
+      const listed = keys.slice(0, MAX_LISTED_KEYS);
+      const more = keys.length > listed.length ? ", …" : "";
+      return `; its ${attribute} are ${listed.map((key) => quoted(key, 317)).join(", ")}${more}`;
+    });
+  return lists.join("");
+}
