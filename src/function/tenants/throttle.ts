@@ -19,6 +19,7 @@ import {
 } from "../../common/request-scope.js";
 import { EngineError } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
+import { RefusalDelay } from "./refusal-delay.js";
 import { TimeoutBreaker } from "./timeout-breaker.js";
 
 /**
@@ -36,11 +37,6 @@ const COOLDOWN_MS = 10_000;
  * Grace period in which a throttled tenant's call can still get a cached module or a free run slot.
  */
 const GRACE_MS = 100;
-/**
- * The delay of a refusal that changes the XR's status. Each change triggers a reconcile on the next
- * replica, and Crossplane's circuit breaker opens if they average more than one in 2 s.
- */
-const REFUSAL_DELAY_MS = 5_000;
 const CHECK_INTERVAL_MS = 50;
 const MAX_TENANTS = 10_000;
 
@@ -74,10 +70,7 @@ export interface TenantCall {
    * throttled.
    */
   throttled(): FunctionError | null;
-  /**
-   * Waits before a refusal is returned, at most until the call's deadline. Without this, an XR that
-   * another replica still serves would flip its `Synced` condition as fast as Crossplane reconciles.
-   */
+  /** Waits for the tenant's {@link RefusalDelay}, at most until the call's deadline. */
   delayRefusal(): Promise<void>;
   /** @param thrown the call's error, if it failed */
   end(thrown?: unknown): void;
@@ -109,7 +102,7 @@ class TenantState {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, "tenantThrottled">;
   readonly breaker = new TimeoutBreaker();
-  delayedRefusals = 0;
+  readonly refusals = new RefusalDelay();
   /** The tenant's calls in order of arrival. */
   readonly #calls = new Set<Call>();
   #slowLoadAtMs = -Infinity;
@@ -259,16 +252,9 @@ class Call implements TenantCall {
     return this.#error;
   }
 
-  async delayRefusal(): Promise<void> {
-    const tenant = this.#tenant;
-    // A delayed refusal also holds a worker, so the delay shrinks as their number grows. Many XRs
-    // settle without it: their calls mix, and two responses in a row from one replica end the flips.
-    const share = Math.min(1, MAX_WAITING / ++tenant.delayedRefusals);
-    const delay = new Promise<void>((resolve) => {
-      setTimeout(resolve, REFUSAL_DELAY_MS * share).unref();
-    });
-    await awaitInScope(delay, this.#caller, tenant.clock, () => undefined);
-    tenant.delayedRefusals -= 1;
+  delayRefusal(): Promise<void> {
+    const { clock, refusals } = this.#tenant;
+    return awaitInScope(refusals.wait(), this.#caller, clock, () => undefined);
   }
 
   end(thrown?: unknown): void {

@@ -213,13 +213,13 @@ describe("tenant throttle: delayed refusals", () => {
     return counts;
   }
 
-  it("delays a few refusals by 5 s, every time", async () => {
-    expect(await delayedAfter(enter(4), 4_900, 100)).toEqual([4, 0]);
-    expect(await delayedAfter(enter(4), 4_900, 100)).toEqual([4, 0]);
+  it("delays a few refusals by 8 s, every time", async () => {
+    expect(await delayedAfter(enter(4), 7_900, 100)).toEqual([4, 0]);
+    expect(await delayedAfter(enter(4), 7_900, 100)).toEqual([4, 0]);
   });
 
-  it("delays most of 100 refusals by less than a second", async () => {
-    expect(await delayedAfter(enter(100), 1_000, 4_000)).toEqual([19, 0]);
+  it("releases refusals in batches of ten, so that they hold few workers", async () => {
+    expect(await delayedAfter(enter(109), 0, 8_000)).toEqual([9, 0]);
   });
 
   it("ends the delay at the call's deadline", async () => {
@@ -274,7 +274,7 @@ describe("tenant throttle: a replica that is still loading a module", () => {
     const refusals = [];
 
     void call().then((message) => refusals.push(message));
-    await vi.advanceTimersByTimeAsync(5_000);
+    await vi.advanceTimersByTimeAsync(8_000);
     expect(refusals).toEqual([]);
     await vi.advanceTimersByTimeAsync(200);
     expect(refusals).toEqual([expect.stringContaining("(slow-load)")]);
