@@ -132,7 +132,10 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
           ? tenantNamespaceOf(xr)
           : null;
       demand = new RequestDemand(tenant);
-      if (tenant !== null) tenantCall = throttle?.enter(tenant, caller);
+      if (tenant !== null)
+        tenantCall = throttle?.enter(tenant, caller, (message) =>
+          reportsFailure(xr, message),
+        );
       const scope = withLogFields(
         tenantCall?.scope ?? caller,
         logFields,
@@ -165,12 +168,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
           trace.end({ ...fatal, reason: fatal.message }),
           logFields(),
         );
-      if (
-        call &&
-        tenantCall?.throttled() &&
-        !reportsFailure(call.xr, fatal.message)
-      )
-        await tenantCall.delayRefusal();
+      await tenantCall?.delayRefusal();
       if (caller.cancelled) return { kind: "cancelled" };
       if (request === undefined || fatal.code === "wire-malformed") {
         return { kind: "malformed", message: fatal.message };

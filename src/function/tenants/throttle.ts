@@ -27,6 +27,11 @@ import { TimeoutBreaker } from "./timeout-breaker.js";
  * runs.
  */
 const MAX_WAITING = 4;
+/**
+ * The number of further calls that may be queued, for XRs that are not refused yet. An XR settles
+ * only after two successes in a row, so its second call must not compete with retries.
+ */
+const MAX_PREFERRED = 8;
 const SLOW_WAIT_MS = 5_000;
 /** A shorter queue time is throttled only when it persists, so that a burst of fast runs passes. */
 const BACKLOG_WAIT_MS = 1_000;
@@ -37,6 +42,9 @@ const COOLDOWN_MS = 10_000;
  * Grace period in which a throttled tenant's call can still get a cached module or a free run slot.
  */
 const GRACE_MS = 100;
+/** In a rollout, one replica refuses every call, so many more XRs flip than with slow runs. */
+const LOAD_BATCH_SIZE = 30;
+const RUN_BATCH_SIZE = 8;
 const CHECK_INTERVAL_MS = 50;
 const MAX_TENANTS = 10_000;
 
@@ -48,7 +56,7 @@ type Reason = Exclude<ThrottleReason, "cache-full" | "queue-full">;
  */
 const EXPLANATIONS: Record<Reason, string> = {
   "slow-load": `a module has been loading for more than ${SLOW_WAIT_MS / 1000} s, and ${MAX_WAITING} of its calls are already waiting; the load continues, and Crossplane will retry`,
-  "slow-run": `its calls are queued for too long, and ${MAX_WAITING} of them are already running or waiting; Crossplane will retry`,
+  "slow-run": `its calls are queued for too long, and at least ${MAX_WAITING} of them are already running or waiting; Crossplane will retry`,
   timeouts:
     "its runs keep timing out; deploy a module that finishes within limits.timeout, and Crossplane will retry",
 };
@@ -70,14 +78,22 @@ export interface TenantCall {
    * throttled.
    */
   throttled(): FunctionError | null;
-  /** Waits for the tenant's {@link RefusalDelay}, at most until the call's deadline. */
+  /**
+   * If the call was throttled and its refusal changes the XR's status, waits for the tenant's
+   * {@link RefusalDelay}, at most until the call's deadline.
+   */
   delayRefusal(): Promise<void>;
   /** @param thrown the call's error, if it failed */
   end(thrown?: unknown): void;
 }
 
 export interface TenantThrottle {
-  enter(tenant: string, caller: RequestScope): TenantCall;
+  /** @param isReported whether the XR's status already has this error message */
+  enter(
+    tenant: string,
+    caller: RequestScope,
+    isReported: (message: string) => boolean,
+  ): TenantCall;
 }
 
 export function createTenantThrottle(
@@ -86,13 +102,13 @@ export function createTenantThrottle(
 ): TenantThrottle {
   const tenants = new LRUCache<string, TenantState>({ max: MAX_TENANTS });
   return {
-    enter(name, caller) {
+    enter(name, caller, isReported) {
       let tenant = tenants.get(name);
       if (tenant === undefined) {
         tenant = new TenantState(name, clock, metrics);
         tenants.set(name, tenant);
       }
-      return new Call(tenant, caller);
+      return new Call(tenant, caller, isReported);
     },
   };
 }
@@ -185,9 +201,15 @@ class TenantState {
     const isThrottled =
       nowMs - this.#slowRunAtMs < COOLDOWN_MS ||
       nowMs - this.#backlogSinceMs >= BACKLOG_DURATION_MS;
+    if (!isThrottled) return;
+    const preferred = queued
+      .filter(
+        (call) => nowMs - call.sinceMs < SLOW_WAIT_MS && call.isPreferred(),
+      )
+      .slice(0, MAX_PREFERRED);
+    const others = queued.filter((call) => !preferred.includes(call));
     // Refusals keep the queue short, so they extend the throttling in place of long queue times.
-    const keep = MAX_WAITING - inPhase("run").length;
-    if (isThrottled && shed(queued, keep, "slow-run") > 0)
+    if (shed(others, MAX_WAITING - inPhase("run").length, "slow-run") > 0)
       this.#slowRunAtMs = nowMs;
   }
 }
@@ -200,11 +222,18 @@ class Call implements TenantCall {
   digest: Digest | null = null;
   readonly #tenant: TenantState;
   readonly #caller: RequestScope;
+  readonly #isReported: (message: string) => boolean;
   readonly #stopListening: () => void;
   #error: FunctionError | null = null;
   #isProbe = false;
+  #isPreferred: boolean | undefined;
 
-  constructor(tenant: TenantState, caller: RequestScope) {
+  constructor(
+    tenant: TenantState,
+    caller: RequestScope,
+    isReported: (message: string) => boolean,
+  ) {
+    this.#isReported = isReported;
     this.#tenant = tenant;
     this.#caller = caller;
     this.sinceMs = tenant.clock.monotonicMs();
@@ -234,16 +263,11 @@ class Call implements TenantCall {
   }
 
   throttle(reason: Reason): void {
-    const { metrics, name } = this.#tenant;
-    const tenant =
-      name === ""
-        ? "the tenant of XRs without a namespace"
-        : `tenant ${quoted(name, 63)}`;
     this.#error = new FunctionError(
       "tenant-throttled",
-      `${tenant} is throttled (${reason}): ${EXPLANATIONS[reason]}`,
+      this.#messageFor(reason),
     );
-    metrics.tenantThrottled(reason);
+    this.#tenant.metrics.tenantThrottled(reason);
     this.#tenant.delete(this);
     this.scope.cancel();
   }
@@ -252,9 +276,22 @@ class Call implements TenantCall {
     return this.#error;
   }
 
-  delayRefusal(): Promise<void> {
+  isPreferred(): boolean {
+    return (this.#isPreferred ??= !this.#isReported(
+      this.#messageFor("slow-run"),
+    ));
+  }
+
+  async delayRefusal(): Promise<void> {
+    if (this.#error === null || this.#isReported(this.#error.message)) return;
     const { clock, refusals } = this.#tenant;
-    return awaitInScope(refusals.wait(), this.#caller, clock, () => undefined);
+    const size = this.phase === "load" ? LOAD_BATCH_SIZE : RUN_BATCH_SIZE;
+    await awaitInScope(
+      refusals.wait(size),
+      this.#caller,
+      clock,
+      () => undefined,
+    );
   }
 
   end(thrown?: unknown): void {
@@ -271,6 +308,15 @@ class Call implements TenantCall {
     if (this.digest === null) return;
     if (outcome === "timeout") tenant.timedOut(this.digest, nowMs);
     if (outcome === "in-time") tenant.breaker.endedInTime(this.digest);
+  }
+
+  #messageFor(reason: Reason): string {
+    const { name } = this.#tenant;
+    const tenant =
+      name === ""
+        ? "the tenant of XRs without a namespace"
+        : `tenant ${quoted(name, 63)}`;
+    return `${tenant} is throttled (${reason}): ${EXPLANATIONS[reason]}`;
   }
 
   #enter(phase: Call["phase"]): number {

@@ -31,8 +31,11 @@ afterEach(() => {
   vi.useRealTimers();
 });
 
-const enter = (count, tenant = "a") =>
-  Array.from({ length: count }, () => throttle.enter(tenant, scope()));
+/** By default, the calls are retries: their XRs already report the refusal. */
+const enter = (count, tenant = "a", isReported = true) =>
+  Array.from({ length: count }, () =>
+    throttle.enter(tenant, scope(), () => isReported),
+  );
 const waiting = (calls) => calls.filter((call) => !call.scope.cancelled).length;
 
 function queue(count) {
@@ -189,6 +192,20 @@ describe("tenant throttle: slow runs", () => {
     },
   );
 
+  it("lets eight more calls wait for 5 s if their XRs are not refused yet", () => {
+    queue(20);
+    vi.advanceTimersByTime(5_000);
+
+    const retries = queue(10);
+    const others = enter(10, "a", false);
+    for (const call of others) call.enqueue(digestOf(1));
+    vi.advanceTimersByTime(4_900);
+
+    expect([waiting(retries), waiting(others)]).toEqual([0, 8]);
+    vi.advanceTimersByTime(100);
+    expect(waiting(others)).toBe(0);
+  });
+
   it("stops throttling 10 s after the last refusal", () => {
     saturate({ workers: 50, runMs: 800, total: 100 });
     vi.advanceTimersByTime(10_000);
@@ -201,9 +218,19 @@ describe("tenant throttle: slow runs", () => {
 });
 
 describe("tenant throttle: delayed refusals", () => {
-  /** Returns the number of refusals that are still delayed after each interval. */
-  async function delayedAfter(calls, ...intervalsMs) {
-    let delayed = calls.length;
+  /** Has calls refused for a slow load, and returns how many are still delayed after each interval. */
+  async function delayedAfter(
+    { count, deadlineMs = Infinity },
+    ...intervalsMs
+  ) {
+    enter(4);
+    await vi.advanceTimersByTimeAsync(5_000);
+    const deadlineAtMs = clock.monotonicMs() + deadlineMs;
+    const calls = Array.from({ length: count }, () =>
+      throttle.enter("a", createRequestScope({ deadlineAtMs }), () => false),
+    );
+    await vi.advanceTimersByTimeAsync(100);
+    let delayed = count;
     for (const call of calls) void call.delayRefusal().then(() => delayed--);
     const counts = [];
     for (const intervalMs of intervalsMs) {
@@ -214,20 +241,16 @@ describe("tenant throttle: delayed refusals", () => {
   }
 
   it("delays a few refusals by 8 s, every time", async () => {
-    expect(await delayedAfter(enter(4), 7_900, 100)).toEqual([4, 0]);
-    expect(await delayedAfter(enter(4), 7_900, 100)).toEqual([4, 0]);
+    expect(await delayedAfter({ count: 4 }, 7_900, 100)).toEqual([4, 0]);
+    expect(await delayedAfter({ count: 4 }, 7_900, 100)).toEqual([4, 0]);
   });
 
-  it("releases refusals in batches of ten, so that they hold few workers", async () => {
-    expect(await delayedAfter(enter(109), 0, 8_000)).toEqual([9, 0]);
+  it("releases each full batch immediately, so that refusals hold fewer than 30 workers", async () => {
+    expect(await delayedAfter({ count: 119 }, 0, 8_000)).toEqual([29, 0]);
   });
 
   it("ends the delay at the call's deadline", async () => {
-    const caller = createRequestScope({
-      deadlineAtMs: clock.monotonicMs() + 500,
-    });
-
-    expect(await delayedAfter([throttle.enter("a", caller)], 400, 100)).toEqual(
+    expect(await delayedAfter({ count: 1, deadlineMs: 600 }, 400, 100)).toEqual(
       [1, 0],
     );
   });
