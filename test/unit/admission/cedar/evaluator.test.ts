@@ -33,6 +33,8 @@ describe("admission/cedar/evaluator", () => {
         scopedActions: ["pullModule", "dialAddress"],
         responseRules: {
           denyLists: {},
+          groups: [],
+          composed: [],
           reads: [],
           kinds: new Map(),
           restricted: [],

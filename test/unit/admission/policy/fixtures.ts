@@ -43,6 +43,8 @@ export function compiledPolicy(
     scopedActions: new Set(scoped),
     responseRules: {
       denyLists: {},
+      groups: [],
+      composed: [],
       reads: [],
       kinds: new Map(),
       restricted: [],

@@ -64,6 +64,8 @@ describe("admission/cedar/worker/policy-engine", () => {
         scopedActions: new Set(["pullModule", "dialAddress"]),
         responseRules: {
           denyLists: {},
+          groups: [],
+          composed: [],
           reads: [],
           kinds: new Map(),
           restricted: [],
@@ -1379,6 +1381,8 @@ const COMPILED: JobReply = {
     dialAddress: { permit: [], forbid: [] },
     responseRules: {
       denyLists: {},
+      groups: [],
+      composed: [],
       reads: [],
       kinds: new Map(),
       restricted: [],
