@@ -9,7 +9,7 @@ import {
   type PathSegment,
 } from "../admission/index.js";
 import { piecesOf, type WireRange } from "./protobuf/wire.js";
-import type { ScannedRequest } from "./request.js";
+import { logXrOf, type ScannedRequest } from "./request.js";
 import {
   decodeStruct,
   decodeValue,
@@ -150,4 +150,15 @@ function checkFieldSize(pieces: readonly WireRange[], subject: string): void {
 function subjectOf(path: readonly PathSegment[]): string {
   if (path.length === 0) return "the composite resource";
   return `${formatFieldPath(path)} from the composite resource`;
+}
+
+/** The XR's name for the log. Undefined if there is no XR or it is unreadable. */
+export function describeXr(xr: CompositeResource): string | undefined {
+  try {
+    const name = textOf(xr.field(["metadata", "name"]));
+    return logXrOf(xr.kind, xr.namespace, name);
+  } catch {
+    // Safe to ignore: if the step needs these fields, the same error fails the request there.
+    return undefined;
+  }
 }

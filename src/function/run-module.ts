@@ -1,0 +1,440 @@
+import {
+  AdmissionError,
+  checkRuntimeAndConfig,
+  isTenantStep,
+  type Admission,
+  type CompositeResource,
+  type Grants,
+  type ModuleManifest,
+  type ResponsePolicy,
+} from "../admission/index.js";
+import type { Egress } from "../egress/index.js";
+import {
+  egressDetail,
+  egressNote,
+  type Engine,
+  type RunRequest,
+} from "../engine/index.js";
+import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
+import type {
+  Digest,
+  Logger,
+  RequestFailure,
+  RequestScope,
+  RunEgress,
+} from "../common/ports.js";
+import { isFixableByClaimAuthor } from "./claim-warning.js";
+import { describeXr } from "./composite.js";
+import { findConfig, type StepConfig } from "./config.js";
+import { readCredentials, withholdCredentials } from "./credentials.js";
+import { FunctionError } from "./error.js";
+import type { RequestTrace } from "./explain/explanation.js";
+import { withModuleName } from "./fatal.js";
+import type { AdmittedStep } from "./input-cache.js";
+import {
+  type ChosenModule,
+  type PreparedModule,
+  prepareModule,
+} from "./prepare-module.js";
+import type { RecordedOutcome } from "./recording/format.js";
+import type { Recorder } from "./recording/recorder.js";
+import { scanRequest, type ScannedRequest } from "./request.js";
+import type { ResponseCache } from "./response-cache/response-cache.js";
+import { enforceResponsePolicy } from "./response-policy/index.js";
+import {
+  findFatalResult,
+  finishResponse,
+  withLeadingWarning,
+} from "./response.js";
+import { rebuildResponse, restrictRequest } from "./restricted/index.js";
+import {
+  containsSecrets,
+  redactQuotedSecrets,
+} from "./secrets/request-secrets.js";
+import type { StepWarnings } from "./step-warnings.js";
+import type { TenantCall } from "./tenants/throttle.js";
+
+export interface RunModuleOptions {
+  readonly admission: Admission;
+  readonly loader: Pick<Loader, "resolve">;
+  readonly engine: Pick<Engine, "load" | "run">;
+  readonly egress: Pick<Egress, "open">;
+  /** Null = requests are not recorded, which is the default. */
+  readonly recorder: Recorder | null;
+  /** By default every call runs its module. */
+  readonly responseCache?: ResponseCache | null;
+  /** TTL of the runtime's own responses. Transient failures get 0 instead. */
+  readonly ttlNanos: bigint;
+  /** Minimum non-zero TTL of a module that `module.from` chose. Default: no minimum. */
+  readonly minModuleTtlNanos?: bigint;
+}
+
+/** One request of an admitted step. */
+export interface StepCall {
+  readonly step: AdmittedStep;
+  readonly request: ScannedRequest;
+  readonly xr: CompositeResource;
+  readonly scope: RequestScope;
+  readonly logger: Logger;
+  /** Set only if the request is being explained. */
+  readonly trace: RequestTrace | undefined;
+  readonly warnings: StepWarnings;
+  /** Undefined unless the call belongs to a tenant. */
+  readonly tenantCall: TenantCall | undefined;
+}
+
+/** A step's response, and its outcome for metrics. */
+export interface StepOutcome {
+  readonly outcome: "ok" | "fatal" | "skipped";
+  /** The message of the module's fatal result. */
+  readonly reason: string | null;
+  readonly bytes: Uint8Array;
+}
+
+/** A call whose module is resolved. The steps of {@link runModule} share it. */
+interface ModuleCall {
+  readonly call: StepCall;
+  readonly chosen: ChosenModule;
+  readonly found: ResolvedModule;
+  readonly config: StepConfig;
+  /** The call's logger, with the module's digest. */
+  readonly logger: Logger;
+  readonly options: RunModuleOptions;
+}
+
+/** A run that ended with a response. */
+interface FinishedRun {
+  readonly response: Uint8Array;
+  readonly egressFailures: readonly RequestFailure[];
+  /** Whether the module received any secret. */
+  readonly hasSecrets: () => boolean;
+}
+
+/**
+ * Resolves, prepares and runs the chosen module, and checks its response.
+ * @throws AdmissionError, LoaderError, EngineError, FunctionError
+ */
+export async function runModule(
+  chosen: ChosenModule,
+  call: StepCall,
+  options: RunModuleOptions,
+): Promise<StepOutcome> {
+  const moduleCall = await resolve(chosen, call, options);
+  const { found } = moduleCall;
+  let outcome: RecordedOutcome = "failed";
+  try {
+    const prepared = await prepare(moduleCall);
+    try {
+      const run = await execute(moduleCall, prepared);
+      let bytes = addTtlAndWarnings(moduleCall, prepared, run.response);
+      const reason = findFatalResult(run.response);
+      outcome = reason === null ? "ok" : "fatal";
+      await checkResponse(moduleCall, run.response, reason !== null);
+      found.warning?.markReported();
+      if (reason !== null)
+        bytes = reportFatalResult(moduleCall, run, reason, bytes);
+      return { outcome, reason, bytes };
+    } catch (thrown) {
+      redactRefusal(moduleCall, prepared, thrown);
+      throw thrown;
+    } finally {
+      prepared.lease.release();
+    }
+  } catch (thrown) {
+    throw withModuleName(thrown, found.module.description);
+  } finally {
+    record(moduleCall, outcome);
+  }
+}
+
+/** Resolves the module's reference to a digest. */
+async function resolve(
+  chosen: ChosenModule,
+  call: StepCall,
+  options: RunModuleOptions,
+): Promise<ModuleCall> {
+  const config = findConfig(call.request, call.step.input);
+  call.trace?.begin("resolve");
+  const found = await options.loader.resolve(
+    chosen.source,
+    pullContext(chosen, call),
+    call.scope,
+  );
+  call.trace?.setModule(found);
+  const logger = call.logger.child({ digest: found.module.digest });
+  return { call, chosen, found, config, logger, options };
+}
+
+/** Authorizes what the module's manifest requests, and loads its code. */
+function prepare({
+  call,
+  chosen,
+  found,
+  config,
+  options,
+}: ModuleCall): Promise<PreparedModule> {
+  const { step, request, xr, scope, logger, trace, warnings } = call;
+  const { description } = found.module;
+  return prepareModule(
+    found,
+    {
+      chosen,
+      xr,
+      request,
+      scope,
+      logger,
+      onManifest: (manifest) => trace?.setManifest(manifest),
+      checkCompatibility: (manifest) =>
+        checkCompatibility(manifest, description, step, config),
+      onGranted: (granted) =>
+        warnings.warnIfCredentialsWithheld(
+          call,
+          chosen.source,
+          granted,
+          description,
+        ),
+      onLoad: () => trace?.begin("load"),
+    },
+    options,
+  );
+}
+
+/**
+ * Runs the module. The restricted profile hides data before the run, and restores it in the
+ * response.
+ */
+async function execute(
+  moduleCall: ModuleCall,
+  prepared: PreparedModule,
+): Promise<FinishedRun> {
+  const { request, step, trace } = moduleCall.call;
+  const { profile } = step.input;
+  trace?.begin("run");
+  const forwarded = forwardedRequest(moduleCall, prepared);
+  if (!profile) return await runInSandbox(moduleCall, prepared, forwarded);
+
+  const visible = await restrictRequest(
+    forwarded === request.bytes ? request : scanRequest(forwarded),
+    openResponsePolicy(moduleCall),
+    trace && ((path) => trace.addHidden(path)),
+  );
+  const run = await runInSandbox(moduleCall, prepared, visible);
+  const response = rebuildResponse(run.response, {
+    request,
+    visible,
+    profile,
+    module: moduleCall.found.module.description,
+  });
+  return { ...run, response };
+}
+
+/** The request with the step's config, and only the credentials that the module was granted. */
+function forwardedRequest(
+  { call, config }: ModuleCall,
+  { grants }: PreparedModule,
+): Uint8Array {
+  return config.injectInto(withholdCredentials(call.request, grants.carried));
+}
+
+/** Runs a new instance, unless the step uses the response cache and it has the response. */
+async function runInSandbox(
+  { call, chosen, found, logger, options }: ModuleCall,
+  { env, grants, lease }: PreparedModule,
+  bytes: Uint8Array,
+): Promise<FinishedRun> {
+  const { engine, responseCache } = options;
+  const { step, request, scope, tenantCall, trace, xr } = call;
+  const { digest } = found.module;
+  const hasSecrets = () => grants.carried.size > 0 || containsSecrets(bytes);
+  let egressFailures: readonly RequestFailure[] = [];
+  const runRequest: RunRequest = {
+    bytes,
+    limits: step.input.limits,
+    env,
+    egress: openEgress(grants, digest, logger, options),
+    privateTmp: grants.privateTmp,
+    hasSecrets,
+    onEgressFailures: (failures) => (egressFailures = failures),
+    source: chosen.source,
+    progress: tenantCall,
+    stepKey: step.key,
+    logger,
+  };
+  tenantCall?.enqueue(digest);
+  const caching = step.input.responseCache;
+  const response = await (caching && responseCache
+    ? responseCache.run(lease, runRequest, scope, {
+        maxAgeMs: caching.maxAgeMs,
+        grants,
+        xr: describeXr(xr) ?? "",
+        tag: request.tag,
+        onOutcome: (used) => trace?.setResponseCacheOutcome(used),
+      })
+    : engine.run(lease, runRequest, scope));
+  trace?.begin("answer");
+  return { response, egressFailures, hasSecrets };
+}
+
+function addTtlAndWarnings(
+  { call: { request, step }, found, options }: ModuleCall,
+  { warnings }: PreparedModule,
+  response: Uint8Array,
+): Uint8Array {
+  const { ttlNanos, minModuleTtlNanos = 0n } = options;
+  const minTtlNanos = isTenantStep(step.input) ? minModuleTtlNanos : 0n;
+  return finishResponse(
+    response,
+    { request, ttlNanos, minTtlNanos, stepTtlNanos: step.input.ttlNanos },
+    found.module.description,
+    found.warning === null ? warnings : [...warnings, found.warning.text],
+  );
+}
+
+/** Refuses a response that a policy does not permit. */
+async function checkResponse(
+  moduleCall: ModuleCall,
+  bytes: Uint8Array,
+  isFatal: boolean,
+): Promise<void> {
+  const policy = openResponsePolicy(moduleCall);
+  if (policy === null) return;
+  const { call, found } = moduleCall;
+  await enforceResponsePolicy(
+    { bytes, isFatal, request: call.request, module: found.module.description },
+    policy,
+  );
+}
+
+/** Returns `null` if no policy applies to the response. */
+function openResponsePolicy({
+  call,
+  chosen,
+  found,
+  options,
+}: ModuleCall): ResponsePolicy | null {
+  return options.admission.responsePolicy(
+    {
+      module: found.module.description,
+      compositionPolicy: chosen.policy,
+      input: call.step.input,
+      xr: call.xr,
+    },
+    call.logger,
+    call.scope,
+  );
+}
+
+/**
+ * Refusals of a response quote names that the module chose, which may contain secrets. The engine
+ * redacts its own errors.
+ */
+function redactRefusal(
+  moduleCall: ModuleCall,
+  prepared: PreparedModule,
+  thrown: unknown,
+): void {
+  if (thrown instanceof AdmissionError || thrown instanceof FunctionError)
+    thrown.message = redactQuotedSecrets(
+      thrown.message,
+      forwardedRequest(moduleCall, prepared),
+    );
+}
+
+function record(
+  { call: { step, request }, chosen, found, config, options }: ModuleCall,
+  outcome: RecordedOutcome,
+): void {
+  options.recorder?.record({
+    source: chosen.source,
+    digest: found.module.digest,
+    imageDigest: found.imageDigest,
+    outcome,
+    step,
+    request,
+    bytes: () => config.injectInto(request.bytes),
+  });
+}
+
+/** Logs a module's own fatal result, and returns its response with the runtime's warnings about it. */
+function reportFatalResult(
+  { call: { step, xr }, found, logger }: ModuleCall,
+  { egressFailures, hasSecrets }: FinishedRun,
+  reason: string,
+  response: Uint8Array,
+): Uint8Array {
+  const { description } = found.module;
+  const detail = egressDetail(egressFailures, reason);
+  logger.warn(
+    { module: description, reason, ...(detail !== undefined && { detail }) },
+    "the module returned a fatal result",
+  );
+  const isForClaim = isFixableByClaimAuthor(null, step.input, xr);
+  if (!isForClaim && detail === undefined) return response;
+  const isSensitive = hasSecrets();
+  // The claim's author may not be allowed to read the composite resource, or the request's secrets.
+  const shown = isForClaim && isSensitive ? "" : reason;
+  const note = egressNote(egressFailures, shown, isSensitive);
+  let warning = `module ${description} returned a fatal result`;
+  if (isForClaim)
+    warning += isSensitive
+      ? "; its message is on the composite resource"
+      : `: ${reason}`;
+  else if (note === null) return response;
+  if (note !== null) warning += `; ${note}`;
+  return withLeadingWarning(
+    response,
+    warning,
+    isForClaim ? "claim" : "composite",
+  );
+}
+
+/** Opens HTTP egress for a run, limited to the hosts that its module was granted. */
+function openEgress(
+  { egress }: Grants,
+  digest: Digest,
+  logger: Logger,
+  options: RunModuleOptions,
+): RunEgress | null {
+  if (egress === null) return null;
+  return options.egress.open({ ...egress, digest, logger });
+}
+
+/** The pull credential, redirect policy and signature requirement for pulling the module. */
+function pullContext(
+  { redirectPolicy, signature, source }: ChosenModule,
+  { request }: StepCall,
+): PullContext {
+  const name = source.type === "OCI" ? source.credentials : null;
+  const data =
+    name === null ? undefined : readCredentials(request, [name]).get(name);
+  // Copy the data, so that a download that outlives the call does not retain the whole request.
+  const copy =
+    data &&
+    new Map(Array.from(data, ([key, value]) => [key, Buffer.from(value)]));
+  return {
+    credentialOf: (requested) => (requested === name ? (copy ?? null) : null),
+    redirectPolicy,
+    signature,
+  };
+}
+
+/**
+ * Validates the runtime version and the step's config against the module manifest. Returns
+ * warnings.
+ */
+function checkCompatibility(
+  manifest: ModuleManifest,
+  description: string,
+  { input, compatibleManifests }: AdmittedStep,
+  config: StepConfig,
+): readonly string[] {
+  const check = () =>
+    checkRuntimeAndConfig(manifest, description, () => config.read());
+  // With `configFrom`, each XR has its own configuration, so the result cannot be cached per step.
+  if (input.configFrom !== null) return check();
+  const known = compatibleManifests.get(manifest);
+  if (known !== undefined) return known;
+  const warnings = check();
+  compatibleManifests.set(manifest, warnings);
+  return warnings;
+}
