@@ -19,7 +19,7 @@ import { openArtifactStore, whyUntrusted } from "./artifacts/artifact-store.js";
 import { createCompiler } from "./compile/compiler.js";
 import { EngineError } from "./error.js";
 import { createCompiledModules } from "./load/compiled-modules.js";
-import type { QuickCodeOnDisk } from "./load/load-job.js";
+import type { BaselineOnDisk } from "./load/load-job.js";
 import { createIncrementalCache } from "./compile/incremental-cache.js";
 import { createMemoryRelease } from "./run/memory-release.js";
 import { createModuleStore, type StoredLease } from "./load/module-store.js";
@@ -100,7 +100,7 @@ export interface EngineOptions {
   /** Whether large modules reuse the compiled code of earlier versions from their repository. Default false. */
   readonly incrementalCompile?: boolean;
   /** How baseline code in `compiled/` is used. By default it is neither read nor kept. */
-  readonly quickCodeOnDisk?: QuickCodeOnDisk;
+  readonly baselineOnDisk?: BaselineOnDisk;
   /**
    * Returns the fingerprints of the keys that are trusted to sign precompiled code. Null, the
    * default, disables precompiled code.
@@ -214,7 +214,7 @@ export function createEngine(
     if (slots.running === 0) returnMemory();
     else addon.trimMemory();
   });
-  const { cacheDir, quickCodeOnDisk = null, trustCacheDir } = options;
+  const { cacheDir, baselineOnDisk = null, trustCacheDir } = options;
   const untrustedReason = trustCacheDir ? whyUntrusted(cacheDir) : null;
   const trustsCacheDir = trustCacheDir && untrustedReason === null;
   if (untrustedReason !== null && options.artifactKey === null)
@@ -230,7 +230,7 @@ export function createEngine(
       stackLimitBytes: options.stackLimitBytes,
       memoryLimitBytes: options.memoryLimitBytes,
       poolSlots: maxConcurrentRuns,
-      quickCompiles: options.fastFirstCompile || quickCodeOnDisk !== null,
+      quickCompiles: options.fastFirstCompile || baselineOnDisk !== null,
       artifactKey,
       trustCacheDir: trustsCacheDir,
       maxResponseBytes: options.maxResponseBytes,
@@ -265,7 +265,7 @@ export function createEngine(
   );
   const compiler = createCompiler(options, clock, logger, metrics);
   const parts = { native, store, artifacts, compiler, clock, logger, metrics };
-  const published = createPrecompiledModules({
+  const precompiled = createPrecompiledModules({
     ...parts,
     trustedKeys: options.trustedCodeKeys ?? (() => NO_KEYS),
     compatibilityHashes: options.trustedCodeKeys
@@ -278,7 +278,7 @@ export function createEngine(
       : null;
   const compiledModules = createCompiledModules({
     ...parts,
-    published: options.trustedCodeKeys ? published : null,
+    precompiled: options.trustedCodeKeys ? precompiled : null,
     snapshots,
     incremental:
       options.incrementalCompile === true
@@ -292,7 +292,7 @@ export function createEngine(
         : null,
     awaitsSnapshots: trustsCacheDir,
     fastFirstCompile: options.fastFirstCompile,
-    quickCodeOnDisk,
+    baselineOnDisk,
   });
   const slots = createSlots(
     {
@@ -371,7 +371,7 @@ export function createEngine(
     artifactFiles: createArtifactFiles(native, artifacts),
     trustsCacheDir,
     snapshotsSettled: async () => await snapshots?.settled(),
-    forgetUntrustedCode: () => published.forgetUntrusted(),
+    forgetUntrustedCode: () => precompiled.forgetUntrusted(),
 
     // A closed engine has no threads for hashing. The subsequent run reports the shutdown.
     hashRequest: async (bytes, context) =>

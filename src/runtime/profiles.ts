@@ -53,7 +53,7 @@ export function serverProfile(
     grantsAll: false,
     engine: {
       preemptsSnapshots: true,
-      ...(sharedCache && { ...sharedCache, quickCodeOnDisk: "improved" }),
+      ...(sharedCache && { ...sharedCache, baselineOnDisk: "improved" }),
     },
     loader: {},
   };
@@ -72,7 +72,7 @@ export const WORKLOADS = {
   fewRuns: {
     ...SEQUENTIAL,
     fastFirstCompile: true,
-    quickCodeOnDisk: "enough",
+    baselineOnDisk: "enough",
   },
   /** Over hundreds of runs, optimized code and a snapshot pay off. */
   manyRuns: {

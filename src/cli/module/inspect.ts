@@ -15,7 +15,7 @@ import type { ModuleHost } from "../common/host.js";
 import {
   artifactReport,
   fileReport,
-  publishedCode,
+  precompiledCodeOf,
   schemaReport,
 } from "./inspect/report.js";
 import { checkModule, compileModule } from "./shared/local-module.js";
@@ -172,7 +172,7 @@ async function inspectReference(
     process.stdout.write(
       artifactReport(
         ...[ref, artifact, manifest],
-        publishedCode(code, kinds),
+        precompiledCodeOf(code, kinds),
         output,
       ),
     );

@@ -30,7 +30,7 @@ export interface BuildOptions extends Pick<
    * Requests baseline code, which compiles fast and runs slowly. It is sealed under
    * {@link baselineRef}.
    */
-  readonly quick?: boolean;
+  readonly isBaseline?: boolean;
   /** If false, the artifact is temporary and the caller discards it after loading. Default true. */
   readonly isKept?: boolean;
   /** See {@link CompileExtras.onSnapshot}. */
@@ -83,14 +83,14 @@ export function createArtifactBuilder(
   async function buildOnce(
     module: ModuleFile,
     kind: ModuleKind,
-    { quick = false, isKept = true, ...options }: BuildOptions,
+    { isBaseline = false, isKept = true, ...options }: BuildOptions,
   ): Promise<BuiltArtifact | SealFailure | CompileFailure> {
     const { incremental } = options;
     const { digest } = module;
     const temporaryPath = artifacts.temporaryPath();
     const sparePath = artifacts.sparePath();
     try {
-      const extras = { ...options, sparePath, quick };
+      const extras = { ...options, sparePath, isBaseline };
       const outcome = await compiler.compile(
         ...[module, kind, temporaryPath, extras],
       );
@@ -105,7 +105,7 @@ export function createArtifactBuilder(
         incremental?.isScoped === true
           ? scopedRef(shared, incremental.scope)
           : shared;
-      const artifact = quick ? baselineRef(plain) : plain;
+      const artifact = isBaseline ? baselineRef(plain) : plain;
       await native.seal(written, kind, artifact);
       return { kind: "made", artifact };
     } catch (thrown) {

@@ -50,7 +50,7 @@ export interface CompileTask {
   readonly artifactPath: string;
   /** Used if `artifactPath` is not writable. Its directory must not exist. `null` = no fallback. */
   readonly sparePath: string | null;
-  /** Whether to produce baseline code, which compiles fast and runs slowly. */
+  /** Rust's name for `isBaseline`: whether to produce code that compiles fast and runs slowly. */
   readonly quick: boolean;
   /** The CPU target for precompiled code, which is written compressed. `null` = the host CPU. */
   readonly cpu: string | null;

@@ -102,7 +102,7 @@ export interface CompileExtras {
   /** Used if `artifactPath` is not writable. Its directory must not exist. */
   readonly sparePath?: string;
   /** Whether to produce baseline code, which compiles fast and runs slowly. */
-  readonly quick?: boolean;
+  readonly isBaseline?: boolean;
   /** Requests a snapshot. Called once, with the result of the attempt. */
   readonly onSnapshot?: ((taken: SnapshotResult) => void) | undefined;
   readonly incremental?: IncrementalCompile | undefined;
@@ -203,7 +203,12 @@ export function createCompiler(
       );
     },
     async compile(module, kind, artifactPath, extras = {}) {
-      const { sparePath = null, quick = false, onSnapshot, logFields } = extras;
+      const {
+        sparePath = null,
+        isBaseline = false,
+        onSnapshot,
+        logFields,
+      } = extras;
       const {
         demand = PLATFORM_DEMAND,
         incremental,
@@ -215,14 +220,14 @@ export function createCompiler(
       if (!fits(false)) return tooLargeToCompile(module, maxMemoryBytes);
       const withSnapshot = onSnapshot !== undefined && fits(true);
       const task = {
-        ...{ kind, artifactPath, sparePath, quick, cpu: null },
+        ...{ kind, artifactPath, sparePath, quick: isBaseline, cpu: null },
         snapshot: withSnapshot ? snapshotBounds : null,
       };
       const outcome = await jobs.run(
         {
           lane: isSmall(module) ? small : large,
           demand: isForSnapshot ? lastingDemand(demand) : demand,
-          isBaseline: quick && !isSmall(module),
+          isBaseline: isBaseline && !isSmall(module),
           memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
           disk: {
             digest: module.digest,

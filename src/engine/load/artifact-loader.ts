@@ -61,7 +61,7 @@ export const NO_SNAPSHOT: SnapshotSource = { snapshots: null, locate: null };
 export function createArtifactLoader(
   parts: CompiledModulesParts,
 ): ArtifactLoader {
-  const { native, store, published = null, clock, logger, metrics } = parts;
+  const { native, store, precompiled = null, clock, logger, metrics } = parts;
   const deferredSnapshots = new WeakMap<
     NativeModule,
     (found: ModuleHandle, scope: RequestScope) => void
@@ -127,7 +127,7 @@ export function createArtifactLoader(
 
     addPrecompiled({ module, ref, snapshot }, job) {
       const { demand, digest, logFields, progress, snapshots } = job;
-      if (published?.isTrusted(ref) !== true) {
+      if (precompiled?.isTrusted(ref) !== true) {
         module.dispose();
         return false;
       }
@@ -139,7 +139,7 @@ export function createArtifactLoader(
       progress.key = digest;
       const usage = usageOf(ref, module, demand);
       const lease = store.add(digest, module, ref.signedBy, usage);
-      const attach = () => published.attachSnapshot(ref, module, snapshot);
+      const attach = () => precompiled.attachSnapshot(ref, module, snapshot);
       const ready = snapshots === null ? Promise.resolve() : attach();
       if (snapshots === null && parts.snapshots !== null)
         deferredSnapshots.set(module, () => void attach());

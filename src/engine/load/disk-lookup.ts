@@ -35,7 +35,7 @@ export function withDiskCache(
 ): LoadStage {
   const { native, artifacts, builder, loader, upgrades, logger, metrics } =
     parts;
-  const { published = null, incremental = null, quickCodeOnDisk } = parts;
+  const { precompiled = null, incremental = null, baselineOnDisk } = parts;
 
   return async (job) => {
     const { module, digest, race, logFields, snapshots } = job;
@@ -76,7 +76,7 @@ export function withDiskCache(
     const fromScoped = await loadFirst(scoped, NO_SNAPSHOT, scopedKey(module));
     if (fromScoped !== undefined) return fromScoped;
 
-    for (const ref of published?.refsOf(digest) ?? []) {
+    for (const ref of precompiled?.refsOf(digest) ?? []) {
       const mapped = await native.load(ref).catch(() => null);
       if (mapped === null) continue;
       if (!loader.addPrecompiled({ ref, module: mapped, snapshot: null }, job))
@@ -85,14 +85,14 @@ export function withDiskCache(
       return null;
     }
 
-    if (quickCodeOnDisk !== null) {
+    if (baselineOnDisk !== null) {
       let baseline = shared.map(baselineRef);
       let result = await loadFirst(baseline, NO_SNAPSHOT);
       if (result === undefined) {
         baseline = scoped.map(baselineRef);
         result = await loadFirst(baseline, NO_SNAPSHOT, scopedKey(module));
       }
-      if (result === null && quickCodeOnDisk === "improved")
+      if (result === null && baselineOnDisk === "improved")
         upgradeAndDiscard(job, baseline);
       if (result !== undefined) return result;
     }

@@ -26,7 +26,7 @@ import type { Snapshots } from "../artifacts/snapshots.js";
  * How baseline code on disk is used. `enough`: it is stored for the next process and never
  * optimized. `improved`: it runs until optimized code replaces it.
  */
-export type QuickCodeOnDisk = "enough" | "improved";
+export type BaselineOnDisk = "enough" | "improved";
 
 export interface CompiledModulesParts {
   readonly native: NativeEngine;
@@ -36,7 +36,7 @@ export interface CompiledModulesParts {
   /** `null` disables snapshots. */
   readonly snapshots: Snapshots | null;
   /** By default, precompiled code is never used. */
-  readonly published?: PrecompiledModules | null;
+  readonly precompiled?: PrecompiledModules | null;
   /** By default, every compile starts from scratch and scoped artifacts are ignored. */
   readonly incremental?: IncrementalCache | null;
   /**
@@ -47,7 +47,7 @@ export interface CompiledModulesParts {
   /** Whether a large module gets a baseline compile first and an optimized compile afterwards. */
   readonly fastFirstCompile: boolean;
   /** `null` = baseline code is neither read from nor kept on disk. */
-  readonly quickCodeOnDisk: QuickCodeOnDisk | null;
+  readonly baselineOnDisk: BaselineOnDisk | null;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;

@@ -41,7 +41,7 @@ interface LocalCompileParts extends CompiledModulesParts {
 /** The load stage that downloads, checks and compiles a module, and loads the resulting artifact. */
 export function createLocalCompile(parts: LocalCompileParts): LoadStage {
   const { compiler, builder, loader, upgrades, clock } = parts;
-  const { incremental = null, quickCodeOnDisk } = parts;
+  const { incremental = null, baselineOnDisk } = parts;
 
   return async (job) => {
     const { race, progress, isUpgrade } = job;
@@ -59,7 +59,7 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     if (!isBaselineFirst) return await optimize(job);
     const baselineFailure = await loadBaseline(module, checked, job);
     if (baselineFailure !== null) return await optimize(job);
-    if (quickCodeOnDisk !== "enough") upgrades.start(job, optimize);
+    if (baselineOnDisk !== "enough") upgrades.start(job, optimize);
     return null;
   };
 
@@ -88,10 +88,10 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     module: ModuleFile,
     checked: CheckedModule,
     job: LoadJob,
-    options: Pick<BuildOptions, "isKept" | "onSnapshot" | "quick">,
+    options: Pick<BuildOptions, "isKept" | "onSnapshot" | "isBaseline">,
   ): Promise<(BuiltArtifact & { readonly key: Digest }) | LoadFailure> {
     const { demand, digest, logFields, progress } = job;
-    const cache = cacheFor(module, checked, job, options.quick === true);
+    const cache = cacheFor(module, checked, job, options.isBaseline === true);
     const built = await builder.build(module, checked.moduleKind, {
       ...options,
       incremental: cache,
@@ -111,8 +111,11 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     checked: CheckedModule,
     job: LoadJob,
   ): Promise<LoadFailure | UnusableArtifact | null> {
-    const isKept = quickCodeOnDisk === "enough";
-    const built = await compile(module, checked, job, { quick: true, isKept });
+    const isKept = baselineOnDisk === "enough";
+    const built = await compile(module, checked, job, {
+      isBaseline: true,
+      isKept,
+    });
     if (built.kind !== "made") return built;
     const { artifact, key } = built;
     const loaded = await loader.load(artifact, key, job, NO_SNAPSHOT);

@@ -10,7 +10,10 @@ const SEARCH_HEAD_START_MS = 1_000;
  */
 const DOWNLOAD_HEAD_START_MS = 3_000;
 
-interface PrecompiledRaceParts extends Pick<CompiledModulesParts, "published"> {
+interface PrecompiledRaceParts extends Pick<
+  CompiledModulesParts,
+  "precompiled"
+> {
   readonly loader: ArtifactLoader;
 }
 
@@ -20,17 +23,17 @@ interface PrecompiledRaceParts extends Pick<CompiledModulesParts, "published"> {
  */
 export function withPrecompiledCode(
   compile: LoadStage,
-  { published = null, loader }: PrecompiledRaceParts,
+  { precompiled = null, loader }: PrecompiledRaceParts,
 ): LoadStage {
   return async (job) => {
     const { module, digest, logFields } = job;
-    if (published === null || module.findCode === undefined)
+    if (precompiled === null || module.findCode === undefined)
       return await compile(job);
     let isCompiled = false;
-    const search = module.findCode(published.compatibilityHashes);
+    const search = module.findCode(precompiled.compatibilityHashes);
     const fetched = search
       .then((found) =>
-        published.fetch(found, digest, logFields, () => !isCompiled),
+        precompiled.fetch(found, digest, logFields, () => !isCompiled),
       )
       .then((code) => {
         const isUsed = code !== null && loader.addPrecompiled(code, job);

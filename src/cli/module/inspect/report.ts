@@ -47,7 +47,7 @@ export function artifactReport(
   ref: OciReference,
   artifact: InspectedArtifact,
   manifest: ModuleManifest | null,
-  code: readonly PublishedCode[],
+  code: readonly PrecompiledCodeEntry[],
   format: Format,
 ): string {
   const { config, digest, image, layers, mediaType, sizeBytes } = artifact;
@@ -89,7 +89,7 @@ export function artifactReport(
 }
 
 /** Precompiled code that is attached to a module. Its strings come from the publisher. */
-export interface PublishedCode {
+export interface PrecompiledCodeEntry {
   readonly wasmtime: string;
   readonly cpu: string;
   readonly hasSnapshot: boolean;
@@ -98,10 +98,10 @@ export interface PublishedCode {
 }
 
 /** Summarizes the precompiled code that a registry lists. */
-export function publishedCode(
+export function precompiledCodeOf(
   listed: readonly ListedCode[],
   kinds: readonly CpuTarget[],
-): readonly PublishedCode[] {
+): readonly PrecompiledCodeEntry[] {
   const hashOf = ({ statement }: ListedCode) => statement.compatibilityHash;
   const plain = listed.filter(({ statement }) => statement.variant === "plain");
   const best = kinds.find(

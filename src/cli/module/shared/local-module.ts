@@ -195,7 +195,7 @@ async function compiledAbi(
     cache: precompiled === null ? "user" : "temporary",
     logger: compileLogger(print),
     engine: {
-      ...(acceptsBaselineCode && { quickCodeOnDisk: "enough" }),
+      ...(acceptsBaselineCode && { baselineOnDisk: "enough" }),
       trustedCodeKeys: precompiled && (() => new Set([LOCAL_CODE_KEY])),
     },
   });

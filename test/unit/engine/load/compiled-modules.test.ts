@@ -14,7 +14,7 @@ import {
   createCompiledModules,
   type CompiledModules,
 } from "../../../../src/engine/load/compiled-modules.js";
-import type { QuickCodeOnDisk } from "../../../../src/engine/load/load-job.js";
+import type { BaselineOnDisk } from "../../../../src/engine/load/load-job.js";
 import { createPrecompiledModules } from "../../../../src/engine/artifacts/precompiled-modules.js";
 import {
   createModuleStore,
@@ -70,7 +70,7 @@ function setUp(
   maxModules = 0,
   {
     fastFirstCompile = false,
-    quickCodeOnDisk = null as QuickCodeOnDisk | null,
+    baselineOnDisk = null as BaselineOnDisk | null,
     trustsCi = false,
   } = {},
 ) {
@@ -128,7 +128,7 @@ function setUp(
       return Promise.resolve(null);
     }),
   };
-  const published = createPrecompiledModules({
+  const precompiled = createPrecompiledModules({
     ...{ native, artifacts, compiler, store, logger, metrics },
     trustedKeys: () => new Set([CI]),
     compatibilityHashes: ["v3", "v2"],
@@ -138,11 +138,11 @@ function setUp(
     store,
     artifacts,
     compiler,
-    published: trustsCi ? published : null,
+    precompiled: trustsCi ? precompiled : null,
     snapshots: null,
     awaitsSnapshots: false,
     fastFirstCompile,
-    quickCodeOnDisk,
+    baselineOnDisk,
     clock,
     logger,
     metrics,
@@ -295,7 +295,7 @@ describe("engine/load/compiled-modules on a noexec cache directory", () => {
 describe("engine/load/compiled-modules baseline code", () => {
   const large = moduleFile(2, { sizeBytes: 3_000_000 });
   const baselineFlags = ({ compile }: Parts) =>
-    compile.mock.calls.map(([, , , extras]) => extras?.quick);
+    compile.mock.calls.map(([, , , extras]) => extras?.isBaseline);
 
   it("compiles only large modules with the baseline compiler first, then optimizes them", async () => {
     const parts = setUp(0, { fastFirstCompile: true });
@@ -310,7 +310,7 @@ describe("engine/load/compiled-modules baseline code", () => {
 
   it("stores baseline code under a separate file name and HMAC when no optimized code is needed", async () => {
     const parts = setUp(0, {
-      ...{ fastFirstCompile: true, quickCodeOnDisk: "enough" },
+      ...{ fastFirstCompile: true, baselineOnDisk: "enough" },
     });
 
     await parts.loader.load(large, scope());
@@ -324,7 +324,7 @@ describe("engine/load/compiled-modules baseline code", () => {
   });
 
   it("loads cached baseline code without compiling when no optimized code is needed", async () => {
-    const parts = setUp(0, { quickCodeOnDisk: "enough" });
+    const parts = setUp(0, { baselineOnDisk: "enough" });
     parts.sealed.set(onDisk, "core");
 
     await parts.loader.load(large, scope());
@@ -338,7 +338,7 @@ describe("engine/load/compiled-modules baseline code", () => {
 
   it("serves cached baseline code until optimized code replaces it", async () => {
     const parts = setUp(0, {
-      ...{ fastFirstCompile: true, quickCodeOnDisk: "improved" },
+      ...{ fastFirstCompile: true, baselineOnDisk: "improved" },
     });
     parts.sealed.set(onDisk, "core");
     const compile = slowCompile(parts);
