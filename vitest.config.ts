@@ -1,4 +1,7 @@
-import { defineConfig } from "vitest/config";
+import {
+  defineConfig,
+  type TestProjectInlineConfiguration,
+} from "vitest/config";
 
 /**
  * Unit tests that need their own process: they mock modules, trap Cedar's WebAssembly instance (one
@@ -16,22 +19,60 @@ const unitAlone = [
   "test/unit/loader/store/temporary-file.test.ts",
 ];
 
-/** These run after all others, one at a time. */
-const integrationAlone = [
-  // It measures the whole machine.
-  "test/integration/soak.test.ts",
-  // It waits for a long compile, which has the lowest priority and is the OOM killer's first choice.
-  "test/integration/examples-go.test.ts",
-];
 const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
+
+type Project = NonNullable<TestProjectInlineConfiguration["test"]>;
+
+/** `npm test`. CONTRIBUTING.md says what belongs in each directory. */
+const fastSuite: Project[] = [
+  {
+    name: "unit",
+    include: ["test/{unit,repo}/**/*.test.ts"],
+    exclude: unitAlone,
+    isolate: false,
+  },
+  { name: "unit-alone", include: unitAlone },
+  {
+    name: "integration-smoke",
+    include: ["test/smoke/**/*.test.ts"],
+    ...integration,
+  },
+];
+
+/** `npm run test:slow`. */
+const slowSuite: Project[] = [
+  { name: "unit-slow", include: ["test/slow/**/*.test.ts"], isolate: false },
+  {
+    name: "integration",
+    include: ["test/{integration,security}/**/*.test.ts"],
+    exclude: ["test/integration/serial/**"],
+    ...integration,
+  },
+  {
+    // These measure the whole machine, or wait for a long compile, which has the lowest priority.
+    name: "integration-alone",
+    include: ["test/integration/serial/**/*.test.ts"],
+    ...integration,
+    maxWorkers: 1,
+    sequence: { groupOrder: 2 },
+  },
+];
+
+/** The suites that `--mode` selects. Without it, any test file can be run by name. */
+const suites: Partial<Record<string, Project[]>> = {
+  fast: fastSuite,
+  slow: slowSuite,
+};
 
 /** The JSON report that .ci/run reads. */
 const report = process.env["VITEST_REPORT"];
 
-export default defineConfig({
+export default defineConfig(({ mode }) => ({
   test: {
     // Processes, not worker threads: the addon installs signal handlers.
     pool: "forks",
+    maxWorkers: 2,
+    sequence: { groupOrder: 1 },
     // Timeouts only end a test that hangs, so they leave room for a busy machine.
     testTimeout: 60_000,
     hookTimeout: 120_000,
@@ -49,55 +90,15 @@ export default defineConfig({
       "test/support/output-check.ts",
       "test/support/shared-cache.ts",
     ],
-    reporters:
-      report === undefined
-        ? ["default"]
-        : ["default", ["json", { outputFile: report }]],
-    projects: [
-      {
-        extends: true,
-        test: {
-          name: "unit",
-          include: ["test/unit/**/*.test.ts", "test/repo/**/*.test.ts"],
-          exclude: unitAlone,
-          isolate: false,
-          maxWorkers: 2,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: "unit-alone",
-          include: unitAlone,
-          maxWorkers: 2,
-          sequence: { groupOrder: 0 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: "integration",
-          include: [
-            "test/integration/**/*.test.ts",
-            "test/security/**/*.test.ts",
-          ],
-          exclude: integrationAlone,
-          ...integration,
-          maxWorkers: 2,
-          sequence: { groupOrder: 1 },
-        },
-      },
-      {
-        extends: true,
-        test: {
-          name: "integration-alone",
-          include: integrationAlone,
-          ...integration,
-          fileParallelism: false,
-          sequence: { groupOrder: 2 },
-        },
-      },
+    reporters: [
+      mode === "fast" ? "minimal" : "default",
+      ...(report === undefined
+        ? []
+        : [["json", { outputFile: report }] as const]),
     ],
+    projects: (suites[mode] ?? [...fastSuite, ...slowSuite]).map((test) => ({
+      extends: true,
+      test,
+    })),
   },
-});
+}));

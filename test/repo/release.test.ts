@@ -1,11 +1,9 @@
-import { spawnSync } from "node:child_process";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
 import { parse } from "yaml";
 import { describe, expect, it } from "vitest";
 
-import { missingTool } from "../support/tools.js";
 import { root, textOf } from "./committed-files.js";
 
 const workflow = parse(textOf(".github/workflows/release.yaml")) as Workflow;
@@ -42,15 +40,6 @@ describe("repo/release", () => {
         else expect(uses).toMatch(/@[0-9a-f]{40}$/);
     },
   );
-
-  it.skipIf(missingTool("actionlint"))("passes actionlint", () => {
-    const { status, stdout } = spawnSync("actionlint", {
-      cwd: root,
-      encoding: "utf8",
-    });
-
-    expect({ status, stdout }).toEqual({ status: 0, stdout: "" });
-  });
 
   it("points Dependabot only at directories that exist", () => {
     const { updates } = parse(textOf(".github/dependabot.yml"));

@@ -16,7 +16,7 @@ import {
 } from "../../../scripts/lib/xpkg/oci-layout.mjs";
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
 import { missingTool } from "../../support/tools.js";
-import { smallImage } from "../../unit/scripts/xpkg-images.js";
+import { smallImage } from "../../slow/scripts/xpkg-images.js";
 
 const root = path.resolve(import.meta.dirname, "../../..");
 

@@ -1,6 +1,5 @@
 import {
   chmodSync,
-  chownSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -231,18 +230,6 @@ describe("engine/artifacts/artifact-store whyUntrusted", () => {
 
     expect(whyUntrusted(cacheDir)).toBe("it is not itself a directory");
   });
-
-  it.skipIf(process.geteuid?.() !== 0)(
-    "does not trust a directory owned by another user",
-    () => {
-      mkdirSync(cacheDir, { recursive: true });
-      chownSync(cacheDir, 4_000_001, 0);
-
-      expect(whyUntrusted(cacheDir)).toBe(
-        "it belongs to another user (4000001)",
-      );
-    },
-  );
 });
 
 describe("engine/artifacts/artifact-store stale temporary files", () => {

@@ -1,152 +1,40 @@
-import { once } from "node:events";
-import { readFileSync } from "node:fs";
-import {
-  connect as connectPlainly,
-  createServer,
-  Server as NetServer,
-} from "node:net";
-import { connect as connectTls } from "node:tls";
+import { createServer, Server as NetServer } from "node:net";
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
-import {
-  Client,
-  credentials,
-  Metadata,
-  status,
-  type ChannelCredentials,
-  type ServiceError,
-} from "@grpc/grpc-js";
+import { Client, status } from "@grpc/grpc-js";
 import {
   HealthImplementation,
   service as healthService,
 } from "grpc-health-check";
-import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { EngineError, type Engine } from "../../../../src/engine/index.js";
-import { createMetrics } from "../../../../src/function/metrics/metrics.js";
-import {
-  startServer,
-  type FunctionServer,
-  type ServerOptions,
-} from "../../../../src/function/server/server.js";
+import { EngineError } from "../../../../src/engine/index.js";
 import {
   bytesField,
   WireReader,
 } from "../../../../src/function/protobuf/wire.js";
-import { RunFunctionResponseSchema } from "../../../../src/gen/run_function_pb.js";
 import type { RequestScope } from "../../../../src/common/ports.js";
-import { missingTool } from "../../../support/tools.js";
-import { createCertificateMaker } from "../certificates.js";
 import {
   concat,
   fakeEngine,
-  pipelineAround,
   realClock,
-  recordingLogger,
   requestBytes,
   responseBytes,
 } from "../fixtures.js";
-
-const v1 = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
-const v1beta1 =
-  "/apiextensions.fn.proto.v1beta1.FunctionRunnerService/RunFunction";
+import {
+  call,
+  clientOf,
+  decode,
+  echoEngine,
+  failure,
+  serve,
+  v1,
+  v1beta1,
+} from "./grpc.js";
 
 /** Longer than the test timeout. */
 const HOUR_MS = 3_600_000;
-
-const servers: FunctionServer[] = [];
-const clients: Client[] = [];
-
-afterEach(async () => {
-  for (const client of clients.splice(0)) client.close();
-  await Promise.all(servers.splice(0).map((server) => server.drain(0)));
-});
-
-async function serve(
-  engine: Engine,
-  options: Partial<ServerOptions> = {},
-  clock = realClock,
-): Promise<FunctionServer> {
-  const { logger } = recordingLogger();
-  const server = await startServer(
-    {
-      address: { host: "127.0.0.1", port: 0 },
-      tlsCertsDir: null,
-      maxReceiveBytes: 4 * 1024 * 1024,
-      maxRequestMemoryBytes: 64 * 1024 * 1024,
-      onMemoryFreed: () => undefined,
-      maxConnectionAgeMs: 0,
-      maxConnectionAgeGraceMs: 0,
-      onTlsReload: () => undefined,
-      onClientRefused: () => undefined,
-      ...options,
-    },
-    pipelineAround(engine, { logger }),
-    clock,
-    logger,
-    createMetrics().grpc,
-  );
-  servers.push(server);
-  return server;
-}
-
-function clientOf(
-  server: FunctionServer,
-  creds: ChannelCredentials = credentials.createInsecure(),
-  options = {},
-): Client {
-  const port = server.address.split(":").at(-1) ?? "";
-  const client = new Client(`127.0.0.1:${port}`, creds, {
-    "grpc.use_local_subchannel_pool": 1,
-    "grpc.max_receive_message_length": -1,
-    ...options,
-  });
-  clients.push(client);
-  return client;
-}
-
-interface CallOptions {
-  readonly path?: string;
-  readonly deadlineMs?: number;
-  /** Receives a function that cancels the call. */
-  readonly onStart?: (cancel: () => void) => void;
-}
-
-function call(
-  client: Client,
-  bytes: Uint8Array,
-  { path = v1, deadlineMs, onStart }: CallOptions = {},
-): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    const unary = client.makeUnaryRequest(
-      path,
-      (value: Uint8Array) => Buffer.from(value),
-      (value) => value,
-      bytes,
-      new Metadata(),
-      deadlineMs === undefined ? {} : { deadline: Date.now() + deadlineMs },
-      (error, value) => {
-        if (error !== null) reject(error);
-        else resolve(value ?? Buffer.alloc(0));
-      },
-    );
-    onStart?.(() => unary.cancel());
-  });
-}
-
-async function failure(promise: Promise<unknown>): Promise<ServiceError> {
-  try {
-    await promise;
-  } catch (thrown) {
-    return thrown as ServiceError;
-  }
-  throw new Error("the call succeeded");
-}
-
-function decode(bytes: Uint8Array) {
-  return fromBinary(RunFunctionResponseSchema, bytes);
-}
 
 /** An engine that records each run's scope and runs until it is cancelled. */
 function waitingEngine() {
@@ -181,9 +69,6 @@ function heldEngine() {
   });
   return { engine, whenStarted, release: () => release() };
 }
-
-const echoEngine = () =>
-  fakeEngine(({ bytes }) => Promise.resolve(bytesField(1023, bytes)));
 
 describe("function/server/server", () => {
   it.each([{ path: v1 }, { path: v1beta1 }])(
@@ -643,84 +528,4 @@ describe("function/server/server", () => {
       occupant.close();
     });
   });
-
-  /**
-   * Starts a server with Crossplane-style certificates, and returns it with the client's PEM files.
-   */
-  async function serveWithTls() {
-    const maker = createCertificateMaker();
-    onTestFinished(() => maker.remove());
-    maker.authority("ca");
-    maker.leaf({ name: "tls", authority: "ca", usage: "serverAuth" });
-    const { cert, key } = maker.leaf({
-      name: "client",
-      authority: "ca",
-      usage: "clientAuth",
-    });
-    return {
-      server: await serve(echoEngine(), { tlsCertsDir: maker.directory }),
-      ca: readFileSync(`${maker.directory}/ca.crt`),
-      cert: readFileSync(cert),
-      key: readFileSync(key),
-    };
-  }
-
-  it.skipIf(missingTool("openssl"))(
-    "closes a connection whose handshake finishes after the drain began",
-    async () => {
-      const { server, cert, key } = await serveWithTls();
-      const plain = connectPlainly(
-        Number(server.address.split(":").at(-1)),
-        "127.0.0.1",
-      );
-      await once(plain, "connect");
-      await server.drain(0);
-
-      const socket = connectTls({
-        socket: plain,
-        ALPNProtocols: ["h2"],
-        rejectUnauthorized: false,
-        cert,
-        key,
-      });
-      socket.on("error", () => undefined);
-      let receivedBytes = 0;
-      socket.on("data", (data: Buffer) => (receivedBytes += data.length));
-      await new Promise((resolve) => socket.on("close", resolve));
-
-      expect(receivedBytes).toBe(0);
-    },
-  );
-
-  it.skipIf(missingTool("openssl"))(
-    "accepts a Crossplane client certificate, and refuses clients without one",
-    async () => {
-      const { server, ca, cert, key } = await serveWithTls();
-      // OpenSSL clients cannot verify these certificates; Crossplane's Go client can.
-      const lenient = {
-        rejectUnauthorized: false,
-        checkServerIdentity: () => undefined,
-      };
-      const withCertificate = credentials.createSsl(ca, key, cert, lenient);
-      const without = credentials.createSsl(ca, null, null, lenient);
-
-      const response = await call(
-        clientOf(server, withCertificate),
-        requestBytes(),
-      );
-      const refused = await failure(
-        call(clientOf(server, without), requestBytes(), { deadlineMs: 1500 }),
-      );
-      const plain = await failure(
-        call(clientOf(server), requestBytes(), { deadlineMs: 1500 }),
-      );
-
-      expect(decode(response).meta?.tag).toBe("a-tag");
-      for (const error of [refused, plain]) {
-        expect([status.UNAVAILABLE, status.DEADLINE_EXCEEDED]).toContain(
-          error.code,
-        );
-      }
-    },
-  );
 });

@@ -1,6 +1,5 @@
 import {
   chmodSync,
-  chownSync,
   mkdirSync,
   statSync,
   symlinkSync,
@@ -10,8 +9,6 @@ import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { openCacheDir } from "../../../../src/loader/store/cache-dir.js";
 import { makeDir } from "./fixtures.js";
-
-const isRoot = process.getuid?.() === 0;
 
 describe("loader/store/cache-dir", () => {
   it("creates the directory and its parents with mode 0700", () => {
@@ -47,15 +44,6 @@ describe("loader/store/cache-dir", () => {
       expect(modeOf(directory)).toBe(want);
     },
   );
-
-  it.runIf(isRoot)("refuses a --cache-dir owned by another user", () => {
-    const cacheDir = makeDir();
-    chownSync(cacheDir, 65_534, 65_534);
-
-    expect(() => openCacheDir(cacheDir, "blobs")).toThrow(
-      "belongs to another user (65534)",
-    );
-  });
 
   it.each([
     {

@@ -1,0 +1,46 @@
+import { mkdir, mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { snapshotTaken, startFunction } from "../../../bench/server-process.js";
+import {
+  buildExample,
+  documents,
+  expectedDocuments,
+  renderExample,
+} from "../../support/examples.js";
+import { missingTool } from "../../support/tools.js";
+
+describe.skipIf(missingTool("go"))("integration/examples-go", () => {
+  it.each(["go-raw", "go"])(
+    "%s returns the expected greeting from baseline code and from its snapshot",
+    async (example) => {
+      const dir = await mkdtemp(join(tmpdir(), "examples-test-"));
+      onTestFinished(() => rm(dir, { recursive: true, force: true }));
+      await mkdir(join(dir, "modules"));
+      await buildExample(example, dir);
+      const server = await startFunction({
+        moduleDir: join(dir, "modules"),
+        cacheDir: join(dir, "cache"),
+        flags: ["--fast-first-compile"],
+      });
+      onTestFinished(async () => void (await server.stop()));
+      const greet = async () => {
+        const { code, output } = await renderExample(
+          example,
+          dir,
+          server.address,
+        );
+        expect(code, output).toBe(0);
+        expect(documents(output)).toEqual(expectedDocuments);
+      };
+
+      await greet();
+      expect(await snapshotTaken(server)).not.toHaveProperty("warmUpSkipped");
+      await greet();
+    },
+    900_000,
+  );
+});
