@@ -31,8 +31,8 @@ export async function permittedUnsafeKinds(
   step: DeclaringStep,
   layers: ResponseLayers,
 ): Promise<ResourceKind[]> {
-  // A step without any rule about composed resources has a more general warning.
   if (layers.composition === null) return [];
+  // A step without any rule about composed resources has a more general warning.
   if (evaluatingLayers(layers, "composeResource").length === 0) return [];
   const { composed, groups, kinds } = layers.composition.policy.responseRules;
   const named = [...kinds.values()].flat();
