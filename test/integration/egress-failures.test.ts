@@ -11,7 +11,6 @@ import {
 } from "../support/egress-server.js";
 import { assembleText, wrapText } from "../support/guests.js";
 import { moduleRun } from "../support/module-run.js";
-import { missingTool } from "../support/tools.js";
 
 const MODULE = "module Path m.wasm";
 const FAILED = "an HTTP request failed: sandbox.egress:";
@@ -23,7 +22,7 @@ const FATAL = Buffer.from("\x1a\x10\x08\x01\x12\x0cNetworkError", "latin1");
 const EMPTY = Buffer.alloc(0);
 
 /** Modules that hide the reason for a failed request, as `fetch` does. */
-describe.skipIf(missingTool("openssl"))("integration/egress failures", () => {
+describe("integration/egress failures", () => {
   let dir: string;
   let servers: EgressServers;
   beforeAll(async () => {

@@ -11,7 +11,6 @@ import {
 } from "../support/connect-proxy.js";
 import { assembleText } from "../support/guests.js";
 import { moduleRun } from "../support/module-run.js";
-import { missingTool } from "../support/tools.js";
 import { createCertificateAuthorities } from "../unit/loader/transport/certificates.js";
 import { createServers } from "../unit/loader/transport/servers.js";
 import { usePrograms } from "./loader/program.js";
@@ -26,7 +25,7 @@ permit (principal, action == Action::"grantEgress", resource);
 permit (principal, action == Action::"dialAddress", resource);
 `;
 
-describe.skipIf(missingTool("openssl"))("integration/egress-flags", () => {
+describe("integration/egress-flags", () => {
   const programs = usePrograms("suite", ["hunter2"]);
   const servers = createServers();
   const at = (name: string) => join(programs.dir(), name);
@@ -42,7 +41,6 @@ describe.skipIf(missingTool("openssl"))("integration/egress-flags", () => {
       authority: "corporate",
       altNames: "IP:192.0.2.1",
     });
-    authorities.remove();
     const port = await servers.add(
       createServer(leaf, (_, response) => response.writeHead(202).end()),
     );

@@ -54,7 +54,7 @@ const NO_RULE = 'sandbox.egress: no rule for host "localhost"';
 type Language = "go" | "rust";
 
 /** The HTTP clients of the Go and Rust templates, in built modules under `serve`. */
-describe.skipIf(missingTool("openssl"))("integration/examples-http", () => {
+describe("integration/examples-http", () => {
   let dir: string;
   let servers: EgressServers;
   let server: ServerProcess;

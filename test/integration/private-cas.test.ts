@@ -7,7 +7,6 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { createTransport } from "../../src/loader/transport/undici-transport.js";
 import { clock } from "../support/engine.js";
-import { missingTool } from "../support/tools.js";
 import { createCertificateAuthorities } from "../unit/loader/transport/certificates.js";
 import { scopeWithoutDeadline, get } from "../unit/loader/transport/doubles.js";
 import { createServers } from "../unit/loader/transport/servers.js";
@@ -16,7 +15,7 @@ const UNTRUSTED = "CA in --registry-ca";
 const EXPIRED = "expired or not yet valid";
 
 /** Registries and egress share one trust store. `oras` accepts and refuses the same chains. */
-describe.skipIf(missingTool("openssl"))("integration/private CAs", () => {
+describe("integration/private CAs", () => {
   const servers = createServers();
   const pems = new Map<string, string>();
   let key: string;
@@ -40,7 +39,6 @@ describe.skipIf(missingTool("openssl"))("integration/private CAs", () => {
     pems.set("expired-issuing", maker.expired("issuing", "root"));
     pems.set("expired-root", maker.expired("root", "root"));
     pems.set("same-name", maker.authority("issuing", "root"));
-    maker.remove();
   });
   afterAll(async () => {
     await servers.close();

@@ -20,7 +20,7 @@ export interface ReceivedRequest {
 }
 
 /**
- * Local HTTP and HTTPS servers, and the configuration that lets a module reach them. Needs openssl.
+ * Local HTTP and HTTPS servers, and the configuration that lets a module reach them.
  *
  * | Path                        | Response                                                         |
  * | --------------------------- | ---------------------------------------------------------------- |
@@ -88,7 +88,6 @@ export async function startEgressServers(): Promise<EgressServers> {
   const http = await servers.http(listener);
   const https = await listenTls("trusted");
   const untrusted = await listenTls("untrusted");
-  authorities.remove();
 
   const rule = (scheme: string, port: number) => ({
     host: "127.0.0.1",

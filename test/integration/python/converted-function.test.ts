@@ -348,32 +348,25 @@ describe.skipIf(missingPythonTools())(
 
       it("sends a request over https", async () => {
         const authorities = createCertificateAuthorities();
-        try {
-          const ca = authorities.authority("api");
-          const leaf = authorities.leaf({
-            authority: "api",
-            altNames: "DNS:api.example.com",
-          });
-          const rig = rigs.add(
-            await rigs.servers.add(createServer(leaf, echo)),
-            {
-              rules: [rule({ scheme: "https" })],
-              secureContext: createSecureContext({ ca }),
-            },
-          );
+        const ca = authorities.authority("api");
+        const leaf = authorities.leaf({
+          authority: "api",
+          altNames: "DNS:api.example.com",
+        });
+        const rig = rigs.add(await rigs.servers.add(createServer(leaf, echo)), {
+          rules: [rule({ scheme: "https" })],
+          secureContext: createSecureContext({ ca }),
+        });
 
-          const result = await fetch(
-            { url: "https://api.example.com/" },
-            { egress: rig.open() },
-          );
+        const result = await fetch(
+          { url: "https://api.example.com/" },
+          { egress: rig.open() },
+        );
 
-          expect(result).toMatchObject({
-            status: 200,
-            echo: `GET api.example.com/ ${client}`,
-          });
-        } finally {
-          authorities.remove();
-        }
+        expect(result).toMatchObject({
+          status: 200,
+          echo: `GET api.example.com/ ${client}`,
+        });
       });
 
       it("raises a catchable error with the host's reason", async () => {

@@ -1,7 +1,7 @@
 import { createServer } from "node:https";
 import { createSecureContext, type TLSSocket } from "node:tls";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { silentLogger } from "../../../src/runtime/noop.js";
 import { createEgress } from "../../../src/egress/index.js";
@@ -21,7 +21,6 @@ beforeAll(() => {
   cas = createCertificateAuthorities();
   ca = cas.authority("egress");
 });
-afterAll(() => cas.remove());
 
 /**
  * A test egress client whose server has a certificate for `altNames` and responds with the SNI name

@@ -2,14 +2,7 @@ import type { IncomingHttpHeaders, RequestListener } from "node:http";
 import { createServer } from "node:https";
 import { createSecureContext } from "node:tls";
 
-import {
-  afterAll,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { EgressFailure } from "../../../src/egress/failure.js";
 import { parseProxy, readProxyBypass } from "../../../src/util/proxies.js";
@@ -33,7 +26,6 @@ beforeAll(() => {
   cas = createCertificateAuthorities();
   ca = cas.authority("corporate");
 });
-afterAll(() => cas.remove());
 
 function proxyOptions(
   {

@@ -45,7 +45,6 @@ beforeAll(() => {
 });
 
 afterAll(() => {
-  authorities.remove();
   rmSync(dir, { recursive: true });
 });
 

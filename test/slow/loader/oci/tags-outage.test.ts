@@ -223,7 +223,6 @@ describe("loader/oci/tags: outage fallback", () => {
 
     it("an untrusted certificate", async () => {
       const authorities = createCertificateAuthorities();
-      onTestFinished(() => authorities.remove());
       const trusted = authorities.authority("trusted");
       const another = authorities.authority("another");
       const world = await openTagWorld(

@@ -1,13 +1,5 @@
 import { createServer } from "node:https";
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  beforeEach,
-  describe,
-  expect,
-  it,
-} from "vitest";
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { withRedirects } from "../../../../src/loader/transport/redirects.js";
 import { readProxies } from "../../../../src/util/proxies.js";
 import type { Transport } from "../../../../src/loader/transport/transport.js";
@@ -16,7 +8,6 @@ import {
   type ConnectProxy,
   startConnectProxy,
 } from "../../../support/connect-proxy.js";
-import { missingTool } from "../../../support/tools.js";
 import {
   type CertificateAuthorities,
   createCertificateAuthorities,
@@ -40,7 +31,7 @@ let servers: Servers;
 /** Resources to close after each test. */
 let open: { close(): Promise<void> }[];
 
-describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
+describe("loader/transport/tunnel", () => {
   beforeAll(() => {
     authorities = createCertificateAuthorities();
     ca = authorities.authority("one");
@@ -49,7 +40,6 @@ describe.skipIf(missingTool("openssl"))("loader/transport/tunnel", () => {
       altNames: "DNS:reg.test,DNS:localhost",
     });
   });
-  afterAll(() => authorities.remove());
   beforeEach(() => {
     servers = createServers();
     open = [];

@@ -1,15 +1,7 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  beforeEach,
-  describe,
-  expect,
-  it,
-} from "vitest";
+import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
 import type { Digest } from "../../../../src/common/ports.js";
 import type { ScriptedResponse } from "../../../support/registry-exchange.js";
@@ -873,8 +865,6 @@ describe("loader/oci/registry: TLS", () => {
     otherCaPem = authorities.authority("other");
     tls = authorities.leaf({ authority: "one", altNames });
   });
-
-  afterAll(() => authorities.remove());
 
   it("trusts a CA only for its own host, and uses TLS there even on loopback", async () => {
     const own = await rig.registry({ tls });

@@ -568,9 +568,6 @@ describe("loader/sources/http", () => {
 
     it("from https to http is refused", async () => {
       const authorities = createCertificateAuthorities();
-      onTestFinished(() => {
-        authorities.remove();
-      });
       const ca = authorities.authority("ca");
       const tls = authorities.leaf({
         authority: "ca",

@@ -1,5 +1,6 @@
 import {
   chmodSync,
+  chownSync,
   mkdirSync,
   statSync,
   symlinkSync,
@@ -9,6 +10,8 @@ import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { openCacheDir } from "../../../../src/loader/store/cache-dir.js";
 import { makeDir } from "./fixtures.js";
+
+const isRoot = process.getuid?.() === 0;
 
 describe("loader/store/cache-dir", () => {
   it("creates the directory and its parents with mode 0700", () => {

@@ -432,7 +432,6 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
       authority: "untrusted",
       altNames: "DNS:localhost",
     });
-    authorities.remove();
   });
 
   const targets: readonly {

@@ -2,7 +2,10 @@
 import path from "node:path";
 import type { AccessKey } from "../../../../src/loader/store/access-name.js";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
-import { limitFileSize, stopAtStep } from "./disk-steps.js";
+import {
+  limitFileSize,
+  stopAtStep,
+} from "../../../unit/loader/store/disk-steps.js";
 
 /** The process opens the store, records the key, reads it back, and optionally deletes it. */
 export interface AccessJob {

@@ -16,14 +16,17 @@ import {
   createAccessStore,
 } from "../../../../src/loader/store/access-store.js";
 import type { AccessResult, AccessJob } from "./access-process.js";
-import { manualClock, recordingLogger } from "./fixtures.js";
-import { digestOf } from "./store-content.js";
+import {
+  manualClock,
+  recordingLogger,
+} from "../../../unit/loader/store/fixtures.js";
+import { digestOf } from "../../../unit/loader/store/store-content.js";
 import {
   killPrograms,
   runProgram,
   runUntilStopped,
   type StoppedProgram,
-} from "./stopping-program.js";
+} from "../../../unit/loader/store/stopping-program.js";
 
 const PROGRAM = fileURLToPath(new URL("access-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;

@@ -26,7 +26,7 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../support/scripted-registry.js";
-import { createCertificateAuthorities } from "../loader/transport/certificates.js";
+import { createCertificateAuthorities } from "../../unit/loader/transport/certificates.js";
 import {
   compositionOf,
   filesOf,
@@ -37,7 +37,7 @@ import {
   temporaryDir,
   validate,
   type HostOverrides,
-} from "./validate-fixtures.js";
+} from "../../unit/cli/validate-fixtures.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
@@ -1943,7 +1943,6 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         altNames: "DNS:localhost",
       });
       afterAll(() => {
-        authorities.remove();
         rmSync(dirname(file), { recursive: true });
       });
 

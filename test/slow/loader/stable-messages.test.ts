@@ -6,7 +6,7 @@ import type {
   Reaction,
 } from "../../support/registry-exchange.js";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
-import { atUrl, openScope, pinned, tagged } from "./loading.js";
+import { atUrl, openScope, pinned, tagged } from "../../unit/loader/loading.js";
 import {
   createRig,
   failureOf,
@@ -16,8 +16,8 @@ import {
   redirectResponse,
   UNAVAILABLE,
   WASM,
-} from "./pulling.js";
-import { digestOf } from "./store/store-content.js";
+} from "../../unit/loader/pulling.js";
+import { digestOf } from "../../unit/loader/store/store-content.js";
 
 let rig: Rig;
 let registry: ScriptedRegistry;

@@ -1,8 +1,8 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule } from "../support/canned-module.js";
-import { useInProcessWorkspace } from "../integration/rolling-out/in-process.js";
-import { composition, xr } from "../integration/rolling-out/workspace.js";
+import { useInProcessWorkspace } from "./rolling-out/in-process.js";
+import { composition, xr } from "./rolling-out/workspace.js";
 
 const FLAG = "--module-from-profile restricted";
 const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
@@ -42,7 +42,7 @@ beforeAll(async () => {
     });
 });
 
-describe("smoke/restricted-profile", () => {
+describe("integration/restricted profile", () => {
   it.each([
     {
       name: "accepts a module that only adds a resource",

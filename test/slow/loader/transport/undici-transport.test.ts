@@ -36,8 +36,14 @@ import {
 } from "../../../../src/loader/transport/undici-transport.js";
 import type { Clock, RequestScope } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
-import { scopeWithoutDeadline, get } from "./doubles.js";
-import { createServers, type Servers } from "./servers.js";
+import {
+  scopeWithoutDeadline,
+  get,
+} from "../../../unit/loader/transport/doubles.js";
+import {
+  createServers,
+  type Servers,
+} from "../../../unit/loader/transport/servers.js";
 
 /**
  * Timers are real, but this clock is frozen so that each test controls the time left until the

@@ -23,7 +23,7 @@ import {
   limitFileSize,
   stopAtStep,
   stopHere,
-} from "../../loader/store/disk-steps.js";
+} from "../../../unit/loader/store/disk-steps.js";
 
 const MIB = 1024 * 1024;
 

@@ -36,14 +36,14 @@ import {
 } from "../../../support/engine.js";
 import { guest } from "../../../support/guests.js";
 import { slowModule } from "../../../support/hostile-modules.js";
-import { recordingMetrics } from "../../function/fixtures.js";
+import { recordingMetrics } from "../../../unit/function/fixtures.js";
 import {
   killPrograms,
   runProgram,
   runUntilStopped,
   startProgram,
   stateOf,
-} from "../../loader/store/stopping-program.js";
+} from "../../../unit/loader/store/stopping-program.js";
 import type { ArtifactJob, ArtifactStop } from "./artifact-process.js";
 
 const PROGRAM = fileURLToPath(new URL("artifact-process.ts", import.meta.url));
