@@ -92,10 +92,9 @@ export default defineConfig(({ mode }) => ({
     ],
     reporters: [
       mode === "fast" ? "minimal" : "default",
-      ...(report === undefined
-        ? []
-        : [["json", { outputFile: report }] as const]),
+      ...(report === undefined ? [] : ["json"]),
     ],
+    ...(report !== undefined && { outputFile: { json: report } }),
     projects: (suites[mode] ?? [...fastSuite, ...slowSuite]).map((test) => ({
       extends: true,
       test,

@@ -2,7 +2,7 @@ import { createServer, Server as NetServer } from "node:net";
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { FileDescriptorProtoSchema } from "@bufbuild/protobuf/wkt";
-import { Client, status } from "@grpc/grpc-js";
+import { type Client, status } from "@grpc/grpc-js";
 import {
   HealthImplementation,
   service as healthService,
