@@ -22,3 +22,23 @@ export function memoryOf(pid: number): { peakMb: number; residentMb: number } {
     1024;
   return { peakMb: megabytes("VmHWM"), residentMb: megabytes("VmRSS") };
 }
+
+/** The anonymous and shared memory of a process and its children. Linux only. */
+export function anonymousMb(pid: number): number {
+  let kilobytes = 0;
+  for (const id of readdirSync("/proc").filter((name) => Number(name) > 0)) {
+    try {
+      const status = readFileSync(`/proc/${id}/status`, "utf8");
+      const field = (name: string) =>
+        Number(new RegExp(`^${name}:\\s+(\\d+)`, "m").exec(status)?.[1] ?? 0);
+      // Between fork and exec, a child reports the pages that it shares with its parent.
+      const isChild =
+        field("PPid") === pid && status.startsWith("Name:\twasmtime");
+      if (Number(id) === pid || isChild)
+        kilobytes += field("RssAnon") + field("RssShmem");
+    } catch {
+      // The process has ended.
+    }
+  }
+  return kilobytes / 1024;
+}

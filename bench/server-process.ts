@@ -83,12 +83,15 @@ export async function withServers<T>(
  */
 export async function snapshotTaken(
   server: ServerProcess,
+  failures = [
+    "optimized compile failed; keeping baseline code",
+    "compile failed",
+  ],
 ): Promise<LoggedFields> {
   const outcomes = [
     "snapshot taken",
     "no snapshot: every run initializes the module",
-    "optimized compile failed; keeping baseline code",
-    "compile failed",
+    ...failures,
   ];
   const line = await Promise.race(outcomes.map((one) => server.logged(one)));
   if (line["msg"] === outcomes[0]) return line;

@@ -46,22 +46,23 @@ replicas: 2
 # The number of old ReplicaSets to keep; default: 10.
 # revisionHistoryLimit: 3
 
-# Sizes are in MB. These defaults hold six Go functions of 105 MB. If you change one, check the memory
-# budget in docs/operating.md against resources.limits.memory.
-maxTotalRunMemory: 1536
-maxTotalCompileMemory: 3400
-maxCachedCodeSize: 1536
-maxRequestMemory: 128
-maxConcurrentRuns: 64
+# The runtime derives all its memory budgets from limits.memory. 4Gi compiles and serves six Go
+# functions of 105 MB, and 1Gi is enough for Rust; see docs/operating.md.
 resources:
   requests:
     cpu: 500m
     memory: 1Gi
   limits:
-    memory: 9Gi
+    memory: 4Gi
+# Each of these overrides one derived budget. Sizes are in MB.
+# maxTotalRunMemory: 1024
+# maxTotalCompileMemory: 2048
+# maxCachedCodeSize: 1536
+# maxRequestMemory: 64
+# maxConcurrentRuns: 32
 
 cache:
-  # Keep it below sizeLimit, or the claim's capacity.
+  # In MB. Keep it below sizeLimit, or the claim's capacity.
   maxSize: 3072
   # The size of the emptyDir. Kubernetes evicts a pod that exceeds it.
   sizeLimit: 5Gi
@@ -138,6 +139,11 @@ networkPolicy:
   egress:
     - ports:
         - port: 443
+    # NodeLocal DNSCache can listen on the kube-dns Service's IP, which no selector matches. Narrow
+    # this to that IP, or omit it if you do not use the cache.
+    - ports:
+        - { port: 53, protocol: UDP }
+        - { port: 53, protocol: TCP }
 
 podDisruptionBudget:
   enabled: false

@@ -52,7 +52,7 @@ spec:
                       fieldPath: metadata.labels['pkg.crossplane.io/revision']
               resources:
                 limits:
-                  memory: 9Gi
+                  memory: 4Gi
                 requests:
                   cpu: 500m
                   memory: 1Gi
@@ -79,11 +79,6 @@ spec:
                 - --max-cache-size=3072
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
-                - --max-total-run-memory=1536
-                - --max-total-compile-memory=3400
-                - --max-cached-code-size=1536
-                - --max-request-memory=128
-                - --max-concurrent-runs=64
                 - --peer-address=:9444
                 # Crossplane's headless Service, which resolves to the ready pods of the active revision.
                 - --peers=function-wasm.crossplane-system.svc:9444
@@ -100,7 +95,7 @@ spec:
                 failureThreshold: 3
               resources:
                 limits:
-                  memory: 9Gi
+                  memory: 4Gi
                 requests:
                   cpu: 500m
                   memory: 1Gi

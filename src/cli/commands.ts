@@ -2,6 +2,7 @@ import type { Command } from "commander";
 
 import { addPlaceholderCommands } from "./outline.js";
 import type { ProcessContext } from "./process.js";
+import { requireAddressSpace } from "./serve/address-space.js";
 
 type AddCommand = (
   program: Command,
@@ -15,6 +16,8 @@ type AddCommand = (
  */
 const commands: Readonly<Record<string, AddCommand>> = {
   async serve(program, start, argv) {
+    // The imports below instantiate WebAssembly, which would crash. `serve` checks again for its pool.
+    requireAddressSpace(0);
     const { preloadPolicyEngine } = await import("./serve/policy-preload.js");
     const policies = preloadPolicyEngine(argv, start.env, start.clock);
     const { addServeCommand } = await import("./serve.js");

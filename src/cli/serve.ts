@@ -6,6 +6,7 @@ import {
   addUnsupportedFlags,
   refuseUnsupportedFlags,
 } from "../config/unsupported-flags.js";
+import { DEFAULT_CONCURRENT_RUNS } from "../engine/index.js";
 import {
   createExplainLog,
   createMetrics,
@@ -19,6 +20,7 @@ import {
 } from "../function/index.js";
 import { startSweeper, type Sweeper } from "../loader/index.js";
 import { createRuntime, type RuntimeHost } from "../runtime/create.js";
+import { applyMemoryBudget } from "../runtime/memory-budget.js";
 import { serverProfile, type Watcher } from "../runtime/profiles.js";
 import {
   readSettings,
@@ -26,6 +28,7 @@ import {
   type Settings,
 } from "../runtime/settings.js";
 import { declare } from "./outline.js";
+import { requireAddressSpace } from "./serve/address-space.js";
 import { endpointAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
 import { readPeerKey, startPeers } from "./serve/peers.js";
 import { sweepUserCache } from "../runtime/user-cache.js";
@@ -76,13 +79,15 @@ Exit codes:
  * @throws ConfigError flag-invalid; FunctionError start-refused; AdmissionError
  * operator-policy-invalid; LoaderError signature-trust-invalid; any engine startup error
  */
-async function serve(config: Settings, host: ServeHost): Promise<void> {
+async function serve(given: Settings, host: ServeHost): Promise<void> {
   const { clock } = host;
-  const tlsCertsDir = tlsCertsDirOf(config);
-  requireModuleDir(config);
-  const peerKey = readPeerKey(config, host.env);
+  const tlsCertsDir = tlsCertsDirOf(given);
+  requireModuleDir(given);
+  const peerKey = readPeerKey(given, host.env);
   host.tuneGarbageCollector();
-  const logger = host.createLogger(config.debug);
+  const logger = host.createLogger(given.debug);
+  const config = applyMemoryBudget(given, logger);
+  requireAddressSpace(config.maxConcurrentRuns || DEFAULT_CONCURRENT_RUNS);
   // Register early: PID 1 ignores a signal for which it has no handler.
   const beforeExit = handleTermination(host, logger);
   const { metrics, grpc, exposition } = createMetrics({

@@ -39,6 +39,8 @@ const gib = 1024 * mib;
 
 /** A sanity limit: more threads than cores add no throughput. */
 const maxEngineWorkers = 1_024;
+/** A tenant may occupy every worker, and a pod without a CPU limit sees all of its node's cores. */
+const maxDefaultEngineWorkers = 4;
 
 /** The parsed and validated flags. Sizes are in bytes, times in milliseconds. */
 export interface Config {
@@ -57,6 +59,8 @@ export interface Config {
   } | null;
   readonly debug: boolean;
   readonly maxReceiveBytes: number;
+  /** 0 = no budget. Only `serve` applies it; see `memory-budget.ts`. */
+  readonly memoryBudgetBytes: number;
   readonly maxRequestMemoryBytes: number;
   /** 0 = no limit. */
   readonly maxConnectionAgeMs: number;
@@ -268,11 +272,15 @@ export function configFrom(command: Command, env: Environment): Config {
       "max-recv-message-size",
       parseSize("MB", { minBytes: mib, maxBytes: 2047 * mib }),
     ).bytes,
+    memoryBudgetBytes:
+      optional("memory-budget", unboundedOrSize)?.bytes ??
+      containerLimitBytes() ??
+      0,
     maxRequestMemoryBytes:
       optional(
         "max-request-memory",
         parseSize("MB", { minBytes: mib, maxBytes: 1024 * gib }),
-      )?.bytes ?? Math.floor(availableMemoryBytes() / 8),
+      )?.bytes ?? Math.floor((containerLimitBytes() ?? totalmem()) / 8),
     responseCacheBytes: required(
       "response-cache-size",
       parseSize("MB", { minBytes: mib, maxBytes: 64 * gib, orZero: true }),
@@ -350,7 +358,10 @@ export function configFrom(command: Command, env: Environment): Config {
     snapshots: required("snapshots", parseOnOff),
     engineWorkers:
       optional("engine-workers", parseInteger(1, maxEngineWorkers)) ??
-      Math.max(1, availableParallelism() - 1),
+      Math.max(
+        1,
+        Math.min(availableParallelism() - 1, maxDefaultEngineWorkers),
+      ),
     enableMemoryCache: required("enable-memory-cache", parseBoolean),
     maxCachedModules: required("max-cached-modules", parseInteger(0)),
     maxCachedCodeBytes: required("max-cached-code-size", unboundedOrSize).bytes,
@@ -470,8 +481,9 @@ function throwUnset(name: string): never {
   throw new ConfigError("flag-invalid", `--${name} has no value`);
 }
 
-/** Without a cgroup limit, `constrainedMemory` returns 0 or more than the machine has. */
-function availableMemoryBytes(): number {
+/** Null without a cgroup limit, where `constrainedMemory` returns 0 or about 2^63. */
+export function containerLimitBytes(): number | null {
   const limitBytes = process.constrainedMemory();
-  return limitBytes > 0 ? Math.min(limitBytes, totalmem()) : totalmem();
+  const isLimited = limitBytes > 0 && Number.isSafeInteger(limitBytes);
+  return isLimited ? Math.min(limitBytes, totalmem()) : null;
 }

@@ -16,6 +16,7 @@ import {
   createArtifactFiles,
 } from "./artifacts/artifact-files.js";
 import { openArtifactStore, whyUntrusted } from "./artifacts/artifact-store.js";
+import type { CompileBudget } from "./compile/compile-memory.js";
 import { createCompiler } from "./compile/compiler.js";
 import { EngineError } from "./error.js";
 import { createCompiledModules } from "./load/compiled-modules.js";
@@ -39,7 +40,7 @@ import { createSlots, createTurnEnd } from "./run/slots.js";
 import { createSnapshots } from "./artifacts/snapshots.js";
 
 /** The concurrent run limit and memory pool size if the operator sets no limit. */
-const DEFAULT_CONCURRENT_RUNS = 256;
+export const DEFAULT_CONCURRENT_RUNS = 256;
 const MIN_TENANT_RUNS = 4;
 const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
 const ARTIFACT_KEY_BYTES = 32;
@@ -77,6 +78,8 @@ export interface EngineOptions {
   readonly maxCachedCodeBytes?: number;
   /** The total memory of concurrent compiles of large modules; 0 = unbounded, the default. */
   readonly maxTotalCompileMemoryBytes?: number;
+  /** Without it, only the address space of the compiler is limited. */
+  readonly compileBudget?: CompileBudget | undefined;
   /** Whether a snapshot is postponed when it would delay a compile. Default false. */
   readonly preemptsSnapshots?: boolean;
   /** The disk cache quota. Null, the default, lets compiled code fill the cache between sweeps. */
@@ -405,7 +408,7 @@ export function createEngine(
         maySnapshot: lease.maySnapshot,
       };
       const tenant = scope.demand?.tenant ?? null;
-      if (tenant === null || options.maxTotalRunMemoryBytes === 0)
+      if (options.maxTotalRunMemoryBytes === 0)
         return await runInSlot(lease, bounded, scope);
       return await tiers.run(tenant, lease.digest, bounded, (attempt) =>
         runInSlot(lease, attempt, scope),

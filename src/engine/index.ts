@@ -20,6 +20,7 @@ export { egressDetail, egressNote } from "./run/egress-failures.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
 export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
 export type { RunRequest } from "./run/run.js";
-export { createEngine } from "./engine.js";
+export { createEngine, DEFAULT_CONCURRENT_RUNS } from "./engine.js";
 export { createModuleChecker } from "./compile/module-checker.js";
 export { exitProcess, returnMemory, tuneGarbageCollector } from "./process.js";
+export type { CompileBudget } from "./compile/compile-memory.js";

@@ -185,6 +185,7 @@ export interface NativeEngine {
     hasEgress: boolean,
     privateTmp: boolean,
     replay: Replay | null,
+    finalMemoryLimitBytes: number | null,
   ): void;
   /** Delivers the response to an HTTP request. Does nothing if the request is no longer pending. */
   answer(requestId: number, response: NativeResponse): void;

@@ -16,7 +16,7 @@ import {
 } from "../config/config.js";
 import { type FlagName } from "../config/flags.js";
 import type { EgressOptions } from "../egress/index.js";
-import type { EngineOptions } from "../engine/index.js";
+import type { CompileBudget, EngineOptions } from "../engine/index.js";
 import { errorText, quoted } from "../common/errors.js";
 import { maxReceivableBytes } from "../function/index.js";
 import {
@@ -40,6 +40,8 @@ export interface Settings extends Config {
   readonly origin: (flag: FlagName) => string;
   /** Whether the flag or its environment variable is set. */
   readonly isGiven: (flag: FlagName) => boolean;
+  /** Set by `applyMemoryBudget`. */
+  readonly compileBudget?: CompileBudget;
 }
 
 /** @throws ConfigError flag-invalid */
@@ -116,6 +118,7 @@ export function engineOptions(config: Settings): EngineOptions {
     maxCachedModules: config.maxCachedModules,
     maxCachedCodeBytes: config.maxCachedCodeBytes,
     maxTotalCompileMemoryBytes: config.maxTotalCompileMemoryBytes,
+    compileBudget: config.compileBudget,
     maxConcurrentCompiles: config.maxConcurrentCompiles,
     timeoutLimitMs: config.moduleTimeoutMs,
     snapshots: config.snapshots,

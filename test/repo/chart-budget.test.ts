@@ -1,12 +1,12 @@
-/** Checks the chart's defaults against the memory budget in docs/operating.md. */
+/** Checks the chart's defaults against the sizing in docs/operating.md. */
+import { Command } from "commander";
 import { describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { flags } from "../../src/config/flags.js";
-import {
-  compileMemoryBytes,
-  SMALL_MODULE_BYTES,
-} from "../../src/engine/compile/compiler.js";
+import { addFlags } from "../../src/config/config.js";
+import { applyMemoryBudget } from "../../src/runtime/memory-budget.js";
+import { silentLogger } from "../../src/runtime/noop.js";
+import { readSettings } from "../../src/runtime/settings.js";
 import { textOf } from "./committed-files.js";
 
 const MIB = 2 ** 20;
@@ -14,74 +14,27 @@ const MIB = 2 ** 20;
 const GO = { count: 6, moduleMb: 105, cacheMb: 340 };
 
 const values = parse(textOf("charts/function-wasm/values.yaml"));
-const rendered = textOf("examples/package/deployment-runtime-config.yaml");
-const megabytes = (quantity) => 1024 * Number(/^(\d+)Gi$/u.exec(quantity)[1]);
-const flag = (name) =>
-  Number(
-    new RegExp(`--${name}=(\\d+)`, "u").exec(rendered)?.[1] ??
-      flags.find((one) => one.name === name).default,
-  );
-
-function documentedBudget() {
-  const section = textOf("docs/operating.md")
-    .split("### Memory\n")[1]
-    .split("\n### ")[0];
-  const rows = section.matchAll(
-    /^\| \**([A-Za-z ]+?)\** +\|.*\| +\**([\d,]+)\** \|$/gmu,
-  );
-  return Object.fromEntries(
-    Array.from(rows, ([, name, mb]) => [name, Number(mb.replace(",", ""))]),
-  );
-}
 
 describe("chart defaults", () => {
-  it("match the documented budget, which fits the memory limit", () => {
-    const { Total, Runtime, ...components } = documentedBudget();
+  it("pass no fixed memory budget", () => {
+    const rendered = textOf("examples/package/deployment-runtime-config.yaml");
 
-    expect(components).toEqual({
-      Requests: 5 * flag("max-request-memory"),
-      Runs: flag("max-total-run-memory"),
-      "Run overhead":
-        6 * flag("max-concurrent-runs") +
-        (8 * flag("max-total-run-memory")) / 128 +
-        64,
-      "Compiled code": flag("max-cached-code-size"),
-      "Large compiles": flag("max-total-compile-memory"),
-      "Small compile": compileMemoryBytes(SMALL_MODULE_BYTES, true) / MIB,
-      "Module checks": 2 * flag("max-module-size"),
-      "Response cache": flag("response-cache-size"),
-      Recording: 0,
-    });
-    expect(
-      Object.values(components).reduce((sum, mb) => sum + mb, Runtime),
-    ).toBe(Total);
-    expect(Total).toBeLessThanOrEqual(
-      megabytes(values.resources.limits.memory),
-    );
-  });
-
-  it("allow compiling a real Go function with its snapshot, and any module up to --max-module-size", () => {
-    const maxBytes = flag("max-total-compile-memory") * MIB;
-
-    expect(compileMemoryBytes(GO.moduleMb * MIB, true)).toBeLessThanOrEqual(
-      maxBytes,
-    );
-    expect(
-      compileMemoryBytes(flag("max-module-size") * MIB, false),
-    ).toBeLessThanOrEqual(maxBytes);
+    expect(rendered.match(/--(max|memory)-[\w-]+/gu)).toEqual([
+      "--max-cache-size",
+    ]);
   });
 
   it("fit six real Go functions in the memory cache, and those six plus one upgrade in the disk cache", () => {
-    const cacheMb = flag("max-cache-size");
+    const env = { MEMORY_BUDGET: values.resources.limits.memory };
+    const settings = readSettings(addFlags(new Command()), env);
+    const codeMb =
+      applyMemoryBudget(settings, silentLogger).maxCachedCodeBytes / MIB;
+    const { maxSize, sizeLimit } = values.cache;
 
-    expect(GO.count * (GO.cacheMb - GO.moduleMb)).toBeLessThanOrEqual(
-      flag("max-cached-code-size"),
-    );
+    expect(GO.count * (GO.cacheMb - GO.moduleMb)).toBeLessThanOrEqual(codeMb);
     expect(GO.count * GO.cacheMb + 5 * GO.moduleMb).toBeLessThanOrEqual(
-      cacheMb,
+      maxSize,
     );
-    expect(cacheMb + flag("max-cached-code-size")).toBeLessThanOrEqual(
-      megabytes(values.cache.sizeLimit),
-    );
+    expect(maxSize + codeMb).toBeLessThanOrEqual(1024 * parseInt(sizeLimit));
   });
 });

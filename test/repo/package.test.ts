@@ -288,8 +288,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       port,
     });
     expect(container?.livenessProbe.httpGet).toEqual({ path: "/livez", port });
-    expect(container?.resources.limits).toEqual({ memory: "9Gi" });
-    expect(Number(valueOf("max-total-run-memory"))).toBeLessThan(2048);
+    expect(container?.resources.limits).toEqual({ memory: "4Gi" });
   });
 
   it("is referenced by the example Function", () => {

@@ -143,7 +143,7 @@ describe("smoke/scheduling", () => {
   });
 
   it("reserves run memory before a run", async () => {
-    await start({ maxTotalRunMemoryBytes: 128 * MiB });
+    await start({ maxTotalRunMemoryBytes: 48 * MiB });
     const lease = await engine.load("hostile/loop-run");
     const large = { memoryBytes: 96 * MiB };
     const holding = startEndless(engine, lease, large);

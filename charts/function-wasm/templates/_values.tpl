@@ -26,11 +26,6 @@ keys in it. In that case the booleans that the same release added to values.yaml
 enabled: true
 admissionPolicy: {}
 replicas: 2
-maxTotalRunMemory: 1536
-maxTotalCompileMemory: 3400
-maxCachedCodeSize: 1536
-maxRequestMemory: 128
-maxConcurrentRuns: 64
 resources: {}
 cache: { maxSize: 3072, sizeLimit: 5Gi }
 peers: { enabled: true }

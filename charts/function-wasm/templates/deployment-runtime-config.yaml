@@ -135,11 +135,11 @@ spec:
                 - --max-cache-size={{ int $v.cache.maxSize }}
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
-                - --max-total-run-memory={{ int $v.maxTotalRunMemory }}
-                - --max-total-compile-memory={{ int $v.maxTotalCompileMemory }}
-                - --max-cached-code-size={{ int $v.maxCachedCodeSize }}
-                - --max-request-memory={{ int $v.maxRequestMemory }}
-                - --max-concurrent-runs={{ int $v.maxConcurrentRuns }}
+                {{- range list "maxTotalRunMemory" "maxTotalCompileMemory" "maxCachedCodeSize" "maxRequestMemory" "maxConcurrentRuns" }}
+                {{- if hasKey $v . }}
+                - --{{ kebabcase . }}={{ get $v . | int }}
+                {{- end }}
+                {{- end }}
                 {{- if $peerPort }}
                 - --peer-address=:{{ $peerPort }}
                 # Crossplane's headless Service, which resolves to the ready pods of the active revision.
@@ -174,8 +174,14 @@ spec:
                 {{- range $v.args }}
                 - {{ quote . }}
                 {{- end }}
-              {{- if or $v.credentialHelper $v.extraEnv }}
+              {{- if or $v.runtimeClassName $v.credentialHelper $v.extraEnv }}
               env:
+                {{- if $v.runtimeClassName }}
+                # A sandboxed container runtime may hide the cgroup's limit.
+                - name: MEMORY_BUDGET
+                  valueFrom:
+                    resourceFieldRef: { resource: limits.memory, divisor: 1Mi }
+                {{- end }}
                 {{- if $v.credentialHelper }}
                 - { name: DOCKER_CONFIG, value: /keys }
                 - { name: PATH, value: /helpers }

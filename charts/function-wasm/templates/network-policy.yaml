@@ -32,6 +32,8 @@ spec:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: kube-system
+        # NodeLocal DNSCache runs in the host's network, on a link-local address.
+        - ipBlock: { cidr: 169.254.0.0/16 }
       ports:
         - { port: 53, protocol: UDP }
         - { port: 53, protocol: TCP }

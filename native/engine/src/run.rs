@@ -33,6 +33,9 @@ pub struct RunOptions {
     /// Made when the run was asked for; the caller keeps a clone and can see how late the run is.
     pub deadline: Deadline,
     pub memory_limit_bytes: usize,
+    /// The step's own limit, if `memory_limit_bytes` is lower and the caller repeats a run that needs
+    /// more. The guest tunes its garbage collector for this limit.
+    pub final_memory_limit_bytes: Option<usize>,
     pub max_response_bytes: usize,
     /// Whether it has a `/tmp` of its own.
     pub private_tmp: bool,
@@ -253,8 +256,11 @@ impl Run<'_> {
             .is_some_and(EgressFailures::may_have_side_effects)
     }
 
+    /// False below the final limit, where the caller retries with more memory instead.
     fn was_denied_memory(&self) -> bool {
-        self.memory_denials > 0 && !self.is_over_budget()
+        self.memory_denials > 0
+            && !self.is_over_budget()
+            && self.options.final_memory_limit_bytes.is_none()
     }
 
     /// Nothing of an attempt that another one replaces is the run's.
@@ -405,7 +411,12 @@ async fn call_core(
     }
     if *tuning != Tuning::Withheld
         && guest
-            .set_memory_limit(store, options.memory_limit_bytes)
+            .set_memory_limit(
+                store,
+                options
+                    .final_memory_limit_bytes
+                    .unwrap_or(options.memory_limit_bytes),
+            )
             .await?
     {
         *tuning = Tuning::Accepted;

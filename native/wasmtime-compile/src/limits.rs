@@ -54,6 +54,16 @@ pub(crate) fn apply(
     limit(Resource::Core, 0, 0).map_err(|error| format!("core dumps (ulimit -c) to none: {error}"))
 }
 
+/// Limits private writable memory: the heap, thread stacks and an instance's linear memory. Unlike the
+/// address space, this excludes reservations and mapped files. Only Linux applies it to `mmap`.
+pub(crate) fn limit_memory(bytes: u64) -> Result<(), String> {
+    if !cfg!(target_os = "linux") {
+        return Ok(());
+    }
+    limit(Resource::Data, bytes, bytes)
+        .map_err(|error| format!("memory (ulimit -d) to {} MiB: {error}", bytes >> 20))
+}
+
 /// Does what takes an instance's address space on top of `address_space_bytes`. Afterwards there is as much
 /// as before, and what a snapshot takes.
 pub(crate) fn with_room_for_an_instance<T>(

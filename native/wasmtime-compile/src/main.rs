@@ -44,6 +44,8 @@ struct Job {
     stack_limit_bytes: usize,
     cpu_limit_seconds: u64,
     address_space_bytes: u64,
+    /// The job's share of the memory budget; `None` = only the address space is limited.
+    memory_bytes: Option<u64>,
     /// At most; it makes do with fewer.
     threads: usize,
 }
@@ -175,6 +177,7 @@ fn perform(job: &Job) -> Result<(), Refusal> {
         job.address_space_bytes,
         runs_the_module,
     )
+    .and_then(|()| job.memory_bytes.map_or(Ok(()), limits::limit_memory))
     .map_err(|error| io("cannot limit the compiler", &error))?;
     match &job.task {
         Task::Check { memory_limit_bytes } => check(job, &module_of(job)?, *memory_limit_bytes),

@@ -406,6 +406,7 @@ impl NativeEngine {
         has_egress: bool,
         private_tmp: bool,
         replay: Option<Replay>,
+        final_memory_limit_bytes: Option<f64>,
     ) -> napi::Result<()> {
         let module = Arc::clone(module.get()?);
         let Open {
@@ -431,6 +432,7 @@ impl NativeEngine {
                 .collect(),
             deadline,
             memory_limit_bytes: bytes(memory_limit_bytes),
+            final_memory_limit_bytes: final_memory_limit_bytes.map(bytes),
             max_response_bytes: self.max_response_bytes,
             private_tmp,
             may_use_snapshot,

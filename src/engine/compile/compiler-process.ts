@@ -40,6 +40,8 @@ export interface CompilerJob {
   readonly stackLimitBytes: number;
   readonly cpuLimitSeconds: number;
   readonly addressSpaceBytes: number;
+  /** The limit on private writable memory. By default, only the address space is limited. */
+  readonly memoryBytes?: number | undefined;
   /** An upper bound; the compiler also works with fewer threads. */
   readonly threads: number;
 }
@@ -101,6 +103,8 @@ type CompileFailureCause =
   | { readonly kind: "refused"; readonly text: string }
   /** The compiler exceeded its CPU or address-space limit, or the module crashed it. */
   | { readonly kind: "exhausted"; readonly text: string }
+  /** The compiler needs more than its share of the memory budget. */
+  | { readonly kind: "over-budget"; readonly text: string }
   /** The file no longer matches the module's digest or size. */
   | { readonly kind: "changed"; readonly text: string }
   /** The compiler could not read the module. */
@@ -354,6 +358,8 @@ function parseIncrementalReport({
 
 /** Exit code of a Rust program that panicked. */
 const PANICKED = 101;
+/** The messages of Rust's allocator and of wasmtime. */
+const OUT_OF_MEMORY = /memory allocation of|out.of.memory/iu;
 const CRASHES: readonly (string | null)[] = ["SIGSEGV", "SIGBUS", "SIGILL"];
 
 /**
@@ -373,6 +379,11 @@ function classifyExit(
   }
   const stderrLine = escaped(firstLine(stderr), 200);
   const detail = [signal, stderrLine].filter(Boolean).join(": ");
+  const { memoryBytes = Infinity } = job;
+  if (memoryBytes < job.addressSpaceBytes && OUT_OF_MEMORY.test(stderr)) {
+    const text = `it needs more than ${Math.ceil(memoryBytes / MEBIBYTE)} MiB`;
+    return { kind: "over-budget", text, detail };
+  }
   if (
     code === PANICKED ||
     CRASHES.includes(signal) ||

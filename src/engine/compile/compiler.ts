@@ -13,6 +13,13 @@ import type {
   PrecompiledCode,
 } from "../../common/ports.js";
 import { createCompileJobs } from "./compile-jobs.js";
+import {
+  checkMemoryBytes,
+  type CompileBudget,
+  compileMemoryBytes,
+  overBudget,
+  tooLargeToCompile,
+} from "./compile-memory.js";
 import { createCompileQueue } from "./compile-queue.js";
 import {
   runCompiler,
@@ -32,18 +39,6 @@ export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
 /** Checks take milliseconds and never wait for a compile. Each holds a whole module in memory. */
 const MAX_CONCURRENT_CHECKS = 2;
 const MEBIBYTE = 1024 * 1024;
-/**
- * Limits scale with module size, which also bounds a compile bomb. A 77 MB module with its snapshot
- * needs 1.8 GB of address space and 90 CPU seconds. The base includes the 64 MiB malloc arena that
- * the C library reserves for other threads.
- */
-const BASE_ADDRESS_SPACE_BYTES = 320 * MEBIBYTE;
-const ADDRESS_SPACE_PER_BYTE = 24;
-/**
- * The extra address space that the child allows itself for a snapshot; see
- * `native/wasmtime-compile/src/limits.rs`.
- */
-const SNAPSHOT_ADDRESS_SPACE_BYTES = 512 * MEBIBYTE;
 /**
  * Estimated bytes of compiled code and snapshot per module byte. The quota measures the actual size
  * afterwards.
@@ -151,25 +146,22 @@ export interface CompilerOptions {
   readonly maxResponseBytes: number;
   /** The maximum number of concurrent compiles of large modules. */
   readonly maxConcurrentCompiles: number;
-  /** See `EngineOptions` for this option and the two that follow it. */
+  /** See `EngineOptions` for this option and those that follow it. */
   readonly maxTotalCompileMemoryBytes?: number;
+  readonly compileBudget?: CompileBudget | undefined;
   readonly preemptsSnapshots?: boolean;
   readonly quota?: CacheQuota | null;
 }
 
-/**
- * The most memory that the compiler process can use for a module, given its address-space limit.
- */
-export function compileMemoryBytes(
-  moduleBytes: number,
-  withSnapshot: boolean,
-): number {
-  return (
-    BASE_ADDRESS_SPACE_BYTES +
-    ADDRESS_SPACE_PER_BYTE * moduleBytes +
-    (withSnapshot ? SNAPSHOT_ADDRESS_SPACE_BYTES : 0)
-  );
+interface CompileRequest {
+  readonly module: ModuleFile;
+  readonly kind: ModuleKind;
+  readonly artifactPath: string;
+  readonly extras: CompileExtras;
 }
+
+/** A job's input file, and the memory that the job has reserved. */
+type JobInput = ModuleFile & { readonly memoryBytes?: number };
 
 /** No child process starts before the first job. */
 export function createCompiler(
@@ -178,9 +170,17 @@ export function createCompiler(
   logger: Logger,
   metrics: Pick<Metrics, "compileEnded" | "tenantThrottled">,
 ): Compiler {
-  const { preemptsSnapshots = false, quota = null } = options;
+  const {
+    compileBudget: budget,
+    preemptsSnapshots = false,
+    quota = null,
+  } = options;
   const maxMemoryBytes = (options.maxTotalCompileMemoryBytes ?? 0) || Infinity;
-  const checks = createCompileQueue(MAX_CONCURRENT_CHECKS, Infinity, clock);
+  const checks = createCompileQueue(
+    MAX_CONCURRENT_CHECKS,
+    budget?.checkBytes ?? Infinity,
+    clock,
+  );
   const small = createCompileQueue(1, Infinity, clock);
   const large = createCompileQueue(
     options.maxConcurrentCompiles,
@@ -197,76 +197,38 @@ export function createCompiler(
 
   return {
     async check(module, demand) {
-      const { memoryLimitBytes } = options;
-      return await jobs.run({ lane: checks, demand }, (signal) =>
-        startJob(module, { check: { memoryLimitBytes } }, signal),
+      const task = { check: { memoryLimitBytes: options.memoryLimitBytes } };
+      const memoryBytes = checkMemoryBytes(module.sizeBytes);
+      const fitsChecks = memoryBytes <= (budget?.checkBytes ?? Infinity);
+      const refusal = fitsChecks
+        ? null
+        : tooLargeToCompile(module.sizeBytes, maxMemoryBytes, budget);
+      if (refusal !== null) return refusal;
+      return await jobs.run(
+        {
+          lane: fitsChecks ? checks : large,
+          demand,
+          memoryBytes: fitsChecks
+            ? memoryBytes
+            : Math.min(memoryBytes, maxMemoryBytes),
+        },
+        (signal) => startJob({ ...module, memoryBytes }, task, signal),
       );
     },
     async compile(module, kind, artifactPath, extras = {}) {
-      const {
-        sparePath = null,
-        isBaseline = false,
-        onSnapshot,
-        logFields,
-      } = extras;
-      const {
-        demand = PLATFORM_DEMAND,
-        incremental,
-        isForSnapshot = false,
-      } = extras;
-      const fits = (withSnapshot: boolean) =>
-        isSmall(module) ||
-        compileMemoryBytes(module.sizeBytes, withSnapshot) <= maxMemoryBytes;
-      if (!fits(false)) return tooLargeToCompile(module, maxMemoryBytes);
-      const withSnapshot = onSnapshot !== undefined && fits(true);
-      const task = {
-        ...{ kind, artifactPath, sparePath, quick: isBaseline, cpu: null },
-        snapshot: withSnapshot ? snapshotBounds : null,
-      };
-      const outcome = await jobs.run(
-        {
-          lane: isSmall(module) ? small : large,
-          demand: isForSnapshot ? lastingDemand(demand) : demand,
-          isBaseline: isBaseline && !isSmall(module),
-          memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
-          disk: {
-            digest: module.digest,
-            bytes: CODE_BYTES_PER_BYTE * module.sizeBytes,
-          },
-          isBackground: preemptsSnapshots && isForSnapshot,
-          isPreemptible: preemptsSnapshots && withSnapshot,
-        },
-        (signal) =>
-          incremental === undefined
-            ? compileLogged(module, task, logFields, signal)
-            : compileIncrementally(
-                module,
-                task,
-                incremental,
-                logFields,
-                signal,
-              ),
-        (ended, taken) => {
-          const isSpared = ended.kind === "done" && ended.spared !== undefined;
-          const path =
-            (isSpared ? (sparePath ?? "") : artifactPath) + SNAPSHOT_SUFFIX;
-          if (taken === "preempted") onSnapshot?.({ kind: taken, path });
-          else if (!withSnapshot)
-            onSnapshot?.({
-              kind: "none",
-              reason: "it needs more than --max-total-compile-memory",
-            });
-          else
-            onSnapshot(
-              taken.kind === "taken"
-                ? { kind: "taken", path, warmUpSkipped: taken.warmUpSkipped }
-                : taken,
-            );
-        },
-      );
-      if (outcome.kind !== "done") return outcome;
-      const { spared } = outcome;
-      return spared === undefined ? null : { kind: "spared", text: spared };
+      const smallBytes = budget?.smallBytes ?? Infinity;
+      const request = { module, kind, artifactPath, extras };
+      if (isSmall(module) && smallBytes > 0) {
+        const outcome = await compileIn(small, smallBytes, request);
+        // A small module with very large functions is retried with more memory.
+        if (outcome?.kind !== "over-budget") return outcome;
+      }
+      const outcome =
+        tooLargeToCompile(module.sizeBytes, maxMemoryBytes, budget) ??
+        (await compileIn(large, maxMemoryBytes, request));
+      return budget && outcome?.kind === "over-budget"
+        ? overBudget(module.sizeBytes, maxMemoryBytes, budget)
+        : outcome;
     },
     async compileFor(cpu, module, kind, packedPath, wantsSnapshot) {
       const task = {
@@ -307,12 +269,81 @@ export function createCompiler(
     close: () => jobs.close(),
   };
 
+  async function compileIn(
+    lane: typeof large,
+    laneBytes: number,
+    { module, kind, artifactPath, extras }: CompileRequest,
+  ): ReturnType<Compiler["compile"]> {
+    const {
+      sparePath = null,
+      isBaseline = false,
+      onSnapshot,
+      logFields,
+    } = extras;
+    const {
+      demand = PLATFORM_DEMAND,
+      incremental,
+      isForSnapshot = false,
+    } = extras;
+    const withSnapshot =
+      onSnapshot !== undefined &&
+      (budget !== undefined ||
+        compileMemoryBytes(module.sizeBytes, true) <= laneBytes);
+    const memoryBytes = Math.min(
+      compileMemoryBytes(module.sizeBytes, withSnapshot),
+      laneBytes,
+    );
+    const input = { ...module, memoryBytes };
+    const task = {
+      ...{ kind, artifactPath, sparePath, quick: isBaseline, cpu: null },
+      snapshot: withSnapshot ? snapshotBounds : null,
+    };
+    const outcome = await jobs.run(
+      {
+        lane,
+        demand: isForSnapshot ? lastingDemand(demand) : demand,
+        isBaseline: isBaseline && !isSmall(module),
+        memoryBytes,
+        disk: {
+          digest: module.digest,
+          bytes: CODE_BYTES_PER_BYTE * module.sizeBytes,
+        },
+        isBackground: preemptsSnapshots && isForSnapshot,
+        isPreemptible: preemptsSnapshots && withSnapshot,
+      },
+      (signal) =>
+        incremental === undefined
+          ? compileLogged(input, task, logFields, signal)
+          : compileIncrementally(input, task, incremental, logFields, signal),
+      (ended, taken) => {
+        const isSpared = ended.kind === "done" && ended.spared !== undefined;
+        const path =
+          (isSpared ? (sparePath ?? "") : artifactPath) + SNAPSHOT_SUFFIX;
+        if (taken === "preempted") onSnapshot?.({ kind: taken, path });
+        else if (!withSnapshot)
+          onSnapshot?.({
+            kind: "none",
+            reason: "it needs more than --max-total-compile-memory",
+          });
+        else
+          onSnapshot(
+            taken.kind === "taken"
+              ? { kind: "taken", path, warmUpSkipped: taken.warmUpSkipped }
+              : taken,
+          );
+      },
+    );
+    if (outcome.kind !== "done") return outcome;
+    const { spared } = outcome;
+    return spared === undefined ? null : { kind: "spared", text: spared };
+  }
+
   /**
    * Reads the incremental cache only after the job leaves the queue, so that a compile finds the
    * entries that the previous compile wrote.
    */
   async function compileIncrementally(
-    module: ModuleFile,
+    module: JobInput,
     task: CompileTask,
     cache: IncrementalCompile,
     logFields: LogFields | undefined,
@@ -333,7 +364,7 @@ export function createCompiler(
   }
 
   function compileLogged(
-    module: ModuleFile,
+    module: JobInput,
     task: CompileTask,
     logFields: LogFields | undefined,
     signal: AbortSignal,
@@ -369,7 +400,7 @@ export function createCompiler(
   }
 
   function startJob(
-    module: ModuleFile,
+    module: JobInput,
     task: CompilerJob["task"],
     signal: AbortSignal,
   ): CompilerRun {
@@ -382,6 +413,7 @@ export function createCompiler(
       stackLimitBytes: options.stackLimitBytes,
       cpuLimitSeconds: BASE_CPU_SECONDS + CPU_SECONDS_PER_MEBIBYTE * mebibytes,
       addressSpaceBytes: compileMemoryBytes(module.sizeBytes, false),
+      memoryBytes: budget && module.memoryBytes,
       threads: Math.min(MAX_THREADS, availableParallelism()),
     };
     return runCompiler(job, signal);
@@ -390,15 +422,4 @@ export function createCompiler(
 
 function isSmall({ sizeBytes }: ModuleFile): boolean {
   return sizeBytes <= SMALL_MODULE_BYTES;
-}
-
-function tooLargeToCompile(
-  { sizeBytes }: ModuleFile,
-  maxBytes: number,
-): CompileFailure {
-  const mebibytes = (bytes: number) => Math.ceil(bytes / MEBIBYTE);
-  return {
-    kind: "exhausted",
-    text: `its compile may need ${mebibytes(compileMemoryBytes(sizeBytes, false))} MiB, more than the runtime's --max-total-compile-memory of ${mebibytes(maxBytes)} MiB`,
-  };
 }

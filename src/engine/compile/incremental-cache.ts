@@ -104,7 +104,7 @@ export function createIncrementalCache({
 
     async function update(outcome: CompilerOutcome): Promise<void> {
       // Delete entries that may have crashed the compiler, so that they cannot crash it again.
-      if (outcome.kind === "exhausted")
+      if (outcome.kind === "exhausted" || outcome.kind === "over-budget")
         for (const { path } of inputs) await rm(path, { force: true });
       if (outcome.kind !== "done" || outcome.incremental === undefined) return;
       const { indexHash, predecessor } = outcome.incremental;

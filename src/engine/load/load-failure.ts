@@ -65,6 +65,7 @@ export function checkError(failure: CompileFailure): ModuleFailure {
         `it could not be checked: ${failure.text}`,
         failure.detail,
       );
+    case "over-budget":
     case "changed":
     case "io":
     case "unwritable":
@@ -82,6 +83,7 @@ export function compileError(failure: CompileFailure): ModuleFailure {
         `the compiler refused it: ${failure.text}`,
       );
     case "exhausted":
+    case "over-budget":
       return permanentFailure(
         "compile-failed",
         `it could not be compiled: ${failure.text}`,

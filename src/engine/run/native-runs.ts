@@ -14,6 +14,8 @@ export interface RunBounds {
   /** May be infinite. */
   readonly deadlineInMs: number;
   readonly memoryLimitBytes: number;
+  /** See `BoundedRunRequest.finalMemoryBytes`. */
+  readonly finalMemoryLimitBytes: number | null;
   readonly env: readonly EnvVariable[];
   /** Whether the run may start from the module's snapshot. */
   readonly maySnapshot: boolean;
@@ -86,6 +88,7 @@ export function createNativeRuns(
         bounds.egress !== null,
         bounds.privateTmp,
         bounds.replay,
+        bounds.finalMemoryLimitBytes,
       );
       if (bounds.egress !== null) egressCalls.open(id, native, bounds.egress);
       pending.set(id, ended);

@@ -71,8 +71,11 @@ export interface BoundedRunRequest extends RunRequest {
   /** The setting that determined `limits.memoryBytes`. */
   readonly memoryBoundBy: "limits.memory" | "--max-total-run-memory";
   readonly maySnapshot: boolean;
-  /** Whether the run has less memory than its limit allows, and is repeated if it needs more. */
-  readonly isProvisional?: boolean;
+  /**
+   * Set for a provisional run, which has less memory than this limit and is repeated if it needs
+   * more. The guest tunes its garbage collector for this limit, so it uses no more CPU.
+   */
+  readonly finalMemoryBytes?: number;
 }
 
 /**
@@ -108,6 +111,7 @@ export function run(
     timeoutMs: limits.timeoutMs,
     deadlineInMs: Math.max(0, scope.deadlineAtMs - startedAtMs),
     memoryLimitBytes: limits.memoryBytes,
+    finalMemoryLimitBytes: request.finalMemoryBytes ?? null,
     env: request.env,
     maySnapshot: request.maySnapshot,
     egress: request.egress,
@@ -124,7 +128,7 @@ export function run(
       stopTimer();
       stopListening();
       if (
-        request.isProvisional === true &&
+        request.finalMemoryBytes !== undefined &&
         report !== null &&
         lackedMemory(report)
       ) {
@@ -198,14 +202,8 @@ export function run(
 /** A guest's response may be empty. */
 const EMPTY = new Uint8Array(0);
 
-function lackedMemory({
-  failure,
-  memoryDenials,
-  snapshotMiss,
-}: RunReport): boolean {
-  return (
-    memoryDenials > 0 || failure?.kind === "memory" || snapshotMiss === "memory"
-  );
+function lackedMemory({ failure, memoryDenials }: RunReport): boolean {
+  return memoryDenials > 0 || failure?.kind === "memory";
 }
 
 function outcomeOf(failure: RunFailure | undefined): RunOutcome {

@@ -122,6 +122,31 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
     },
   );
 
+  it("passes the memory limit to a pod with a RuntimeClass", () => {
+    const [{ env }] = render({ runtimeClassName: "gvisor" }).pod.containers;
+
+    expect(env).toEqual([
+      {
+        name: "MEMORY_BUDGET",
+        valueFrom: {
+          resourceFieldRef: { resource: "limits.memory", divisor: "1Mi" },
+        },
+      },
+    ]);
+  });
+
+  it("allows NodeLocal DNSCache in the NetworkPolicy", () => {
+    const dnsRules = (values) =>
+      render({ networkPolicy: { enabled: true, ...values } })
+        .find("NetworkPolicy")
+        .spec.egress.filter(({ ports }) => ports[0].port === 53);
+
+    expect(dnsRules({}).filter(({ to }) => to === undefined)).toHaveLength(1);
+    expect(dnsRules({ egress: [] })).toMatchObject([
+      { to: [{}, { ipBlock: { cidr: "169.254.0.0/16" } }] },
+    ]);
+  });
+
   it("keeps 0 and false, and removes null entries from maps", () => {
     const { find, pod, podMetadata } = render({
       replicas: 0,

@@ -67,10 +67,11 @@ describe.skipIf(missingTool("go"))(
       return file;
     }
 
-    async function load(behaviour: string, snapshots = true) {
+    async function load(behaviour: string, snapshots = true, limits = {}) {
       const misses: string[] = [];
       const snapshotMissed = (reason: string) => void misses.push(reason);
       const engine = await startEngine({
+        ...limits,
         snapshots,
         metrics: { ...noMetrics, snapshotMissed },
       });
@@ -91,6 +92,19 @@ describe.skipIf(missingTool("go"))(
         warmUpSkipped: taken && taken.fields["warmUpSkipped"],
       };
     }
+
+    it("collects no more garbage in a memory tier than with the whole limit", async () => {
+      const { ask, engine, misses } = await load("plain", true, {
+        maxTotalRunMemoryBytes: 1024 * MiB,
+      });
+      onTestFinished(() => engine.close());
+
+      expect(await ask("allocate 18 0", { memoryBytes: 512 * MiB })).toBe(
+        "0 after 1",
+      );
+      await ask("allocate 16 48", { memoryBytes: 512 * MiB });
+      expect(misses).toEqual([]);
+    });
 
     it("postpones a snapshot for another compile, and then serves a tenant from the snapshot", async () => {
       const engine = await startEngine({

@@ -8,7 +8,7 @@ import {
 } from "../../support/engine.js";
 import { recordingMetrics } from "../../unit/function/fixtures.js";
 
-describe("memory tiers for tenant runs", () => {
+describe("memory tiers", () => {
   let engine;
   let metrics;
   beforeEach(async () => {
@@ -19,17 +19,23 @@ describe("memory tiers for tenant runs", () => {
   const count = (prefix) =>
     metrics.counted.filter((event) => event.startsWith(prefix)).length;
 
-  it("reserves less than the memory limit for a run that uses little memory", async () => {
-    const sleeper = await engine.load("wasi/poll-hour");
-    const memoryBytes = 512 * MiB;
+  it.each([
+    { name: "tenants", tenants: ["a", "a", "b", "b", "c", "c"] },
+    { name: "the platform", tenants: Array.from({ length: 6 }) },
+  ])(
+    "reserves less than the memory limit for small runs of $name",
+    async ({ tenants }) => {
+      const sleeper = await engine.load("wasi/poll-hour");
+      const memoryBytes = 512 * MiB;
 
-    const runs = ["a", "a", "b", "b", "c", "c"].map((tenant) =>
-      startEndless(engine, sleeper, { memoryBytes, tenant }),
-    );
+      const runs = tenants.map((tenant) =>
+        startEndless(engine, sleeper, { memoryBytes, tenant }),
+      );
 
-    await expect.poll(() => engine.runsInFlight()).toBe(6);
-    await Promise.all(runs.map((run) => run.cancel()));
-  });
+      await expect.poll(() => engine.runsInFlight()).toBe(6);
+      await Promise.all(runs.map((run) => run.cancel()));
+    },
+  );
 
   it("repeats a run with more memory, up to its limit, and counts it once in metrics", async () => {
     const grower = await engine.load("hostile/grow-loop");

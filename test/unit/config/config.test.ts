@@ -20,6 +20,8 @@ describe("config", () => {
     expect(config).toEqual({
       address: { host: null, port: 9443 },
       insecure: false,
+      // It depends on the container that the tests run in.
+      memoryBudgetBytes: expect.any(Number),
       tlsCertsDir: null,
       metricsAddress: { host: null, port: 8080 },
       healthAddress: { host: null, port: 8081 },
@@ -215,6 +217,12 @@ describe("config", () => {
       text: "enforce",
       key: "signedManifests",
       want: "enforce",
+    },
+    {
+      flag: "memory-budget",
+      text: "4Gi",
+      key: "memoryBudgetBytes",
+      want: 4096 * mib,
     },
     {
       flag: "max-total-compile-memory",

@@ -131,6 +131,7 @@ describe("engine/run/run", () => {
       false,
       true,
       null,
+      null,
     ]);
     expect(parts.native.cancel).not.toHaveBeenCalled();
   });

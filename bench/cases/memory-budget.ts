@@ -1,0 +1,222 @@
+import { copyFile, stat, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+
+import { compileBomb } from "../../test/support/hostile-modules.js";
+import {
+  type Bench,
+  BIG_TIMEOUT,
+  type Case,
+  EXAMPLE_CONFIG,
+} from "../bench.js";
+import { cpuPerCall } from "../cpu-per-call.js";
+import { connectFunction, type FunctionClient } from "../function-client.js";
+import { assemble, customSection } from "../guests.js";
+import { anonymousMb } from "../process-usage.js";
+import {
+  type RequestParts,
+  runFunctionRequest,
+  smallState,
+  treeState,
+} from "../request.js";
+import { fatalIn } from "../response.js";
+import {
+  type ServerProcess,
+  snapshotTaken,
+  startFunction,
+  withServers,
+} from "../server-process.js";
+import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
+import { buildTemplate } from "../templates.js";
+
+const MIN_LOAD_MS = 30_000;
+const SAMPLE_MS = 25;
+/** Leaves CPU time for the compiler, which has a low priority. */
+const PAUSE_MS = 3_000;
+const POLICY = 'permit (principal, action == Action::"setEnv", resource);';
+
+/** Peak memory under the worst mix of work, and the CPU cost of having a budget. */
+export const memoryBudget: Case = {
+  name: "memory:budget",
+  async run(bench) {
+    for (const [language, overlay] of [
+      ["go", "go-largest"],
+      ["typescript"],
+    ] as const) {
+      const built = await buildTemplate(language, overlay);
+      await copyFile(
+        join(built, "out/greeter.wasm"),
+        join(bench.moduleDir, `budget-${language}.wasm`),
+      );
+    }
+    await assemble(bench.moduleDir, "hungry");
+    await writeFile(join(bench.workDir, "budget.cedar"), POLICY);
+    const rows: Row[] = [];
+    for (const budgetMb of [1024, 2048, 4096]) {
+      const server = await start(bench, budgetMb, budgetMb);
+      const row = await peakRow(bench, server, budgetMb).finally(() =>
+        server.stop(),
+      );
+      bench.progress(`  ${row.measurement}: ${row.result}`);
+      rows.push(row);
+    }
+    return [...rows, ...(await cpuRows(bench))];
+  },
+};
+
+function start(
+  bench: Bench,
+  budgetMb: number,
+  cache: number,
+): Promise<ServerProcess> {
+  return startFunction({
+    moduleDir: bench.moduleDir,
+    cacheDir: join(bench.workDir, `budget-${cache}`),
+    flags: [
+      `--memory-budget=${budgetMb}`,
+      `--sandbox-policy-file=${bench.workDir}/budget.cedar`,
+      "--trust-cache-dir",
+    ],
+  });
+}
+
+function stepOf(language: string): RequestParts {
+  return {
+    modulePath: `budget-${language}.wasm`,
+    timeout: BIG_TIMEOUT,
+    config: EXAMPLE_CONFIG,
+  };
+}
+
+async function peakRow(
+  bench: Bench,
+  server: ServerProcess,
+  budgetMb: number,
+): Promise<Row> {
+  const client = connectFunction(server.address);
+  let peakMb = 0;
+  const sampler = setInterval(() => {
+    peakMb = Math.max(peakMb, anonymousMb(server.pid));
+  }, SAMPLE_MS);
+  const done = new AbortController();
+  try {
+    const [[outcome]] = await Promise.all([
+      Promise.all([compileLarge(server, client), delay(MIN_LOAD_MS)]).finally(
+        () => done.abort(),
+      ),
+      sendBursts(bench, client, done.signal),
+    ]);
+    const { size } = await stat(join(bench.moduleDir, "budget-go.wasm"));
+    return {
+      measurement: `peak anonymous memory; Go (${Math.round(size / 1e6)} MB) ${outcome}`,
+      result: `${peakMb.toFixed(0)} MB`,
+      baseline: `--memory-budget=${budgetMb}`,
+      comparison: formatRatio(peakMb / budgetMb),
+      target: checkTarget(peakMb / budgetMb, {
+        kind: "at-most",
+        limit: 1,
+        unit: "×",
+      }),
+    };
+  } finally {
+    clearInterval(sampler);
+    client.close();
+  }
+}
+
+/** Has TypeScript and then Go compiled, and returns the outcome for Go. */
+async function compileLarge(
+  server: ServerProcess,
+  client: FunctionClient,
+): Promise<string> {
+  await client.call(runFunctionRequest(stepOf("typescript")));
+  const fatal = fatalIn(await client.call(runFunctionRequest(stepOf("go"))));
+  if (fatal === null) {
+    await snapshotTaken(server, []);
+    return "compiles";
+  }
+  const limit = /\d+Gi/u.exec(fatal)?.[0];
+  if (limit === undefined) throw new Error(fatal);
+  return `needs ${limit}`;
+}
+
+/**
+ * Each burst has 3.5 MB requests whose responses are cached, runs that fill every slot, runs that
+ * fill 512 MB, and a new small module that exhausts the compiler's memory.
+ */
+async function sendBursts(
+  bench: Bench,
+  client: FunctionClient,
+  signal: AbortSignal,
+): Promise<void> {
+  const desired = treeState(3_500_000);
+  const echo = {
+    modulePath: bench.guests.echo.path,
+    desired,
+    cacheMaxAge: "1h",
+  };
+  const hungry = { modulePath: "hungry.wasm", compositionPolicy: POLICY };
+  const steps = [
+    ...Array.from({ length: 32 }, () => echo),
+    ...Array.from({ length: 32 }, () => ({ ...hungry, memory: "32Mi" })),
+    ...Array.from({ length: 4 }, () => ({ ...hungry, desired })),
+  ];
+  for (let burst = 0; !signal.aborted; burst++) {
+    const modulePath = `bomb-${burst}.wasm`;
+    await writeFile(join(bench.moduleDir, modulePath), [
+      compileBomb(6_000, 6_000),
+      customSection(modulePath),
+    ]);
+    // Not awaited, because its retry waits for the large compile.
+    client
+      .call(runFunctionRequest({ modulePath, timeout: BIG_TIMEOUT }))
+      .catch(() => undefined);
+    await Promise.all(
+      steps.map(async (step, index) => {
+        const observed = smallState({ burst, index });
+        const request = runFunctionRequest({
+          ...step,
+          observed,
+          timeout: "30s",
+        });
+        const fatal = fatalIn(await client.call(request));
+        if (fatal !== null) throw new Error(fatal);
+      }),
+    );
+    await delay(PAUSE_MS);
+  }
+}
+
+/** Both servers load the code that was compiled with the largest budget. */
+function cpuRows(bench: Bench): Promise<Row[]> {
+  return withServers(
+    [start(bench, 1024, 4096), start(bench, 0, 4096)],
+    async (servers) => {
+      const sides = servers.map(({ address, pid }) => ({
+        pid,
+        client: connectFunction(address),
+      }));
+      const rows: Row[] = [];
+      try {
+        for (const language of ["go", "typescript"]) {
+          const step = stepOf(language);
+          const [limited = NaN, unlimited = NaN] = await cpuPerCall(
+            sides.map((side) => ({ ...side, step })),
+            50,
+            bench.quick,
+          );
+          rows.push({
+            measurement: `${language}, 50 resources: CPU per call with a budget`,
+            result: formatUs(limited),
+            baseline: `without ${formatUs(unlimited)}`,
+            comparison: formatRatio(limited / unlimited),
+            target: "",
+          });
+        }
+      } finally {
+        for (const { client } of sides) client.close();
+      }
+      return rows;
+    },
+  );
+}

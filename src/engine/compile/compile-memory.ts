@@ -1,0 +1,91 @@
+/** The memory that compiler processes need and get. */
+import type { CompileFailure } from "./compiler-process.js";
+
+const MEBIBYTE = 1024 * 1024;
+/**
+ * Limits scale with module size, which also bounds a compile bomb. A 77 MB module with its snapshot
+ * needs 1.8 GB of address space and 90 CPU seconds. The base includes the 64 MiB malloc arena that
+ * the C library reserves for other threads.
+ */
+const BASE_ADDRESS_SPACE_BYTES = 320 * MEBIBYTE;
+const ADDRESS_SPACE_PER_BYTE = 24;
+/**
+ * The extra address space that the child allows itself for a snapshot; see
+ * `native/wasmtime-compile/src/limits.rs`.
+ */
+const SNAPSHOT_ADDRESS_SPACE_BYTES = 512 * MEBIBYTE;
+/** Compiles really use 15 (Python) to 33 (TypeScript) times the module size. */
+const MIN_USED_PER_BYTE = 12;
+/** An upper estimate for the templates' languages, including a snapshot. */
+const BASE_USED_BYTES = 200 * MEBIBYTE;
+const USED_PER_BYTE = 19.5;
+
+/**
+ * The compiler's part of `--memory-budget`, besides `--max-total-compile-memory`. Under a budget,
+ * the kernel limits each process to the memory that it has reserved.
+ */
+export interface CompileBudget {
+  /** The memory of the queue for small modules. 0 = they use the queue for large ones. */
+  readonly smallBytes: number;
+  /** The memory of the queue for checks. A check that needs more uses the queue for large modules. */
+  readonly checkBytes: number;
+  /** Names the setting with which a compile would get this much memory. */
+  limitFor(bytes: number): string;
+}
+
+/**
+ * The most memory that the compiler process can use for a module, given its address-space limit.
+ */
+export function compileMemoryBytes(
+  moduleBytes: number,
+  withSnapshot: boolean,
+): number {
+  return (
+    BASE_ADDRESS_SPACE_BYTES +
+    ADDRESS_SPACE_PER_BYTE * moduleBytes +
+    (withSnapshot ? SNAPSHOT_ADDRESS_SPACE_BYTES : 0)
+  );
+}
+
+/** A check holds the whole module, and the validator's tables. */
+export function checkMemoryBytes(moduleBytes: number): number {
+  return 24 * MEBIBYTE + moduleBytes;
+}
+
+/** Returns the failure for a module that is too large to attempt, otherwise null. */
+export function tooLargeToCompile(
+  moduleBytes: number,
+  maxBytes: number,
+  budget: CompileBudget | undefined,
+): CompileFailure | null {
+  if (budget !== undefined) {
+    const mayFit = MIN_USED_PER_BYTE * moduleBytes <= maxBytes;
+    return mayFit ? null : overBudget(moduleBytes, maxBytes, budget);
+  }
+  const bytes = compileMemoryBytes(moduleBytes, false);
+  if (bytes <= maxBytes) return null;
+  return {
+    kind: "exhausted",
+    text: `its compile may need ${mebibytes(bytes)} MiB, more than the runtime's --max-total-compile-memory of ${mebibytes(maxBytes)} MiB`,
+  };
+}
+
+/** The failure for a compile that does not fit into `maxBytes`. */
+export function overBudget(
+  moduleBytes: number,
+  maxBytes: number,
+  budget: CompileBudget,
+): CompileFailure {
+  const estimate = BASE_USED_BYTES + USED_PER_BYTE * moduleBytes;
+  // If the estimate was too low, only the address space limit is certain to be enough.
+  const bytes =
+    estimate > maxBytes ? estimate : compileMemoryBytes(moduleBytes, false);
+  return {
+    kind: "over-budget",
+    text: `it needs more than the ${mebibytes(maxBytes)} MiB that the runtime has for compiling: give the runtime ${budget.limitFor(bytes)}, or publish precompiled code with \`module push --compiled-code-key\``,
+  };
+}
+
+function mebibytes(bytes: number): number {
+  return Math.ceil(bytes / MEBIBYTE);
+}

@@ -1,0 +1,223 @@
+/**
+ * Divides `--memory-budget` among the server's components. Only anonymous memory is counted, because
+ * the kernel can reclaim mapped code. `npm run bench -- memory:budget` checks the constants.
+ */
+import type { Logger } from "../common/ports.js";
+import { ConfigError, containerLimitBytes } from "../config/config.js";
+import type { FlagName } from "../config/flags.js";
+import { DEFAULT_CONCURRENT_RUNS } from "../engine/index.js";
+import type { Settings } from "./settings.js";
+
+const MIB = 1024 * 1024;
+const GIB = 1024 * MIB;
+
+/** Node.js, the policy workers and the metadata of loaded modules. */
+const RUNTIME_BYTES = 200 * MIB;
+/** The recorder's worker thread, without its queue. */
+const RECORDER_BYTES = 170 * MIB;
+/** A request and its response are copied several times, and freed only by garbage collection. */
+const COPIES_PER_REQUEST = 4;
+/** A slot's stack, its host memory allowance, and the pages that the pool keeps resident. */
+const SLOT_BYTES = 6 * MIB;
+/** Most runs reserve at least this much, so more slots would stay empty. */
+const RUN_BYTES_PER_SLOT = 32 * MIB;
+const MIN_RUN_BYTES = 64 * MIB;
+/** Enough for a module of a few megabytes. */
+const MIN_COMPILE_BYTES = 128 * MIB;
+const MIN_BUDGET_BYTES = 512 * MIB;
+
+/** The flags that the budget sets, unless the operator does. */
+const DERIVED = {
+  "max-total-run-memory": "maxTotalRunMemoryBytes",
+  "max-concurrent-runs": "maxConcurrentRuns",
+  "max-total-compile-memory": "maxTotalCompileMemoryBytes",
+  "max-request-memory": "maxRequestMemoryBytes",
+  "response-cache-size": "responseCacheBytes",
+  "max-cached-code-size": "maxCachedCodeBytes",
+} as const satisfies Partial<Record<FlagName, keyof Settings>>;
+
+type DerivedFlag = keyof typeof DERIVED;
+
+interface Plan {
+  readonly limits: Pick<Settings, (typeof DERIVED)[DerivedFlag]>;
+  /** See `CompileBudget`. */
+  readonly smallBytes: number;
+  readonly checkBytes: number;
+  /** Infinity if a flag is set to unlimited. */
+  readonly totalBytes: number;
+}
+
+/**
+ * Returns the settings with the limits that follow from the budget, and logs those limits.
+ * @throws ConfigError flag-invalid if the budget is too small to start
+ */
+export function applyMemoryBudget(
+  settings: Settings,
+  logger: Logger,
+): Settings {
+  const budgetBytes = settings.memoryBudgetBytes;
+  if (budgetBytes === 0) return settings;
+  if (budgetBytes < MIN_BUDGET_BYTES) throw tooSmall(settings);
+  const plan = divide(budgetBytes, settings);
+  logPlan(plan, settings, logger);
+  return {
+    ...settings,
+    ...plan.limits,
+    compileBudget: {
+      smallBytes: plan.smallBytes,
+      checkBytes: plan.checkBytes,
+      limitFor: (bytes) => limitForCompile(bytes, settings),
+    },
+  };
+}
+
+/** Requests and caches get fixed fractions, runs a quarter, and compiles the rest. */
+function divide(budgetBytes: number, settings: Settings): Plan {
+  const fraction = (part: number) => wholeMebibytes(budgetBytes * part);
+  const choose = (flag: DerivedFlag, derived: number) =>
+    settings.isGiven(flag) ? settings[DERIVED[flag]] : derived;
+
+  const requestBytes = choose("max-request-memory", fraction(1 / 96));
+  const responseCacheBytes = choose(
+    "response-cache-size",
+    Math.min(fraction(1 / 64), settings.responseCacheBytes),
+  );
+  const recordingBytes =
+    settings.recordDir === null
+      ? 0
+      : RECORDER_BYTES + settings.recordMaxBytes / 2;
+  // A small budget compiles only small modules, so one queue is enough.
+  const hasOneQueue = budgetBytes < 1.5 * GIB;
+  const smallBytes = hasOneQueue ? 0 : MIN_COMPILE_BYTES;
+  const checkBytes = hasOneQueue ? 0 : fraction(1 / 32);
+  const fixedBytes =
+    RUNTIME_BYTES +
+    smallBytes +
+    checkBytes +
+    COPIES_PER_REQUEST * requestBytes +
+    responseCacheBytes +
+    recordingBytes;
+
+  const wantedRunBytes = Math.max(fraction(1 / 4), settings.moduleMemoryBytes);
+  const freeBytes =
+    budgetBytes -
+    fixedBytes -
+    choose("max-total-compile-memory", MIN_COMPILE_BYTES);
+  const fittingRunBytes = wholeMebibytes(
+    freeBytes / (1 + SLOT_BYTES / RUN_BYTES_PER_SLOT),
+  );
+  const runBytes = choose(
+    "max-total-run-memory",
+    Math.max(MIN_RUN_BYTES, Math.min(wantedRunBytes, fittingRunBytes)),
+  );
+  const usefulSlots = Math.max(
+    1,
+    Math.floor((runBytes || Infinity) / RUN_BYTES_PER_SLOT),
+  );
+  const slots =
+    choose(
+      "max-concurrent-runs",
+      Math.min(usefulSlots, DEFAULT_CONCURRENT_RUNS),
+    ) || DEFAULT_CONCURRENT_RUNS;
+  const otherBytes = fixedBytes + runBytes + SLOT_BYTES * slots;
+
+  const restBytes = budgetBytes - otherBytes;
+  const compileBytes = choose(
+    "max-total-compile-memory",
+    Math.max(MIN_COMPILE_BYTES, wholeMebibytes(restBytes)),
+  );
+
+  const isUnlimited = runBytes === 0 || compileBytes === 0;
+  return {
+    limits: {
+      maxRequestMemoryBytes: requestBytes,
+      responseCacheBytes,
+      maxTotalRunMemoryBytes: runBytes,
+      maxConcurrentRuns: slots,
+      maxTotalCompileMemoryBytes: compileBytes,
+      maxCachedCodeBytes: choose("max-cached-code-size", fraction(3 / 8)),
+    },
+    smallBytes,
+    checkBytes,
+    totalBytes: isUnlimited ? Infinity : otherBytes + compileBytes,
+  };
+}
+
+/** The smallest setting with which a compile gets `bytes`. */
+function limitForCompile(bytes: number, settings: Settings): string {
+  if (settings.isGiven("max-total-compile-memory"))
+    return `a --max-total-compile-memory of ${Math.ceil(bytes / MIB)}`;
+  let gibibytes = Math.floor(settings.memoryBudgetBytes / GIB) + 1;
+  while (
+    divide(gibibytes * GIB, settings).limits.maxTotalCompileMemoryBytes < bytes
+  )
+    gibibytes += 1;
+  return `a memory limit (--memory-budget) of ${gibibytes}Gi`;
+}
+
+function logPlan(
+  { limits, totalBytes }: Plan,
+  settings: Settings,
+  logger: Logger,
+): void {
+  const budgetMb = Math.floor(settings.memoryBudgetBytes / MIB);
+  const runsMb = limits.maxTotalRunMemoryBytes / MIB;
+  logger.info(
+    {
+      budgetMb,
+      runsMb,
+      concurrentRuns: limits.maxConcurrentRuns,
+      compilesMb: limits.maxTotalCompileMemoryBytes / MIB,
+      requestsMb: limits.maxRequestMemoryBytes / MIB,
+      responseCacheMb: limits.responseCacheBytes / MIB,
+      cachedCodeMb: limits.maxCachedCodeBytes / MIB,
+    },
+    "memory budget",
+  );
+  const availableBytes = Math.min(
+    settings.memoryBudgetBytes,
+    containerLimitBytes() ?? Infinity,
+  );
+  if (totalBytes > availableBytes) {
+    const names = [
+      ...Object.keys(DERIVED),
+      "memory-budget",
+      "record-dir",
+    ] as FlagName[];
+    logger.warn(
+      {
+        flags: names.filter(settings.isGiven).map((name) => `--${name}`),
+        neededMb:
+          totalBytes === Infinity ? "unlimited" : Math.ceil(totalBytes / MIB),
+        availableMb: Math.floor(availableBytes / MIB),
+      },
+      "memory settings exceed the memory limit",
+    );
+  }
+  if (
+    !settings.isGiven("max-total-run-memory") &&
+    limits.maxTotalRunMemoryBytes < settings.moduleMemoryBytes
+  )
+    logger.warn(
+      { budgetMb, runsMb },
+      "the memory budget caps runs below --module-memory-limit",
+    );
+}
+
+function tooSmall({
+  isGiven,
+  memoryBudgetBytes,
+  origin,
+}: Settings): ConfigError {
+  const subject = isGiven("memory-budget")
+    ? `--memory-budget${origin("memory-budget")}`
+    : "the container's memory limit (resources.limits.memory)";
+  return new ConfigError(
+    "flag-invalid",
+    `${subject} is too small: expected at least ${MIN_BUDGET_BYTES / MIB}Mi, got ${Math.floor(memoryBudgetBytes / MIB)}Mi`,
+  );
+}
+
+function wholeMebibytes(bytes: number): number {
+  return Math.floor(bytes / MIB) * MIB;
+}

@@ -1,0 +1,149 @@
+import os from "node:os";
+import { syncBuiltinESMExports } from "node:module";
+
+import { Command } from "commander";
+import fc from "fast-check";
+import { afterEach, describe, expect, it, vi } from "vitest";
+
+import { addFlags } from "../../../src/config/config.js";
+import { overBudget } from "../../../src/engine/compile/compile-memory.js";
+import { applyMemoryBudget } from "../../../src/runtime/memory-budget.js";
+import { readSettings } from "../../../src/runtime/settings.js";
+import { recordingLogger } from "../function/fixtures.js";
+
+const MIB = 2 ** 20;
+
+function apply(flags: string[], containerBytes = 0) {
+  vi.spyOn(process, "constrainedMemory").mockReturnValue(containerBytes);
+  const given = readSettings(
+    addFlags(new Command()).parse(flags, { from: "user" }),
+    {},
+  );
+  const { lines, logger } = recordingLogger();
+  const settings = applyMemoryBudget(given, logger);
+  const fieldsAt = (wanted) =>
+    lines.filter(({ level }) => level === wanted).map(({ fields }) => fields);
+  return {
+    given,
+    settings,
+    logged: fieldsAt("info"),
+    warnings: fieldsAt("warn"),
+  };
+}
+
+describe("memory budget", () => {
+  afterEach(() => {
+    vi.restoreAllMocks();
+    syncBuiltinESMExports();
+  });
+
+  it.each([
+    { name: "no cgroup", flags: [], limit: 0 },
+    { name: "an unlimited cgroup v1", flags: [], limit: 2 ** 63 - 4096 },
+    { name: "an unlimited cgroup v2", flags: [], limit: 2 ** 64 },
+    {
+      name: "--memory-budget=0",
+      flags: ["--memory-budget=0"],
+      limit: 256 * MIB,
+    },
+  ])("changes nothing with $name", ({ flags, limit }) => {
+    const { given, logged, settings } = apply(flags, limit);
+
+    expect(settings).toBe(given);
+    expect(logged).toEqual([]);
+  });
+
+  it("defaults to the container's limit, and fits a default run into 1Gi", () => {
+    expect(apply([], 1024 * MIB)).toMatchObject({
+      settings: { maxTotalRunMemoryBytes: 512 * MIB },
+      logged: [{ budgetMb: 1024, runsMb: 512 }],
+      warnings: [],
+    });
+  });
+
+  it.each([
+    ["TypeScript", 13e6, "2Gi"],
+    ["Python", 36e6, "2Gi"],
+    ["Go", 105e6, "4Gi"],
+  ])("recommends the documented limit for compiling %s", (_, size, limit) => {
+    const { settings } = apply(["--memory-budget=1Gi"]);
+
+    const { text } = overBudget(
+      size,
+      settings.maxTotalCompileMemoryBytes,
+      settings.compileBudget,
+    );
+
+    expect(text).toContain(`of ${limit},`);
+  });
+
+  it("derives positive limits that fit any budget", () => {
+    const budgets = fc.oneof(
+      fc.integer({ min: 512, max: 5000 }),
+      fc.integer({ min: 512, max: 2 ** 20 }),
+    );
+    fc.assert(
+      fc.property(budgets, fc.integer({ min: 1, max: 8192 }), (budget, run) => {
+        const { logged, warnings } = apply([
+          `--memory-budget=${budget}`,
+          `--module-memory-limit=${run}`,
+        ]);
+
+        expect(Math.min(...Object.values(logged[0]))).toBeGreaterThan(0);
+        expect(logged[0].runsMb + logged[0].compilesMb).toBeLessThan(
+          budget - 200,
+        );
+        expect(warnings.filter((fields) => "neededMb" in fields)).toEqual([]);
+      }),
+    );
+  });
+
+  it.each(["--max-total-run-memory=2000", "--record-dir=/r"])(
+    "takes the memory for %s from compiles",
+    (flag) => {
+      const [{ compilesMb }] = apply(["--memory-budget=4Gi"]).logged;
+
+      const { logged, warnings } = apply(["--memory-budget=4Gi", flag]);
+
+      expect(logged[0].compilesMb).toBeLessThan(compilesMb - 250);
+      expect(warnings).toEqual([]);
+    },
+  );
+
+  it.each([
+    ["--max-total-run-memory", 1536, "runsMb"],
+    ["--max-total-run-memory", 0, "runsMb"],
+    ["--max-total-compile-memory", 3400, "compilesMb"],
+    ["--max-request-memory", 512, "requestsMb"],
+    ["--max-concurrent-runs", 200, "concurrentRuns"],
+    ["--memory-budget", 2048, "budgetMb"],
+  ])("keeps %s=%d, and warns that it does not fit", (flag, value, field) => {
+    const { logged, warnings } = apply([`${flag}=${value}`], 1024 * MIB);
+
+    expect(logged[0][field]).toBe(value);
+    expect(warnings[0]).toMatchObject({ flags: [flag], availableMb: 1024 });
+  });
+
+  it("warns if a default run does not fit", () => {
+    expect(apply([], 512 * MIB).warnings).toEqual([
+      { budgetMb: 512, runsMb: expect.any(Number) },
+    ]);
+  });
+
+  it("names the setting that is too small to start", () => {
+    expect(() => apply([], 256 * MIB)).toThrow(
+      /resources.limits.memory.*at least 512Mi, got 256Mi/u,
+    );
+    expect(() => apply(["--memory-budget=4"])).toThrow(
+      /^--memory-budget .*got 4Mi/u,
+    );
+  });
+
+  it("caps the default number of engine workers on a 64-core node", () => {
+    vi.spyOn(os, "availableParallelism").mockReturnValue(64);
+    syncBuiltinESMExports();
+
+    expect(apply([]).settings.engineWorkers).toBe(4);
+    expect(apply(["--engine-workers=16"]).settings.engineWorkers).toBe(16);
+  });
+});
