@@ -31,6 +31,7 @@ import {
 import { createRegistry } from "./oci/registry.js";
 import type { Credential } from "./oci/credentials/credential.js";
 import type { RepositoryContext } from "./oci/referrers.js";
+import type { PushRepository } from "./oci/push/push-repository.js";
 import {
   pushArtifact,
   type PushDependencies,
@@ -130,6 +131,8 @@ export interface Publisher {
     keys: readonly CodeKey[],
     scope: RequestScope,
   ): Promise<readonly ListedCode[]>;
+  /** Returns an authenticated client for uploading other content, such as the Crossplane package. */
+  uploadTo(ref: OciReference, scope: RequestScope): Promise<PushRepository>;
   close(): Promise<void>;
 }
 
@@ -310,6 +313,9 @@ export function createPublisher(
           (code) => code.length > 0,
         ),
       ),
+
+    uploadTo: async (ref, scope) =>
+      pushRepository(ref, partsFor(ref, await credentialFor(ref, scope))),
 
     close: () => transport.close(),
   };

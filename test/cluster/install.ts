@@ -36,7 +36,11 @@ export function restrictPods(): () => void {
 /** Installs with the chart's defaults, then upgrades to the values that the tests need. */
 export async function installFunction(options: Options): Promise<void> {
   const { insecureHost } = options;
-  const base = { package: options.packageRef ?? publishPackage(options) };
+  const base = {
+    package: options.packageRef ?? publishPackage(options),
+    // Two replicas and a rollout must fit on a two-core node.
+    resources: { requests: { cpu: "100m" } },
+  };
   helm(["install", ...CHART], base);
   waitFor("Healthy", FUNCTION);
 

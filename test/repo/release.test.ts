@@ -8,7 +8,7 @@ import { root, textOf } from "./committed-files.js";
 
 const workflow = parse(textOf(".github/workflows/release.yaml")) as Workflow;
 const jobs = Object.values(workflow.jobs);
-const steps = jobs.flatMap((job) => job.steps);
+const steps = jobs.flatMap((job) => job.steps ?? []);
 const scripts = steps.flatMap(({ run }) => run ?? []);
 
 describe("repo/release", () => {
@@ -27,14 +27,14 @@ describe("repo/release", () => {
     ]);
   });
 
-  it.each(["ci", "cluster", "release"])(
+  it.each(["ci", "cluster", "platforms", "python-extensions", "release"])(
     "%s.yaml pins actions by commit and interpolates nothing into scripts",
     (name) => {
       const one = parse(textOf(`.github/workflows/${name}.yaml`)) as Workflow;
 
       expect(one.permissions).toEqual({});
       for (const { run, uses } of Object.values(one.jobs).flatMap(
-        (job) => job.steps,
+        (job) => job.steps ?? [],
       ))
         if (uses === undefined) expect(run).not.toContain("${{");
         else expect(uses).toMatch(/@[0-9a-f]{40}$/);

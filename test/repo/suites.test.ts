@@ -60,7 +60,7 @@ describe("repo/suites", () => {
     const versions = committedFiles()
       .filter((file) => file.startsWith(".github/workflows/"))
       .flatMap((file) => Object.values(parse(textOf(file)).jobs))
-      .flatMap(({ steps }) => steps)
+      .flatMap(({ steps }) => steps ?? [])
       .flatMap((step) => step.with?.["node-version"] ?? [])
       .map(String);
 

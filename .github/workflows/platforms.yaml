@@ -1,0 +1,72 @@
+# Builds and starts what a release ships, on the platforms that the tests do not cover.
+name: platforms
+
+on:
+  push:
+    branches: [main]
+
+permissions: {}
+
+defaults:
+  run:
+    shell: bash
+
+jobs:
+  image:
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { system: ubuntu-24.04, platform: linux/amd64 }
+          - { system: ubuntu-24.04-arm, platform: linux/arm64 }
+    runs-on: ${{ matrix.system }}
+    timeout-minutes: 45
+    permissions:
+      contents: read
+    env:
+      PACKAGE: 127.0.0.1:5000/function-wasm:main
+      PLATFORM: ${{ matrix.platform }}
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 24
+      - run: docker run --detach --publish 127.0.0.1:5000:5000 registry:3
+      - run: npm run package -- "$PACKAGE" --builder docker --platform "$PLATFORM"
+      - name: start the image, and check that it detects its memory limit
+        run: |
+          docker run --detach --name function --memory 1g --read-only --tmpfs /tmp:exec --cap-drop ALL \
+            --publish 127.0.0.1:8081:8081 "$PACKAGE" --insecure --cache-dir /tmp/cache
+          curl --fail --retry 30 --retry-delay 1 --retry-all-errors http://127.0.0.1:8081/readyz
+          docker logs function 2>&1 | grep '"budgetMb":1024'
+      - if: failure()
+        run: docker logs function
+
+  python-extensions:
+    uses: ./.github/workflows/python-extensions.yaml
+    permissions:
+      contents: read
+
+  macos:
+    needs: python-extensions
+    runs-on: macos-15
+    timeout-minutes: 45
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+        with:
+          node-version: 24
+      - run: rustup default 1.95.0 && npm ci && npm run build
+      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+        with:
+          name: python-extensions
+          path: build/python-extensions
+      - run: |
+          node scripts/build-npm-package.mjs --oldest-system "macOS 11.0" --python-extensions build/python-extensions
+          node scripts/check-npm-package.mjs function-wasm-*.tgz

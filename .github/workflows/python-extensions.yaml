@@ -1,0 +1,27 @@
+# Uploads the native extensions of Python modules as the artifact `python-extensions`.
+name: python-extensions
+
+on: workflow_call
+
+permissions: {}
+
+jobs:
+  # They are WebAssembly, so one build serves the packages of all systems.
+  python-extensions:
+    runs-on: ubuntu-24.04
+    container: rust:1.95.0-bookworm
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - run: |
+          apt-get update
+          apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv
+          rustup target add wasm32-wasip2
+          cd examples/python && python3 -m wasmfn.builder extensions ../../python-extensions
+      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+        with:
+          name: python-extensions
+          path: python-extensions
