@@ -507,6 +507,8 @@ export interface Metrics {
   codeObtained(outcome: CodeOutcome): void;
   /** Records the outcome of copying compiled code that a peer offered and this process lacks. */
   peerCopyEnded(outcome: "copied" | "failed" | "skipped"): void;
+  /** Records a peer whose index could not be read at startup. */
+  peerUnreachable(): void;
   /** Records that a compiled module was loaded into memory. */
   moduleLoaded(abi: 1 | 2): void;
   /** Records how long a run waited for a slot, whether or not it got one. */

@@ -23,6 +23,7 @@ export const noMetrics: Metrics = {
   snapshotMissed: () => undefined,
   codeObtained: () => undefined,
   peerCopyEnded: () => undefined,
+  peerUnreachable: () => undefined,
   moduleLoaded: () => undefined,
   runQueued: () => undefined,
   runsInFlight: () => undefined,

@@ -16,3 +16,8 @@ export function makePrivateDirs(directory: string): void {
     if (!existsSync(directory)) throw thrown;
   }
 }
+
+/** The fix for a cache subdirectory that another user owns. NFS may map all writers to one user. */
+export function ownerRemedy(uid: number): string {
+  return `run as user ${uid} (runAsUser in a pod), or use an empty volume that preserves file owners`;
+}

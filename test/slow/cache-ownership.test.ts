@@ -8,12 +8,15 @@ import { makeDir } from "../unit/loader/store/fixtures.js";
 
 // Only root can give a directory to another user.
 describe.runIf(process.geteuid?.() === 0)("cache ownership", () => {
-  it("refuses a --cache-dir owned by another user", () => {
+  it("refuses a --cache-dir owned by another user, with a remedy that works", () => {
     const cacheDir = makeDir();
     chownSync(cacheDir, 65_534, 65_534);
 
     expect(() => openCacheDir(cacheDir, "blobs")).toThrow(
-      "belongs to another user (65534)",
+      "belongs to another user (65534): set --cache-dir to a new subdirectory",
+    );
+    expect(openCacheDir(`${cacheDir}/own`, "blobs")).toBe(
+      `${cacheDir}/own/blobs`,
     );
   });
 

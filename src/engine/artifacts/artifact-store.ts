@@ -13,7 +13,7 @@ import { dirname, join, resolve } from "node:path";
 
 import { errnoOf, errorText, escaped } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
-import { makePrivateDirs } from "../../util/private-dirs.js";
+import { makePrivateDirs, ownerRemedy } from "../../util/private-dirs.js";
 import { isLeftover, temporaryName } from "../../util/atomic-file.js";
 import { EngineError } from "../error.js";
 
@@ -214,7 +214,8 @@ function requirePrivate(path: string, trusted: boolean): void {
     );
   };
   if (!stat.isDirectory()) refuse("another file type");
-  if (stat.uid !== process.geteuid?.()) refuse(`owner ${String(stat.uid)}`);
+  if (stat.uid !== process.geteuid?.())
+    refuse(`owner ${stat.uid}: ${ownerRemedy(stat.uid)}`);
   if ((stat.mode & OTHERS_MODE_BITS) === 0) return;
   const isOpenedByKubelet =
     (stat.mode & WORLD_MODE_BITS) === 0 && hasFsGroup(stat);

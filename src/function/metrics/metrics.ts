@@ -150,6 +150,11 @@ function addOwnMetrics(
     help: "Modules whose compiled code a peer offered at startup, by outcome.",
     labels: ["outcome"],
   });
+  const unreachablePeers = make.counter({
+    name: "function_wasm_peers_unreachable_total",
+    help: "Peers that could not be resolved or contacted at startup.",
+    labels: [],
+  });
   const loads = make.counter({
     name: "function_wasm_module_loads_total",
     help: "Compiled modules loaded into memory, by ABI.",
@@ -276,6 +281,7 @@ function addOwnMetrics(
     peerCopyEnded: seriesOf(["copied", "skipped", "failed"], (outcome) =>
       peerCopies({ outcome }),
     ),
+    peerUnreachable: unreachablePeers({}),
     moduleLoaded: seriesOf([1, 2], (abi) => loads({ abi: String(abi) })),
     moduleFetched: seriesOf(Object.values(FIELD_OF_TYPE), (source) =>
       fetches({ source }),

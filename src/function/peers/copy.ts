@@ -22,6 +22,19 @@ import {
 
 const DNS_TIMEOUT_MS = 2_000;
 const MAX_PEERS = 8;
+/** A new pod may have no connectivity until its NetworkPolicy is applied or its sidecar starts. */
+const RETRY_WINDOW_MS = 10_000;
+const RETRY_DELAY_MS = 500;
+const RETRYABLE_ERRNOS = new Set([
+  "EAI_AGAIN",
+  "ECONNREFUSED",
+  "ECONNRESET",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "EPERM",
+  "EPIPE",
+  "ETIMEDOUT",
+]);
 /**
  * Failures after which a peer is skipped. A few are tolerated, because a healthy peer may have
  * evicted or replaced a file after listing it.
@@ -42,13 +55,19 @@ export interface CopyOptions {
   readonly lookup: Lookup;
   readonly clock: Clock;
   readonly logger: Logger;
-  readonly metrics: Pick<Metrics, "peerCopyEnded">;
+  readonly metrics: Pick<Metrics, "peerCopyEnded" | "peerUnreachable">;
 }
 
 interface Peer {
   readonly address: PeerAddress;
   readonly files: readonly OfferedFile[];
   failures: number;
+}
+
+/** A failed DNS lookup or index request. */
+interface Unreachable {
+  readonly address: PeerAddress;
+  readonly thrown: unknown;
 }
 
 /** The peers that offer one file, best first. */
@@ -88,39 +107,67 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   );
 }
 
+/** Retries network errors until one peer responds, which shows that the pod's network is up. */
 async function findPeers(options: CopyOptions): Promise<Peer[]> {
+  const { clock, metrics, signal } = options;
+  const retryUntilMs = clock.monotonicMs() + RETRY_WINDOW_MS;
+  for (;;) {
+    const results = await contactPeers(options);
+    const peers = results.filter((result) => "files" in result);
+    const failures = results.filter((result) => "thrown" in result);
+    if (peers.length === 0 && failures.some(isRetryable)) {
+      await delay(RETRY_DELAY_MS);
+      if (!signal.aborted && clock.monotonicMs() < retryUntilMs) continue;
+    }
+    for (const { address, thrown } of failures) {
+      warn(address, thrown, options);
+      metrics.peerUnreachable();
+    }
+    return peers;
+  }
+}
+
+function isRetryable({ thrown }: Unreachable): boolean {
+  return thrown instanceof PeerTimeout || RETRYABLE_ERRNOS.has(errnoOf(thrown));
+}
+
+async function contactPeers(
+  options: CopyOptions,
+): Promise<(Peer | Unreachable)[]> {
   const resolved = await Promise.all(
     options.peers.map((name) => resolve(name, options)),
   );
-  const addresses = resolved.flat().slice(0, MAX_PEERS);
-  const peers = await Promise.all(
-    addresses.map((address) => readIndex(address, options)),
+  const failures = resolved.flat().filter((one) => "thrown" in one);
+  const addresses = resolved.flat().filter((one) => "host" in one);
+  const indexes = await Promise.all(
+    addresses.slice(0, MAX_PEERS).map((address) => readIndex(address, options)),
   );
-  return peers.filter((peer) => peer !== null);
+  return [...failures, ...indexes];
 }
 
 async function resolve(
   name: PeerAddress,
   options: CopyOptions,
-): Promise<PeerAddress[]> {
+): Promise<(PeerAddress | Unreachable)[]> {
   const { lookup, signal } = options;
   const timeout = delay(DNS_TIMEOUT_MS, null, { signal, ref: false });
   try {
     const found = await Promise.race([lookup(name.host, {}), timeout]);
     if (found === null)
-      throw new Error(`its DNS lookup timed out after ${DNS_TIMEOUT_MS} ms`);
+      throw new PeerTimeout(
+        `its DNS lookup timed out after ${DNS_TIMEOUT_MS} ms`,
+      );
     return found.map(({ address }) => ({ host: address, port: name.port }));
   } catch (thrown) {
     // A headless Service without ready pods has no records, as on the first installation.
-    if (errnoOf(thrown) !== "ENOTFOUND") warn(name, thrown, options);
-    return [];
+    return errnoOf(thrown) === "ENOTFOUND" ? [] : [{ address: name, thrown }];
   }
 }
 
 async function readIndex(
   address: PeerAddress,
   options: CopyOptions,
-): Promise<Peer | null> {
+): Promise<Peer | Unreachable> {
   const { files, key, signal } = options;
   const chunks: Buffer[] = [];
   const body = new Writable({
@@ -136,8 +183,7 @@ async function readIndex(
     const offered = parseIndex(index, files.compatibilityHash);
     return { address, files: offered, failures: 0 };
   } catch (thrown) {
-    warn(address, thrown, options);
-    return null;
+    return { address, thrown };
   }
 }
 

@@ -1,7 +1,7 @@
 import { chmodSync, lstatSync, statSync } from "node:fs";
 import path from "node:path";
 import { errnoOf, escaped } from "../../common/errors.js";
-import { makePrivateDirs } from "../../util/private-dirs.js";
+import { makePrivateDirs, ownerRemedy } from "../../util/private-dirs.js";
 import { type LoaderError, refuse } from "../error.js";
 
 const PRIVATE_MODE = 0o700;
@@ -27,7 +27,10 @@ export function openCacheDir(cacheDir: string, name: string): string {
   );
   if (!stats.isDirectory()) throw cannotOpen(directory, "is not a directory");
   if (stats.uid !== process.geteuid?.())
-    throw cannotOpen(directory, `belongs to another user (${stats.uid})`);
+    throw cannotOpen(
+      directory,
+      `belongs to another user (${stats.uid}): ${ownerRemedy(stats.uid)}`,
+    );
   if ((stats.mode & OTHERS_MODE_BITS) !== 0) makePrivate(directory, stats.mode);
   return directory;
 }
@@ -43,7 +46,10 @@ function checkOwner(cacheDir: string): void {
     "cannot be inspected",
   );
   if (uid !== 0 && uid !== process.geteuid?.())
-    throw cannotOpen(cacheDir, `belongs to another user (${uid})`);
+    throw cannotOpen(
+      cacheDir,
+      `belongs to another user (${uid}): set --cache-dir to a new subdirectory of it, or run as user ${uid}`,
+    );
 }
 
 function makePrivate(directory: string, mode: number): void {

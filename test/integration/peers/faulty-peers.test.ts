@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync } from "node:fs";
 import type { ServerResponse } from "node:http";
-import { createServer } from "node:net";
+import { connect, createServer } from "node:net";
 import { basename, join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
@@ -108,6 +108,41 @@ describe("peers: a missing, slow or faulty peer", () => {
     ]);
     const blamed = next.lines(FAILED).map(({ peer }) => peer);
     expect(blamed.sort()).toEqual(faulty.sort());
+  });
+
+  it("retries while the network resets connections", async () => {
+    const { healthy } = await setUp();
+    let connections = 0;
+    const peer = await listen(
+      createServer((socket) => {
+        if ((connections += 1) <= 3) return socket.resetAndDestroy();
+        const upstream = connect(
+          Number(healthy.peer.split(":")[1]),
+          "127.0.0.1",
+        );
+        for (const one of [socket, upstream]) one.on("error", () => undefined);
+        socket.pipe(upstream).pipe(socket);
+      }),
+    );
+
+    const next = await start(["--peers", peer]);
+
+    expect(next.lines(FINISHED)).toMatchObject([{ copied: 2 }]);
+    expect(next.lines(FAILED)).toEqual([]);
+  });
+
+  it("counts a peer that stays unreachable, also when --peer-timeout ends the retries", async () => {
+    const peer = await listen(
+      createServer((socket) => socket.resetAndDestroy()),
+    );
+
+    const next = await start(["--peers", peer, "--peer-timeout", "2s"]);
+
+    const { metricsAddress } = await next.logged("listening");
+    const page = await fetch(`http://${metricsAddress}/metrics`);
+    expect(await page.text()).toMatch(
+      /^function_wasm_peers_unreachable_total 1$/mu,
+    );
   });
 
   it("copies nothing from a peer with different CPU features", async () => {

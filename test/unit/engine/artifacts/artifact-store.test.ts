@@ -151,7 +151,7 @@ describe("engine/artifacts/artifact-store opening", () => {
     const error = refusalOf();
 
     expect(error.code).toBe("load-failed");
-    expect(error.message).toMatch(new RegExp(`got owner ${uid}$`));
+    expect(error.message).toMatch(new RegExp(`got owner ${uid}: run as user `));
   });
 
   it.each([

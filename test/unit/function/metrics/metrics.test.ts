@@ -56,6 +56,7 @@ const list: Readonly<Record<string, Listed>> = {
   function_wasm_peer_copies_total: counter(
     by("outcome", "copied", "skipped", "failed"),
   ),
+  function_wasm_peers_unreachable_total: counter([{}]),
   function_wasm_published_code_total: counter(
     by("outcome", "published", "compiled", "refused"),
   ),

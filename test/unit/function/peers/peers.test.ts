@@ -49,10 +49,12 @@ describe("peers: copy order", () => {
 });
 
 describe("peers: DNS", () => {
-  async function copyWith(lookup) {
+  async function copyWith(lookup, msPerAttempt = 10_000) {
+    let nowMs = 0;
+    const stepping = { ...clock, monotonicMs: () => (nowMs += msPerAttempt) };
     const { lines, logger } = recordingLogger();
     await copyFromPeers({
-      ...{ lookup, logger, clock, metrics: noMetrics, quota: null },
+      ...{ lookup, logger, clock: stepping, metrics: noMetrics, quota: null },
       peers: [{ host: "function-wasm.crossplane-system.svc", port: 9444 }],
       key: Buffer.alloc(32),
       timeoutMs: 600_000,
@@ -72,6 +74,18 @@ describe("peers: DNS", () => {
 
     expect(lookups).toBe(1);
     expect(lines).toMatchObject([{ level: "info", fields: { peers: 0 } }]);
+  });
+
+  it("retries a temporary DNS failure for 10 s, and warns once", async () => {
+    let lookups = 0;
+
+    const lines = await copyWith(async () => {
+      lookups += 1;
+      throw Object.assign(new Error("try again"), { code: "EAI_AGAIN" });
+    }, 5_000);
+
+    expect(lookups).toBe(2);
+    expect(lines).toMatchObject([{ level: "warn" }, { level: "info" }]);
   });
 
   it("gives up on a lookup that hangs", async () => {

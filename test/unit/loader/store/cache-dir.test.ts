@@ -100,7 +100,9 @@ describe("loader/store/cache-dir", () => {
     }
 
     expect(() => openCacheDir(cacheDir, name)).toThrow(
-      refusal(`\`${directory}\` belongs to another user (${owner})`),
+      refusal(
+        `\`${directory}\` belongs to another user (${owner}): run as user ${owner} (runAsUser in a pod), or use an empty volume that preserves file owners`,
+      ),
     );
   });
 });
