@@ -3,6 +3,7 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import { compileBomb } from "../../test/support/hostile-modules.js";
+import { leb128 } from "../../test/support/wasm-binary.js";
 import {
   type Bench,
   BIG_TIMEOUT,
@@ -49,6 +50,14 @@ export const memoryBudget: Case = {
         join(bench.moduleDir, `budget-${language}.wasm`),
       );
     }
+    // The padding raises the compiler's address space limit to about 1 GiB.
+    const padding = Buffer.alloc(30e6);
+    await writeFile(join(bench.moduleDir, "budget-bomb.wasm"), [
+      compileBomb(1_200, 1_200),
+      Uint8Array.of(0),
+      leb128(padding.length),
+      padding,
+    ]);
     await assemble(bench.moduleDir, "hungry");
     await writeFile(join(bench.workDir, "budget.cedar"), POLICY);
     const rows: Row[] = [];
@@ -124,12 +133,13 @@ async function peakRow(
   }
 }
 
-/** Has TypeScript and then Go compiled, and returns the outcome for Go. */
+/** Compiles TypeScript, a module that exhausts the compiler's memory, and Go, and returns the outcome for Go. */
 async function compileLarge(
   server: ServerProcess,
   client: FunctionClient,
 ): Promise<string> {
   await client.call(runFunctionRequest(stepOf("typescript")));
+  await client.call(runFunctionRequest(stepOf("bomb")));
   const fatal = fatalIn(await client.call(runFunctionRequest(stepOf("go"))));
   if (fatal === null) {
     await snapshotTaken(server, []);
@@ -142,7 +152,7 @@ async function compileLarge(
 
 /**
  * Each burst has 3.5 MB requests whose responses are cached, runs that fill every slot, runs that
- * fill 512 MB, and a new small module that exhausts the compiler's memory.
+ * fill 512 MB, and a new small module that takes much memory to compile.
  */
 async function sendBursts(
   bench: Bench,
@@ -164,10 +174,10 @@ async function sendBursts(
   for (let burst = 0; !signal.aborted; burst++) {
     const modulePath = `bomb-${burst}.wasm`;
     await writeFile(join(bench.moduleDir, modulePath), [
-      compileBomb(6_000, 6_000),
+      compileBomb(300, 300),
       customSection(modulePath),
     ]);
-    // Not awaited, because its retry waits for the large compile.
+    // Not awaited, because a small budget has only one compile queue.
     client
       .call(runFunctionRequest({ modulePath, timeout: BIG_TIMEOUT }))
       .catch(() => undefined);

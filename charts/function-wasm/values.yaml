@@ -57,15 +57,15 @@ resources:
 # Each of these overrides one derived budget. Sizes are in MB.
 # maxTotalRunMemory: 1024
 # maxTotalCompileMemory: 2048
-# maxCachedCodeSize: 1536
+# maxCachedCodeSize: 2560
 # maxRequestMemory: 64
 # maxConcurrentRuns: 32
 
 cache:
   # In MB. Keep it below sizeLimit, or the claim's capacity.
-  maxSize: 3072
+  maxSize: 3584
   # The size of the emptyDir. Kubernetes evicts a pod that exceeds it.
-  sizeLimit: 5Gi
+  sizeLimit: 6Gi
   # A cache that outlives the pod:
   #   existingClaim: function-wasm-cache  # ReadWriteMany for more than one replica
   #   artifactKeySecret: function-wasm-artifact-key  # 32 or more random bytes in artifact.key

@@ -76,7 +76,7 @@ spec:
             - name: package-runtime
               args:
                 - --cache-dir=/cache
-                - --max-cache-size=3072
+                - --max-cache-size=3584
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
                 - --peer-address=:9444
@@ -119,7 +119,7 @@ spec:
                 - { name: policy, mountPath: /policy, readOnly: true }
           volumes:
             - name: cache
-              emptyDir: { sizeLimit: "5Gi" }
+              emptyDir: { sizeLimit: "6Gi" }
             - name: artifact-key
               emptyDir: { medium: Memory, sizeLimit: 1Mi }
             - name: tmp

@@ -135,7 +135,7 @@ function divide(budgetBytes: number, settings: Settings): Plan {
       maxTotalRunMemoryBytes: runBytes,
       maxConcurrentRuns: slots,
       maxTotalCompileMemoryBytes: compileBytes,
-      maxCachedCodeBytes: choose("max-cached-code-size", fraction(3 / 8)),
+      maxCachedCodeBytes: choose("max-cached-code-size", fraction(5 / 8)),
     },
     smallBytes,
     checkBytes,

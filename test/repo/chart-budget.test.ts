@@ -11,7 +11,7 @@ import { textOf } from "./committed-files.js";
 
 const MIB = 2 ** 20;
 /** The largest real Go function that was measured, and its size in the cache with code and snapshot. */
-const GO = { count: 6, moduleMb: 105, cacheMb: 340 };
+const GO = { count: 6, moduleMb: 105, cacheMb: 505 };
 
 const values = parse(textOf("charts/function-wasm/values.yaml"));
 

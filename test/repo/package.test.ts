@@ -259,7 +259,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       capabilities: { drop: ["ALL"] },
     });
     expect(mount?.readOnly).toBeUndefined();
-    expect(volume?.emptyDir?.sizeLimit).toBe("5Gi");
+    expect(volume?.emptyDir?.sizeLimit).toBe("6Gi");
     expect(Number(valueOf("max-cache-size")) * 2 ** 20).toBeLessThan(2 ** 32);
     expect(Number(valueOf("max-cache-size"))).toBeGreaterThan(0);
   });

@@ -27,7 +27,7 @@ enabled: true
 admissionPolicy: {}
 replicas: 2
 resources: {}
-cache: { maxSize: 3072, sizeLimit: 5Gi }
+cache: { maxSize: 3584, sizeLimit: 6Gi }
 peers: { enabled: true }
 signatures: {}
 compiledCode: {}
