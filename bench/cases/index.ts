@@ -13,7 +13,7 @@ import { languages } from "./languages.js";
 import { responsePolicy } from "./response-policy.js";
 import { loader } from "./loader.js";
 import { memory } from "./memory.js";
-import { memoryBudget } from "./memory-budget.js";
+import { memoryBudget, memoryBudgetCpu } from "./memory-budget.js";
 import { neighbours } from "./neighbours.js";
 import { perMegabyte } from "./per-megabyte.js";
 import { presence } from "./presence.js";
@@ -49,6 +49,7 @@ export const cases: readonly Case[] = [
   ...neighbours,
   memory,
   memoryBudget,
+  memoryBudgetCpu,
   hostMemory,
   burstMemory,
 ];

@@ -36,20 +36,11 @@ const SAMPLE_MS = 25;
 const PAUSE_MS = 3_000;
 const POLICY = 'permit (principal, action == Action::"setEnv", resource);';
 
-/** Peak memory under the worst mix of work, and the CPU cost of having a budget. */
+/** Peak memory under the worst mix of work. */
 export const memoryBudget: Case = {
   name: "memory:budget",
   async run(bench) {
-    for (const [language, overlay] of [
-      ["go", "go-largest"],
-      ["typescript"],
-    ] as const) {
-      const built = await buildTemplate(language, overlay);
-      await copyFile(
-        join(built, "out/greeter.wasm"),
-        join(bench.moduleDir, `budget-${language}.wasm`),
-      );
-    }
+    await prepare(bench, "go-largest");
     // The padding raises the compiler's address space limit to about 1 GiB.
     const padding = Buffer.alloc(30e6);
     await writeFile(join(bench.moduleDir, "budget-bomb.wasm"), [
@@ -59,7 +50,6 @@ export const memoryBudget: Case = {
       padding,
     ]);
     await assemble(bench.moduleDir, "hungry");
-    await writeFile(join(bench.workDir, "budget.cedar"), POLICY);
     const rows: Row[] = [];
     for (const budgetMb of [1024, 2048, 4096]) {
       const server = await start(bench, budgetMb, budgetMb);
@@ -69,9 +59,46 @@ export const memoryBudget: Case = {
       bench.progress(`  ${row.measurement}: ${row.result}`);
       rows.push(row);
     }
-    return [...rows, ...(await cpuRows(bench))];
+    return rows;
   },
 };
+
+/** The CPU cost of having a budget. */
+export const memoryBudgetCpu: Case = {
+  name: "memory:budget-cpu",
+  async run(bench) {
+    await prepare(bench, undefined);
+    // 1 GiB is too little to compile these modules, so both sides load them from this cache.
+    const server = await start(bench, 0, 0);
+    const client = connectFunction(server.address);
+    try {
+      for (const language of ["typescript", "go"])
+        await client.call(runFunctionRequest(stepOf(language)));
+      await snapshotTaken(server);
+    } finally {
+      client.close();
+      await server.stop();
+    }
+    return await cpuRows(bench);
+  },
+};
+
+async function prepare(
+  bench: Bench,
+  goOverlay: string | undefined,
+): Promise<void> {
+  for (const language of ["go", "typescript"]) {
+    const built = await buildTemplate(
+      language,
+      language === "go" ? goOverlay : undefined,
+    );
+    await copyFile(
+      join(built, "out/greeter.wasm"),
+      join(bench.moduleDir, `budget-${language}.wasm`),
+    );
+  }
+  await writeFile(join(bench.workDir, "budget.cedar"), POLICY);
+}
 
 function start(
   bench: Bench,
@@ -152,7 +179,7 @@ async function compileLarge(
 
 /**
  * Each burst has 3.5 MB requests whose responses are cached, runs that fill every slot, runs that
- * fill 512 MB, and a new small module that takes much memory to compile.
+ * fill 512 MB, and a small module that takes much memory to compile.
  */
 async function sendBursts(
   bench: Bench,
@@ -172,9 +199,10 @@ async function sendBursts(
     ...Array.from({ length: 4 }, () => ({ ...hungry, desired })),
   ];
   for (let burst = 0; !signal.aborted; burst++) {
-    const modulePath = `bomb-${burst}.wasm`;
+    // It must fit the queue for small modules, or its retries would keep postponing the snapshot.
+    const modulePath = `bomb-${Math.floor(burst / 3)}.wasm`;
     await writeFile(join(bench.moduleDir, modulePath), [
-      compileBomb(300, 300),
+      compileBomb(200, 200),
       customSection(modulePath),
     ]);
     // Not awaited, because a small budget has only one compile queue.
@@ -197,10 +225,9 @@ async function sendBursts(
   }
 }
 
-/** Both servers load the code that was compiled with the largest budget. */
 function cpuRows(bench: Bench): Promise<Row[]> {
   return withServers(
-    [start(bench, 1024, 4096), start(bench, 0, 4096)],
+    [start(bench, 1024, 0), start(bench, 0, 0)],
     async (servers) => {
       const sides = servers.map(({ address, pid }) => ({
         pid,

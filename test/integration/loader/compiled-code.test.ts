@@ -18,6 +18,7 @@ import {
   type DockerRegistry,
 } from "../../support/docker-registry.js";
 import { guest } from "../../support/guests.js";
+import { largeCustomSection } from "../../support/hostile-modules.js";
 import type { Program } from "./program.js";
 import { usePrograms } from "./program.js";
 
@@ -174,6 +175,16 @@ describe.skipIf(!haveDockerRegistry())(
         manifests: [{ ...entry, digest, size: text.length }],
       });
     }
+
+    it("serves a precompiled module that the memory budget could not compile", async () => {
+      writeFileSync(at("hello.wasm"), largeCustomSection(20e6));
+      const ref = await push("large");
+
+      const program = await startTrusting("--memory-budget=1Gi");
+
+      expect(await call(program, ref)).toEqual([]);
+      await program.logged(USED);
+    });
 
     it("a server with an empty cache uses precompiled code instead of compiling", async () => {
       const ref = await pushOriginal();
