@@ -46,7 +46,8 @@ pub(crate) fn apply(
     let most = (address_space_bytes + reserve)
         .min(inherited)
         .max(address_space_bytes);
-    limit(Resource::As, address_space_bytes, most).map_err(|error| {
+    let limited = limit(Resource::As, address_space_bytes, most);
+    required_on_linux(std::env::consts::OS, limited).map_err(|error| {
         let mebibytes = address_space_bytes >> 20;
         format!("address space (ulimit -v) to {mebibytes} MiB: {error}")
     })?;
@@ -98,10 +99,28 @@ unsafe extern "C" {
     safe fn malloc_trim(keep_bytes: usize) -> i32;
 }
 
+/// macOS rejects an address space limit below the process's virtual size, which starts at hundreds of GiB.
+fn required_on_linux(os: &str, limited: rustix::io::Result<()>) -> rustix::io::Result<()> {
+    if os == "linux" { limited } else { Ok(()) }
+}
+
 fn limit(resource: Resource, soft: u64, hard: u64) -> rustix::io::Result<()> {
     let limit = Rlimit {
         current: Some(soft),
         maximum: Some(hard),
     };
     setrlimit(resource, limit)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rejected_address_space_limit_is_fatal_only_on_linux() {
+        let rejected = Err(rustix::io::Errno::INVAL);
+
+        assert_eq!(required_on_linux("linux", rejected), rejected);
+        assert_eq!(required_on_linux("macos", rejected), Ok(()));
+    }
 }
