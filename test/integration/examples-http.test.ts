@@ -332,7 +332,15 @@ describe("integration/examples-http", () => {
         if (/^(?:http|lifecycle|overlay|serve)/u.test(file))
           await rm(at("go", `wasmfn/${file}`));
       await copyGuest("go/host_wasip1.go", at("go", "wasmfn/host_wasip1.go"));
-      await build("go", "go-previous");
+      // The build of that time had no overlay.
+      await exec(
+        "go",
+        ..."env GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -trimpath -tags=timetzdata,grpcnotrace -o".split(
+          " ",
+        ),
+        join(dir, "modules/go-previous.wasm"),
+        "-ldflags=-s -w",
+      );
       // As for an existing function: this adds the files that are missing.
       await init("go");
       await copyGuest("go/http_fn.go", at("go", "fn.go"));
@@ -354,6 +362,22 @@ describe("integration/examples-http", () => {
         const { error } = await send({ url: servers.http, variant: "proxy" });
 
         expect(error).toContain("a module cannot use a proxy");
+        expect(servers.requests).toEqual([]);
+      });
+    });
+
+    describe("an http.Transport with its own dialer, as in cloud SDKs", () => {
+      const send = itSendsRequests("go", { variant: "own" });
+
+      it.each([
+        "InsecureSkipVerify",
+        "ServerName",
+        "a client certificate",
+        "RootCAs",
+      ])("refuses %s", async (variant) => {
+        const { error } = await send({ url: servers.https, variant });
+
+        expect(error).toContain(`a module cannot use ${variant}`);
         expect(servers.requests).toEqual([]);
       });
     });

@@ -1,7 +1,10 @@
 package wasmfn
 
 import (
+	"bytes"
+	"encoding/binary"
 	"fmt"
+	"unicode/utf16"
 
 	"google.golang.org/protobuf/encoding/protojson"
 
@@ -35,8 +38,20 @@ func warmUpRequest() ([]byte, error) {
 		return nil, nil
 	}
 	req := &fnv1.RunFunctionRequest{}
-	if err := protojson.Unmarshal(warmUpJSON, req); err != nil {
+	if err := protojson.Unmarshal(asUTF8(warmUpJSON), req); err != nil {
 		return nil, fmt.Errorf("wasmfn.WarmUp: expected a RunFunctionRequest in JSON: %w", err)
 	}
 	return deterministic.Marshal(req)
+}
+
+// asUTF8 decodes the UTF-16 that Windows PowerShell writes, and removes a byte order mark.
+func asUTF8(text []byte) []byte {
+	if bytes.HasPrefix(text, []byte{0xff, 0xfe}) {
+		units := make([]uint16, len(text)/2)
+		for i := range units {
+			units[i] = binary.LittleEndian.Uint16(text[2*i:])
+		}
+		text = []byte(string(utf16.Decode(units)))
+	}
+	return bytes.TrimPrefix(text, []byte("\ufeff"))
 }

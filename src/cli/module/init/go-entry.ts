@@ -80,7 +80,7 @@ async function findConflict(
   const script = join(folder, "build");
   if (!(await exists(script))) return null;
   const text = await readFileText(script).catch(() => "");
-  return text.includes("wasmfn/overlay.go") ? null : "build";
+  return /wasmfn\/(?:build|overlay)\.go/u.test(text) ? null : "build";
 }
 
 /**

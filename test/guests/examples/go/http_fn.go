@@ -5,10 +5,13 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"crypto/tls"
+	"crypto/x509"
 	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"net/http/cookiejar"
 	"net/url"
@@ -120,6 +123,21 @@ func send(ctx context.Context, config Config, outcome *Outcome) error {
 			transport.Proxy = http.ProxyURL(&url.URL{Scheme: "http", Host: req.URL.Host})
 		}
 		client = &http.Client{Transport: transport}
+	case "own", "InsecureSkipVerify", "ServerName", "a client certificate", "RootCAs":
+		system, _ := x509.SystemCertPool()
+		private := x509.NewCertPool()
+		private.AddCert(&x509.Certificate{})
+		client = &http.Client{Transport: &http.Transport{
+			Proxy:       http.ProxyFromEnvironment,
+			DialContext: (&net.Dialer{}).DialContext,
+			TLSClientConfig: map[string]*tls.Config{
+				"own":                  {MinVersion: tls.VersionTLS12, RootCAs: system},
+				"InsecureSkipVerify":   {InsecureSkipVerify: true},
+				"ServerName":           {ServerName: "other"},
+				"a client certificate": {Certificates: []tls.Certificate{{}}},
+				"RootCAs":              {RootCAs: private},
+			}[config.Variant],
+		}}
 	case "early":
 		client = early.Client
 	case "client-timeout":
