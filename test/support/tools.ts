@@ -10,11 +10,13 @@ export type Tool =
   | "helm"
   | "oras"
   | "openssl"
+  | "poetry"
   | "promtool"
   | "python3"
   | "rustc"
   | "skopeo"
   | "unshare"
+  | "uv"
   | "wasm32-wasip2";
 
 interface Probe {
@@ -48,6 +50,8 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
   helm: { args: ["version"], missing: "helm is not installed" },
   oras: { args: ["version"], missing: "oras is not installed" },
   openssl: { args: ["version"], missing: "openssl is not installed" },
+  poetry: { args: ["--version"], missing: "poetry is not installed" },
+  uv: { args: ["--version"], missing: "uv is not installed" },
   promtool: { args: ["--version"], missing: "promtool is not installed" },
   python3: {
     args: ["-c", "import pty"],

@@ -189,6 +189,9 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           /fn\.py:15: uses \S+\.default_backend, which needs \S+\._rust: a native extension/u,
         ),
       ]);
+      expect(first.output).toMatch(
+        /import chain: function.native -> pyperclip -> ctypes\n {2}Replace pyperclip/u,
+      );
       expect(first.output).toMatch(/UNUSED_EXTENSIONS = \["\S+\._rust"\]\n$/u);
     });
 
@@ -275,19 +278,28 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "    return pure.SUFFIX",
         ].join("\n"),
         "lazy/src/lazy/_unused.so": "",
+        "lazy/src/kubernetes/__init__.py": "",
         "lazy/src/signing/__init__.py": "",
         "lazy/src/signing/_rsa.so": "",
         "lazy/src/pure/__init__.py": "SUFFIX = 's'",
         "fn/templates/bucket.yaml": "",
         "fn/requirements.txt":
-          "crossplane-function-sdk-python==0.9.0\npydantic==2.12.4\nhttpx\n../lazy\n",
+          "crossplane-function-sdk-python==0.3.0\npydantic==2.9.2\nhttpx==0.27.0\n../lazy\n",
         "fn/main.py": [
-          "import httpx, lazy",
-          "from crossplane.function import response",
+          "import httpx, kubernetes, lazy, pydantic",
+          "from crossplane.function import resource, response",
           "from .model.io import bucket",
+          "client = httpx.Client()",
+          "class XR(pydantic.BaseModel):",
+          "    spec: bucket.Bucket",
+          "    items: list[bucket.Bucket]",
+          "    data: pydantic.Base64Str | None = None",
           "def compose(req, rsp):",
+          "    observed = resource.dict_to_struct({'spec': {'kind': 'A'}, 'items': [{}]})",
+          "    assert XR(**observed).spec.kind == 'A' and not hasattr(observed, 'get')",
+          "    assert XR(**resource.struct_to_dict(observed)).items[0].kind == 'Bucket'",
           "    response.normal(rsp, bucket.Bucket().kind + lazy.suffix())",
-          // This SDK selects protobuf 6, which accepts a boolean for an enum.
+          // This SDK selects protobuf 5, which accepts a boolean for an enum.
           "    rsp.desired.composite.ready = True",
           "    assert type(rsp.desired.composite)(ready=True).ready == 1",
           "    if req.meta.tag == 'never':",
@@ -306,14 +318,19 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
 
       expect(results).toMatchObject([{ message: "Buckets" }]);
       expect(log).toMatch(
-        /note: the module uses pydantic .* selected 2\.12\.4/u,
+        /note: the module uses pydantic .* selected 2\.9\.2/u,
       );
       expect(log).toContain(
         "note: the module contains these data files: function/templates/bucket.yaml\n",
       );
       expect(log.match(/^warning: .*/gmu)).toEqual([
         expect.stringContaining("lazy runs without signing._rsa, a native"),
-        expect.stringContaining("httpx cannot send requests"),
+        expect.stringMatching(
+          /kubernetes is a Kubernetes client.*Requirements/u,
+        ),
+        expect.stringContaining(
+          "main.py uses Base64Str, which changed in pydantic 2.10",
+        ),
         expect.stringContaining("rpds.rpds is a native extension of rpds-py"),
       ]);
     });

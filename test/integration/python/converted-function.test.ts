@@ -167,6 +167,7 @@ describe.skipIf(missingPythonTools())(
 
       expect(output.trim().split("\n")).toEqual(
         [
+          ".gitattributes",
           ".venv-module",
           "build",
           "module.py",
@@ -316,7 +317,16 @@ describe.skipIf(missingPythonTools())(
       expect(await probe("import_ssl")).toContain("a module has no sockets");
     });
 
-    describe.each(["urllib", "requests"])("HTTP with %s", (client) => {
+    it("sends a request with httpx.AsyncClient", async () => {
+      const rig = await rigs.http(echo);
+      const args = { url: "http://api.example.com/" };
+
+      expect(await probe("fetch_async", args, { egress: rig.open() })).toBe(
+        "async",
+      );
+    });
+
+    describe.each(["urllib", "requests", "httpx"])("HTTP with %s", (client) => {
       const url = "http://api.example.com/v1?a=b";
       const fetch = (args: JsonObject, options?: CallOptions) =>
         probe("fetch", { client, url, ...args }, options);
@@ -371,7 +381,11 @@ describe.skipIf(missingPythonTools())(
 
       it("raises a catchable error with the host's reason", async () => {
         const rig = await rigs.http(echo);
-        const error = client === "urllib" ? "URLError" : "ConnectionError";
+        const error = {
+          urllib: "URLError",
+          requests: "ConnectionError",
+          httpx: "ConnectError",
+        }[client];
         const denied = {
           url: "http://other.example.com/",
           method: "POST",
@@ -406,6 +420,16 @@ describe.skipIf(missingPythonTools())(
         { verify: "ca.pem" },
         "a module cannot use a client certificate or its own CA",
         "a custom CA",
+      ],
+      [
+        { client: "httpx", verify: false },
+        "httpx's `verify` option",
+        "httpx without verification",
+      ],
+      [
+        { client: "httpx", proxy: "http://proxy.example.com" },
+        "httpx's `proxy` option",
+        "a proxy for httpx",
       ],
       [
         { cert: "client.pem" },

@@ -51,9 +51,9 @@ def _stage(
         library.parent.mkdir(parents=True, exist_ok=True)
         shutil.copyfile(folder / extensions.BINARY, library)
     versions = environment.module_versions()
-    protobuf = installed.selected_versions().get("protobuf")
+    selected = installed.selected_versions()
     (work / "wasmfn_build.py").write_text(
-        f"VERSIONS = {versions!r}\nSELECTED_PROTOBUF = {protobuf!r}\n"
+        f"VERSIONS = {versions!r}\nSELECTED = {selected!r}\n"
     )
 
 
@@ -90,5 +90,6 @@ def _componentize(
         return module
     report = work / "error.txt"
     if report.is_file():
-        raise BuildError(report.read_text().rstrip())
+        failure = report.read_text(encoding="utf-8").rstrip()
+        raise BuildError("\n".join([failure, *sources.hints(failure)]))
     raise BuildError(f"{result.stdout.decode(errors='replace')}componentize-py failed")

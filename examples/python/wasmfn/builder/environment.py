@@ -1,13 +1,14 @@
 """Installs the project's dependencies and the build's own in a virtual environment."""
 
 import hashlib
+import json
 import shutil
 import sys
 from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
 
-from . import dependencies, extensions
+from . import dependencies, extensions, installers
 from .errors import run
 
 # The recipes build for the CPython in this componentize-py.
@@ -44,10 +45,25 @@ class Environment:
 
     def selected_versions(self) -> dict[str, str]:
         """Returns the package versions that the project's dependencies selected."""
-        return {
-            dependencies.normalize(each.name): each.version
-            for each in metadata.distributions(path=[str(self.packages)])
-        }
+        return _versions(self.packages)
+
+    def local_packages(self) -> dict[Path, bool]:
+        """Returns the source of each local package, and whether it is editable."""
+        found = {}
+        for file in self.packages.glob("*.dist-info/direct_url.json"):
+            origin = json.loads(file.read_text())
+            path = dependencies.local_path(origin["url"])
+            if path and path.exists() and "vcs_info" not in origin:
+                is_editable = origin.get("dir_info", {}).get("editable", False)
+                found[path / origin.get("subdirectory", "")] = is_editable
+        return found
+
+
+def _versions(folder: Path) -> dict[str, str]:
+    return {
+        dependencies.normalize(each.name): each.version
+        for each in metadata.distributions(path=[str(folder)])
+    }
 
 
 def module_versions() -> dict[str, str]:
@@ -57,44 +73,75 @@ def module_versions() -> dict[str, str]:
 
 
 def prepare(root: Path) -> Environment:
-    """Runs pip, unless the dependencies are the same as in the last build."""
+    """Installs the dependencies, unless they are the same as in the last build."""
     environment = Environment(root)
     wanted = dependencies.read()
-    # A newer builder may install other packages.
-    builder = (Path(__file__).read_bytes(), module_versions())
-    inputs = (sys.version, root, builder, wanted, wanted.local_files())
-    digest = hashlib.sha256(repr(inputs).encode()).hexdigest()
+    installers.report_ignored(wanted)
     stamp = root / "wasmfn-installed"
-    if not stamp.is_file() or stamp.read_text() != digest:
+    previous = stamp.read_text().split() if stamp.is_file() else []
+    current = _digests(environment, wanted)
+    if previous != current:
+        installers.require_inputs(wanted)
+        # An installer would keep a package whose source has changed but whose version
+        # still fits. `.venv` is not emptied, because it may have the user's own tools.
+        if previous[:1] != current[:1] and root.name != ".venv":
+            shutil.rmtree(environment.packages, ignore_errors=True)
         stamp.unlink(missing_ok=True)
         _install(environment, wanted)
-        stamp.write_text(digest)
+        stamp.write_text(" ".join(_digests(environment, wanted)))
     _report_versions(environment)
     return environment
 
 
+def _digests(environment: Environment, wanted: dependencies.Dependencies) -> list[str]:
+    """Returns a digest of the project's dependencies, and one of all other inputs."""
+    # A newer builder may install other packages.
+    builder = (Path(__file__).read_bytes(), module_versions())
+    local = environment.local_packages()
+    others = (
+        sys.version,
+        environment.root,
+        builder,
+        sorted(local.items()),
+        wanted.local_files(local),
+    )
+    return [
+        hashlib.sha256(repr(inputs).encode()).hexdigest()
+        for inputs in (wanted.fingerprint(), others)
+    ]
+
+
 def _install(environment: Environment, wanted: dependencies.Dependencies) -> None:
     print(f"installing dependencies in {environment.root}", file=sys.stderr)
-    task = "install the dependencies"
-    pip = (environment.python, "-m", "pip", "install", "--quiet", "--no-compile")
+    python, task = environment.python, installers.TASK
     run(task, sys.executable, "-m", "venv", environment.root)
     (environment.root / ".gitignore").write_text("*\n")
-    run(task, *pip, *TOOLS)
+    installers.install(python, wanted, *TOOLS)
     pins = [f"{name}=={version}" for name, version in module_versions().items()]
     check = Path(__file__).with_name("check_pins.py")
-    run(task, environment.python, "-I", check, " ".join(pins), *wanted.requirements)
-    run(task, *pip, *wanted.arguments)
+    run(task, python, "-I", check, " ".join(pins), *wanted.requirements)
+
+    earlier = environment.local_packages()
+    installers.install_project(python, wanted)
+    if wanted.lock:
+        check = check.with_name("check_lock.py")
+        run(task, python, "-I", check, wanted.lock, *wanted.requirements)
+    # Installers miss edits in local packages, and editable ones must be copied.
+    for path, is_editable in environment.local_packages().items():
+        if is_editable or wanted.lock or path in earlier:
+            installers.install(python, wanted, "--no-deps", "--force-reinstall", path)
+
     shutil.rmtree(environment.module_packages, ignore_errors=True)
     # zoneinfo needs this package where the system has no time zone files.
     if not (environment.packages / "tzdata").is_dir():
         pins.append("tzdata")
-    run(task, *pip, "--target", environment.module_packages, *pins)
+    installers.install(python, wanted, "--target", environment.module_packages, *pins)
 
 
 def _report_versions(environment: Environment) -> None:
     """Reports where the module differs from a native run of the same function."""
     installed = environment.selected_versions()
-    for name, version in module_versions().items():
+    for name, version in sorted(_versions(environment.module_packages).items()):
         if installed.get(name, version) != version:
             print(
                 f"note: the module uses {name} {version}, to match its native "

@@ -3,6 +3,11 @@
 import subprocess
 from pathlib import Path
 
+GENERATE_MODELS = (
+    "if it holds generated models, generate them first, "
+    "for example with `up project build`"
+)
+
 
 class BuildError(Exception):
     """The build failed."""
@@ -16,10 +21,20 @@ class MissingToolError(BuildError):
     exit_code = 69
 
 
-def run(task: str, *command: str | Path, cwd: Path | None = None) -> None:
+def run(
+    task: str,
+    *command: str | Path,
+    cwd: Path | None = None,
+    env: dict[str, str] | None = None,
+) -> None:
     """Runs a command, and raises BuildError with its output if it fails."""
     result = subprocess.run(
-        command, cwd=cwd, stdout=subprocess.PIPE, stderr=subprocess.STDOUT, check=False
+        command,
+        cwd=cwd,
+        env=env,
+        stdout=subprocess.PIPE,
+        stderr=subprocess.STDOUT,
+        check=False,
     )
     if result.returncode != 0:
         raise BuildError(f"{result.stdout.decode(errors='replace')}cannot {task}")

@@ -13,6 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from .errors import MissingToolError, run
+from .files import read_text
 
 RECIPES = Path(__file__).parent.parent / "recipes"
 BINARY = "extension.wasm"
@@ -40,14 +41,14 @@ class Extension:
     @property
     def key(self) -> str:
         """The name of its folder, which changes with the source and the recipe."""
-        inputs = f"{self.requirement}\n{self.recipe.read_text()}"
+        inputs = f"{self.requirement}\n{read_text(self.recipe)}"
         digest = hashlib.sha256(inputs.encode()).hexdigest()
         return f"{self.name}-{self.version}-{digest[:16]}"
 
 
 def pinned() -> list[Extension]:
     """Returns the extensions that every module contains."""
-    lines = (RECIPES / "sources.txt").read_text().splitlines()
+    lines = read_text(RECIPES / "sources.txt").splitlines()
     return [Extension(line) for line in lines if line and not line.startswith("#")]
 
 
@@ -153,7 +154,10 @@ def _compile(extension: Extension, work: Path) -> Path:
     result = work / "result"
     result.mkdir()
     task = f"build the native extension of {extension.name}"
-    run(task, "bash", extension.recipe, result / BINARY, HEADERS, cwd=source)
+    # A clone on Windows may have line endings that bash cannot read.
+    recipe = work / extension.recipe.name
+    recipe.write_text(read_text(extension.recipe))
+    run(task, "bash", recipe, result / BINARY, HEADERS, cwd=source)
     shutil.copyfile(source / "LICENSE", result / "LICENSE")
     with open(result / BINARY, "rb") as binary:
         os.fsync(binary.fileno())

@@ -10,6 +10,11 @@ from collections.abc import Iterator
 from importlib import util
 from types import ModuleType
 
+KUBERNETES_CLIENTS = ("kr8s", "kubernetes", "kubernetes_asyncio", "lightkube", "pykube")
+USE_REQUIREMENTS = (
+    "A module has no kubeconfig: request resources from Crossplane with Requirements."
+)
+
 _NO_SOCKETS = "a module has no sockets; use urllib or requests for HTTP"
 _NO_PROCESSES = "a module cannot start processes"
 _UNSUPPORTED = {
@@ -125,7 +130,31 @@ def _locate(error: ImportError) -> dict[tuple[str, int], str]:
     names = [
         each for node, _ in imports if node.lineno == line for each in _names(node)
     ]
-    return {(frame.filename, line): _refusal(names) or _failure(error)}
+    return {(frame.filename, line): _refusal(names) or _failure(error) + _advice(error)}
+
+
+def _advice(error: ImportError) -> str:
+    """Returns the import chain and the remedy, if the import failed in a library."""
+    chain: list[str] = []
+    cause: BaseException | None = error
+    while isinstance(cause, ImportError):
+        for frame, _ in traceback.walk_tb(cause.__traceback__):
+            name = str(frame.f_globals.get("__name__"))
+            if project_path(frame.f_code.co_filename):
+                chain = [name]
+            elif chain and frame.f_code.co_name == "<module>" and name not in chain:
+                chain.append(name)
+        cause = cause.__cause__ or cause.__context__
+    packages = [name.partition(".")[0] for name in chain[1:]]
+    if not packages:
+        return ""
+    if set(packages).intersection(KUBERNETES_CLIENTS):
+        remedy = USE_REQUIREMENTS
+    else:
+        remedy = (
+            f"Replace {packages[0]}, or pin versions that work without that import."
+        )
+    return f"\n  import chain: {' -> '.join(chain)}\n  {remedy}"
 
 
 def _imports(

@@ -11,13 +11,14 @@ from typing import Any
 
 import wasmfn_asyncio
 import wasmfn_build
+import wasmfn_compatibility
 import wasmfn_files
 import wasmfn_http
+import wasmfn_httpx
 import wasmfn_import_check
 import wasmfn_imports
 import wasmfn_lazy_imports
 import wasmfn_log
-import wasmfn_protobuf
 import wasmfn_ssl
 
 # Libraries import these on first use. Importing them now takes that cost out of runs.
@@ -32,7 +33,7 @@ _PRELOADED = (
     "tzdata",
 )
 # HTTP clients with a transport of their own.
-_SOCKET_CLIENTS = ("aiohttp", "httpx")
+_SOCKET_CLIENTS = ("aiohttp",)
 
 
 class _LoadError(Exception):
@@ -54,6 +55,7 @@ def _load() -> tuple[Any, ModuleType]:
     wasmfn_imports.install()
     wasmfn_asyncio.install()
     wasmfn_http.install()
+    wasmfn_httpx.install()
     _check_extensions()
     wasmfn_log.install()
 
@@ -70,7 +72,7 @@ def _load() -> tuple[Any, ModuleType]:
         )
 
     messages = _messages()
-    wasmfn_protobuf.adapt(messages, wasmfn_build.SELECTED_PROTOBUF)
+    wasmfn_compatibility.adapt(messages)
     wasmfn_http.adapt_libraries()
     wasmfn_log.enable_debug(wasmfn_import_check.project_modules())
     _warm_up()
@@ -101,10 +103,16 @@ def _report(warnings: list[str], unused: Collection[str]) -> None:
     ]
     warnings += [
         f"{name} cannot send requests, because a module has no sockets; "
-        "use urllib or requests"
+        "use urllib, requests or httpx"
         for name in _SOCKET_CLIENTS
         if name in sys.modules
     ]
+    warnings += [
+        f"{name} is a Kubernetes client. {wasmfn_import_check.USE_REQUIREMENTS}"
+        for name in wasmfn_import_check.KUBERNETES_CLIENTS
+        if name in sys.modules
+    ]
+    warnings += wasmfn_compatibility.warnings()
     report = {
         "warnings": warnings,
         "imported": list(sys.modules),

@@ -29,7 +29,8 @@ class _Runner:
             response = self._messages.RunFunctionResponse()
         for name in "abc":
             desired = response.desired.resources[name]
-            if self._resource:
+            # SDK 0.3 has no `update`.
+            if self._resource and hasattr(self._resource, "update"):
                 observed = request.observed.composite.resource
                 self._resource.update(desired, self._resource.struct_to_dict(observed))
         for desired in response.desired.resources.values():

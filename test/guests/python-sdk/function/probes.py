@@ -13,6 +13,7 @@ import urllib.request
 import uuid
 import zoneinfo
 
+import httpx
 import jinja2
 import pydantic
 import pytz
@@ -172,6 +173,11 @@ def fetch(client, url, method="GET", body=None, chunked=False, timeout=None, **t
         data = iter([data[:2], data[2:]])
     headers = {"X-Client": client}
     try:
+        if client == "httpx":
+            rsp = httpx.request(
+                method, url, content=data, headers=headers, timeout=timeout, **tls
+            )
+            return _summary(rsp.status_code, rsp.headers, rsp.content)
         if client == "requests":
             rsp = requests.request(
                 method, url, data=data, headers=headers, timeout=timeout, **tls
@@ -183,8 +189,13 @@ def fetch(client, url, method="GET", body=None, chunked=False, timeout=None, **t
         except urllib.error.HTTPError as error:
             rsp = error
         return _summary(rsp.status, rsp.headers, rsp.read())
-    except OSError as error:
+    except (OSError, httpx.TransportError) as error:
         return {"error": type(error).__name__, "message": str(error)}
+
+
+async def fetch_async(url):
+    async with httpx.AsyncClient() as client:
+        return (await client.post(url, content="async")).text
 
 
 def _summary(status, headers, body):

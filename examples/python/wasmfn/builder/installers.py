@@ -1,0 +1,78 @@
+"""Runs the project's package manager on the build's virtual environment."""
+
+import os
+import shutil
+import sys
+import tempfile
+from pathlib import Path
+
+from .dependencies import Dependencies, foreign_settings, local_path
+from .errors import GENERATE_MODELS, BuildError, MissingToolError, run
+
+TASK = "install the dependencies"
+_UV_INDEX_SETTINGS = {f"tool.uv.{key}" for key in ("index", "index-url", "no-index")}
+
+
+def require_inputs(wanted: Dependencies) -> None:
+    """Fails before anything is installed if a tool or a local package is missing."""
+    if wanted.lock and not shutil.which(wanted.lock.stem):
+        raise MissingToolError(
+            f"this project has {wanted.lock.name}: install {wanted.lock.stem}, "
+            "so that the module gets the locked versions"
+        )
+    for path in filter(None, map(local_path, wanted.arguments)):
+        if not path.exists():
+            raise BuildError(f"the dependency {path} does not exist: {GENERATE_MODELS}")
+
+
+def install_project(python: Path, wanted: Dependencies) -> None:
+    """Installs the dependencies, without development groups. Changes no lock file."""
+    venv = str(python.parent.parent)
+    env = os.environ | {"VIRTUAL_ENV": venv, "UV_PROJECT_ENVIRONMENT": venv}
+    if wanted.lock is None:
+        run(TASK, *_pip(python), *wanted.arguments)
+    elif wanted.lock.stem == "uv":
+        # `--locked` would fail if only the environment named the lock's index.
+        options = "--frozen --inexact --no-default-groups --no-install-project"
+        run(TASK, "uv", "sync", "--python", python, *options.split(), env=env)
+    else:
+        # Poetry would not use the virtual environment inside Conda's base environment.
+        env.pop("CONDA_DEFAULT_ENV", None)
+        # An environment that `poetry env use` selected would take precedence.
+        env["POETRY_VIRTUALENVS_PATH"] = f"{venv}/poetry"
+        run(TASK, "poetry", "install", "--no-root", "--only=main", env=env)
+
+
+def install(python: Path, wanted: Dependencies, *arguments: str | Path) -> None:
+    """Installs further packages, from the indexes that the project names."""
+    if (
+        wanted.lock
+        and wanted.lock.stem == "uv"
+        and _UV_INDEX_SETTINGS.intersection(foreign_settings())
+    ):
+        run(TASK, "uv", "pip", "install", "--python", python, *arguments)
+        return
+    # pip expands variables in this file, and no password appears in a command line.
+    with tempfile.NamedTemporaryFile("w", suffix=".txt") as options:
+        print(*wanted.index_options(), sep="\n", file=options, flush=True)
+        run(TASK, *_pip(python), "--requirement", options.name, *arguments)
+
+
+def report_ignored(wanted: Dependencies) -> None:
+    """Says which of the project's settings the build does not follow."""
+    if wanted.ignored:
+        source = wanted.lock.name if wanted.lock else "requirements.txt"
+        ignored = ", ".join(wanted.ignored)
+        print(
+            f"note: the build follows {source}, and ignores {ignored}", file=sys.stderr
+        )
+    if wanted.lock and "tool.poetry.source" in foreign_settings():
+        print(
+            "note: the build's tools, protobuf and pydantic come from pip's index, "
+            "not from tool.poetry.source; set PIP_INDEX_URL to change that",
+            file=sys.stderr,
+        )
+
+
+def _pip(python: Path) -> tuple[str | Path, ...]:
+    return python, "-m", "pip", "install", "--quiet", "--no-compile"
