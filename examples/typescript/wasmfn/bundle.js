@@ -1,8 +1,10 @@
 /** Bundles the function and its dependencies into one file for componentize-js. */
-import { createRequire, isBuiltin } from "node:module";
+import { builtinModules, createRequire, isBuiltin } from "node:module";
 import path from "node:path";
 
 import * as esbuild from "esbuild";
+
+import { appendLineTable } from "./line-table.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 /** The adapter uses these dependencies of the SDK. With pnpm and Yarn, only the SDK can resolve them. */
@@ -26,35 +28,95 @@ const SERVER_STUB = `
 /**
  * @param {string} entry exports `run`
  * @param {string} outfile
- * @returns {Promise<void>}
+ * @returns {Promise<import("./stack.js").LineTable>}
  * @throws {Error} with one line for each problem
  */
 export async function bundle(entry, outfile) {
   const { metafile, warnings } = await esbuild
-    .build({
-      stdin: {
-        // The globals must exist before any other top-level code runs.
-        contents: `import ${JSON.stringify(own("globals.js"))}; export { run } from ${JSON.stringify(path.resolve(entry))};`,
-        resolveDir: process.cwd(),
-      },
-      outfile,
-      bundle: true,
-      format: "esm",
-      // Many packages only resolve with the `browser` and `main` fields.
-      platform: "browser",
-      target: "es2023",
-      minifySyntax: true,
-      define: { "process.env.NODE_ENV": '"production"' },
-      metafile: true,
-      logLevel: "silent",
-      plugins: [{ name: "wasmfn", setup }],
-    })
-    .catch((/** @type {esbuild.BuildFailure} */ failure) => {
+    .build(optionsFor(entry, outfile))
+    .catch(async (/** @type {esbuild.BuildFailure} */ failure) => {
       if (!failure.errors) throw failure;
-      throw new Error(failure.errors.map(explain).join("\n"));
+      const chains = await importChains(entry, outfile);
+      const problems = failure.errors.map(
+        (error) =>
+          explain(error) + advice(chains.get(error.location?.file ?? "")),
+      );
+      throw new Error(problems.join("\n"));
     });
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
   refuseOptionalBuiltins(metafile);
+  return await appendLineTable(outfile);
+}
+
+/**
+ * @param {string} entry
+ * @param {string} outfile
+ * @returns {esbuild.BuildOptions & { metafile: true }}
+ */
+function optionsFor(entry, outfile) {
+  return {
+    stdin: {
+      // The globals must exist before any other top-level code runs.
+      contents: `import ${JSON.stringify(own("globals.js"))};
+        import { mapErrorStacks } from ${JSON.stringify(own("stack.js"))};
+        export { run } from ${JSON.stringify(path.resolve(entry))};
+        mapErrorStacks(wasmfnLineTable());`,
+      resolveDir: process.cwd(),
+    },
+    outfile,
+    bundle: true,
+    format: "esm",
+    // Many packages only resolve with the `browser` and `main` fields.
+    platform: "browser",
+    target: "es2023",
+    minifySyntax: true,
+    define: { "process.env.NODE_ENV": '"production"' },
+    sourcemap: "external",
+    sourcesContent: false,
+    metafile: true,
+    logLevel: "silent",
+    plugins: [{ name: "wasmfn", setup }],
+  };
+}
+
+/**
+ * Returns the shortest import chain to each file. A failed build has no import graph, so this bundles again without
+ * the unsupported imports.
+ *
+ * @param {string} entry
+ * @param {string} outfile
+ * @returns {Promise<Map<string, string[]>>}
+ */
+async function importChains(entry, outfile) {
+  const external = [...builtinModules, "node:*", "*.node"];
+  const result = await esbuild
+    .build({ ...optionsFor(entry, outfile), external, write: false })
+    .catch(() => undefined);
+  /** @type {Map<string, string[]>} */
+  const chains = new Map([["<stdin>", []]]);
+  // A Map's iterator also visits the entries that the loop adds.
+  for (const [file, chain] of chains)
+    for (const { path: imported } of result?.metafile.inputs[file]?.imports ??
+      [])
+      if (!chains.has(imported)) chains.set(imported, [...chain, imported]);
+  return chains;
+}
+
+/**
+ * @param {string[]} chain the import chain to a file that failed
+ * @returns {string} empty for the project's own files
+ */
+function advice(chain = []) {
+  const packages = chain.map(
+    (file) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(file)?.[1],
+  );
+  const dependency = packages.find((name) => name !== undefined);
+  if (dependency === undefined) return "";
+  const steps = new Set(chain.map((file, index) => packages[index] ?? file));
+  const remedy = packages.includes("@kubernetes/client-node")
+    ? "A module has no kubeconfig: request resources from Crossplane with Requirements."
+    : `Replace ${dependency} with a package that runs in a browser.`;
+  return `\n  import chain: ${[...steps].join(" -> ")}\n  ${remedy}`;
 }
 
 /**
@@ -117,6 +179,8 @@ function refuseOptionalBuiltins({ inputs }) {
  */
 function explain({ text, location, notes }) {
   const where = location ? `${location.file}:${location.line}: ` : "";
+  if (location?.lineText.includes("\0"))
+    return `${location.file} is UTF-16: save it as UTF-8`;
   const unresolved = /^Could not resolve "(.*)"$/.exec(text)?.[1] ?? "";
   if (isBuiltin(unresolved)) return where + unsupportedBuiltin(unresolved);
   const missing = /^The module "(.*)" was not found/.exec(notes[0]?.text ?? "");

@@ -1,0 +1,47 @@
+/** Rewrites stack frames from positions in the bundle to source files and lines. */
+
+/**
+ * A source map that is cheap to search in the interpreter. `lines` has a line for each line of the bundle, with
+ * entries `column,index in files,source line` that are separated by spaces.
+ *
+ * @typedef {{ files: string[], lines: string }} LineTable
+ */
+
+/**
+ * @param {string} stack
+ * @param {LineTable} table
+ * @returns {string}
+ */
+export function mapStack(stack, { files, lines }) {
+  const rows = lines.split("\n");
+  return stack.replace(
+    /(?<=@)[^@\n]*function\.js:(\d+):(\d+)/g,
+    (position, line, column) => {
+      const entries = (rows[line - 1] ?? "")
+        .split(" ")
+        .map((entry) => entry.split(",").map(Number));
+      const [, file, sourceLine] =
+        entries.findLast(([start = 0]) => start < column) ?? [];
+      return file === undefined ? position : `${files[file]}:${sourceLine}`;
+    },
+  );
+}
+
+/**
+ * Maps the `stack` of every error when it is read. In SpiderMonkey, it is an accessor of Error.prototype.
+ *
+ * @param {LineTable} table
+ * @returns {void}
+ */
+export function mapErrorStacks(table) {
+  const original = Object.getOwnPropertyDescriptor(
+    Error.prototype,
+    "stack",
+  )?.get;
+  if (original === undefined) return;
+  Object.defineProperty(Error.prototype, "stack", {
+    get() {
+      return mapStack(original.call(this), table);
+    },
+  });
+}
