@@ -131,8 +131,8 @@ export async function runModule(
       outcome = reason === null ? "ok" : "fatal";
       await checkResponse(moduleCall, run.response, reason !== null);
       found.warning?.markReported();
-      if (reason !== null)
-        bytes = reportFatalResult(moduleCall, run, reason, bytes);
+      if (reason === null) logIgnoredFailures(moduleCall, run);
+      else bytes = reportFatalResult(moduleCall, run, reason, bytes);
       return { outcome, reason, bytes };
     } catch (thrown) {
       redactRefusal(moduleCall, prepared, thrown);
@@ -385,6 +385,22 @@ function reportFatalResult(
     response,
     warning,
     isForClaim ? "claim" : "composite",
+  );
+}
+
+/** A module that ignores a client's error may return an incomplete response. */
+function logIgnoredFailures(
+  { found, logger }: ModuleCall,
+  { egressFailures }: FinishedRun,
+): void {
+  const detail = egressDetail(egressFailures, "");
+  if (detail === undefined) return;
+  logger.warn(
+    {
+      module: found.module.description,
+      detail: `the module returned a response, although ${detail}`,
+    },
+    "the module succeeded after a failed HTTP request",
   );
 }
 

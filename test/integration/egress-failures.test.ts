@@ -106,10 +106,20 @@ describe("integration/egress failures", () => {
     });
   });
 
-  it("adds no result when the module handles the HTTP failure", async () => {
+  it("logs a warning, but adds no result, when the module ignores the HTTP failure", async () => {
     const module = await coreModule([{ url: servers.denied }], EMPTY);
 
-    expect(await report(module, 1)).toMatchObject({ results: [], log: [] });
+    expect(await report(module, 1)).toMatchObject({
+      results: [],
+      log: [
+        {
+          level: "warn",
+          message: expect.stringMatching(
+            /returned a response, although .*sandbox.egress: /u,
+          ),
+        },
+      ],
+    });
   });
 
   it("adds no failure reason for an HTTP error status", async () => {

@@ -124,7 +124,7 @@ describe("integration/module init", () => {
       expect(textIn(file)).toBe(text);
     const before = filesIn(folder);
     expect(before.join()).toMatch(
-      /^build,fn\.go,go\.mod,module\.go,wasmfn\.yaml,wasmfn\//u,
+      /^\.gitattributes,build,fn\.go,go\.mod,module\.go,wasmfn\.yaml,wasmfn\//u,
     );
     expect(init("Function Hello", "--lang", "go")).toMatchObject({
       code: 0,
@@ -277,7 +277,7 @@ describe("integration/module init", () => {
 
     expect(code).toBe(2);
     expect(stderr).toBe(
-      "module init: mine already exists: choose another name, or move it\n",
+      "module init: mine has no Go, Python or TypeScript function to convert: expected one of go.mod, pyproject.toml, requirements.txt, package.json; for a new project, name a directory that does not exist yet\n",
     );
     expect(filesIn(join(dir, "mine"))).toEqual([]);
   });

@@ -136,7 +136,14 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
 
     expect(after).toMatchObject(before);
     expect(new Set(added.map((file) => file.split("/")[0]))).toEqual(
-      new Set(["build", "module.mjs", "out", "wasmfn", "wasmfn.yaml"]),
+      new Set([
+        ".gitattributes",
+        "build",
+        "module.mjs",
+        "out",
+        "wasmfn",
+        "wasmfn.yaml",
+      ]),
     );
     expect(after["wasmfn.yaml"]).toBe(
       'abi: 2\nname: "function-app"\nversion: 0.1.0\n',

@@ -15,9 +15,12 @@ const FORWARDED_MESSAGES: ReadonlyMap<string, string> = new Map([
   ["request failed", "detail"],
   ["request refused", "detail"],
   ["the module returned a fatal result", "detail"],
+  ["the module succeeded after a failed HTTP request", "detail"],
 ]);
 
 const MAX_SHOWN_CHARS = 100_000;
+/** A line break with any tabs after it, as the sandbox escapes them. */
+const ESCAPED_NEWLINES = /(?:\\u\{d\})?\\u\{a\}(?:\\u\{9\}|\t)*/u;
 
 /** Escapes module output for a terminal, so that it cannot move the cursor or hide text. */
 export function escapeForTerminal(text: string): string {
@@ -34,7 +37,11 @@ export function logPrinter(
     const pairs = Object.entries(fields).map(
       ([key, value]) => ` ${key}=${String(value)}`,
     );
-    print(escapeForTerminal(`${level}: ${message}${pairs.join("")}`));
+    const text = escapeForTerminal(`${level}: ${message}${pairs.join("")}`);
+    // Further lines, as of a stack trace, are indented so that they cannot pass for the CLI's own.
+    const [first = "", ...rest] = text.split(ESCAPED_NEWLINES);
+    print(first);
+    for (const line of rest) if (line !== "") print(`    ${line}`);
   };
 }
 

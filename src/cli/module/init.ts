@@ -5,12 +5,11 @@ import { type Command, Option } from "commander";
 
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import type { Additions, Conversion } from "./init/conversion.js";
-import { isGoFunction, missingInGoFunction } from "./init/go-function.js";
+import type { Additions } from "./init/conversion.js";
+import { convert } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
-import { pythonFunction } from "./init/python-function.js";
 import { type NewFile, readTemplate } from "./init/template.js";
-import { typeScriptConversion } from "./init/typescript-function.js";
+import { exists } from "./shared/manifest-file.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 
 /** Adds `module init`, which scaffolds a module project. */
@@ -26,12 +25,13 @@ export function addInitCommand(group: Command): void {
       "module name, or a directory path that ends in that name",
     )
     .addOption(
-      new Option("--lang <language>", "language of the module")
-        .choices(LANGUAGES)
-        .makeOptionMandatory(),
+      new Option(
+        "--lang <language>",
+        "language of the module; detected in an existing function",
+      ).choices(LANGUAGES),
     )
     .addHelpText("after", HELP)
-    .action(async (path: string, { lang }: { lang: string }) => {
+    .action(async (path: string, { lang }: { lang?: string }) => {
       process.exitCode = await withExitCode("module init", (print) =>
         init(path, lang, print),
       );
@@ -44,26 +44,23 @@ adds the files needed to build the function as a module. It does not modify exis
 
 Examples:
   function-wasm module init greeter --lang go
-  function-wasm module init . --lang python
+  function-wasm module init .
 
 Exit codes:
   0  success
   2  error`;
 
-const CONVERSIONS: Readonly<Record<string, Conversion>> = {
-  go: { applies: isGoFunction, additions: missingInGoFunction },
-  python: pythonFunction,
-  typescript: typeScriptConversion,
-};
-
-async function init(path: string, lang: string, print: Print): Promise<void> {
+async function init(
+  path: string,
+  lang: string | undefined,
+  print: Print,
+): Promise<void> {
   // `resolve` would turn an unset shell variable into the current directory.
   if (path === "") requireName(path);
   const folder = resolve(path);
-  const conversion = CONVERSIONS[lang];
-  if (conversion && (await conversion.applies(folder))) {
+  if (await exists(folder)) {
     await addToFunction(
-      await conversion.additions(folder),
+      await convert(folder, shown(path), lang),
       folder,
       path,
       print,
@@ -72,6 +69,11 @@ async function init(path: string, lang: string, print: Print): Promise<void> {
   }
   const name = basename(folder);
   requireName(name);
+  if (lang === undefined)
+    throw new FileError(
+      "file-invalid",
+      `--lang is required for a new project: expected one of ${LANGUAGES.join(", ")}`,
+    );
   const files = await readTemplate(lang, name);
   await makeFolder(folder, path);
   await write(files, folder, path, [folder]);

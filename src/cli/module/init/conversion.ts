@@ -12,8 +12,8 @@ export interface Additions {
 
 /** Converts a function that uses one language's official SDK. No existing file is edited. */
 export interface Conversion {
-  /** Whether the folder holds a project in this language. */
-  readonly applies: (folder: string) => Promise<boolean>;
+  /** A folder with one of these files holds a project in this language. */
+  readonly markers: readonly string[];
   /** @throws FileError when the project has no function, or cannot be read */
   readonly additions: (folder: string) => Promise<Additions>;
 }

@@ -14,11 +14,6 @@ const ADDED = /^(?:wasmfn\/|build$|wasmfn\.yaml$)/u;
 /** The Go module path of the template. */
 const TEMPLATE_PATH = /example\.com\/function-[a-z0-9-]+/gu;
 
-/** Whether the folder is a Go project to convert. */
-export async function isGoFunction(folder: string): Promise<boolean> {
-  return await exists(join(folder, "go.mod"));
-}
-
 /**
  * The files to add so that a Go function builds as a module. Existing files are never replaced.
  * @throws FileError file-unreadable, file-invalid

@@ -9,7 +9,6 @@ import { type NewFile, readTemplate } from "./template.js";
 
 /** The template's files that turn a function into a module. */
 const ADDED = /^(?:wasmfn\/|module\.py$|build$|wasmfn\.yaml$)/u;
-const DEPENDENCY_FILES = ["pyproject.toml", "requirements.txt"];
 
 /** Folders that hold no function: tests, environments, generated code and build output. */
 const SKIPPED = /^(?:tests?|v?env|node_modules|wasmfn|proto|build|dist|out)$/u;
@@ -47,11 +46,7 @@ interface Runner {
 
 /** Converts a function that uses Crossplane's Python SDK. */
 export const pythonFunction: Conversion = {
-  async applies(folder) {
-    for (const file of DEPENDENCY_FILES)
-      if (await exists(join(folder, file))) return true;
-    return false;
-  },
+  markers: ["pyproject.toml", "requirements.txt"],
   additions,
 };
 
@@ -96,7 +91,7 @@ async function refuseConflicts(folder: string): Promise<void> {
   if (await exists(join(folder, "wasmfn.py")))
     throw new FileError(
       "file-invalid",
-      `${folder} has wasmfn.py, the private SDK of an earlier template: expected a function that uses Crossplane's Python SDK; see "Upgrade an older project" in docs/python.md`,
+      `${folder} has wasmfn.py, the private SDK of an earlier template: expected a function that uses Crossplane's Python SDK; see the upgrade steps in CHANGELOG.md`,
     );
   const module = join(folder, "module.py");
   if ((await exists(module)) && !/\brunner\b/u.test(await readFileText(module)))

@@ -30,8 +30,11 @@ export async function readTemplate(
         const path = relative(root, file).replaceAll(TEMPLATE_NAME, name);
         const text = await readFile(file, "utf8");
         return {
-          // npm omits .gitignore and .npmrc from packages, so they are stored without the dot.
-          path: path.replace(/(^|\/)(?=(?:gitignore|npmrc)$)/u, "$1."),
+          // npm omits .gitignore and .npmrc from packages, so dotfiles are stored without the dot.
+          path: path.replace(
+            /(^|\/)(?=(?:gitattributes|gitignore|npmrc)$)/u,
+            "$1.",
+          ),
           text: text.replaceAll(TEMPLATE_NAME, name),
           mode: (await stat(file)).mode & 0o777,
         };

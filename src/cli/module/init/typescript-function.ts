@@ -38,7 +38,7 @@ interface Candidate {
 
 /** Converts a function that uses Crossplane's TypeScript SDK. */
 export const typeScriptConversion: Conversion = {
-  applies: (folder) => exists(join(folder, "package.json")),
+  markers: ["package.json"],
   additions,
 };
 
