@@ -105,7 +105,7 @@ async function withFunction(
     "utf8",
   );
   const flags = [
-    ...(config.match(/--max-[a-z-]+=\d+/gu) ?? []),
+    `--memory-budget=${/limits:\s+memory: (\S+)/u.exec(config)?.[1] ?? ""}`,
     `--max-cache-size=${CACHE_MIB}`,
   ];
   const cacheDir = join(bench.workDir, "neighbours");

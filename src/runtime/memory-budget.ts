@@ -98,27 +98,18 @@ function divide(budgetBytes: number, settings: Settings): Plan {
     responseCacheBytes +
     recordingBytes;
 
-  const wantedRunBytes = Math.max(fraction(1 / 4), settings.moduleMemoryBytes);
   const freeBytes =
     budgetBytes -
     fixedBytes -
     choose("max-total-compile-memory", MIN_COMPILE_BYTES);
-  const fittingRunBytes = wholeMebibytes(
-    freeBytes / (1 + SLOT_BYTES / RUN_BYTES_PER_SLOT),
-  );
+  const wantedRunBytes = Math.max(fraction(1 / 4), settings.moduleMemoryBytes);
   const runBytes = choose(
     "max-total-run-memory",
-    Math.max(MIN_RUN_BYTES, Math.min(wantedRunBytes, fittingRunBytes)),
-  );
-  const usefulSlots = Math.max(
-    1,
-    Math.floor((runBytes || Infinity) / RUN_BYTES_PER_SLOT),
+    Math.min(wantedRunBytes, runMemoryWithin(freeBytes)),
   );
   const slots =
-    choose(
-      "max-concurrent-runs",
-      Math.min(usefulSlots, DEFAULT_CONCURRENT_RUNS),
-    ) || DEFAULT_CONCURRENT_RUNS;
+    choose("max-concurrent-runs", slotsFor(runBytes)) ||
+    DEFAULT_CONCURRENT_RUNS;
   const otherBytes = fixedBytes + runBytes + SLOT_BYTES * slots;
 
   const restBytes = budgetBytes - otherBytes;
@@ -141,6 +132,18 @@ function divide(budgetBytes: number, settings: Settings): Plan {
     checkBytes,
     totalBytes: isUnlimited ? Infinity : otherBytes + compileBytes,
   };
+}
+
+/** The run memory that fits into `bytes` together with its slots. */
+function runMemoryWithin(bytes: number): number {
+  const runBytes = bytes / (1 + SLOT_BYTES / RUN_BYTES_PER_SLOT);
+  return Math.max(MIN_RUN_BYTES, wholeMebibytes(runBytes));
+}
+
+/** @param runBytes 0 = unlimited */
+function slotsFor(runBytes: number): number {
+  const slots = Math.floor((runBytes || Infinity) / RUN_BYTES_PER_SLOT);
+  return Math.max(1, Math.min(slots, DEFAULT_CONCURRENT_RUNS));
 }
 
 /** The smallest setting with which a compile gets `bytes`. */

@@ -124,7 +124,7 @@ async function pushLayout(
   };
   const imageDigest = manifests[0].digest;
   for (const hex of await readdir(join(layout, "blobs/sha256"))) {
-    const digest = `sha256:${hex}` as Digest;
+    const digest: Digest = `sha256:${hex}`;
     if (digest === imageDigest) continue;
     const filePath = join(layout, blobPath(digest));
     const { size: sizeBytes } = await stat(filePath);
