@@ -25,7 +25,7 @@ def adapt(messages: ModuleType) -> None:
     from google.protobuf.struct_pb2 import Struct
 
     if not hasattr(Struct, "get"):
-        Struct.get = property(_get_for_pydantic)
+        Struct.get = _GetForPydantic()
     if _is_older("protobuf", "7.0"):
         _accept_boolean_ready(messages)
 
@@ -52,14 +52,18 @@ def _is_older(package: str, version: str) -> bool:
     return numbers(wasmfn_build.SELECTED.get(package, version)) < numbers(version)
 
 
-def _get_for_pydantic(struct: Any) -> Callable[..., object]:
+class _GetForPydantic:
     """Lets pydantic validate a Struct as a model, for which newer versions call `get`.
 
     Other callers see no such method, because functions use it to recognize a dict.
     """
-    if not sys._getframe(1).f_globals.get("__name__", "").startswith("pydantic"):
-        raise AttributeError("get")
-    return lambda key, default=None: struct[key] if key in struct.fields else default
+
+    def __get__(self, struct: Any, _owner: type) -> Callable[..., object]:
+        if not sys._getframe(1).f_globals.get("__name__", "").startswith("pydantic"):
+            raise AttributeError("get")
+        return lambda key, default=None: (
+            struct[key] if key in struct.fields else default
+        )
 
 
 def _accept_boolean_ready(messages: ModuleType) -> None:

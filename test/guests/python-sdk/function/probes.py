@@ -193,9 +193,12 @@ def fetch(client, url, method="GET", body=None, chunked=False, timeout=None, **t
         return {"error": type(error).__name__, "message": str(error)}
 
 
-async def fetch_async(url):
-    async with httpx.AsyncClient() as client:
-        return (await client.post(url, content="async")).text
+def fetch_async(url):
+    async def main():
+        async with httpx.AsyncClient() as client:
+            return (await client.post(url, content="async")).text
+
+    return asyncio.run(main())
 
 
 def _summary(status, headers, body):
