@@ -1,6 +1,7 @@
 import { Document, visit } from "yaml";
 
 import type { JsonObject } from "../../admission/index.js";
+import { readPlainScalar } from "./scalar.js";
 
 /**
  * Formats one YAML document without anchors. The output is safe to print in a terminal, and YAML
@@ -19,7 +20,7 @@ export function writeYaml(
   });
   visit(document, {
     Scalar(_key, node) {
-      if (typeof node.value === "string" && NEEDS_QUOTES.test(node.value)) {
+      if (typeof node.value === "string" && needsQuotes(node.value)) {
         node.type = "QUOTE_DOUBLE";
       }
     },
@@ -37,6 +38,18 @@ const INVISIBLE = /(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
  * Unicode space.
  */
 const NEEDS_QUOTES = /^(?:<<$|=$|\s+$|~~~)|(?![\n ])[\p{Cc}\p{Cf}\p{Z}]/u;
+
+/** Kubernetes parses numbers with Go's rules, which accept more spellings than YAML 1.1. */
+function needsQuotes(text: string): boolean {
+  return (
+    NEEDS_QUOTES.test(text) ||
+    readPlainScalar(text) !== text ||
+    SIGN_AFTER_PREFIX.test(text)
+  );
+}
+
+/** Go's YAML libraries remove the prefix, and then accept a sign. */
+const SIGN_AFTER_PREFIX = /^0_*[bo]_*[-+]/u;
 
 function escapeCharacter(character: string): string {
   const hex = (character.codePointAt(0) ?? 0).toString(16);
