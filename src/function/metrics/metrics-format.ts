@@ -3,9 +3,9 @@ export type MetricsFormat = "openmetrics" | "text";
 
 /**
  * Negotiates the format from an Accept header. Chooses classic text if it has a higher q value, or
- * the same q value and a more specific media range. Otherwise chooses OpenMetrics, even if neither
- * format is acceptable, because any response is more useful than a 406. Parameters other than q,
- * including `version`, are ignored.
+ * the same q value and a more specific media range, or if only the full wildcard matches. Otherwise
+ * chooses OpenMetrics, even if neither format is acceptable, because any response is more useful
+ * than a 406. Parameters other than q, including `version`, are ignored.
  * @see https://www.rfc-editor.org/rfc/rfc9110#section-12.5.1
  */
 export function chooseMetricsFormat(accept: string | undefined): MetricsFormat {
@@ -15,6 +15,8 @@ export function chooseMetricsFormat(accept: string | undefined): MetricsFormat {
   const lead =
     text.weight - openMetrics.weight ||
     text.specificity - openMetrics.specificity;
+  // curl accepts anything, and `promtool check metrics` reads only classic text.
+  if (lead === 0 && text.specificity === 1 && text.weight > 0) return "text";
   return lead > 0 ? "text" : "openmetrics";
 }
 

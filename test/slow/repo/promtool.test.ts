@@ -261,14 +261,40 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
     ).toMatchObject({ code: 0 });
   });
 
-  it("accepts the /metrics output", async () => {
+  it("accepts the /metrics output for a plain curl", async () => {
     const { exposition } = createMetrics();
-    const { body } = await exposition("text/plain");
+    const { body } = await exposition("*/*");
 
     expect(promtoolWithStdin(body, "check", "metrics")).toEqual({
       code: 0,
       output: "",
     });
+  });
+
+  it.each(["1", "1.0"])("shows slow runs if Prometheus stores le=%j", (le) => {
+    const { panels } = JSON.parse(readFileSync(dashboardFile, "utf8"));
+    const [{ expr }] = panels.find(
+      ({ title }) => title === "Slow runs by module",
+    ).targets;
+    const name = "function_wasm_module_run_duration_by_module_seconds";
+    const test = {
+      ...inputOf({
+        [`${name}_bucket{job="fn",module="m",le="${le}"}`]: "0+60x20",
+        [`${name}_bucket{job="fn",module="m",le="100"}`]: "0+120x20",
+        [`${name}_count{job="fn",module="m"}`]: "0+120x20",
+      }),
+      promql_expr_test: [
+        {
+          expr: expr
+            .replaceAll("$__rate_interval", "5m")
+            .replaceAll("$job", "fn"),
+          eval_time: "10m",
+          exp_samples: [{ labels: '{module="m"}', value: 0.5 }],
+        },
+      ],
+    };
+
+    expect(testRules(test)).toMatchObject({ code: 0 });
   });
 
   it("fires no alert for a healthy server", () => {

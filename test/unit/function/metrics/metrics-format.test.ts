@@ -16,7 +16,7 @@ describe("function/metrics/metrics-format", () => {
     { name: "no header", accept: undefined, want: "openmetrics" },
     { name: "an empty header", accept: "", want: "openmetrics" },
     { name: "only spaces and commas", accept: " , ,", want: "openmetrics" },
-    { name: "*/*", accept: "*/*", want: "openmetrics" },
+    { name: "*/*", accept: "*/*", want: "text" },
     { name: "Prometheus", accept: prometheusDefault, want: "openmetrics" },
     {
       name: "Prometheus configured to prefer text",
@@ -26,7 +26,7 @@ describe("function/metrics/metrics-format", () => {
     {
       name: "a browser",
       accept: "text/html,application/xhtml+xml,application/xml;q=0.9,*/*;q=0.8",
-      want: "openmetrics",
+      want: "text",
     },
     { name: "text only", accept: "text/plain", want: "text" },
     {

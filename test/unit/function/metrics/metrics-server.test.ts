@@ -131,7 +131,7 @@ describe("function/metrics/metrics-server", () => {
 
   it.each([
     { name: "no Accept header", accept: undefined, want: openMetrics },
-    { name: "*/*", accept: "*/*", want: openMetrics },
+    { name: "*/*", accept: "*/*", want: classic },
     { name: "text", accept: "text/plain", want: classic },
     {
       name: "an Accept header with text and OpenMetrics",
@@ -286,15 +286,15 @@ describe("function/metrics/metrics-server", () => {
       const read = async (accept: string) =>
         (await send(server, { accept })).body;
 
-      expect(await read("*/*")).toBe("1");
+      expect(await read("application/*")).toBe("1");
       expect(await read("application/openmetrics-text")).toBe("1");
       expect(await read("text/plain")).toBe("2");
       vi.advanceTimersByTime(999);
-      expect(await read("*/*")).toBe("1");
+      expect(await read("application/*")).toBe("1");
       expect(await read("text/plain;q=0.5")).toBe("2");
       vi.advanceTimersByTime(1);
       expect(await read("text/plain")).toBe("3");
-      expect(await read("*/*")).toBe("4");
+      expect(await read("application/*")).toBe("4");
     });
 
     it("shares one rendering between concurrent requests", async () => {
