@@ -1,4 +1,5 @@
-// Generates docs/flags.md from the flag table and docs/cli.md from the commands: `npm run docs`.
+// Generates docs/flags.md from the flag table, docs/cli.md from the commands, and package/schemas:
+// `npm run docs`.
 import { writeFileSync } from "node:fs";
 
 import { format } from "prettier";
@@ -11,9 +12,14 @@ import {
 import { commandFlags, type CommandFlags } from "../src/config/flag-groups.js";
 import { cliPage, prose, tableRow } from "./lib/cli-page.js";
 import { loadCommands } from "./lib/command-tree.js";
+import { editorSchemas } from "./lib/schemas.js";
 
 await writePage("flags.md", flagsPage(flags, unsupportedFlags));
 await writePage("cli.md", cliPage(await loadCommands()));
+for (const [name, schema] of Object.entries(editorSchemas())) {
+  const file = new URL(`../package/schemas/${name}`, import.meta.url);
+  writeFileSync(file, await format(JSON.stringify(schema), { parser: "json" }));
+}
 
 async function writePage(name: string, markdown: string): Promise<void> {
   const file = new URL(`../docs/${name}`, import.meta.url);

@@ -1,3 +1,4 @@
+# yaml-language-server: $schema=../../package/schemas/composition.json
 apiVersion: apiextensions.crossplane.io/v1
 kind: Composition
 metadata:

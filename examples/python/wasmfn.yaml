@@ -1,3 +1,4 @@
+# yaml-language-server: $schema=../../package/schemas/module-manifest.json
 # What the module is and what its config looks like. It is checked before each run, and published with the module.
 abi: 2
 name: "greeter"

@@ -77,7 +77,7 @@ spec:
                     ref:
                       type: string
                       description: >-
-                        The reference, such as registry.example.com/team/greeter:v1@sha256:<64 hex digits>.
+                        The reference, such as registry.example.com/team/network:v1@sha256:<64 hex digits>.
                         With a digest, that is what is fetched and the tag is for people only. A tag alone
                         needs expectedDigest, or an operator who runs with --allow-unpinned-tags.
                       maxLength: 1024
@@ -323,7 +323,7 @@ spec:
                     ref:
                       type: string
                       description: >-
-                        The reference, such as registry.example.com/team/greeter:v1@sha256:<64 hex digits>.
+                        The reference, such as registry.example.com/team/network:v1@sha256:<64 hex digits>.
                         With a digest, that is what is fetched and the tag is for people only. A tag alone
                         needs expectedDigest, or an operator who runs with --allow-unpinned-tags.
                       maxLength: 1024

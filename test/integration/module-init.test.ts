@@ -67,11 +67,17 @@ describe("integration/module init", () => {
       expect(textOf(`${example}xrd.yaml`)).toBe(
         textOf("examples/package/xrd.yaml"),
       );
-      expect(filesIn(written)).toEqual(files.sort());
-      for (const file of files)
-        expect(contentOf(join(written, file)), file).toEqual(
-          contentOf(join(root, example, file)),
-        );
+      const schemas = readdirSync(join(root, "package/schemas")).map(
+        (name) => `.schemas/${name}`,
+      );
+      expect(filesIn(written)).toEqual([...files, ...schemas].sort());
+      for (const file of files) {
+        const { isProgram, text } = contentOf(join(root, example, file));
+        expect(contentOf(join(written, file)), file).toEqual({
+          isProgram,
+          text: text.replace("=../../package/schemas/", "=.schemas/"),
+        });
+      }
     },
   );
 

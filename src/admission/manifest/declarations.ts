@@ -7,9 +7,9 @@ import { lineOf, listOf, required } from "./values.js";
 
 const MAX_ITEMS = 64;
 const MAX_KIND_CHARS = 317;
-const KIND = /^[a-z0-9][a-z0-9.-]*\/[A-Za-z][A-Za-z0-9]*$/u;
-const CHANGES = ["add", "modify", "remove"] as const;
-const SELECTOR_TYPES = ["name", "labels"] as const;
+export const KIND = /^[a-z0-9][a-z0-9.-]*\/[A-Za-z][A-Za-z0-9]*$/u;
+export const CHANGES = ["add", "modify", "remove"] as const;
+export const SELECTOR_TYPES = ["name", "labels"] as const;
 
 /**
  * Reads the resources that a manifest declares the module composes and requires. Declarations grant

@@ -42,7 +42,7 @@ const FIELDS = [
   "config",
 ];
 /** guestfn's name for ABI v2. Its WIT world has the same types. */
-const CONTRACT = "wasm@1.0";
+export const CONTRACT = "wasm@1.0";
 const MAX_DESCRIPTION_CHARS = 1024;
 const MAX_NAME_CHARS = 128;
 const MAX_VERSION_CHARS = 256;

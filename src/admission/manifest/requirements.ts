@@ -14,7 +14,7 @@ import {
 
 const MAX_ITEMS = 64;
 const MAX_VARIABLE_CHARS = 128;
-const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/u;
+export const VARIABLE = /^[A-Za-z_][A-Za-z0-9_]*$/u;
 
 /**
  * Reads a manifest's `requires`. Unknown fields are refused in files and layers alike, because a

@@ -8,7 +8,7 @@ import { FileError } from "../files/error.js";
 import type { Additions } from "./init/conversion.js";
 import { convert } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
-import { type NewFile, readTemplate } from "./init/template.js";
+import { type NewFile, readSchemas, readTemplate } from "./init/template.js";
 import { exists } from "./shared/manifest-file.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 
@@ -74,7 +74,7 @@ async function init(
       "file-invalid",
       `--lang is required for a new project: expected one of ${LANGUAGES.join(", ")}`,
     );
-  const files = await readTemplate(lang, name);
+  const files = [...(await readTemplate(lang, name)), ...(await readSchemas())];
   await makeFolder(folder, path);
   await write(files, folder, path, [folder]);
   print(`${shown(path)} created with ${files.length} files`);

@@ -15,6 +15,21 @@ export interface NewFile {
 /** The module name that the templates use in file contents and paths. */
 const TEMPLATE_NAME = "greeter";
 
+const SCHEMAS = "package/schemas/";
+const PROJECT_SCHEMAS = ".schemas/";
+
+/** Reads the JSON Schemas that a template's YAML files refer to. */
+export async function readSchemas(): Promise<NewFile[]> {
+  const dir = new URL(SCHEMAS, packageRoot);
+  return await Promise.all(
+    (await readdir(dir)).map(async (name) => ({
+      path: PROJECT_SCHEMAS + name,
+      text: await readFile(new URL(name, dir), "utf8"),
+      mode: 0o644,
+    })),
+  );
+}
+
 /** Reads the files of `examples/<language>`, with the module renamed to `name`. */
 export async function readTemplate(
   language: string,
@@ -35,7 +50,9 @@ export async function readTemplate(
             /(^|\/)(?=(?:gitattributes|gitignore|npmrc)$)/u,
             "$1.",
           ),
-          text: text.replaceAll(TEMPLATE_NAME, name),
+          text: text
+            .replaceAll(TEMPLATE_NAME, name)
+            .replace(`../../${SCHEMAS}`, PROJECT_SCHEMAS),
           mode: (await stat(file)).mode & 0o777,
         };
       }),
