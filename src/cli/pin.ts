@@ -7,6 +7,7 @@ import type { Clock } from "../common/ports.js";
 import { createRequestScope } from "../common/request-scope.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
+import { excludeOption } from "./files/input-files.js";
 import { refuseSecondStdin } from "./files/text.js";
 import { openPublisher } from "./common/open-publisher.js";
 import { declare } from "./outline.js";
@@ -29,6 +30,7 @@ import {
 } from "./pin/overlay-conflicts.js";
 import { type Pin, pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
+import { findUpdates } from "./pin/updates.js";
 import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
 
@@ -54,6 +56,7 @@ export function addPinCommand(program: Command, host: PinHost): void {
       "--in-ref",
       "write the digest to ref, as tag@digest, instead of expectedDigest",
     )
+    .addOption(excludeOption())
     .addOption(outputOption("output format; json prints one object per line"));
   addFlags(command, commandFlags.pin)
     .addHelpText("after", HELP)
@@ -67,8 +70,8 @@ The digest is written to expectedDigest, or to ref if that already has a digest.
 file is preserved. Steps without a tag are skipped and listed on stderr. Registry credentials come
 from the Docker config (DOCKER_CONFIG).
 
-Nothing is written if a file cannot be read, a tag cannot be resolved, or expectedDigest would break
-a Kustomize overlay that patches ref.
+Nothing is written if a file cannot be read, a tag cannot be resolved, or Kustomize or an update
+bot would change ref without its digest.
 
 Examples:
   # Pin every tag in a directory
@@ -79,11 +82,12 @@ Examples:
 
 Exit codes:
   0  every tag is pinned
-  1  with --check: a tag has moved, a step has no digest, or an overlay is broken
+  1  with --check: a tag has moved, a step has no digest, or another tool would break a pin
   2  any other error`;
 
 interface Options {
   readonly check?: true;
+  readonly exclude?: readonly string[];
   readonly inRef?: true;
   readonly output: "text" | "json";
 }
@@ -98,7 +102,7 @@ async function pin(
   host: PinHost,
 ): Promise<ExitCode> {
   try {
-    const { check: isCheck = false, inRef = false } = options;
+    const { check: isCheck = false, exclude = [], inRef = false } = options;
     refuseSecondStdin(locations);
     if (locations.includes("-") && !isCheck)
       throw new FileError(
@@ -110,7 +114,12 @@ async function pin(
       schemeOptions(settings),
       "registry/repository:tag",
     );
-    const found = await readCompositions(locations, parsers, host.stdin);
+    const found = await readCompositions(
+      locations,
+      parsers,
+      host.stdin,
+      exclude,
+    );
     printSkipped(found);
     if (found.problems.length > 0) return fail(...found.problems);
     if (found.modules.length + found.others.length === 0)
@@ -123,11 +132,11 @@ async function pin(
     );
     if (printFailures(found.modules, resolutions) > 0) return 2;
     const pins = pinsOf(found.modules, resolutions);
-    const conflicts = printPatches(
-      await findPatchedModules(found, locations),
-      pins,
-      inRef,
-    );
+    const updates = await findUpdates(found, locations, { exclude, inRef });
+    for (const { text } of updates) printError(text);
+    const conflicts =
+      updates.filter((one) => one.isConflict).length +
+      printPatches(await findPatchedModules(found, locations), pins, inRef);
     if (conflicts > 0 && !isCheck) return 2;
     if (!isCheck)
       await writeDigests(

@@ -32,6 +32,7 @@ import {
 } from "./validate/validate-files.js";
 import type { ObservedXr } from "./validate/check.js";
 import { jsonReport, type Report, textReport } from "./validate/report.js";
+import { excludeOption } from "./files/input-files.js";
 import { declare } from "./outline.js";
 
 /** The process dependencies of `validate`. */
@@ -49,6 +50,7 @@ export function addValidateCommand(program: Command, host: ValidateHost): void {
       "[files...]",
       "YAML or JSON files, or directories to search recursively for .yaml and .yml files; - reads stdin. Required unless --requests is set",
     )
+    .addOption(excludeOption())
     .option(
       "--xr <file>",
       "observed XR, used to resolve module.from and as the Cedar principal. If omitted, module.from is not resolved and the principal has no namespace or kind",
@@ -124,6 +126,7 @@ Exit codes: 0 every Input is admitted (warnings are allowed), 1 an Input is refu
 or policy is invalid, an Input could not be checked, or no Input was found.`;
 
 interface Options extends XrOptions {
+  readonly exclude?: readonly string[];
   readonly xr?: string;
   readonly functionName?: string;
   readonly resolve?: boolean;
@@ -167,6 +170,7 @@ async function validate(
           takeAudited: () => audited.splice(0),
         },
         report,
+        exclude: options.exclude ?? [],
         functionName: options.functionName ?? null,
         recordings,
         stdin: host.stdin,

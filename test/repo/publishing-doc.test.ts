@@ -38,7 +38,7 @@ describe("the CLI reference that docs/publishing.md links to", () => {
       .filter(({ hidden }) => !hidden)
       .map(({ long }) => long ?? "");
 
-    expect(flags).toHaveLength(8);
+    expect(flags).toHaveLength(9);
     expect(flags?.filter((flag) => !CLI.includes(flag))).toEqual([]);
   });
 });

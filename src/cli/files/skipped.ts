@@ -11,6 +11,8 @@ interface ObjectType {
 
 /** Counts skipped documents and steps, so that the report cannot suggest that they were checked. */
 export interface SkipCounter {
+  /** Counts a file or directory that was not read. */
+  path(label: string): void;
   document(type: ObjectType): void;
   /** Counts a skipped Composition or Operation whose mode is not Pipeline. */
   mode(kind: string, mode: JsonValue): void;
@@ -29,6 +31,7 @@ export interface SkipCounter {
 const MAX_SHOWN = 10;
 
 export function createSkipCounter(): SkipCounter {
+  const paths = new Map<string, number>();
   const documents = new Map<string, number>();
   const steps = new Map<string, number>();
   const countIn = (counts: Map<string, number>) => (label: string) => {
@@ -38,6 +41,7 @@ export function createSkipCounter(): SkipCounter {
   const countStep = countIn(steps);
   let hint: string | null = null;
   return {
+    path: countIn(paths),
     document(type) {
       const text = typeText(type);
       hint ??= guestfnHint({ apiVersion: type.apiVersion });
@@ -73,8 +77,8 @@ export function createSkipCounter(): SkipCounter {
     },
     hasSteps: () => steps.size > 0,
     text() {
-      // List steps first, so that a step with a misspelled input type is not cut off.
-      const counts = [...steps, ...documents];
+      // List documents last, so that a step with a misspelled input type is not cut off.
+      const counts = [...paths, ...steps, ...documents];
       const shown = counts.slice(0, MAX_SHOWN);
       const others = counts.length - shown.length;
       const items = shown.map(([label, times]) => `${label}: ${times}`);

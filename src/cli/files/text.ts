@@ -29,8 +29,9 @@ async function filesAt(
   location: string,
   extensions: readonly string[],
   isRecursive: boolean,
+  isExcluded?: (path: string) => boolean,
 ): Promise<string[]> {
-  const files = await listAt(location, extensions, isRecursive);
+  const files = await listAt(location, extensions, isRecursive, isExcluded);
   if (files.length > 0) return files;
   throw new FileError(
     "file-invalid",
@@ -42,10 +43,11 @@ async function listAt(
   location: string,
   extensions: readonly string[],
   isRecursive: boolean,
+  isExcluded?: (path: string) => boolean,
 ): Promise<string[]> {
   const read = async () =>
     (await stat(location)).isDirectory()
-      ? (await filesIn(location, extensions, isRecursive)).sort()
+      ? (await filesIn(location, extensions, isRecursive, isExcluded)).sort()
       : [location];
   return await read().catch((thrown: unknown) => {
     throw unreadableError(location, thrown);
@@ -57,8 +59,11 @@ async function listAt(
  * symlinked directories, which usually duplicate other files.
  * @throws FileError file-unreadable, file-invalid if there is no such file
  */
-export async function yamlFilesBelow(location: string): Promise<string[]> {
-  return await filesAt(location, YAML, true);
+export async function yamlFilesBelow(
+  location: string,
+  isExcluded?: (path: string) => boolean,
+): Promise<string[]> {
+  return await filesAt(location, YAML, true, isExcluded);
 }
 
 /** Like {@link yamlFilesBelow}, for `.json` files. */
@@ -155,19 +160,22 @@ async function filesIn(
   dir: string,
   extensions: readonly string[],
   isRecursive: boolean,
+  isExcluded?: (path: string) => boolean,
 ): Promise<string[]> {
   const files: string[] = [];
   for (const entry of await readdir(dir, { withFileTypes: true })) {
     const { name } = entry;
     const path = join(dir, name);
     if (!entry.isDirectory()) {
-      if (extensions.includes(extname(name))) files.push(path);
+      if (extensions.includes(extname(name)) && !isExcluded?.(path))
+        files.push(path);
     } else if (
       isRecursive &&
       !name.startsWith(".") &&
-      name !== "node_modules"
+      name !== "node_modules" &&
+      !isExcluded?.(`${path}/`)
     ) {
-      files.push(...(await filesIn(path, extensions, isRecursive)));
+      files.push(...(await filesIn(path, extensions, isRecursive, isExcluded)));
     }
   }
   return files;

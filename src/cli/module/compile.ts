@@ -40,9 +40,11 @@ import {
   exitCodeOf,
   type Print,
 } from "../common/exit-code.js";
+import { excludeOption } from "../files/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
 interface Options extends CodeOptions {
+  readonly exclude?: readonly string[];
   readonly check?: true;
 }
 
@@ -58,6 +60,7 @@ export function addCompileCommand(group: Command, host: ModuleHost): void {
       "<modules...>",
       "OCI references with a tag or digest, files with Compositions, or directories to search recursively for .yaml and .yml files; - reads stdin",
     )
+    .addOption(excludeOption())
     .option(
       "--check",
       "push nothing, and exit with 1 if a module has no precompiled code for this version; --compiled-code-public-key is sufficient",
@@ -111,7 +114,13 @@ async function compileAll(
   print: Print,
 ): Promise<ExitCode> {
   const config = readSettings(command, host.env);
-  const targets = await readTargets(args, config, host.stdin, print);
+  const targets = await readTargets(
+    args,
+    config,
+    host.stdin,
+    print,
+    options.exclude,
+  );
   // A module may be pulled from a mirror, but its precompiled code is always pushed to the upstream
   // registry.
   const direct = { ...config, registryMirrors: new Map<string, string>() };

@@ -42,6 +42,7 @@ import { withShortRegistryErrors } from "../common/registry-errors.js";
 import { pinnedText, readReference } from "../common/references.js";
 import { progressText } from "./shared/progress-text.js";
 import { createdDate } from "./push/reproducible-date.js";
+import { excludeOption } from "../files/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
 /** Adds `module push`, which validates a module and publishes it. */
@@ -76,6 +77,7 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
       "Composition file or directory in which to pin the steps that use <reference>, as `pin` does; repeatable",
       append,
     )
+    .addOption(excludeOption())
     .addOption(outputOption("output format; json prints one object"));
   refuseOptionWithNegation(command, "manifest");
   addCodeOptions(command);
@@ -107,6 +109,7 @@ interface Options extends CodeOptions {
   readonly manifest?: string | false;
   readonly annotation?: readonly string[];
   readonly overwrite?: true;
+  readonly exclude?: readonly string[];
   readonly pin?: readonly string[];
   readonly output: "text" | "json";
 }
@@ -126,8 +129,8 @@ async function push(
   const given = required(parseAnnotations(options.annotation ?? []));
   const created = required(createdDate(env));
   const parsers = createSourceParsers(scheme, TARGET_FORM);
-  const { pin } = options;
-  if (pin !== undefined) await requirePinnable(pin, ref, parsers);
+  const { exclude, pin } = options;
+  if (pin !== undefined) await requirePinnable(pin, ref, parsers, exclude);
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const { compiledCodeKey: keyFile, cpu } = options;
   if (keyFile === undefined && cpu !== undefined)
@@ -182,7 +185,7 @@ async function push(
       // fails.
       process.stdout.write(report(ref, digest, local, options.output));
       for (const location of pin
-        ? await pinPublished(pin, ref, digest, parsers)
+        ? await pinPublished(pin, ref, digest, parsers, exclude)
         : [])
         print(`${location}: pinned to ${digest}`);
       if (precompiler !== null)

@@ -1,6 +1,6 @@
 import type { Digest, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
-import { yamlFilesBelow } from "../files/text.js";
+import { inputFilesAt, readUnlessUnrelated } from "../files/input-files.js";
 import { createSkipCounter } from "../files/skipped.js";
 import { selectByInput, type StepSelector } from "../files/steps.js";
 import { applyEdits, digestEdits } from "./digest-edits.js";
@@ -47,6 +47,7 @@ export async function readCompositions(
   locations: readonly string[],
   parsers: Parsers,
   stdin?: () => AsyncIterable<Uint8Array>,
+  exclude: readonly string[] = [],
 ): Promise<Compositions> {
   const problems: FileError[] = [];
   const collectErrors = async <T>(
@@ -67,17 +68,20 @@ export async function readCompositions(
     const stream = location === "-" ? stdin?.() : undefined;
     for (const name of stream
       ? [location]
-      : await collectErrors(() => yamlFilesBelow(location))) {
+      : await collectErrors(() => inputFilesAt(location, exclude, skipped))) {
       const path = await realPathOf(name);
       // Read a file only once, even if several arguments name it.
       if (seen.has(path)) continue;
       seen.add(path);
+      const parse = async () => {
+        const file = await (stream ? readStdin(stream) : readTextFile(name));
+        const content = readCompositionText(file.name, file.text, skipped);
+        return [{ file, content }];
+      };
       read.push(
-        ...(await collectErrors(async () => {
-          const file = await (stream ? readStdin(stream) : readTextFile(name));
-          const content = readCompositionText(file.name, file.text, skipped);
-          return [{ file, content }];
-        })),
+        ...(await collectErrors(() =>
+          readUnlessUnrelated(name, location, skipped, parse),
+        )),
       );
     }
   }

@@ -66,7 +66,8 @@ export async function findPatches(
   );
 }
 
-function searchRootOf(file: string): string[] {
+/** The Git repository, or else the parent, of a kustomization that contains the file. */
+export function searchRootOf(file: string): string[] {
   let base: string | undefined;
   for (let dir = dirname(file); ; dir = dirname(dir)) {
     if (NAMES.some((name) => existsSync(join(dir, name)))) base ??= dir;

@@ -15,6 +15,9 @@ import {
   type FoundInput,
 } from "../files/steps.js";
 
+const TEMPLATE_ADVICE =
+  "is a template: write tag@digest in its values, without expectedDigest, pipe the rendered output to this command, and skip the template with --exclude";
+
 /** A parsed file: its Compositions and Inputs, and the source location of each object. */
 export interface ParsedFile {
   readonly containers: readonly InputContainer[];
@@ -64,10 +67,23 @@ export function readCompositionText(
   skipped: SkipCounter,
 ): ParsedFile {
   const written = new Map<JsonObject, ObjectSource>();
-  const documents = readYaml(text, name, (object, where) =>
-    written.set(object, where),
-  );
-  return { containers: findContainers(name, documents, skipped), written };
+  try {
+    const documents = readYaml(text, name, (object, where) =>
+      written.set(object, where),
+    );
+    return { containers: findContainers(name, documents, skipped), written };
+  } catch (cause) {
+    if (
+      !(cause instanceof FileError) ||
+      !/\{\{-? ?(?:[.$]|include|if) ?/u.test(text)
+    )
+      throw cause;
+    throw new FileError(
+      cause.code,
+      `${cause.message}; if this file ${TEMPLATE_ADVICE}`,
+      { cause },
+    );
+  }
 }
 
 /**
@@ -144,6 +160,8 @@ function readOci(
     throw refuse(
       "module.oci.ref is missing or not a string: set it to registry/repository:tag",
     );
+  if (/\{\{|\$\{/u.test(text))
+    throw refuse(`module.oci.ref ${TEMPLATE_ADVICE}`);
   const parsed = parsers.parseReference(text);
   if (parsed.kind === "error")
     throw refuse(`module.oci.ref: ${parsed.message}`);

@@ -17,6 +17,7 @@ import {
   isConflict,
 } from "./overlay-conflicts.js";
 import { requireReplaceable } from "./text-file.js";
+import { findUpdates } from "./updates.js";
 
 type Parsers = Pick<SourceParsers, "parseReference">;
 
@@ -32,19 +33,28 @@ export async function requirePinnable(
   locations: readonly string[],
   ref: OciReference,
   parsers: Parsers,
+  exclude: readonly string[] = [],
 ): Promise<void> {
-  const found = await readAll(locations, parsers);
+  const found = await readAll(locations, parsers, exclude);
   const files = found.files.filter(({ modules }) =>
     modules.some((module) => references(module, ref)),
   );
   if (files.length === 0) throw notReferencedError(found, ref);
-  const conflict = (await findPatchedModules(found, locations)).find(
-    (one) => references(one.module, ref) && isConflict(one, false),
-  );
+  const patched = await findPatchedModules(found, locations);
+  const updated = await findUpdates(found, locations, {
+    exclude,
+    inRef: false,
+  });
+  const conflict = [
+    ...patched
+      .filter((one) => isConflict(one, false))
+      .map((one) => ({ ...one, text: conflictText(one, "<digest>") })),
+    ...updated.filter((one) => one.isConflict),
+  ].find(({ module }) => references(module, ref));
   if (conflict !== undefined)
     throw new FileError(
       "file-invalid",
-      `${FLAG}: ${conflictText(conflict, "<digest>")}; nothing was published`,
+      `${FLAG}: ${conflict.text}; nothing was published`,
     );
   await requireReplaceable(
     files.map(({ file }) => file),
@@ -63,8 +73,9 @@ export async function pinPublished(
   ref: OciReference,
   digest: Digest,
   parsers: Parsers,
+  exclude: readonly string[] = [],
 ): Promise<readonly string[]> {
-  const found = await readAll(locations, parsers);
+  const found = await readAll(locations, parsers, exclude);
   const digestOf = (module: NamedModule) =>
     references(module, ref) ? digest : null;
   await writeDigests(found, digestOf, parsers, FLAG);
@@ -76,8 +87,9 @@ export async function pinPublished(
 async function readAll(
   locations: readonly string[],
   parsers: Parsers,
+  exclude: readonly string[] = [],
 ): Promise<Compositions> {
-  const found = await readCompositions(locations, parsers);
+  const found = await readCompositions(locations, parsers, undefined, exclude);
   const [problem] = found.problems;
   if (problem === undefined) return found;
   const { cause, code, message } = problem;

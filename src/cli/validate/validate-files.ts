@@ -6,9 +6,10 @@ import {
   isGap,
 } from "../files/current-requests.js";
 import { FileError } from "../files/error.js";
+import { inputFilesAt, readUnlessUnrelated } from "../files/input-files.js";
 import { packageName } from "../files/package-name.js";
 import type { Recordings } from "../files/recorded-requests.js";
-import { readFileText, readStreamText, yamlFilesBelow } from "../files/text.js";
+import { readFileText, readStreamText } from "../files/text.js";
 import { createLineIndex, type LineIndex } from "../files/line-index.js";
 import { readYaml } from "../files/yaml.js";
 import { failureText } from "../common/error-text.js";
@@ -33,6 +34,7 @@ export interface ValidateFilesOptions {
   readonly functionName: string | null;
   /** The requests to check each Input with. Without files, the requests' own Inputs are checked. */
   readonly recordings: Recordings | null;
+  readonly exclude: readonly string[];
   readonly stdin: () => AsyncIterable<Uint8Array>;
 }
 
@@ -76,8 +78,15 @@ export async function validateFiles(
   };
   const containers: InputContainer[] = [];
   for (const location of locations) {
-    for (const file of await reportErrors(location, () => filesAt(location))) {
-      const read = () => readContainers(file, skipped, lines, options);
+    const list = () =>
+      location === "-"
+        ? [location]
+        : inputFilesAt(location, options.exclude, skipped);
+    for (const file of await reportErrors(location, list)) {
+      const read = () =>
+        readUnlessUnrelated(file, location, skipped, () =>
+          readContainers(file, skipped, lines, options),
+        );
       containers.push(...(await reportErrors(nameOfFile(file), read)));
     }
   }
@@ -191,10 +200,6 @@ function noInputError(
     "file-invalid",
     `nothing to check: found ${step}, and no Input${others}${hint}`,
   );
-}
-
-async function filesAt(location: string): Promise<string[]> {
-  return location === "-" ? [location] : await yamlFilesBelow(location);
 }
 
 async function readContainers(

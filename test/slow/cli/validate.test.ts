@@ -2196,7 +2196,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
     it("is returned for one invalid file, while the other files are still checked", async () => {
       const root = await filesOf({
-        "a.yaml": "a: [",
+        "a.yaml": "functionRef: [",
         "b.yaml": JSON.stringify(inputOf({})),
       });
 

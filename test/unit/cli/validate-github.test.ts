@@ -80,7 +80,7 @@ describe("cli/validate --output github", () => {
 
   it("annotates invalid YAML at its line", async () => {
     const { code, stdout, stderr } = await annotate({
-      "a, line 7: b.yaml": "a: 1\nb: 2\na: 3\n",
+      "a, line 7: b.yaml": "a: 1\nkind: Input\na: 3\n",
     });
 
     expect({ code, stdout }).toEqual({ code: 2, stdout: [] });

@@ -32,6 +32,7 @@ export async function readTargets(
   config: Settings,
   stdin: (() => AsyncIterable<Uint8Array>) | undefined,
   print: Print,
+  exclude: readonly string[] = [],
 ): Promise<readonly Target[]> {
   const scheme = schemeOptions(config);
   const parsers = createSourceParsers(scheme, "registry/repository:tag");
@@ -40,7 +41,7 @@ export async function readTargets(
     .filter((arg) => !locations.includes(arg))
     .map((arg) => ({ ref: readFullReference(arg, scheme), usedAt: null }));
   refuseSecondStdin(locations);
-  const found = await readCompositions(locations, parsers, stdin);
+  const found = await readCompositions(locations, parsers, stdin, exclude);
   for (const problem of found.problems.slice(0, -1))
     print(failureText(problem));
   const lastProblem = found.problems.at(-1);
@@ -58,6 +59,7 @@ export async function readTargets(
       "file-invalid",
       `nothing to compile: expected a pipeline step or Input with module.oci.ref, got none${found.skipped && `; skipped: ${found.skipped}`}`,
     );
+  if (found.skipped !== "") print(`skipped: ${found.skipped}`);
   const unique = new Map<string, Target>();
   for (const target of targets) {
     const { digest, location, tag } = target.ref;

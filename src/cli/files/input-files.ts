@@ -1,0 +1,89 @@
+/** Selects the files of a repository in which `pin`, `validate` and `module compile` look for Inputs. */
+import { createReadStream } from "node:fs";
+import { relative, resolve } from "node:path";
+
+import { Option } from "commander";
+import ignore from "ignore";
+
+import { append } from "../common/options.js";
+import { FileError } from "./error.js";
+import type { SkipCounter } from "./skipped.js";
+import { yamlFilesBelow } from "./text.js";
+
+/** Signs of an Input, or of a pipeline into which a template could insert one. */
+const INPUT_SIGNS =
+  /wasm\.fn\.crossplane\.io\\?\/v\d|functionRef|\bkind\W{1,9}(?:Input|Composition(?:Revision)?|(?:Cron|Watch)?Operation)\b/u;
+const MAX_SIGN_CHARS = 64;
+
+/** Whether a path is excluded. A directory's path ends with a slash. */
+export type IsExcluded = (path: string) => boolean;
+
+export function excludeOption(): Option {
+  return new Option(
+    "--exclude <pattern>",
+    "skip matching paths when searching a directory, in .gitignore syntax; repeatable",
+  ).argParser(append);
+}
+
+/** Matches patterns relative to the searched directory or the working directory, or as absolute paths. */
+export function excluder(dir: string, patterns: readonly string[]): IsExcluded {
+  const rules = ignore({ ignoreCase: false }).add(
+    patterns.map((pattern) =>
+      pattern.replace(`${resolve(dir)}/`, "/").replace(/^\.\//u, "/"),
+    ),
+  );
+  return (path) =>
+    [dir, "."]
+      .map((base) => relative(base, path) + (path.endsWith("/") ? "/" : ""))
+      .some((name) => ignore.isPathValid(name) && rules.ignores(name));
+}
+
+/**
+ * Returns the path itself, or the YAML files below a directory that `--exclude` does not match.
+ * @throws FileError
+ */
+export function inputFilesAt(
+  location: string,
+  exclude: readonly string[],
+  skipped: SkipCounter,
+): Promise<string[]> {
+  const matches = excluder(location, exclude);
+  return yamlFilesBelow(location, (path) => {
+    const isExcluded = matches(path);
+    if (isExcluded) skipped.path("paths that --exclude matches");
+    return isExcluded;
+  });
+}
+
+/**
+ * Reads a file of {@link inputFilesAt}. An invalid file in a directory, such as a Helm template, is
+ * skipped if it cannot hold an Input. A file that the user named is never skipped.
+ * @throws FileError
+ */
+export async function readUnlessUnrelated<T>(
+  file: string,
+  location: string,
+  skipped: SkipCounter,
+  read: () => Promise<T[]>,
+): Promise<T[]> {
+  try {
+    return await read();
+  } catch (thrown) {
+    const isInvalid =
+      thrown instanceof FileError && thrown.code === "file-invalid";
+    if (!isInvalid || file === location || (await mayHoldInput(file)))
+      throw thrown;
+    skipped.path("files that cannot hold an Input");
+    return [];
+  }
+}
+
+/** Searches a file of any size and encoding. Removing NUL bytes makes UTF-16 searchable. */
+async function mayHoldInput(file: string): Promise<boolean> {
+  let text = "";
+  for await (const chunk of createReadStream(file, "latin1")) {
+    text = text.slice(-MAX_SIGN_CHARS) + (chunk as string).replaceAll("\0", "");
+    if (INPUT_SIGNS.test(text)) return true;
+  }
+  return false;
+}
