@@ -76,6 +76,8 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   const builder = createArtifactBuilder(native, artifacts, compiler, logger);
   /** Modules compiled by an earlier process that are queued for a snapshot. */
   const waiting = new Set<Digest>();
+  /** Not recorded on disk, because a pod with a higher memory limit may reuse or copy the cache. */
+  const overBudget = new Set<Digest>();
   /**
    * Background snapshots run one at a time, so a new module's compile waits for at most one
    * snapshot.
@@ -137,8 +139,9 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     kind: ModuleKind,
     taken: Exclude<SnapshotResult, { kind: "preempted" }>,
   ): Promise<string | null> {
-    if (taken.kind === "none") {
-      await markAsNone(digest);
+    if (taken.kind !== "taken") {
+      if (taken.kind === "over-budget") overBudget.add(digest);
+      else await markAsNone(digest);
       return taken.reason;
     }
     try {
@@ -259,7 +262,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     logFields: LogFields,
     demand: Demand,
   ): Promise<void> {
-    if (waiting.has(digest)) return;
+    if (waiting.has(digest) || overBudget.has(digest)) return;
     waiting.add(digest);
     try {
       await serially(() => takeInBackground(locate, logFields, demand));

@@ -142,7 +142,7 @@ export type SnapshotOutcome =
       /** Why the module's own warm-up request was not used. */
       readonly warmUpSkipped?: string;
     }
-  | { readonly kind: "none"; readonly reason: string };
+  | { readonly kind: "none" | "over-budget"; readonly reason: string };
 
 /** A running compiler process. Its promises never reject. */
 export interface CompilerRun {
@@ -175,8 +175,10 @@ export function runCompiler(
     outcome: Promise.race([firstLineRead, exited]).then(
       async () => parseOutcome(lines()[0]) ?? (await exited),
     ),
-    snapshot: exited.then(({ text }) =>
-      parseSnapshotOutcome(lines()[1], `the compiler exited: ${text}`),
+    snapshot: exited.then(({ kind, text }) =>
+      kind === "over-budget"
+        ? { kind, reason: text }
+        : parseSnapshotOutcome(lines()[1], `the compiler exited: ${text}`),
     ),
   };
 }

@@ -122,7 +122,7 @@ export type SnapshotResult =
       readonly path: string;
       readonly warmUpSkipped?: string | undefined;
     }
-  | { readonly kind: "none"; readonly reason: string }
+  | { readonly kind: "none" | "over-budget"; readonly reason: string }
   /**
    * The snapshot was killed to let a waiting compile start. A partial file may remain at `path`.
    */
@@ -218,7 +218,9 @@ export function createCompiler(
     async compile(module, kind, artifactPath, extras = {}) {
       const smallBytes = budget?.smallBytes ?? Infinity;
       const request = { module, kind, artifactPath, extras };
-      if (isSmall(module) && smallBytes > 0) {
+      // The memory for a snapshot does not depend on the module size.
+      const needsMore = budget !== undefined && extras.onSnapshot !== undefined;
+      if (isSmall(module) && smallBytes > 0 && !needsMore) {
         const outcome = await compileIn(small, smallBytes, request);
         // A small module with very large functions is retried with more memory.
         if (outcome?.kind !== "over-budget") return outcome;
@@ -324,6 +326,11 @@ export function createCompiler(
           onSnapshot?.({
             kind: "none",
             reason: "it needs more than --max-total-compile-memory",
+          });
+        else if (budget && taken.kind === "over-budget")
+          onSnapshot({
+            kind: taken.kind,
+            reason: overBudget(module.sizeBytes, laneBytes, budget).text,
           });
         else
           onSnapshot(

@@ -9,6 +9,8 @@ import {
   largeCustomSection,
   slowModule,
 } from "../../support/hostile-modules.js";
+import { project } from "../../support/project.js";
+import { missingTool } from "../../support/tools.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
 import { usePrograms } from "../loader/program.js";
 
@@ -68,6 +70,53 @@ describe("serve --memory-budget", () => {
       expect.stringContaining(" 322 MiB"),
     ]);
   });
+
+  it.skipIf(missingTool("go"))(
+    "takes a snapshot that did not fit once the budget is raised",
+    async () => {
+      const { dir, run } = project({
+        "go.mod": "module m\ngo 1.24",
+        "main.go": `package main
+import "unsafe"
+var state = make([]byte, 48<<20)
+func init() { for i := range state { state[i] = 1 } }
+//go:wasmexport wasmfn_alloc
+func alloc(uint32) unsafe.Pointer { return unsafe.Pointer(&state[0]) }
+//go:wasmexport wasmfn_run
+func run(_, _ uint32) uint64 { return 0 }
+func main() {}`,
+      });
+      await run(
+        "GOOS=wasip1 GOARCH=wasm go build -buildmode=c-shared -trimpath -o m.wasm",
+      );
+      async function logged(budget, message) {
+        const program = await programs.start([
+          "--module-dir",
+          dir,
+          "--trust-cache-dir",
+          "--memory-budget",
+          budget,
+        ]);
+        await program.call(
+          { module: { type: "Path", path: "m.wasm" } },
+          240_000,
+        );
+        await expect
+          .poll(() => program.lines(message), { timeout: 120_000 })
+          .toHaveLength(1);
+        await program.stop();
+        return program.lines(message)[0];
+      }
+
+      const { reason } = await logged(
+        "1Gi",
+        "no snapshot: every run initializes the module",
+      );
+
+      expect(reason).toContain("of 2Gi");
+      await logged("2Gi", "snapshot taken");
+    },
+  );
 
   it("exits with one error if the budget is too small", async () => {
     expect(await programs.startExpectingExit(["--memory-budget=100"])).toEqual({
