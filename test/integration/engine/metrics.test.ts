@@ -115,7 +115,7 @@ describe("integration/engine/metrics", () => {
   });
 
   it("counts runs in flight and runs that time out waiting for memory", async () => {
-    const engine = await start({ maxTotalRunMemoryBytes: 64 * MiB });
+    const engine = await start({ maxTotalRunMemoryBytes: 32 * MiB });
     const lease = await engine.load("hostile/loop-run");
     const large = { memoryBytes: 64 * MiB };
 

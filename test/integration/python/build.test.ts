@@ -284,7 +284,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
         "lazy/src/pure/__init__.py": "SUFFIX = 's'",
         "fn/templates/bucket.yaml": "",
         "fn/requirements.txt":
-          "crossplane-function-sdk-python==0.3.0\npydantic==2.9.2\nhttpx==0.27.0\n../lazy\n",
+          "crossplane-function-sdk-python==0.3.0\nprotobuf==5.27.2\npydantic==2.9.2\nhttpx==0.27.0\n../lazy\n",
         "fn/main.py": [
           "import httpx, kubernetes, lazy, pydantic",
           "from crossplane.function import resource, response",
@@ -299,7 +299,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "    assert XR(**observed).spec.kind == 'A' and not hasattr(observed, 'get')",
           "    assert XR(**resource.struct_to_dict(observed)).items[0].kind == 'Bucket'",
           "    response.normal(rsp, bucket.Bucket().kind + lazy.suffix())",
-          // This SDK selects protobuf 5, which accepts a boolean for an enum.
+          // protobuf 5 accepts a boolean for an enum.
           "    rsp.desired.composite.ready = True",
           "    assert type(rsp.desired.composite)(ready=True).ready == 1",
           "    if req.meta.tag == 'never':",
