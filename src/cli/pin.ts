@@ -30,7 +30,7 @@ import {
 } from "./pin/overlay-conflicts.js";
 import { type Pin, pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
-import { findUpdates } from "./pin/updates.js";
+import { findUpdates } from "./pin/updater-conflicts.js";
 import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
 

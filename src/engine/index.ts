@@ -17,6 +17,7 @@ export {
 } from "./compile/aot-compiler.js";
 export type { CpuTarget } from "./native.js";
 export { egressDetail, egressNote } from "./run/egress-failures.js";
+export { FIRST_TIER_BYTES } from "./run/memory-tiers.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
 export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
 export type { RunRequest } from "./run/run.js";

@@ -5,7 +5,7 @@
 import type { Logger } from "../common/ports.js";
 import { ConfigError, containerLimitBytes } from "../config/config.js";
 import type { FlagName } from "../config/flags.js";
-import { DEFAULT_CONCURRENT_RUNS } from "../engine/index.js";
+import { DEFAULT_CONCURRENT_RUNS, FIRST_TIER_BYTES } from "../engine/index.js";
 import type { Settings } from "./settings.js";
 
 const MIB = 1024 * 1024;
@@ -20,7 +20,7 @@ const COPIES_PER_REQUEST = 4;
 /** A slot's stack, its host memory allowance, and the pages that the pool keeps resident. */
 const SLOT_BYTES = 6 * MIB;
 /** Most runs reserve at least this much, so more slots would stay empty. */
-const RUN_BYTES_PER_SLOT = 32 * MIB;
+const RUN_BYTES_PER_SLOT = FIRST_TIER_BYTES;
 const MIN_RUN_BYTES = 64 * MIB;
 /** Enough for a module of a few megabytes. */
 const MIN_COMPILE_BYTES = 128 * MIB;

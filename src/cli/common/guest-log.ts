@@ -38,7 +38,7 @@ export function logPrinter(
       ([key, value]) => ` ${key}=${String(value)}`,
     );
     const text = escapeForTerminal(`${level}: ${message}${pairs.join("")}`);
-    // Further lines, as of a stack trace, are indented so that they cannot pass for the CLI's own.
+    // Continuation lines, such as stack frames, are indented so that they cannot spoof the CLI's output.
     const [first = "", ...rest] = text.split(ESCAPED_NEWLINES);
     print(first);
     for (const line of rest) if (line !== "") print(`    ${line}`);

@@ -10,8 +10,8 @@ import { FileError } from "./error.js";
 import type { SkipCounter } from "./skipped.js";
 import { yamlFilesBelow } from "./text.js";
 
-/** Signs of an Input, or of a pipeline into which a template could insert one. */
-const INPUT_SIGNS =
+/** Markers of an Input, or of a pipeline into which a template could insert one. */
+const INPUT_MARKERS =
   /wasm\.fn\.crossplane\.io\\?\/v\d|functionRef|\bkind\W{1,9}(?:Input|Composition(?:Revision)?|(?:Cron|Watch)?Operation)\b/u;
 const MAX_SIGN_CHARS = 64;
 
@@ -83,7 +83,7 @@ async function mayHoldInput(file: string): Promise<boolean> {
   let text = "";
   for await (const chunk of createReadStream(file, "latin1")) {
     text = text.slice(-MAX_SIGN_CHARS) + (chunk as string).replaceAll("\0", "");
-    if (INPUT_SIGNS.test(text)) return true;
+    if (INPUT_MARKERS.test(text)) return true;
   }
   return false;
 }

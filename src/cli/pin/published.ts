@@ -17,7 +17,7 @@ import {
   isConflict,
 } from "./overlay-conflicts.js";
 import { requireReplaceable } from "./text-file.js";
-import { findUpdates } from "./updates.js";
+import { findUpdates } from "./updater-conflicts.js";
 
 type Parsers = Pick<SourceParsers, "parseReference">;
 

@@ -25,8 +25,8 @@ interface Reference {
   readonly after: string;
 }
 
-/** Each reads the tool's configuration once, and returns a function that looks up a reference. */
-type Tool = (files: readonly ToolFile[]) => (at: Reference) => Updater[];
+/** Finds a reference's updaters in one tool's configuration, which is read only once. */
+type Lookup = (at: Reference) => Updater[];
 
 const CONTEXT_LINES = 3;
 const CHECK_OUTPUT = "pipe the rendered output to pin --check -";
@@ -35,13 +35,7 @@ const CHECK_OUTPUT = "pipe the rendered output to pin --check -";
 export function createDetector(
   files: readonly ToolFile[],
 ): (module: NamedModule, lines: readonly string[]) => Updater[] {
-  const tools: Tool[] = [
-    kustomizeImages,
-    flux,
-    argoImageUpdater,
-    renovate,
-    fieldEdits,
-  ];
+  const tools = [kustomizeImages, flux, argoImageUpdater, renovate, fieldEdits];
   const lookups = tools.map((tool) => tool(files));
   return (module, lines) => {
     let at = (module.location.line ?? 1) - 1;
@@ -58,7 +52,7 @@ export function createDetector(
 }
 
 /** The `images` of a kustomization, a Flux Kustomization or an Argo CD Application. */
-function kustomizeImages(files: readonly ToolFile[]): ReturnType<Tool> {
+function kustomizeImages(files: readonly ToolFile[]): Lookup {
   // Kustomize changes the field only if a configuration lists it.
   const isConfigured = files.some(({ objects }) =>
     objects.some(
@@ -68,8 +62,9 @@ function kustomizeImages(files: readonly ToolFile[]): ReturnType<Tool> {
         path.endsWith("oci/ref"),
     ),
   );
+  if (!isConfigured) return () => [];
   const byRepository = new Map<unknown, Updater[]>();
-  for (const file of isConfigured ? files : []) {
+  for (const file of files) {
     const name = `the Kustomize images entry in ${file.name}`;
     for (const entry of file.objects.flatMap(({ images, imageTag }) =>
       [images ?? imageTag ?? []].flat(),
@@ -118,7 +113,7 @@ function parseArgoImage(text: string): Record<string, string> {
 }
 
 /** Flux's image automation replaces the value before a marker comment. */
-function flux(files: readonly ToolFile[]): ReturnType<Tool> {
+function flux(files: readonly ToolFile[]): Lookup {
   const policies = new Map<unknown, Omit<Updater, "name">>();
   const setting = "set digestReflectionPolicy: IfNotPresent in its ImagePolicy";
   for (const file of files)
@@ -147,7 +142,7 @@ function flux(files: readonly ToolFile[]): ReturnType<Tool> {
 }
 
 /** Argo CD Image Updater writes a digest only with its `digest` strategy. */
-function argoImageUpdater(files: readonly ToolFile[]): ReturnType<Tool> {
+function argoImageUpdater(files: readonly ToolFile[]): Lookup {
   const prefix = "argocd-image-updater.argoproj.io/";
   const configs = files.filter(({ text }) => text.includes(prefix));
   return ({ module }) =>
@@ -162,7 +157,7 @@ function argoImageUpdater(files: readonly ToolFile[]): ReturnType<Tool> {
 }
 
 /** Renovate changes what the regular expression of a custom manager captures. */
-function renovate(files: readonly ToolFile[]): ReturnType<Tool> {
+function renovate(files: readonly ToolFile[]): Lookup {
   const managers = files.flatMap(({ name, text }) =>
     renovatePatterns(text).map((pattern) => ({ name, pattern })),
   );
@@ -212,7 +207,7 @@ function renovatePatterns(text: string): RE2JS[] {
 }
 
 /** Patches in Flux and Argo CD objects or Kustomize transformers, Updatecli targets, and `yq` in CI jobs. */
-function fieldEdits(files: readonly ToolFile[]): ReturnType<Tool> {
+function fieldEdits(files: readonly ToolFile[]): Lookup {
   const editors = files.filter(
     ({ text }) =>
       /[\d\]][./]input[./]module[./]oci[./]ref/u.test(text) &&

@@ -1,6 +1,5 @@
-import { readFileSync } from "node:fs";
-
 import { ConfigError } from "../../config/config.js";
+import { softLimit } from "../../util/resource-limits.js";
 
 const GIB = 2 ** 30;
 /**
@@ -16,16 +15,13 @@ const POOL_GIB_PER_SLOT = 8.0625;
  * @throws ConfigError flag-invalid
  */
 export function requireAddressSpace(poolSlots: number): void {
-  let limits: string;
+  let bytes: number;
   try {
-    limits = readFileSync("/proc/self/limits", "utf8");
+    bytes = softLimit("address space");
   } catch {
-    // Only Linux has this file, and enforces the limit.
+    // Only Linux reports and enforces the limit.
     return;
   }
-  const bytes = Number(
-    /^Max address space +(\d+)/mu.exec(limits)?.[1] ?? Infinity,
-  );
   // The engine reserves its pool whenever that fits.
   const poolGib = POOL_GIB_PER_SLOT * poolSlots;
   const withPoolGib = Math.ceil(REQUIRED_GIB + poolGib);

@@ -3,7 +3,8 @@ import { LRUCache } from "lru-cache";
 import type { Clock, Digest, Tenant } from "../../common/ports.js";
 import { type BoundedRunRequest, MoreMemoryNeeded } from "./run.js";
 
-const FIRST_TIER_BYTES = 32 * 1024 * 1024;
+/** The memory that a run reserves at first. */
+export const FIRST_TIER_BYTES = 32 * 1024 * 1024;
 const GROWTH = 4;
 const TIER_TTL_MS = 600_000;
 

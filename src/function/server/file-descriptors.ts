@@ -1,5 +1,6 @@
-import { readFileSync } from "node:fs";
 import type { Socket } from "node:net";
+
+import { softLimit } from "../../util/resource-limits.js";
 
 /** Descriptors reserved for probes and metrics (64 connections each), modules and registries. */
 const reserved = 160;
@@ -9,9 +10,7 @@ const reserved = 160;
  * @throws Error if `/proc/self/limits` is unreadable
  */
 export function maxFileDescriptors(): number {
-  const limits = readFileSync("/proc/self/limits", "utf8");
-  const soft = /^Max open files +(\S+)/m.exec(limits)?.[1];
-  return soft === "unlimited" ? Infinity : Number(soft);
+  return softLimit("open files");
 }
 
 /**

@@ -154,7 +154,7 @@ def _compile(extension: Extension, work: Path) -> Path:
     result = work / "result"
     result.mkdir()
     task = f"build the native extension of {extension.name}"
-    # A clone on Windows may have line endings that bash cannot read.
+    # A clone on Windows may have CRLF line endings, which bash cannot read.
     recipe = work / extension.recipe.name
     recipe.write_text(read_text(extension.recipe))
     run(task, "bash", recipe, result / BINARY, HEADERS, cwd=source)

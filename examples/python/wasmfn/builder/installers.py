@@ -44,7 +44,7 @@ def install_project(python: Path, wanted: Dependencies) -> None:
 
 
 def install(python: Path, wanted: Dependencies, *arguments: str | Path) -> None:
-    """Installs further packages, from the indexes that the project names."""
+    """Installs additional packages, from the indexes that the project names."""
     if (
         wanted.lock
         and wanted.lock.stem == "uv"

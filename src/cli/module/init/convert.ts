@@ -75,7 +75,7 @@ async function whyNotConvertible(
     : `${reason}; for a new project, name a directory that does not exist yet`;
 }
 
-/** Stops Git on Windows from giving the build script line endings with which it cannot run. */
+/** Stops Git on Windows from converting the build script to CRLF, which bash cannot run. */
 async function withLineEndings(
   additions: Additions,
   folder: string,
