@@ -7,8 +7,9 @@ use std::time::Duration;
 use wasmtime::Engine;
 
 const TICK: Duration = Duration::from_millis(1);
-/// Ticks without a run before the thread parks: waking it costs a run as much as a tiny guest does.
-const LINGER_TICKS: u32 = 100;
+/// Ticks without a run before the thread parks. Back-to-back runs then need not wake it, and a single
+/// run pays for few ticks.
+const LINGER_TICKS: u32 = 2;
 
 /// Ticks the epochs of some engines as long as an [`ActiveRun`] lives. Dropped = the thread ends.
 pub(crate) struct Ticker(Arc<Shared>);
@@ -58,6 +59,7 @@ impl Ticker {
     pub(crate) fn activate(&self) -> ActiveRun {
         let mut state = self.0.lock();
         state.active += 1;
+        state.idle_ticks = 0;
         if state.parked {
             self.0.wake.notify_one();
         }

@@ -8,8 +8,11 @@ import { maxFileDescriptors } from "../server/file-descriptors.js";
 
 const nanosPerSecond = 1e9;
 const microsPerSecond = 1e6;
-/** Sampling interval of the event loop monitor. Each sample wakes an idle process. */
-const resolutionMs = 20;
+/**
+ * Sampling interval of the event loop monitor. Each sample wakes an idle process, and a shorter
+ * stall can fall between two samples.
+ */
+const resolutionMs = 500;
 
 /**
  * Adds process metrics, read at scrape time. They use the names of the official Prometheus clients,

@@ -21,9 +21,9 @@ function work(ms: number): void {
   while (performance.now() < endMs);
 }
 
-/** Lets the monitor, which samples every 20 ms, take several samples however slow the machine is. */
+/** Lets the monitor, which samples every 500 ms, take a sample however slow the machine is. */
 async function idle(): Promise<void> {
-  for (let i = 0; i < 5; i++) await delay(25);
+  for (let i = 0; i < 2; i++) await delay(275);
 }
 
 describe("function/metrics/process-metrics", () => {
@@ -91,7 +91,7 @@ describe("function/metrics/process-metrics", () => {
     // Measurement starts with the monitor's first sample.
     await idle();
 
-    work(300);
+    work(800);
     await idle();
 
     const late = await read("nodejs_eventloop_lag_max_seconds");
@@ -105,7 +105,7 @@ describe("function/metrics/process-metrics", () => {
     const registry = new Registry();
     addProcessMetrics(registry);
     await idle();
-    work(300);
+    work(800);
     await idle();
 
     const page = readMetricsPage(await registry.metrics());
