@@ -56,6 +56,11 @@ const defaultLimits = {
 
 const maxWaitingCompiles = 64;
 const maxWaitingDecisions = 1024;
+/**
+ * Ten for each of 10,000 tenants. Crossplane polls XRs in rotation, so an LRU cache that is slightly
+ * too small never hits.
+ */
+const maxCachedDecisions = 100_000;
 
 /** The rank that puts a job at the front of the queue. */
 const urgentRank = -1;
@@ -72,7 +77,7 @@ type DecisionResult =
   | { readonly kind: "none"; readonly reason: string };
 
 /**
- * Creates the policy engine. It caches up to 1024 policies (32 MiB of text) and 4096 decisions; a
+ * Creates the policy engine. It caches up to 1024 policies (32 MiB of text) and their decisions; a
  * decision depends only on the policy, principal and request. It uses two worker threads, so that
  * compiling Composition policies never delays a decision or an operator policy.
  */
@@ -91,7 +96,11 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     monotonicMs,
   );
   const decisions = createResultCache<DecisionResult>(
-    { maxKeys: 4096, maxChars: 4 * mebibyte },
+    {
+      maxKeys: maxCachedDecisions,
+      maxChars: 5 * mebibyte,
+      charsOf: charsOfDecision,
+    },
     monotonicMs,
   );
   const rulesOf = new WeakMap<CompiledPolicy, readonly PolicyRule[]>();
@@ -244,6 +253,13 @@ function charsOfResult(result: CompileResult): number {
   return result.kind === "ok"
     ? result.policy.text.length
     : result.message.length;
+}
+
+/** A rule ID counts as one pointer, because all decisions of a policy share the string. */
+function charsOfDecision(result: DecisionResult): number {
+  return result.kind === "decision"
+    ? 8 * result.decision.rules.length
+    : result.reason.length;
 }
 
 function withoutDecision(

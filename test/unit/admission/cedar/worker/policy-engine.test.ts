@@ -1188,24 +1188,14 @@ describe("admission/cedar/worker/policy-engine", () => {
         expect(worker.jobs()).toHaveLength(40);
       });
 
-      it.each([
-        {
-          name: "evicts decisions beyond 4096 entries",
-          count: 4096,
-          locationLength: 9,
-        },
-        {
-          name: "evicts decisions beyond 4 MiB of keys",
-          count: 41,
-          locationLength: 100_000,
-        },
-      ])("$name", async ({ count, locationLength }) => {
+      it("caches ten decisions for each of 10,000 tenants, and evicts the least recently used", async () => {
+        const count = 100_000;
         const { engine, worker } = open();
         const policy = await compile(engine, worker);
         const decide = (i: number) =>
           engine.decide(policy, NO_PRINCIPAL, {
             action: "pullModule",
-            location: `${i}/`.padEnd(locationLength, "a"),
+            location: `${i}/`.padEnd(100, "a"),
           });
         const decideAndReply = async (i: number) => {
           const decision = decide(i);
