@@ -25,7 +25,8 @@ export {
 export { copyFromPeers, peerKey, startPeerServer } from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
-export { isSecretField } from "./secrets/secret-fields.js";
+export { redactSecrets } from "./recording/redact.js";
+export { isSecretField, isSecretKind } from "./secrets/secret-fields.js";
 export {
   logXrOf,
   readConfig,

@@ -7,9 +7,12 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { WASI } from "node:wasi";
 
+import { fromBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { RunFunctionRequestSchema } from "../../src/gen/run_function_pb.js";
 import { root } from "../repo/committed-files.js";
 import { run } from "../support/examples.js";
 import { moduleRun } from "../support/module-run.js";
@@ -82,6 +85,30 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     expect(stderr).toMatch(
       /exited with status 2 .*flag provided but not defined: -typo/u,
     );
+  });
+
+  it("embeds the request that `module run` saves as its warm-up request", async () => {
+    const config = ["--config", "{note: a-typical-value}"];
+    await call(...config, "--save-request", at("cmd/function/warmup.json"));
+    expect(await build()).toMatchObject({ code: 0 });
+
+    // V8 compiles lazily, so this takes seconds where the server's compile takes a minute.
+    const wasi = new WASI({ version: "preview1" });
+    const { instance } = await WebAssembly.instantiate(
+      readFileSync(at("out/function-greeter.wasm")),
+      { ...wasi.getImportObject(), wasmfn: { log: () => 0, http: () => 0n } },
+    );
+    wasi.initialize(instance);
+    const range = instance.exports.wasmfn_warm_up_request();
+    const bytes = new Uint8Array(
+      instance.exports.memory.buffer,
+      Number(range >> 32n),
+      Number(range & 0xffff_ffffn),
+    );
+
+    expect(fromBinary(RunFunctionRequestSchema, bytes).input).toMatchObject({
+      config: { note: "a-typical-value" },
+    });
   });
 
   it("leaves the sources unchanged", () => {

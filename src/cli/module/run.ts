@@ -8,6 +8,7 @@ import { addFlags } from "../../config/config.js";
 import { escaped } from "../../common/errors.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import {
+  type RunFunctionRequest,
   RunFunctionRequestSchema,
   type RunFunctionResponse,
 } from "../../gen/run_function_pb.js";
@@ -46,6 +47,7 @@ import {
   readRequest,
   type RunRequestOptions,
 } from "./run/request.js";
+import { requestOutput, saveRequest } from "./run/save-request.js";
 import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
@@ -92,6 +94,10 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
       "--composition-policy <file>",
       "Cedar file of the step's compositionPolicy (default with --profile: permit only adding resources)",
     )
+    .option(
+      "--save-request <file>",
+      "after a successful run, write the request as JSON without credentials and Secrets, such as for a Go module's warmup.json",
+    )
     .option("--watch", "rerun when the module or an input file changes")
     .addOption(
       outputOption(
@@ -123,6 +129,7 @@ Exit codes:
 
 interface Options extends RunRequestOptions {
   readonly manifest?: ManifestOption;
+  readonly saveRequest?: string;
   readonly watch?: true;
   readonly output: "text" | "json";
 }
@@ -144,6 +151,11 @@ async function runCommand(
     });
     const found = await findFiles(wasmFile, options.manifest);
     await requireModuleFile(wasmFile, settings.maxModuleBytes);
+    const inputs = inputFiles(wasmFile, options);
+    const saved =
+      options.saveRequest === undefined
+        ? null
+        : await requestOutput(options.saveRequest, inputs);
     const runtime = await openRunRuntime(
       { ...settings, moduleDir: found.moduleDir },
       host,
@@ -152,7 +164,7 @@ async function runCommand(
     );
     const once = async (local: RunFunction): Promise<void> => {
       log.length = 0;
-      const response = await withProgress(
+      const { request, response } = await withProgress(
         print,
         run(found.module, options, local, print),
       );
@@ -164,6 +176,7 @@ async function runCommand(
           : textReport(response),
       );
       if (fatal !== null) print(escapeForTerminal(fatal));
+      else if (saved !== null) await saveRequest(request, saved, print);
       if (fatal?.includes("declare it on the pipeline step"))
         print(
           "pass a Secret with the credential's name in --function-credentials",
@@ -174,9 +187,7 @@ async function runCommand(
       // Create a new function instance for each run, because an instance logs each warning only
       // once.
       const next = () => once(runtime.createFunction({ engine }));
-      await (options.watch
-        ? runOnChange(watchedFiles(wasmFile, options), next, print)
-        : next());
+      await (options.watch ? runOnChange(inputs, next, print) : next());
     } finally {
       await runtime.close();
     }
@@ -184,18 +195,20 @@ async function runCommand(
   return code === 0 && last.hasEndedPipeline ? 1 : code;
 }
 
+/** Returns the last round, whose request has the resources that the module requires. */
 async function run(
   module: JsonObject,
   options: Options,
   local: RunFunction,
   print: Print,
-): Promise<RunFunctionResponse> {
+): Promise<{ request: RunFunctionRequest; response: RunFunctionResponse }> {
   const { request, pool } = await readRequest(module, options, print);
-  return await callUntilStable(
+  const response = await callUntilStable(
     (next) => callFunction(local, toBinary(RunFunctionRequestSchema, next)),
     request,
     pool,
   );
+  return { request, response };
 }
 
 /**
@@ -226,7 +239,7 @@ async function findFiles(
   };
 }
 
-function watchedFiles(wasmFile: string, options: Options): readonly string[] {
+function inputFiles(wasmFile: string, options: Options): readonly string[] {
   const { manifest = join(dirname(wasmFile), MANIFEST_NAME) } = options;
   return [
     ...[wasmFile, options.xr, options.xrd, options.config, options.request],

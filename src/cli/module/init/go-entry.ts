@@ -15,6 +15,7 @@ import { findMainPackage } from "./go-main.js";
 import type { NewFile } from "./template.js";
 
 const MODULE_FILE = "module.go";
+export const WARM_UP_FILE = "warmup.json";
 
 /** The module's entry point, and warnings about it. */
 export interface Entry {
@@ -49,7 +50,7 @@ async function entryForMain(
     posix.join(mainPackage, MODULE_FILE),
     modulePath,
     "The module runs main when it starts. List the container's command-line arguments in Args.",
-    "\twasmfn.Main(main, wasmfn.Args())\n",
+    "\twasmfn.Main(main, wasmfn.Args(), wasmfn.WarmUp(wasmfnWarmUp))\n",
   );
   const older = [MODULE_FILE, file.path].find((path) =>
     sources.get(path)?.includes("wasmfn.Run("),
@@ -115,15 +116,15 @@ function entryForType(
       MODULE_FILE,
       modulePath,
       "The module runs this when it starts. It never calls main.",
-      `${reminders.join("")}\twasmfn.Run(${value})\n`,
+      `${reminders.join("")}\twasmfn.Run(${value}, wasmfn.WarmUp(wasmfnWarmUp))\n`,
     ),
     notes,
   };
 }
 
 /**
- * Generates `module.go`. Unlike the file in a new project, it has no warm-up request and does not
- * opt in to being snapshotted when the module has grants.
+ * Generates `module.go`. Unlike the file in a new project, it does not opt in to being snapshotted
+ * when the module has grants.
  */
 function moduleFile(
   path: string,
@@ -135,7 +136,16 @@ function moduleFile(
 
 package main
 
-import "${modulePath}/wasmfn"
+import (
+\t_ "embed"
+
+\t"${modulePath}/wasmfn"
+)
+
+// A typical request makes every call faster. Write one with: function-wasm module run --save-request
+//
+//go:embed ${WARM_UP_FILE}
+var wasmfnWarmUp []byte
 
 // ${comment}
 func init() {

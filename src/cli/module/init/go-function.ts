@@ -5,7 +5,7 @@ import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { exists } from "../shared/manifest-file.js";
 import type { Additions } from "./conversion.js";
-import { entryPoint } from "./go-entry.js";
+import { entryPoint, WARM_UP_FILE } from "./go-entry.js";
 import { GO_SDK, readGoSources } from "./go-main.js";
 import { readTemplate } from "./template.js";
 
@@ -29,7 +29,12 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   requireSupportedSdk(file, goMod, sources);
   const entry = await entryPoint(path, sources, folder);
   const files = sources.has(entry.file.path) ? [] : [entry.file];
-  const assignment = `package=${shellWord(posix.dirname(entry.file.path))}`;
+  const mainPackage = posix.dirname(entry.file.path);
+  const warmUp = posix.join(mainPackage, WARM_UP_FILE);
+  // The runtime replaces an empty request with its built-in one.
+  if (files.length > 0 && !(await exists(join(folder, warmUp))))
+    files.push({ path: warmUp, text: "{}\n", mode: 0o644 });
+  const assignment = `package=${shellWord(mainPackage)}`;
   for (const added of await readTemplate("go", name)) {
     if (!ADDED.test(added.path) || (await exists(join(folder, added.path))))
       continue;

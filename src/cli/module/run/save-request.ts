@@ -1,0 +1,100 @@
+import { realpath } from "node:fs/promises";
+
+import { type JsonObject, type JsonValue, toJson } from "@bufbuild/protobuf";
+
+import { errorText, escaped, quoted } from "../../../common/errors.js";
+import { isSecretKind, redactSecrets } from "../../../function/index.js";
+import {
+  type RunFunctionRequest,
+  RunFunctionRequestSchema,
+} from "../../../gen/run_function_pb.js";
+import { isJsonObject } from "../../../util/formats/json.js";
+import type { Print } from "../../common/exit-code.js";
+import { FileError } from "../../files/error.js";
+import {
+  isSameOutputFile,
+  type OutputFile,
+  requireWritable,
+  writeOutputFiles,
+} from "../../files/output-file.js";
+
+const FLAG = "--save-request";
+const KEPT_INPUT_FIELDS = new Set([
+  "apiVersion",
+  "kind",
+  "config",
+  "configFrom",
+]);
+
+/**
+ * Checks the path of `--save-request` before the module is compiled.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function requestOutput(
+  path: string,
+  inputs: readonly string[],
+): Promise<OutputFile> {
+  const file = { path, flag: FLAG, replaces: true, advice: "" };
+  await requireWritable(file);
+  for (const input of inputs)
+    if (await isSameOutputFile(path, await realpath(input).catch(() => input)))
+      throw new FileError(
+        "file-invalid",
+        `${FLAG}: expected a file that this command does not read, got ${quoted(path, 1_000)}`,
+      );
+  return file;
+}
+
+/**
+ * Writes a request that serves as a Go module's warm-up request, and for `--request`.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function saveRequest(
+  request: RunFunctionRequest,
+  file: OutputFile,
+  print: Print,
+): Promise<void> {
+  const text = `${JSON.stringify(publishable(request), null, 2)}\n`;
+  await writeOutputFiles([{ file, chunks: [Buffer.from(text)] }], (path) =>
+    print(
+      `saved the request to ${escaped(path, 1_000)}, without credentials and Secrets`,
+    ),
+  );
+}
+
+/** A warm-up request is published with the module, so it keeps only what the function needs. */
+function publishable(request: RunFunctionRequest): JsonObject {
+  const json = toJson(RunFunctionRequestSchema, request) as JsonObject;
+  const input = Object.entries(objectOf(json["input"]));
+  json["input"] = Object.fromEntries(
+    input.filter(([name]) => KEPT_INPUT_FIELDS.has(name)),
+  );
+  try {
+    // This must come first, to find the copies of the values that are removed below.
+    redactSecrets(json);
+  } catch (cause) {
+    const message = `${FLAG}: cannot redact the request: ${errorText(cause)}`;
+    throw new FileError("file-invalid", message);
+  }
+  delete json["credentials"];
+  // Older SDKs cannot parse its capabilities.
+  delete json["meta"];
+  for (const state of [json["observed"], json["desired"]]) {
+    const resources = objectOf(objectOf(state)["resources"]);
+    for (const [name, resource] of Object.entries(resources))
+      if (isSecret(resource)) Reflect.deleteProperty(resources, name);
+  }
+  for (const required of [json["requiredResources"], json["extraResources"]])
+    for (const list of Object.values(objectOf(required)).map(objectOf))
+      if (Array.isArray(list["items"]))
+        list["items"] = list["items"].filter((item) => !isSecret(item));
+  return json;
+}
+
+function isSecret(entry: JsonValue): boolean {
+  return isSecretKind(objectOf(objectOf(entry)["resource"])["kind"]);
+}
+
+function objectOf(value: JsonValue | undefined): JsonObject {
+  return isJsonObject(value) ? value : {};
+}
