@@ -58,7 +58,15 @@ export interface PrecompiledCode {
   /**
    * Writes the zstd-compressed download to a new file. Only its size is checked, not its digest.
    */
-  writeTo(filePath: string): Promise<void>;
+  writeTo(filePath: string, download?: CodeDownload): Promise<void>;
+}
+
+/** Observes and cancels a download of precompiled code. */
+export interface CodeDownload {
+  readonly signal: AbortSignal;
+  /** Called with the size of each chunk. */
+  onData(bytes: number): void;
+  onComplete(): void;
 }
 
 /** The result of looking up precompiled code. */

@@ -109,6 +109,8 @@ export interface EngineOptions {
    * default, disables precompiled code.
    */
   readonly trustedCodeKeys?: (() => ReadonlySet<string>) | null;
+  /** Called with the description of a module whose precompiled code no trusted key has signed. */
+  readonly onUntrustedCode?: (module: string) => void;
 }
 
 const NO_KEYS: ReadonlySet<string> = new Set();
@@ -282,6 +284,7 @@ export function createEngine(
   const compiledModules = createCompiledModules({
     ...parts,
     precompiled: options.trustedCodeKeys ? precompiled : null,
+    onUntrustedCode: options.onUntrustedCode,
     snapshots,
     incremental:
       options.incrementalCompile === true

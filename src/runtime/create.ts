@@ -115,13 +115,19 @@ export async function createRuntime(
     const egressSettings = egressOptions(settings, env, clock);
     const parsers = createSourceParsers(scheme);
     const warm = warmSources(settings, parsers);
-    const { admission, codeKeys, trust, stopWatching } = await openAdmission(
+    const opened = await openAdmission(
       settings,
       profile,
       parsers,
       policies,
       () => void started.engine?.forgetUntrustedCode(),
     );
+
+    const { admission, trust, stopWatching } = opened;
+    // Without a key, precompiled code is looked up only to report it.
+    const codeKeys =
+      opened.codeKeys ??
+      (profile.engine.onUntrustedCode ? { current: () => [] } : null);
 
     let options: EngineOptions | undefined;
     const getEngineOptions = (): EngineOptions =>

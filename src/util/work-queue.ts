@@ -27,6 +27,7 @@ export type Admits<Work> = (
 interface Waiter<Work> {
   readonly work: Work;
   readonly demand: Demand;
+  readonly signal: AbortSignal | undefined;
   readonly resolve: (turn: Turn) => void;
 }
 
@@ -50,14 +51,15 @@ export class WorkQueue<Work> {
   /**
    * Enqueues a job under every tenant that needs it, and waits until it starts or is refused or
    * dropped. Never rejects.
+   * @param signal once it is aborted, the job is dropped instead of started
    */
-  enter(work: Work, demand: Demand): Promise<Turn> {
+  enter(work: Work, demand: Demand, signal?: AbortSignal): Promise<Turn> {
     const { tenant } = demand;
     const maxQueued = MAX_QUEUED[tenant === null ? "platform" : "tenant"];
     if (this.#waiters.sizeOf(tenant) >= maxQueued)
       return Promise.resolve({ kind: "full" });
     return new Promise((resolve) => {
-      this.#waiters.add({ work, demand, resolve }, tenant);
+      this.#waiters.add({ work, demand, signal, resolve }, tenant);
       this.advance();
     });
   }
@@ -73,7 +75,8 @@ export class WorkQueue<Work> {
       // tenant's module by requesting its digest first.
       for (const tenant of waiter.demand.tenants())
         this.#waiters.add(waiter, tenant);
-      if (nowMs - waiter.demand.neededUntilMs() < UNNEEDED_MS) continue;
+      const isNeeded = nowMs - waiter.demand.neededUntilMs() < UNNEEDED_MS;
+      if (isNeeded && !waiter.signal?.aborted) continue;
       this.#waiters.delete(waiter);
       waiter.resolve({ kind: "dropped" });
     }

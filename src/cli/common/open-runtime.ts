@@ -46,12 +46,19 @@ export function openRunRuntime(
   options: Omit<CliOptions, "cache"> = {},
 ): Promise<Runtime> {
   const printNew = printOnce(print);
+  const remedy = settings.isGiven("compiled-code-public-key")
+    ? "no key of --compiled-code-public-key has signed it"
+    : "no key was given: pass --compiled-code-public-key to skip the compile";
   return openRuntime(settings, host, {
     cache: "user",
-    engine: WORKLOADS.fewRuns,
     logger: moduleLogger(logPrinter(print, settings)),
     audit: ({ message }) =>
       printNew(`--signed-manifests=enforce would refuse it: ${message}`),
     ...options,
+    engine: {
+      ...(options.engine ?? WORKLOADS.fewRuns),
+      onUntrustedCode: (module) =>
+        printNew(`${module} has precompiled code, but ${remedy}`),
+    },
   });
 }

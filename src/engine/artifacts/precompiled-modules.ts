@@ -3,6 +3,7 @@ import { join } from "node:path";
 
 import { errorText } from "../../common/errors.js";
 import type {
+  CodeDownload,
   PrecompiledLookup,
   Digest,
   LogFields,
@@ -33,14 +34,13 @@ export interface PrecompiledModules {
   readonly compatibilityHashes: readonly string[];
   /**
    * Downloads and memory-maps the code that the registry search found. Resolves to null if the code
-   * is unusable or no longer needed. Never rejects.
-   * @param isWanted called once the code has arrived
+   * is unusable or the download is cancelled. Never rejects.
    */
   fetch(
     search: PrecompiledLookup,
     digest: Digest,
     logFields: LogFields,
-    isWanted: () => boolean,
+    observer: CodeDownload,
   ): Promise<FetchedModule | null>;
   /** Whether the artifact's signing key is still trusted. */
   isTrusted(ref: PrecompiledRef): boolean;
@@ -110,13 +110,14 @@ export function createPrecompiledModules(
   async function download(
     code: PrecompiledCode,
     digest: Digest,
-    suffix = "",
+    suffix: string,
+    observer?: CodeDownload,
   ): Promise<PrecompiledRef> {
     const temporaryPath = artifacts.temporaryPath();
     const ref = withSuffix(refAt(temporaryPath, digest, code.signedBy), suffix);
     const packedPath = artifacts.temporaryPath();
     try {
-      await code.writeTo(packedPath);
+      await code.writeTo(packedPath, observer);
       const failure = await compiler.unpack(code, packedPath, temporaryPath);
       if (failure !== null) throw new Error(failure.text);
       await native.seal(temporaryPath, code.kind, ref);
@@ -138,7 +139,7 @@ export function createPrecompiledModules(
     compatibilityHashes: parts.compatibilityHashes,
     isTrusted: ({ signedBy }) => trustedKeys().has(signedBy),
 
-    async fetch(search, digest, logFields, isWanted) {
+    async fetch(search, digest, logFields, observer) {
       const fields = { ...logFields, digest };
       const refuse = (reason: string): null => {
         metrics.codeObtained("refused");
@@ -159,14 +160,14 @@ export function createPrecompiledModules(
       }
       const { plain, snapshot } = search;
       try {
-        const ref = await download(plain, digest);
+        const ref = await download(plain, digest, "", observer);
         const module = await native.load(ref);
         if (!trustedKeys().has(plain.signedBy)) {
           module.dispose();
           await artifacts.discard(ref.filePath);
           return refuse("its signing key is no longer trusted");
         }
-        if (!isWanted()) {
+        if (observer.signal.aborted) {
           module.dispose();
           metrics.codeObtained("compiled");
           return null;
@@ -178,7 +179,9 @@ export function createPrecompiledModules(
         );
         return { ref, module, snapshot };
       } catch (thrown) {
-        return refuse(nativeError(thrown).text);
+        if (!observer.signal.aborted) return refuse(nativeError(thrown).text);
+        metrics.codeObtained("compiled");
+        return null;
       }
     },
 

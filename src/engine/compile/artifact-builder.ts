@@ -24,7 +24,7 @@ export interface ArtifactBuilder {
 
 export interface BuildOptions extends Pick<
   CompileExtras,
-  "demand" | "isForSnapshot"
+  "demand" | "isForSnapshot" | "signal"
 > {
   /**
    * Requests baseline code, which compiles fast and runs slowly. It is sealed under

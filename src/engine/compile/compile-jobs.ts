@@ -23,6 +23,8 @@ interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
   readonly disk?: { readonly digest: Digest; readonly bytes: number };
   /** Whether another job may kill this job once its only remaining work is the snapshot. */
   readonly isPreemptible?: boolean;
+  /** Removes the job from its queue, or kills it. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 type Work = (signal: AbortSignal) => CompilerRun | Promise<CompilerRun>;
@@ -68,6 +70,7 @@ export function createCompileJobs(
       demand = PLATFORM_DEMAND,
       disk,
       isPreemptible = false,
+      signal,
       ...needs
     }: JobRequirements,
     work: Work,
@@ -76,6 +79,7 @@ export function createCompileJobs(
   ): Promise<void> {
     const killed = new AbortController();
     const kill = () => killed.abort();
+    signal?.addEventListener("abort", kill);
     const { isBackground = false, isBaseline = false, memoryBytes = 0 } = needs;
     const job: QueuedJob = {
       isBackground,
@@ -83,7 +87,7 @@ export function createCompileJobs(
       memoryBytes,
       preempt: isBackground ? kill : null,
     };
-    const turn = await lane.enter(job, demand);
+    const turn = await lane.enter(job, demand, signal);
     if (turn.kind !== "started") {
       if (turn.kind === "full") metrics.tenantThrottled("queue-full");
       onOutcome(unavailable(NOT_STARTED[turn.kind]));
@@ -108,7 +112,7 @@ export function createCompileJobs(
         lane.advance();
       }
       const snapshot = await run.snapshot;
-      if (isClosed()) return;
+      if (isClosed() || signal?.aborted) return;
       if (killed.signal.aborted && snapshot.kind !== "taken")
         onEnd?.(outcome, "preempted");
       else if (outcome.kind === "done") onEnd?.(outcome, snapshot);

@@ -107,6 +107,8 @@ export interface CompileExtras {
   readonly demand?: Demand | undefined;
   /** Whether the compile only produces a snapshot for a module that is already compiled. */
   readonly isForSnapshot?: boolean | undefined;
+  /** Cancels the compile and its snapshot. `onSnapshot` is then not called. */
+  readonly signal?: AbortSignal | undefined;
 }
 
 /** The precompiled code variants; `null` for a variant that was not written. */
@@ -303,6 +305,7 @@ export function createCompiler(
     const outcome = await jobs.run(
       {
         lane,
+        signal: extras.signal,
         demand: isForSnapshot ? lastingDemand(demand) : demand,
         isBaseline: isBaseline && !isSmall(module),
         memoryBytes,

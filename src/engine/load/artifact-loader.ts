@@ -113,6 +113,10 @@ export function createArtifactLoader(
         demand,
       );
       if (parts.awaitsSnapshots) await attached;
+      if (job.signal?.aborted) {
+        mapped.dispose();
+        return null;
+      }
 
       const usage = usageOf(artifact, mapped, demand);
       const lease = store.add(key, mapped, null, usage);
@@ -160,7 +164,7 @@ export function createArtifactLoader(
 
 /**
  * Returns the tenant that is charged for a loaded module, and the size charged. A Go module's size
- * is doubled, because its snapshot is about as large as its code.
+ * includes an estimate for its snapshot.
  */
 function usageOf(
   { filePath }: ArtifactRef,
@@ -168,5 +172,5 @@ function usageOf(
   { tenant }: Demand,
 ) {
   const sizeBytes = statSync(filePath, { throwIfNoEntry: false })?.size ?? 0;
-  return { user: tenant, sizeBytes: isGo ? 2 * sizeBytes : sizeBytes };
+  return { user: tenant, sizeBytes: Math.ceil(sizeBytes * (isGo ? 1.3 : 1)) };
 }

@@ -37,6 +37,8 @@ export interface CompiledModulesParts {
   readonly snapshots: Snapshots | null;
   /** By default, precompiled code is never used. */
   readonly precompiled?: PrecompiledModules | null;
+  /** See `EngineOptions`. */
+  readonly onUntrustedCode?: ((module: string) => void) | undefined;
   /** By default, every compile starts from scratch and scoped artifacts are ignored. */
   readonly incremental?: IncrementalCache | null;
   /**
@@ -67,6 +69,8 @@ export interface LoadJob {
   readonly snapshots: Snapshots | null;
   /** Whether the job replaces baseline code that is already in memory. */
   readonly isUpgrade: boolean;
+  /** Aborted once precompiled code is in memory. The job then stops, and counts as a success. */
+  readonly signal?: AbortSignal;
 }
 
 export interface LoadProgress {

@@ -47,11 +47,17 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     const { race, progress, isUpgrade } = job;
     const module = await race.run();
     if (module === null) return { kind: "unfetched" };
+    if (job.signal?.aborted) return null;
     progress.compiling = true;
     progress.sinceMs = clock.monotonicMs();
     const checked = await compiler.check(module, job.demand);
     if (checked.kind !== "done") return checkError(checked);
-    const optimize: LoadStage = (next) => loadOptimized(module, checked, next);
+    const optimize: LoadStage = async (next) => {
+      const failure = await loadOptimized(module, checked, next);
+      if (!next.signal?.aborted) return failure;
+      next.progress.key = next.digest;
+      return null;
+    };
     const isBaselineFirst =
       parts.fastFirstCompile &&
       module.sizeBytes > SMALL_MODULE_BYTES &&
@@ -90,13 +96,14 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     job: LoadJob,
     options: Pick<BuildOptions, "isKept" | "onSnapshot" | "isBaseline">,
   ): Promise<(BuiltArtifact & { readonly key: Digest }) | LoadFailure> {
-    const { demand, digest, logFields, progress } = job;
+    const { demand, digest, logFields, progress, signal } = job;
     const cache = cacheFor(module, checked, job, options.isBaseline === true);
     const built = await builder.build(module, checked.moduleKind, {
       ...options,
       incremental: cache,
       demand,
       logFields,
+      signal,
     });
     const key = cache?.isScoped === true ? scopedKey(job.module) : digest;
     progress.key = key;

@@ -8,12 +8,12 @@ import type { ModuleStore } from "./module-store.js";
 export interface Upgrades {
   /** Runs `optimize` in the background. If it fails, the baseline code stays in use. */
   start(job: LoadJob, optimize: LoadStage): void;
-  /** The digest's upgrade, if one is in progress. Never rejects. */
-  pending(digest: Digest): Promise<void> | undefined;
+  /** The digest's upgrade, if one is in progress. Resolves to whether it succeeded. */
+  pending(digest: Digest): Promise<boolean> | undefined;
 }
 
 export function createUpgrades(store: ModuleStore, logger: Logger): Upgrades {
-  const pending = new Map<Digest, Promise<void>>();
+  const pending = new Map<Digest, Promise<boolean>>();
 
   return {
     start(job, optimize) {
@@ -31,12 +31,13 @@ export function createUpgrades(store: ModuleStore, logger: Logger): Upgrades {
           pending.delete(digest);
           if (failure === null && progress.key !== baselineKey)
             store.dropWhere((_module, key) => key === baselineKey);
-          if (failure?.kind !== "unloadable") return;
+          if (failure?.kind !== "unloadable") return failure === null;
           const { reason, detail } = failure;
           logger.warn(
             { ...logFields, digest, reason, detail },
             "optimized compile failed; keeping baseline code",
           );
+          return false;
         });
       pending.set(digest, upgrade);
     },

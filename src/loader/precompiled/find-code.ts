@@ -112,9 +112,11 @@ export function createCodeFinder(
     const { digest, kind, sizeBytes } = statement;
     return {
       ...{ digest, kind, sizeBytes, signedBy: signedBy ?? "" },
-      async writeTo(filePath) {
+      async writeTo(filePath, download) {
         const { puller, scope } = repo;
         const timeoutScope = scopeFor(FETCH_BUDGET_MS, scope);
+        download?.signal.throwIfAborted();
+        download?.signal.addEventListener("abort", () => timeoutScope.cancel());
         // Compressed code cannot be much larger than the signed, uncompressed size.
         const maxBytes = Math.min(layer.sizeBytes, sizeBytes + 1024);
         const blob = await registry.blob(
@@ -124,7 +126,13 @@ export function createCodeFinder(
           timeoutScope,
         );
         const file = createWriteStream(filePath, { flags: "wx", mode: 0o600 });
-        await pipeline(blob.chunks, file);
+        await pipeline(async function* () {
+          for await (const chunk of blob.chunks) {
+            download?.onData(chunk.length);
+            yield chunk;
+          }
+        }, file);
+        download?.onComplete();
       },
     } satisfies PrecompiledCode;
   }

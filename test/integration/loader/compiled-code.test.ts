@@ -6,11 +6,19 @@ import {
   sign,
 } from "node:crypto";
 import { once } from "node:events";
-import { readdirSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import {
+  afterAll,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
 
 import {
   haveDockerRegistry,
@@ -18,7 +26,11 @@ import {
   type DockerRegistry,
 } from "../../support/docker-registry.js";
 import { guest } from "../../support/guests.js";
-import { largeCustomSection } from "../../support/hostile-modules.js";
+import {
+  largeCustomSection,
+  slowModule,
+} from "../../support/hostile-modules.js";
+import { startScriptedRegistry } from "../../support/scripted-registry.js";
 import type { Program } from "./program.js";
 import { usePrograms } from "./program.js";
 
@@ -29,6 +41,7 @@ const GREETING = "hello world";
 const USED = "using precompiled code";
 const NONE = "no usable precompiled code; compiling locally";
 const REFUSED = "precompiled code was rejected; compiling locally";
+const ZSTD_MAGIC = "28b52ffd";
 const MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 const INDEX = "application/vnd.oci.image.index.v1+json";
 
@@ -197,6 +210,123 @@ describe.skipIf(!haveDockerRegistry())(
         expect(program.lines("compiled")).toEqual([]);
       }
     });
+
+    /** Returns `ref` behind a proxy that sends compressed code only after `release` is called. */
+    async function withStalledCode(ref: string) {
+      const proxy = await startScriptedRegistry();
+      onTestFinished(() => proxy.stop());
+      let release = () => undefined;
+      const released = new Promise((resolve) => (release = resolve));
+      proxy.intercept(async ({ path, headers: { accept = "*/*" } }) => {
+        const response = await fetch(`http://${registry.authority}${path}`, {
+          headers: { accept },
+        });
+        const body = Buffer.from(await response.arrayBuffer());
+        if (body.toString("hex", 0, 4) === ZSTD_MAGIC) await released;
+        return {
+          status: response.status,
+          headers: Object.fromEntries(response.headers),
+          body,
+        };
+      });
+      return { ref: ref.replace(registry.authority, proxy.authority), release };
+    }
+
+    it.each([
+      ["the compile", []],
+      [
+        "the optimizing compile after a baseline compile",
+        ["--fast-first-compile"],
+      ],
+    ])("kills %s when a slow download finishes first", async (_name, flags) => {
+      writeFileSync(at("hello.wasm"), slowModule(3e6));
+      const { ref, release } = await withStalledCode(await push("slow"));
+      const program = await startTrusting(...flags);
+      const response = call(program, ref);
+      await expect.poll(() => optimizingCompilers(program.pid)).toHaveLength(1);
+      // A stopped compiler cannot win, however slow the download is.
+      process.kill(optimizingCompilers(program.pid)[0], "SIGSTOP");
+
+      release();
+
+      expect(await response).toEqual([]);
+      await program.logged(USED);
+      await expect.poll(() => optimizingCompilers(program.pid)).toEqual([]);
+      expect(await call(program, ref)).toEqual([]);
+      await program.stop();
+      expect(program.lines("compiled")).toHaveLength(flags.length);
+      expect(program.lines("compile failed")).toEqual([]);
+      expect(
+        program.lines("optimized compile failed; keeping baseline code"),
+      ).toEqual([]);
+    });
+
+    it.each(["render", "module compare"])(
+      "`%s` reports precompiled code for which it has no key",
+      async (command) => {
+        writeFileSync(at("other.pub"), publicPem(untrusted.publicKey));
+        const type = { apiVersion: "example.org/v1", kind: "XApp" };
+        writeFileSync(
+          at("xr.json"),
+          JSON.stringify({ ...type, metadata: { name: "a" } }),
+        );
+        let runs = 0;
+        async function stderrOf(ref: string, ...flags: string[]) {
+          const input = {
+            apiVersion: "wasm.fn.crossplane.io/v1",
+            kind: "Input",
+            module: { type: "OCI", oci: { ref } },
+          };
+          const pipeline = [
+            { step: "a", functionRef: { name: "function-wasm" }, input },
+          ];
+          writeFileSync(
+            at("composition.json"),
+            JSON.stringify({
+              apiVersion: "apiextensions.crossplane.io/v1",
+              kind: "Composition",
+              metadata: { name: "a" },
+              spec: { compositeTypeRef: type, mode: "Pipeline", pipeline },
+            }),
+          );
+          const args =
+            command === "render"
+              ? ["render", at("xr.json"), at("composition.json")]
+              : [
+                  "module",
+                  "compare",
+                  ref,
+                  ref,
+                  "--xrs",
+                  at("xr.json"),
+                  "--composition",
+                  at("composition.json"),
+                ];
+          const { code, stderr } = await runIn(
+            { XDG_CACHE_HOME: at(`cache-${runs++}`) },
+            ...args,
+            ...flags,
+          );
+          expect(code, stderr).toBe(0);
+          return stderr;
+        }
+        const ref = await pushOriginal();
+        const flag = "--compiled-code-public-key";
+
+        expect(await stderrOf(ref)).toContain(
+          `has precompiled code, but no key was given: pass ${flag}`,
+        );
+        expect(await stderrOf(ref, flag, at("other.pub"))).toContain(
+          `no key of ${flag} has signed it`,
+        );
+        expect(await stderrOf(ref, flag, at("ci.pub"))).not.toContain(
+          "precompiled",
+        );
+        expect(await stderrOf(await copy("bare", false))).not.toContain(
+          "precompiled",
+        );
+      },
+    );
 
     it("compiles once when pushing to several repositories, and again if the local copy is corrupt", async () => {
       const env = { XDG_CACHE_HOME: at("cache-home") };
@@ -445,6 +575,24 @@ function rewriteStatements(
       });
     }
   }
+}
+
+/** The process IDs of a server's Cranelift compiles. */
+function optimizingCompilers(pid: number): number[] {
+  return readdirSync("/proc")
+    .map(Number)
+    .filter((id) => {
+      try {
+        const read = (file: string) =>
+          readFileSync(`/proc/${id}/${file}`, "utf8");
+        return (
+          read("status").includes(`PPid:\t${pid}\n`) &&
+          read("cmdline").includes('"quick":false')
+        );
+      } catch {
+        return false;
+      }
+    });
 }
 
 function run(...args: readonly string[]) {

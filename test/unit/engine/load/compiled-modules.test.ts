@@ -26,6 +26,7 @@ import type {
 } from "../../../../src/engine/native.js";
 import { LoaderError } from "../../../../src/loader/index.js";
 import type {
+  CodeDownload,
   PrecompiledLookup,
   ModuleFile,
 } from "../../../../src/common/ports.js";
@@ -1163,6 +1164,93 @@ describe("engine/load/compiled-modules precompiled code", () => {
     expect(parts.calls().compiles).toBe(1);
     // Precompiled code that arrives late does not replace the compiled module.
     expect(store.lease(m1.digest)?.module).toBe(lease.module);
+  });
+
+  /** Starts a load whose download runs until the test ends it, or it is cancelled. */
+  async function startDownload(parts: Parts, searchMs = 0, locateMs = 0) {
+    const after = (ms: number) =>
+      new Promise((resolve) => setTimeout(resolve, ms));
+    const end = deferred<undefined>();
+    const writeTo = vi.fn((_path: string, { signal }: CodeDownload) => {
+      signal.addEventListener("abort", () => end.reject(new Error("aborted")));
+      return end.promise;
+    });
+    const module = {
+      ...m1,
+      findCode: () =>
+        after(searchMs).then(() => ({ ...found, plain: { ...code, writeTo } })),
+      locate: () => after(locateMs).then(() => m1),
+    };
+    const loaded = parts.loader.load(module, scope());
+    await vi.advanceTimersByTimeAsync(searchMs);
+    const download = writeTo.mock.calls[0][1];
+    async function receive(bytesPerSecond: number, seconds: number) {
+      for (let second = 0; second < seconds; second++) {
+        download.onData(bytesPerSecond);
+        await vi.advanceTimersByTimeAsync(1_000);
+      }
+    }
+    async function finish() {
+      end.resolve(undefined);
+      await settle();
+    }
+    return { loaded, download, receive, finish };
+  }
+
+  it.each([
+    ["a fast search", 0],
+    ["a slow search", 1_500],
+  ])(
+    "starts no compile while the download makes good progress, after %s",
+    async (_name, searchMs) => {
+      const parts = setUp(0, { trustsCi: true });
+      const { loaded, download, receive, finish } = await startDownload(
+        parts,
+        searchMs,
+        1_000,
+      );
+
+      await receive(1e6, 30);
+      download.onComplete();
+      await receive(0, 10);
+      await finish();
+      await loaded;
+
+      expect(parts.calls()).toMatchObject({ checks: 0, compiles: 0 });
+    },
+  );
+
+  it.each([
+    ["is slow", 0.9e6, 4],
+    ["never ends", 2e6, 46],
+  ])(
+    "compiles locally and cancels a download that %s",
+    async (_name, rate, seconds) => {
+      const parts = setUp(0, { trustsCi: true });
+      const { loaded, download, receive } = await startDownload(parts);
+
+      await receive(rate, seconds);
+      await loaded;
+
+      expect(download.signal.aborted).toBe(true);
+      expect(parts.counted).toContain("code compiled");
+      expect(parts.lines.map(({ level }) => level)).not.toContain("warn");
+    },
+  );
+
+  it("cancels the compile when the download wins, and discards its late result", async () => {
+    const parts = setUp(0, { trustsCi: true });
+    const compile = slowCompile(parts);
+    const { loaded, receive, finish } = await startDownload(parts);
+    await receive(0, 4);
+
+    await finish();
+    const { module } = await loaded;
+    compile.resolve(null);
+    await settle();
+
+    expect(parts.compile.mock.calls[0][3].signal.aborted).toBe(true);
+    expect(store.lease(m1.digest)?.module).toBe(module);
   });
 
   it("uses precompiled code that arrives late when the local compile fails", async () => {
