@@ -2,8 +2,9 @@
 
 use host::{Lift, RunState, unmetered};
 use wasmtime::component::InstancePre as ComponentPre;
-use wasmtime::{Error, Instance, InstancePre, Memory, Result as Traps, Store, TypedFunc, bail};
+use wasmtime::{Error, Instance, Memory, Result as Traps, Store, TypedFunc, bail};
 
+use crate::core_pre::CorePre;
 use crate::failure::{BeforeCall, Failure, FailureKind};
 use crate::unmetered::Unmetered;
 
@@ -48,15 +49,20 @@ enum Calls {
 }
 
 impl CoreGuest {
-    pub(crate) async fn start(
+    /// Skips `_initialize`, for a snapshot.
+    pub(crate) async fn instantiate(
         store: &mut Store<RunState>,
-        pre: &InstancePre<RunState>,
+        pre: &CorePre,
     ) -> Result<Self, Error> {
         let instance = pre
-            .instantiate_async(&mut *store)
+            .instantiate(store)
             .await
             .map_err(|error| BeforeCall::Instantiation.name_in(error))?;
-        let guest = Self::find(store, instance)?;
+        Self::find(store, instance)
+    }
+
+    pub(crate) async fn start(store: &mut Store<RunState>, pre: &CorePre) -> Result<Self, Error> {
+        let guest = Self::instantiate(store, pre).await?;
         let initialize = guest
             .instance
             .get_typed_func::<(), ()>(&mut *store, "_initialize");

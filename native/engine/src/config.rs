@@ -20,6 +20,8 @@ const HOST_STACK_BYTES: usize = 1536 * KIB;
 /// mid-size guests slower. Before wasmtime 48.0.11 pages that had been swapped out kept their data.
 const KEEP_RESIDENT_BYTES: usize = 64 * KIB;
 const KEEP_SCANNED_BYTES: usize = 4 * MIB;
+/// Loading a Go module briefly takes a component instance, which must not compete with runs.
+const MAX_CONCURRENT_LOADS: u32 = 16;
 /// Frames of a guest backtrace that reach the operator's log.
 const BACKTRACE_FRAMES: NonZeroUsize = NonZeroUsize::new(20).unwrap();
 
@@ -58,7 +60,10 @@ pub fn compiler_config(stack_limit_bytes: usize) -> Config {
         // Never parse the guest's DWARF in our process.
         .wasm_backtrace_details(WasmBacktraceDetails::Disable)
         .wasm_backtrace_max_frames(Some(BACKTRACE_FRAMES))
+        // Backtraces name only functions. Instruction offsets would add 18% to the machine code.
+        .generate_address_map(false)
         .native_unwind_info(false)
+        .wasm_branch_hinting(true)
         .wasm_simd(true)
         .wasm_relaxed_simd(false)
         .wasm_memory64(false)
@@ -109,7 +114,7 @@ pub const WASMTIME_VERSION: &str = "48.0.12";
 
 /// What we make of modules before and after wasmtime compiles them, snapshots above all. To be raised when
 /// that changes: what earlier versions made is then made anew.
-const FORMAT: u32 = 4;
+const FORMAT: u32 = 5;
 
 /// Names every setting and the version that an artifact depends on, as 16 hex digits. Without a level it is
 /// about code for this very processor.
@@ -166,7 +171,7 @@ pub(crate) fn pooling_engine(config: &EngineConfig) -> Result<Engine> {
         KEEP_RESIDENT_BYTES
     };
     let mut pool = PoolingAllocationConfig::new();
-    pool.total_component_instances(slots)
+    pool.total_component_instances(slots.saturating_add(MAX_CONCURRENT_LOADS))
         .total_core_instances(slots.saturating_mul(8))
         .total_memories(slots.saturating_mul(2))
         .total_tables(slots.saturating_mul(4))

@@ -7,9 +7,10 @@ use std::sync::{Arc, OnceLock};
 
 use host::{RunState, printable};
 use wasmtime::component::{Component, InstancePre as ComponentPre};
-use wasmtime::{Engine, InstancePre, Module, Result};
+use wasmtime::{Engine, Module, Precompiled, Result};
 
 use crate::artifact::{self, Artifact, ArtifactKey, Trust};
+use crate::core_pre::CorePre;
 use crate::failure::LoadError;
 use crate::precheck::ModuleKind;
 use crate::sandbox::{Allocator, Sandbox};
@@ -35,10 +36,12 @@ pub struct CompiledModule {
     snapshot: OnceLock<Snapshot>,
 }
 
-/// The same module, as it is when it has started.
-struct Snapshot {
-    module: Arc<CompiledModule>,
-    notes: Notes,
+/// The state of a module after its initialization.
+pub(crate) struct Snapshot {
+    state: Arc<CompiledModule>,
+    /// The module's code with this state. `None` unless both fit the pool.
+    pooled: Option<Linked>,
+    pub(crate) notes: Notes,
 }
 
 /// Says that a module takes memory for its machine code, because it cannot be mapped from the disk.
@@ -52,8 +55,17 @@ pub struct Copied {
 #[derive(Clone)]
 pub(crate) enum Linked {
     /// Of either ABI.
-    Core(InstancePre<RunState>),
+    Core(CorePre),
     Component(ComponentPre<RunState>),
+}
+
+impl Linked {
+    fn with_state(&self, snapshot: &Self) -> Option<Self> {
+        match (self, snapshot) {
+            (Self::Core(code), Self::Core(state)) => code.with_state(state).map(Self::Core),
+            _ => None,
+        }
+    }
 }
 
 impl CompiledModule {
@@ -74,7 +86,7 @@ impl CompiledModule {
         let Artifact { file, kind, copied } = artifact::open(path, key, trust, digest)?;
         let pooled = match sandbox.pooled() {
             Some(pooled) => match map(&pooled.engine, &file, kind) {
-                Ok(mapped) => Some(mapped.link(pooled)?),
+                Ok(mapped) => Some(mapped.link(pooled, kind)?),
                 // Wrong for this pool or wrong altogether: the on-demand engine tells which.
                 Err(_) => None,
             },
@@ -101,46 +113,66 @@ impl CompiledModule {
                 LoadError::Unmappable(format!("the artifact does not load: {}", text(&error)))
             })?;
             // Nobody else has the cell yet.
-            let _ = module.on_demand.set(Ok(mapped.link(allocator)?));
+            let _ = module.on_demand.set(Ok(mapped.link(allocator, kind)?));
         }
         Ok(module)
     }
 
     /// The variant to run first.
-    pub(crate) fn pooled(&self) -> Option<&Linked> {
-        self.pooled.as_ref()
+    pub(crate) fn pooled<'a>(&'a self, snapshot: Option<&'a Snapshot>) -> Option<&'a Linked> {
+        snapshot
+            .map_or(&self.pooled, |snapshot| &snapshot.pooled)
+            .as_ref()
     }
 
     /// The variant for a module that does not fit the pool, or a moment when the pool is full.
-    pub(crate) fn on_demand(&self, sandbox: &Sandbox) -> Result<&Linked, String> {
+    pub(crate) fn on_demand(
+        &self,
+        sandbox: &Sandbox,
+        snapshot: Option<&Snapshot>,
+    ) -> Result<Linked, String> {
         let linked = self.on_demand.get_or_init(|| {
             let on_demand = sandbox.on_demand();
             let mapped =
                 map(&on_demand.engine, &self.artifact, self.kind).map_err(|error| text(&error))?;
             mapped
-                .link(on_demand)
+                .link(on_demand, self.kind)
                 .map_err(|error| error.message().to_owned())
         });
-        linked.as_ref().map_err(Clone::clone)
+        let Some(snapshot) = snapshot else {
+            return linked.clone();
+        };
+        linked
+            .as_ref()?
+            .with_state(&snapshot.state.on_demand(sandbox, None)?)
+            .ok_or_else(|| "the snapshot does not fit the module".to_owned())
     }
 
-    /// From now on runs may begin with `snapshot`, which was made of this module.
+    /// From now on runs may begin with `state`, a snapshot of this module. Baseline code ignores it.
     ///
     /// # Errors
     ///
     /// [`LoadError::Stale`] when it is no snapshot.
-    pub fn use_snapshot(&self, module: Arc<Self>) -> Result<(), LoadError> {
-        let notes = module
+    pub fn use_snapshot(&self, state: Arc<Self>) -> Result<(), LoadError> {
+        let notes = state
             .notes()
             .ok_or_else(|| LoadError::Stale("the artifact is not that of a snapshot".to_owned()))?;
+        if !matches!(self.linked(), Some(Linked::Core(CorePre::Separated { .. }))) {
+            return Ok(());
+        }
+        let pooled = self.pooled.as_ref().zip(state.pooled.as_ref());
+        let pooled = pooled.and_then(|(code, state)| code.with_state(state));
         // Whoever came first has the same.
-        let _ = self.snapshot.set(Snapshot { module, notes });
+        let _ = self.snapshot.set(Snapshot {
+            state,
+            pooled,
+            notes,
+        });
         Ok(())
     }
 
-    pub(crate) fn snapshot(&self) -> Option<(&Self, &Notes)> {
-        let Snapshot { module, notes } = self.snapshot.get()?;
-        Some((module, notes))
+    pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
+        self.snapshot.get()
     }
 
     /// Whichever variant is loaded.
@@ -196,17 +228,25 @@ impl CompiledModule {
 
 enum Mapped {
     Core(Module),
-    Inner(Module),
+    /// The code and the initial state of a core module that can have a snapshot.
+    Separated(Component),
     Component(Component),
     /// The code of a [split](crate::split) component, and its state.
     Split(Component, Module),
 }
 
 impl Mapped {
-    fn link(&self, allocator: &Allocator) -> Result<Linked, LoadError> {
+    fn link(&self, allocator: &Allocator, kind: ModuleKind) -> Result<Linked, LoadError> {
+        let core = match kind {
+            ModuleKind::Inner => &allocator.inner,
+            _ => &allocator.core,
+        };
         let linked = match self {
-            Self::Core(module) => allocator.core.instantiate_pre(module).map(Linked::Core),
-            Self::Inner(module) => allocator.inner.instantiate_pre(module).map(Linked::Core),
+            Self::Core(module) => core
+                .instantiate_pre(module)
+                .map(CorePre::Whole)
+                .map(Linked::Core),
+            Self::Separated(parts) => CorePre::separated(parts, Arc::clone(core)).map(Linked::Core),
             Self::Component(component) => allocator
                 .component
                 .instantiate_pre(component)
@@ -229,34 +269,31 @@ impl Mapped {
 }
 
 fn map(engine: &Engine, artifact: &File, kind: ModuleKind) -> Result<Mapped> {
-    match kind {
-        ModuleKind::Core | ModuleKind::Inner => {
-            // SAFETY: the artifact was written by our own compiler: its MAC verified, or the
-            // operator vouches for the directory. Only we may write to the file.
-            let module = unsafe { Module::deserialize_open_file(engine, artifact.try_clone()?) }?;
-            module.initialize_copy_on_write_image()?;
-            Ok(match kind {
-                ModuleKind::Inner => Mapped::Inner(module),
-                _ => Mapped::Core(module),
-            })
-        }
-        ModuleKind::Component => {
-            // wasmtime opens components by path only; this path is the verified file itself.
-            let path = format!("{OPEN_FILES}/{}", artifact.as_raw_fd());
-            // SAFETY: as above.
-            let component = unsafe { Component::deserialize_file(engine, path) }?;
-            component.initialize_copy_on_write_image()?;
-            let size = artifact.metadata()?.len();
-            let length = size.saturating_sub(artifact::TRAILER_BYTES as u64);
-            let Some(state) = read_state(artifact, length)? else {
-                return Ok(Mapped::Component(component));
-            };
-            // SAFETY: as above.
-            let state = unsafe { Module::deserialize(engine, state) }?;
-            state.initialize_copy_on_write_image()?;
-            Ok(Mapped::Split(component, state))
-        }
+    // wasmtime opens components by path only; this path is the verified file itself.
+    let path = format!("{OPEN_FILES}/{}", artifact.as_raw_fd());
+    let is_core = kind != ModuleKind::Component;
+    if is_core && Engine::detect_precompiled_file(&path)? != Some(Precompiled::Component) {
+        // SAFETY: the artifact was written by our own compiler: its MAC verified, or the
+        // operator vouches for the directory. Only we may write to the file.
+        let module = unsafe { Module::deserialize_open_file(engine, artifact.try_clone()?) }?;
+        module.initialize_copy_on_write_image()?;
+        return Ok(Mapped::Core(module));
     }
+    // SAFETY: as above.
+    let component = unsafe { Component::deserialize_file(engine, path) }?;
+    component.initialize_copy_on_write_image()?;
+    if is_core {
+        return Ok(Mapped::Separated(component));
+    }
+    let size = artifact.metadata()?.len();
+    let length = size.saturating_sub(artifact::TRAILER_BYTES as u64);
+    let Some(state) = read_state(artifact, length)? else {
+        return Ok(Mapped::Component(component));
+    };
+    // SAFETY: as above.
+    let state = unsafe { Module::deserialize(engine, state) }?;
+    state.initialize_copy_on_write_image()?;
+    Ok(Mapped::Split(component, state))
 }
 
 fn text(error: &wasmtime::Error) -> String {

@@ -9,12 +9,13 @@ use host::{
     Clocks, Deadline, EgressFailure, EgressFailures, HeldMemory, Line, MemoryBudget, Outlet,
     Output, OverBudget, Replay, RunConfig, RunState,
 };
-use wasmtime::{Engine, Error, InstancePre, PoolConcurrencyLimitError, ResourceLimiter, Store};
+use wasmtime::{Engine, Error, PoolConcurrencyLimitError, ResourceLimiter, Store};
 
 use crate::call::{Called, CoreGuest, call_component};
+use crate::core_pre::CorePre;
 use crate::failure::{Failure, FailureKind, stop_failure};
 use crate::hooks::RESUME;
-use crate::module::{CompiledModule, Linked};
+use crate::module::{CompiledModule, Linked, Snapshot};
 use crate::response;
 use crate::sandbox::Sandbox;
 use crate::snapshot::Notes;
@@ -201,8 +202,8 @@ impl Run<'_> {
             Some(_) if self.options.has_env_or_tmp() && !module.exports(RESUME) => {
                 SnapshotMiss::Grants
             }
-            Some((snapshot, notes)) => {
-                match self.attempt_with(sandbox, snapshot, Some(notes)).await {
+            Some(snapshot) => {
+                match self.attempt_with(sandbox, module, Some(snapshot)).await {
                     Err(error) if !self.is_repeatable() => return Err(error.into_failure()),
                     Err(CallError::NotResumed) => SnapshotMiss::Grants,
                     // It begins with more memory than the module itself.
@@ -234,18 +235,19 @@ impl Run<'_> {
         &mut self,
         sandbox: &Sandbox,
         module: &CompiledModule,
-        notes: Option<&Notes>,
+        snapshot: Option<&Snapshot>,
     ) -> Result<Vec<u8>, CallError> {
-        if let Some(linked) = module.pooled() {
+        let notes = snapshot.map(|snapshot| &snapshot.notes);
+        if let Some(linked) = module.pooled(snapshot) {
             match self.call(linked, notes).await {
                 Err(CallError::PoolFull) if self.is_repeatable() => self.forget(),
                 answer => return answer,
             }
         }
         let linked = module
-            .on_demand(sandbox)
+            .on_demand(sandbox, snapshot)
             .map_err(|error| CallError::Failed(Failure::new(FailureKind::Internal, &error)))?;
-        self.call(linked, notes).await
+        self.call(&linked, notes).await
     }
 
     /// Another attempt would send the HTTP requests of the latest one again.
@@ -388,13 +390,16 @@ impl CallError {
 /// `None` = [`CallError::NotResumed`].
 async fn call_core(
     store: &mut Store<RunState>,
-    pre: &InstancePre<RunState>,
+    pre: &CorePre,
     notes: Option<&Notes>,
     request: &[u8],
     options: &RunOptions,
     tuning: &mut Tuning,
 ) -> Result<Option<Vec<u8>>, Called> {
-    let guest = CoreGuest::start(store, pre).await?;
+    let guest = match notes {
+        Some(_) => CoreGuest::instantiate(store, pre).await?,
+        None => CoreGuest::start(store, pre).await?,
+    };
     if let Some(notes) = notes {
         notes
             .places

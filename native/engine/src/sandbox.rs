@@ -1,5 +1,7 @@
 //! The engines, and the thread that ticks their epochs.
 
+use std::sync::Arc;
+
 use wasmtime::component::Linker as ComponentLinker;
 use wasmtime::{Engine, Linker, Result};
 
@@ -19,16 +21,16 @@ pub struct Sandbox {
 /// One engine and what modules are linked to in it.
 pub(crate) struct Allocator {
     pub(crate) engine: Engine,
-    pub(crate) core: Linker<RunState>,
-    pub(crate) inner: Linker<RunState>,
+    pub(crate) core: Arc<Linker<RunState>>,
+    pub(crate) inner: Arc<Linker<RunState>>,
     pub(crate) component: ComponentLinker<RunState>,
 }
 
 impl Allocator {
     fn new(engine: Engine) -> Result<Self> {
         Ok(Self {
-            core: host::core_linker(&engine)?,
-            inner: host::inner_linker(&engine)?,
+            core: Arc::new(host::core_linker(&engine)?),
+            inner: Arc::new(host::inner_linker(&engine)?),
             component: host::component_linker(&engine)?,
             engine,
         })

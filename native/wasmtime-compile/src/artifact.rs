@@ -1,12 +1,10 @@
 //! Where artifacts come from, and the files they are written to.
 
-use std::borrow::Cow;
-use std::collections::HashMap;
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read as _, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, FileExt as _, OpenOptionsExt as _};
+use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::Path;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use engine::{CpuLevel, ModuleKind, compiler_config, published_config, quick_compiler_config};
 use serde::Serialize;
@@ -48,72 +46,30 @@ pub(crate) fn engine(
     Engine::new(&config)
 }
 
-/// Compiled functions, for as long as this program runs. They lie in a file: in memory, those of a large
-/// module would be more than a pod has that was made for compiling it.
-#[derive(Debug)]
-pub(crate) struct Functions {
-    file: File,
-    places: Mutex<Places>,
-}
-
-#[derive(Debug, Default)]
-struct Places {
-    end: u64,
-    by_key: HashMap<Vec<u8>, (u64, usize)>,
-}
-
-impl Functions {
-    /// Makes a file beside `artifact_path` that nobody else can open.
-    pub(crate) fn beside(artifact_path: &Path) -> io::Result<Self> {
-        let mut path = artifact_path.to_owned().into_os_string();
-        path.push(".functions");
-        let file = OpenOptions::new()
-            .read(true)
-            .write(true)
-            .create_new(true)
-            .mode(0o600)
-            .open(&path)?;
-        std::fs::remove_file(path)?;
-        Ok(Self {
-            file,
-            places: Mutex::default(),
-        })
-    }
-
-    fn places(&self) -> MutexGuard<'_, Places> {
-        self.places.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl CacheStore for Functions {
-    fn get(&self, key: &[u8]) -> Option<Cow<'_, [u8]>> {
-        let (at, length) = *self.places().by_key.get(key)?;
-        let mut value = vec![0; length];
-        self.file.read_exact_at(&mut value, at).ok()?;
-        Some(Cow::Owned(value))
-    }
-
-    fn insert(&self, key: &[u8], value: Vec<u8>) -> bool {
-        let at = {
-            let mut places = self.places();
-            let at = places.end;
-            places.end += value.len() as u64;
-            at
-        };
-        if self.file.write_all_at(&value, at).is_err() {
-            return false;
-        }
-        let place = (at, value.len());
-        self.places().by_key.insert(key.to_vec(), place);
-        true
-    }
-}
-
 /// `module` is the core module of an inner one.
 pub(crate) fn compile(
     module: &[u8],
     engine: &Engine,
     kind: ModuleKind,
+) -> Result<Vec<u8>, Refusal> {
+    compile_within(module, engine, kind, max_artifact_bytes(module))
+}
+
+/// A snapshot's memory image includes the gaps between its data, so its limit also counts the module.
+pub(crate) fn compile_snapshot(
+    state: &[u8],
+    module: &[u8],
+    engine: &Engine,
+) -> Result<Vec<u8>, Refusal> {
+    let max_bytes = max_artifact_bytes(state).max(max_artifact_bytes(module));
+    compile_within(state, engine, ModuleKind::Core, max_bytes)
+}
+
+fn compile_within(
+    module: &[u8],
+    engine: &Engine,
+    kind: ModuleKind,
+    max_bytes: usize,
 ) -> Result<Vec<u8>, Refusal> {
     let artifact = match kind {
         ModuleKind::Core | ModuleKind::Inner => engine.precompile_module(module),
@@ -123,13 +79,12 @@ pub(crate) fn compile(
         code: "invalid",
         message: format!("{error:#}").replace('\n', " "),
     })?;
-    if artifact.len() > max_artifact_bytes(module) {
+    if artifact.len() > max_bytes {
         return Err(Refusal {
             code: "invalid",
             message: format!(
-                "its compiled form has {} bytes, expected at most {}",
-                artifact.len(),
-                max_artifact_bytes(module)
+                "its compiled form has {} bytes, expected at most {max_bytes}",
+                artifact.len()
             ),
         });
     }

@@ -19,7 +19,7 @@
 //! validates the result and adds epoch checks as for any module, so the sandbox does not depend on it.
 
 use rayon::prelude::*;
-use wasm_encoder::{BlockType as Block, Encode as _, InstructionSink, SectionId};
+use wasm_encoder::{BlockType as Block, Encode as _, InstructionSink, MemArg, SectionId};
 use wasmparser::{BlockType, BrTable, FunctionBody, Operator, OperatorsReader, Parser, Payload};
 
 /// Wasmtime's limit.
@@ -31,10 +31,14 @@ pub(crate) fn thread_jumps(module: &[u8]) -> Option<Vec<u8>> {
     // With its ID and size.
     let mut code_section = 0..0;
     let mut previous_end = 0;
+    let mut has_pages = false;
     for payload in Parser::new(0).parse_all(module) {
         let payload = payload.ok()?;
         if let Payload::CodeSectionStart { range, .. } = &payload {
             code_section = previous_end..range.end;
+        }
+        if let Payload::MemorySection(memories) = &payload {
+            has_pages = memories.clone().into_iter().next()?.ok()?.initial > 0;
         }
         if let Some((_, range)) = payload.as_section() {
             previous_end = range.end;
@@ -45,7 +49,7 @@ pub(crate) fn thread_jumps(module: &[u8]) -> Option<Vec<u8>> {
     }
     let rewritten: Vec<_> = bodies
         .par_iter()
-        .map(|body| rewrite(module, body))
+        .map(|body| rewrite(module, body, has_pages))
         .collect();
     // A module has a type section before its code.
     if code_section.start == 0 || rewritten.iter().all(Option::is_none) {
@@ -78,10 +82,22 @@ struct Dispatcher {
     table: Vec<u32>,
 }
 
-fn rewrite(module: &[u8], body: &FunctionBody<'_>) -> Option<Vec<u8>> {
+fn rewrite(module: &[u8], body: &FunctionBody<'_>, has_pages: bool) -> Option<Vec<u8>> {
     let mut reader = body.get_operators_reader().ok()?;
     let dispatcher = read_dispatcher(&mut reader)?;
     let mut output = module[body.range().start..dispatcher.at].to_vec();
+    if has_pages {
+        // Cranelift then loads the memory's base address here, and not again in each segment.
+        let byte = MemArg {
+            offset: 0,
+            align: 0,
+            memory_index: 0,
+        };
+        InstructionSink::new(&mut output)
+            .i32_const(0)
+            .i32_load8_u(byte)
+            .drop();
+    }
     // A call passes 0, and then needs no indirect branch.
     InstructionSink::new(&mut output)
         .local_get(dispatcher.selector)

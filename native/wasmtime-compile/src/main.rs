@@ -12,6 +12,7 @@
 //! With `unzstd` as its first argument it decompresses an image layer instead; see [`unzstd`].
 
 mod artifact;
+mod branch_hints;
 mod incremental;
 mod jump_threading;
 mod limits;
@@ -23,10 +24,10 @@ use std::sync::Arc;
 use std::thread::{Builder, park};
 use std::time::Duration;
 
-use artifact::{Code, Functions, Purpose};
+use artifact::{Code, Purpose};
 use engine::{
-    CpuLevel, ModuleKind, SnapshotBounds, Snapshotter, SourceError, inner_module, link_statically,
-    mark_if_go, precheck, read_module, without_post_return,
+    CpuLevel, ModuleKind, SnapshotBounds, Snapshotter, SourceError, inner_module, is_from_go,
+    link_statically, mark_if_go, precheck, read_module, without_post_return,
 };
 use incremental::{IncrementalCache, IncrementalReport, IncrementalTask};
 use rayon::ThreadPoolBuilder;
@@ -242,33 +243,30 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         .incremental
         .as_ref()
         .map(|task| Arc::new(IncrementalCache::open(task)));
-    let functions: Option<Arc<dyn CacheStore>> = match (&cache, &task.snapshot) {
-        _ if task.quick => None,
-        (Some(cache), _) => Some(cache.clone()),
-        // On a disk that is full, the snapshot takes longer.
-        (None, Some(_)) => Functions::beside(&task.artifact_path)
-            .ok()
-            .map(|functions| Arc::new(functions) as _),
-        (None, None) => None,
-    };
+    let functions = cache
+        .clone()
+        .filter(|_| !task.quick)
+        .map(|cache| cache as Arc<dyn CacheStore>);
     let engine = artifact::engine(job.stack_limit_bytes, purpose, functions)
         .map_err(|error| io("cannot start the compiler", &error))?;
     let module = &rewritten(module, kind, task.quick, &engine)?;
-    let wanted = task
-        .snapshot
-        .as_ref()
-        .map(|bounds| (bounds, Snapshotter::new(module, kind)));
-    let module = match &wanted {
-        Some((_, Ok(snapshotter))) => snapshotter.module(),
-        _ => module.as_slice(),
+    // Also when no snapshot is asked for: one that is taken later must fit this code.
+    let prepared = if !task.quick && kind != ModuleKind::Component && is_from_go(module) {
+        Snapshotter::new(module, kind)
+    } else {
+        Err("it is not an optimized Go module".to_owned())
     };
     let split = cache
         .as_ref()
         .filter(|_| task.quick && kind == ModuleKind::Component)
         .and_then(|cache| cache.compile_split(module, &engine));
-    let compiled = match split {
-        Some(compiled) => compiled,
-        None => artifact::compile(module, &engine, kind)?,
+    let (compiled, snapshotter) = match (prepared, split) {
+        (Ok((snapshotter, parts)), _) => (
+            artifact::compile(&parts, &engine, ModuleKind::Component)?,
+            Ok(snapshotter),
+        ),
+        (Err(reason), Some(compiled)) => (compiled, Err(reason)),
+        (Err(reason), None) => (artifact::compile(module, &engine, kind)?, Err(reason)),
     };
     let is_packed = matches!(purpose, Purpose::Elsewhere(_));
     let (spared, code) = if is_packed {
@@ -300,7 +298,7 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         code,
         incremental: cache.map(|cache| cache.finish()),
     });
-    let Some((bounds, snapshotter)) = wanted else {
+    let Some(bounds) = &task.snapshot else {
         return Ok(());
     };
     limits::return_memory();
@@ -318,7 +316,7 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         limits::return_memory();
         let mut path = written_path.clone().into_os_string();
         path.push(SNAPSHOT_SUFFIX);
-        artifact::compile(&snapshot.module, &engine, kind)
+        artifact::compile_snapshot(&snapshot.module, module, &engine)
             .and_then(|compiled| {
                 if is_packed {
                     return artifact::pack(&compiled, path.as_ref()).map(Some);
@@ -370,6 +368,10 @@ fn rewritten(
     let mut core = step(core, mark_if_go);
     if !is_quick {
         core = step(core, jump_threading::thread_jumps);
+        if is_from_go(&core) {
+            let hints = branch_hints::branch_hints(&core).unwrap_or_default();
+            core = [core, hints].concat();
+        }
     }
     limits::return_memory();
     Ok(core)

@@ -13,12 +13,13 @@ mod threads;
 
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{
     ArtifactKey, CancelToken, CompiledModule, CpuLevel, Deadline, EngineConfig, MeteredAllocator,
-    ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, Trust,
+    ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, StartGate, Trust,
 };
 use futures::FutureExt as _;
 use napi::bindgen_prelude::{FnArgs, Function, Object, Uint8Array};
@@ -141,6 +142,7 @@ struct Open {
 #[napi]
 pub struct NativeModule {
     module: Option<Arc<CompiledModule>>,
+    gate: Arc<StartGate>,
 }
 
 #[napi]
@@ -328,12 +330,14 @@ impl NativeEngine {
             sandbox, runtime, ..
         } = self.open()?;
         let (sandbox, key, trust) = (Arc::clone(sandbox), self.key.clone(), self.trust);
+        let gate = Arc::new(StartGate::new(runtime.metrics().num_workers()));
         promise::settle(env, runtime, async move {
             blocking(move || {
                 let path = PathBuf::from(artifact.file_path);
                 let module = CompiledModule::load(&sandbox, &path, &key, trust, &artifact.digest)?;
                 Ok(NativeModule {
                     module: Some(Arc::new(module)),
+                    gate,
                 })
             })
             .await
@@ -408,6 +412,8 @@ impl NativeEngine {
         replay: Option<Replay>,
         final_memory_limit_bytes: Option<f64>,
     ) -> napi::Result<()> {
+        // A run with egress may spend its time waiting for responses.
+        let gate = (!has_egress).then(|| Arc::clone(&module.gate));
         let module = Arc::clone(module.get()?);
         let Open {
             sandbox,
@@ -443,7 +449,11 @@ impl NativeEngine {
             outlet: has_egress.then(|| questions.outlet_of(id)),
         };
         runtime.spawn(async move {
-            let run = sandbox.run(&module, &request, &options);
+            let run = pin!(sandbox.run(&module, &request, &options));
+            let run = match &gate {
+                Some(gate) => gate.pass(&options.deadline, run).left_future(),
+                None => run.right_future(),
+            };
             let report = AssertUnwindSafe(run)
                 .catch_unwind()
                 .await

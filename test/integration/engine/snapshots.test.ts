@@ -330,6 +330,21 @@ describe.skipIf(missingTool("go"))(
       expect(await artifactPaths(on.cacheDir)).toHaveLength(1);
     });
 
+    it("stores a snapshot without machine code", async () => {
+      const { digest } = await snapshotted("hoards");
+
+      const paths = await artifactPaths(shared.cacheDir);
+      const path = paths.find((one) => one.endsWith(digest.replace(":", "-")));
+      const [code, snapshot] = await Promise.all([
+        readFile(path),
+        readFile(`${path}.snapshot`),
+      ]);
+
+      // The symbol table has an entry for each compiled function.
+      expect(code.includes("::function[100]")).toBe(true);
+      expect(snapshot.includes("::function[100]")).toBe(false);
+    });
+
     it("serves baseline code until the optimized code is ready", async () => {
       const engine = await start({ fastFirstCompile: true });
       const module = await build("repeats", "soon");

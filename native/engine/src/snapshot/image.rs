@@ -1,16 +1,11 @@
-//! The module that begins where another one stood after its start.
+//! The metadata of a snapshot, which is stored in the name of an export.
 
 use std::time::Duration;
 
 use host::{Line, Source};
-use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
-use wasm_encoder::{DataSection, ExportKind, ExportSection, Module, RawSection};
-use wasmparser::{DataKind, Export, Parser, Payload};
 
 use super::randomness::Places;
 
-const START_EXPORT: &str = "_initialize";
-const MEMORY_EXPORT: &str = "memory";
 /// What an export is called that says by the rest of its name what a run must know of the snapshot.
 const NOTES_PREFIX: &str = "wasmfn_snapshot";
 
@@ -52,7 +47,7 @@ impl Notes {
         Ok(notes)
     }
 
-    fn to_name(&self) -> String {
+    pub(super) fn to_name(&self) -> String {
         let list = |places: &[usize]| {
             places
                 .iter()
@@ -112,74 +107,6 @@ impl Notes {
             lines,
         })
     }
-}
-
-/// Makes what wizer wrote a module for us. `instrumented` is the one whose state it is, and whose
-/// compiled functions are to serve again.
-pub(super) fn finish(
-    snapshot: &[u8],
-    instrumented: &[u8],
-    notes: &Notes,
-) -> Result<Vec<u8>, String> {
-    let exports = exports(instrumented, notes).map_err(|error| error.to_string())?;
-    let mut module = Module::new();
-    let mut has_data_count = false;
-    for payload in Parser::new(0).parse_all(snapshot) {
-        let payload = payload.map_err(|error| error.to_string())?;
-        match &payload {
-            Payload::ExportSection(_) => {
-                module.section(&exports);
-                continue;
-            }
-            Payload::DataCountSection { .. } => has_data_count = true,
-            // Empty ones, one for each segment of the module. Nothing can use them, and with those of
-            // a large Go module there are more than wasmtime takes.
-            Payload::DataSection(segments) if !has_data_count => {
-                let mut data = DataSection::new();
-                for segment in segments.clone() {
-                    let segment = segment.map_err(|error| error.to_string())?;
-                    if let DataKind::Active { .. } = segment.kind {
-                        RoundtripReencoder
-                            .parse_data(&mut data, segment)
-                            .map_err(|error| error.to_string())?;
-                    }
-                }
-                module.section(&data);
-                continue;
-            }
-            _ => {}
-        }
-        if let Some((id, range)) = payload.as_section() {
-            module.section(&RawSection {
-                id,
-                data: &snapshot[range],
-            });
-        }
-    }
-    Ok(module.finish())
-}
-
-/// Those of `instrumented`, since a function that uses an exported global compiles differently.
-fn exports(
-    instrumented: &[u8],
-    notes: &Notes,
-) -> Result<ExportSection, wasm_encoder::reencode::Error> {
-    let mut exports = ExportSection::new();
-    for payload in Parser::new(0).parse_all(instrumented) {
-        let Payload::ExportSection(section) = payload? else {
-            continue;
-        };
-        for export in section {
-            let export: Export<'_> = export?;
-            if export.name == MEMORY_EXPORT {
-                exports.export(&notes.to_name(), ExportKind::Memory, export.index);
-            }
-            if export.name != START_EXPORT {
-                RoundtripReencoder.parse_export(&mut exports, export)?;
-            }
-        }
-    }
-    Ok(exports)
 }
 
 #[cfg(test)]

@@ -8,13 +8,24 @@ use crate::precheck::names_go_as_its_language;
 
 pub(crate) const GO_MARKER: &str = "wasmfn_built_with_go";
 
+/// Whether Go's linker wrote the core module.
+#[must_use]
+pub fn is_from_go(module: &[u8]) -> bool {
+    payloads(module).any(|payload| names_go_as_its_language(&payload))
+}
+
+fn payloads(module: &[u8]) -> impl Iterator<Item = Payload<'_>> {
+    Parser::new(0).parse_all(module).map_while(Result::ok)
+}
+
 /// `None` if the core module was not built with Go, or needs no change.
 #[must_use]
 pub fn mark_if_go(module: &[u8]) -> Option<Vec<u8>> {
-    let payloads = || Parser::new(0).parse_all(module).map_while(Result::ok);
-    payloads().find(names_go_as_its_language)?;
+    if !is_from_go(module) {
+        return None;
+    }
     let mut marked = Module::new();
-    for payload in payloads() {
+    for payload in payloads(module) {
         if let Payload::ExportSection(section) = &payload {
             let mut exports = ExportSection::new();
             for export in section.clone() {

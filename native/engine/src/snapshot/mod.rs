@@ -5,27 +5,33 @@
 //! run that began with one, but by the clock.
 
 mod image;
+mod layout;
 mod marker;
 mod randomness;
 mod requests;
 mod starter;
 mod warm_up;
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use host::{Line, printable};
 use tokio::runtime::Builder;
 use tokio::time::timeout;
-use wasmtime::{Engine, Module};
+use wasmtime::Engine;
+use wasmtime::component::Component;
 use wasmtime_wizer::{ModuleContext, Wizer};
 
+use crate::core_pre::CorePre;
 use crate::module::{CompiledModule, Linked};
 use crate::precheck::ModuleKind;
 use crate::sandbox::Sandbox;
 use crate::ticker::Ticker;
 pub(crate) use image::Notes;
+use layout::Globals;
+pub(crate) use layout::{CODE_EXPORT, MEMORY_EXPORT, STATE_EXPORT, host_module};
 pub(crate) use marker::GO_MARKER;
-pub use marker::mark_if_go;
+pub use marker::{is_from_go, mark_if_go};
 use randomness::Places;
 use starter::{Started, Starter};
 
@@ -52,37 +58,38 @@ pub struct Snapshotter<'a> {
     kind: ModuleKind,
     wizer: Wizer,
     context: ModuleContext<'a>,
-    module: Vec<u8>,
+    globals: Globals,
+    module_bytes: usize,
 }
 
 impl<'a> Snapshotter<'a> {
+    /// Also returns the component to compile in place of the module: see [`layout`].
+    ///
     /// # Errors
     ///
     /// When the module has state that could not be kept. The text says which.
-    pub fn new(module: &'a [u8], kind: ModuleKind) -> Result<Self, String> {
+    pub fn new(module: &'a [u8], kind: ModuleKind) -> Result<(Self, Vec<u8>), String> {
         let mut wizer = Wizer::new();
         wizer.init_func(START);
-        let (context, module) = wizer.instrument(module).map_err(text)?;
-        Ok(Self {
+        let (context, instrumented) = wizer.instrument(module).map_err(text)?;
+        let (parts, globals) = layout::separate(&instrumented)
+            .zip(Globals::of(&instrumented))
+            .ok_or("it has a start function")?;
+        let snapshotter = Self {
             kind,
             wizer,
             context,
-            module,
-        })
+            globals,
+            module_bytes: module.len(),
+        };
+        Ok((snapshotter, parts))
     }
 
-    /// The same module, with everything exported that a snapshot needs. It is this one that must be
-    /// compiled and run: the snapshot takes over its compiled functions.
-    #[must_use]
-    pub fn module(&self) -> &[u8] {
-        &self.module
-    }
-
-    /// Starts the module as a run would, and returns one that begins with that state.
+    /// Starts the module as a run would, and returns its state.
     ///
     /// # Safety
     ///
-    /// `artifact` is what `engine` compiled [`Snapshotter::module`] to.
+    /// `artifact` is what `engine` compiled the component from [`Snapshotter::new`] to.
     ///
     /// # Errors
     ///
@@ -95,7 +102,7 @@ impl<'a> Snapshotter<'a> {
         bounds: &SnapshotBounds,
     ) -> Result<Snapshot, String> {
         // SAFETY: the caller's promise.
-        let module = unsafe { Module::deserialize(engine, artifact) }.map_err(text)?;
+        let parts = unsafe { Component::deserialize(engine, artifact) }.map_err(text)?;
         let linker = match self.kind {
             ModuleKind::Core => host::core_linker(engine),
             ModuleKind::Inner => host::inner_linker(engine),
@@ -103,7 +110,7 @@ impl<'a> Snapshotter<'a> {
         }
         .map_err(text)?;
         let starter = Starter {
-            pre: linker.instantiate_pre(&module).map_err(text)?,
+            pre: CorePre::separated(&parts, Arc::new(linker)).map_err(text)?,
             bounds,
         };
         let ticker = Ticker::start(&[engine]).map_err(|error| error.to_string())?;
@@ -157,14 +164,15 @@ impl<'a> Snapshotter<'a> {
         drop(first);
 
         let notes = state.into_notes(&starter.start(LATER, warm_up).await?)?;
-        let module = image::finish(&snapshot, &self.module, &notes)?;
-        require_size(module.len().saturating_sub(self.module.len()))?;
-        Ok(module)
+        require_size(snapshot.len().saturating_sub(self.module_bytes))?;
+        layout::snapshot_state(&snapshot, &self.globals, &notes.to_name())
+            .ok_or_else(|| "its state cannot be encoded".to_owned())
     }
 }
 
-/// A module that begins where another one's start ended.
+/// The state of a module after its initialization.
 pub struct Snapshot {
+    /// A core module with the memory and the globals, and no code.
     pub module: Vec<u8>,
     /// Why the module's own warm-up request was not used.
     pub warm_up_skipped: Option<String>,
@@ -213,7 +221,7 @@ impl Sandbox {
             let state = State::of(&starter.start(Duration::ZERO, None).await?);
             // An estimate: the module's static data is at most its initial memory.
             let in_use = state.memory.chunks(64).filter(|chunk| *chunk != [0; 64]);
-            let initial = pre.module().resources_required().max_initial_memory_size;
+            let initial = pre.state().resources_required().max_initial_memory_size;
             let initial_bytes = usize::try_from(initial.unwrap_or(0) << 16).unwrap_or(0);
             require_size((in_use.count() * 64).saturating_sub(initial_bytes))?;
             let mut second = starter.start(LATER, None).await?;

@@ -3,11 +3,12 @@
 use std::time::{Duration, Instant};
 
 use host::{CancelToken, Clocks, Deadline, Line, Output, RunState};
-use wasmtime::{InstancePre, Store, Val};
+use wasmtime::{Store, Val};
 use wasmtime_wizer::{InstanceState, SnapshotVal, ValType};
 
 use super::SnapshotBounds;
 use crate::call::{Called, CoreGuest};
+use crate::core_pre::CorePre;
 use crate::failure::{Failure, stop_failure};
 use crate::run::{RunOptions, new_store};
 
@@ -38,7 +39,7 @@ impl Answer {
 }
 
 pub(super) struct Starter<'a> {
-    pub(super) pre: InstancePre<RunState>,
+    pub(super) pre: CorePre,
     pub(super) bounds: &'a SnapshotBounds,
 }
 

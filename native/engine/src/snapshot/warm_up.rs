@@ -11,8 +11,9 @@ use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
 const MAX_SAMPLE_BYTES: usize = 1 << 20;
 /// Each takes two starts.
 const MAX_INPUT_PROBES: usize = 12;
-/// Go's JSON package words an error in one of two ways, at random.
-const COLD_ATTEMPTS: usize = 8;
+/// Go's JSON package words an error in one of two ways, at random, and picks the rarer in one of eight
+/// starts.
+const COLD_ATTEMPTS: usize = 64;
 const MAX_DEPTH: usize = 100;
 
 /// Returns `sample`, or a built-in request if it is empty.

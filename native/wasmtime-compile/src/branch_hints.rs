@@ -1,0 +1,110 @@
+//! Branch hints for the code that Go emits. See decision 0021.
+//!
+//! Go puts its slow paths inline: a call to grow the stack in every prologue, and a call to panic in every
+//! nil check. With hints, Cranelift moves them to the end of the function. A wrong hint costs only time.
+
+use rayon::prelude::*;
+use wasm_encoder::{BranchHint, BranchHints, Section as _};
+use wasmparser::{FunctionBody, Operator, Parser, Payload, TypeRef};
+
+/// Returns the custom section to append to the core module; `None` if the module is malformed.
+pub(crate) fn branch_hints(module: &[u8]) -> Option<Vec<u8>> {
+    let mut imported = 0;
+    let mut bodies = Vec::new();
+    for payload in Parser::new(0).parse_all(module) {
+        match payload.ok()? {
+            Payload::ImportSection(imports) => {
+                for import in imports.into_imports() {
+                    imported += u32::from(matches!(import.ok()?.ty, TypeRef::Func(_)));
+                }
+            }
+            Payload::CodeSectionEntry(body) => bodies.push(body),
+            _ => {}
+        }
+    }
+    let functions: Option<Vec<_>> = bodies.par_iter().map(hints_of).collect();
+    let mut section = BranchHints::new();
+    for (index, hints) in (imported..).zip(functions?) {
+        section.function_hints(index, hints);
+    }
+    let mut encoded = Vec::new();
+    section.append_to(&mut encoded);
+    Some(encoded)
+}
+
+/// The previous call or control instruction, with its offset in the module.
+#[derive(Clone, Copy)]
+enum Previous {
+    If(usize),
+    BrIf(usize),
+    Call { is_cold: bool },
+    Other,
+}
+
+fn hints_of(body: &FunctionBody<'_>) -> Option<Vec<BranchHint>> {
+    let mut hints = Vec::new();
+    let mut previous = Previous::Other;
+    for operator in body.get_operators_reader().ok()?.into_iter_with_offsets() {
+        let (operator, at) = operator.ok()?;
+        let hint;
+        (hint, previous) = match (previous, operator) {
+            // An ordinary call is never inside an `if`, where a goroutine could not resume.
+            (Previous::If(at), Operator::Call { .. }) => {
+                (Some((at, false)), Previous::Call { is_cold: true })
+            }
+            (_, Operator::Call { .. } | Operator::CallIndirect { .. }) => {
+                (None, Previous::Call { is_cold: false })
+            }
+            // Unwinds the stack to switch goroutines, which is what a slow path does.
+            (Previous::Call { is_cold }, Operator::BrIf { .. }) => {
+                (Some((at, is_cold)), Previous::Other)
+            }
+            // The shortcut that jump threading puts before the dispatcher.
+            (Previous::BrIf(at), Operator::BrTable { .. }) => (Some((at, true)), Previous::Other),
+            (_, Operator::BrIf { .. }) => (None, Previous::BrIf(at)),
+            (_, Operator::If { .. }) => (None, Previous::If(at)),
+            (_, Operator::Else | Operator::End | Operator::Loop { .. }) => (None, Previous::Other),
+            _ => continue,
+        };
+        if let Some((at, is_taken)) = hint {
+            hints.push(BranchHint {
+                branch_func_offset: u32::try_from(at - body.range().start).ok()?,
+                branch_hint_value: is_taken.into(),
+            });
+        }
+    }
+    Some(hints)
+}
+
+#[cfg(test)]
+mod tests {
+    use wasm_encoder::{BlockType, Function};
+    use wasmparser::BinaryReader;
+
+    use super::*;
+
+    #[test]
+    fn marks_slow_paths_and_leaves_ordinary_branches_unhinted() {
+        const IF: u8 = 0x04;
+        const BR_IF: u8 = 0x0d;
+        let mut function = Function::new([]);
+        let mut code = function.instructions();
+        code.local_get(0).br_if(0).local_get(0).br_table([0], 0);
+        code.local_get(0).if_(BlockType::Empty).br(1).end();
+        code.call(0).br_if(0);
+        code.local_get(0).if_(BlockType::Empty);
+        code.call(0).br_if(1).end().end();
+        let body = function.into_raw_body();
+
+        let hints = hints_of(&FunctionBody::new(BinaryReader::new(&body, 100)));
+
+        let hinted = |hint: &BranchHint| {
+            (
+                body[hint.branch_func_offset as usize],
+                hint.branch_hint_value,
+            )
+        };
+        let hints: Vec<_> = hints.iter().flatten().map(hinted).collect();
+        assert_eq!(hints, [(BR_IF, 1), (BR_IF, 0), (IF, 0), (BR_IF, 1)]);
+    }
+}
