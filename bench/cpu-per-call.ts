@@ -54,7 +54,7 @@ export async function cpuPerCall(
 }
 
 /** Every side must do the same work: add one resource, and label every desired resource. */
-function requireWork(response: Uint8Array, count: number): void {
+export function requireWork(response: Uint8Array, count: number): void {
   const message = fromBinary(RunFunctionResponseSchema, response);
   const json = toJsonString(RunFunctionResponseSchema, message);
   const labelled = json.split('"app.kubernetes.io/managed-by"').length - 1;

@@ -2,16 +2,33 @@ import { readdirSync, readFileSync } from "node:fs";
 
 /** The CPU time of a process's threads, in microseconds. Linux only. */
 export function cpuUs(pid: number): number {
-  let nanos = 0;
+  return sumOfThreads(pid, "schedstat", /^(\d+)/) / 1000;
+}
+
+/** How often a process's threads have gone to sleep. Linux only. */
+export function wakeUps(pid: number): number {
+  return sumOfThreads(pid, "status", /^voluntary_ctxt_switches:\s+(\d+)/m);
+}
+
+function sumOfThreads(pid: number, file: string, pattern: RegExp): number {
+  let sum = 0;
   for (const thread of readdirSync(`/proc/${pid}/task`)) {
     try {
-      const stats = readFileSync(`/proc/${pid}/task/${thread}/schedstat`);
-      nanos += parseInt(stats.toString());
+      const text = readFileSync(`/proc/${pid}/task/${thread}/${file}`, "utf8");
+      sum += Number(pattern.exec(text)?.[1]);
     } catch {
       // The thread has ended.
     }
   }
-  return nanos / 1000;
+  return sum;
+}
+
+/** The CPU time of a process and its finished children, in microseconds. Linux only. */
+export function cpuWithChildrenUs(pid: number): number {
+  const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
+  // utime, stime, cutime and cstime, in hundredths of a second.
+  const times = stat.slice(stat.lastIndexOf(")")).split(" ").slice(12, 16);
+  return times.reduce((sum, time) => sum + Number(time), 0) * 10_000;
 }
 
 /** The peak and current resident set of a process. Linux only. */

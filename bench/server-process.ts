@@ -1,5 +1,6 @@
 import { spawn } from "node:child_process";
 import { EventEmitter, once } from "node:events";
+import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
@@ -29,6 +30,8 @@ export interface FunctionOptions {
   readonly cacheDir: string;
   /** Additional flags for `serve`. `--insecure` is added unless they include `--tls-certs-dir`. */
   readonly flags?: readonly string[];
+  /** The built checkout to run; by default, this one. */
+  readonly checkout?: string | undefined;
 }
 
 const START_TIMEOUT_MS = 30_000;
@@ -40,7 +43,7 @@ export function startFunction(
 ): Promise<ServerProcess> {
   const flags = options.flags ?? [];
   return startServer([
-    fileURLToPath(new URL("../dist/main.js", import.meta.url)),
+    join(options.checkout ?? join(import.meta.dirname, ".."), "dist/main.js"),
     "serve",
     ...(flags.includes("--tls-certs-dir") ? [] : ["--insecure"]),
     // Overrides DEBUG, because the address is read from JSON log lines.

@@ -13,7 +13,7 @@ const COMPOSITION_POLICY = `
 permit (principal, action == Action::"pullModule",
         resource in Repository::"ghcr.io/example");
 permit (principal, action == Action::"setEnv", resource)
-when { principal.namespace == "team-a" && context.keys.contains("TOKEN") };
+when { principal.namespace like "team-*" && context.keys.contains("TOKEN") };
 permit (principal, action == Action::"spendCredential",
         resource == Credential::"db");
 permit (principal, action == Action::"spendCredential",
@@ -51,26 +51,35 @@ const CREDENTIALS = {
 
 const MIB = 1024 * 1024;
 
+/** Writes the files of a typical `module.from` step, which needs six Cedar decisions per tenant. */
+export async function typicalStep(
+  bench: Bench,
+): Promise<{ policyFile: string; step: Partial<RequestParts> }> {
+  const manifestPath = "admission.wasmfn.yaml";
+  const policyFile = join(bench.workDir, "admission.cedar");
+  await writeFile(join(bench.moduleDir, manifestPath), MANIFEST);
+  await writeFile(policyFile, OPERATOR_POLICY);
+  const step = {
+    module: { from: "spec.module", manifestPath },
+    observed: smallState({ module: bench.guests.echo.path }),
+    compositionPolicy: COMPOSITION_POLICY,
+    config: CONFIG,
+    credentials: CREDENTIALS,
+  };
+  return { policyFile, step };
+}
+
 /** Measures the cost of admission, and checks that a 1 MiB policy is compiled only once. */
 export const admission: Case = {
   name: "admission",
   async run(bench) {
     const { echo } = bench.guests;
-    const manifestPath = "admission.wasmfn.yaml";
-    const policyFile = join(bench.workDir, "admission.cedar");
-    await writeFile(join(bench.moduleDir, manifestPath), MANIFEST);
-    await writeFile(policyFile, OPERATOR_POLICY);
+    const { policyFile, step } = await typicalStep(bench);
     const write = (name: string, parts: Partial<RequestParts>) =>
       requestFile(bench, `admission-${name}`, echo, parts);
     const files = {
       bare: await write("bare", {}),
-      typical: await write("typical", {
-        module: { from: "spec.module", manifestPath },
-        observed: smallState({ module: echo.path }),
-        compositionPolicy: COMPOSITION_POLICY,
-        config: CONFIG,
-        credentials: CREDENTIALS,
-      }),
+      typical: await write("typical", step),
       // The baseline has the same size, because receiving 1 MiB also takes time.
       config: await write("config", { config: { text: "x".repeat(MIB) } }),
       policy: await write("policy", {

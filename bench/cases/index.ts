@@ -7,6 +7,7 @@ import { admission } from "./admission.js";
 import { besideSpinners } from "./beside-spinners.js";
 import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
+import { goCompile } from "./go-compile.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
 import { languages } from "./languages.js";
@@ -22,13 +23,17 @@ import { requestHash } from "./request-hash.js";
 import { restarts } from "./restarts.js";
 import { restricted } from "./restricted.js";
 import { signatures } from "./signatures.js";
+import { sparse } from "./sparse.js";
 import { start } from "./start.js";
+import { tenants } from "./tenants.js";
 import { throughput } from "./throughput.js";
 import { warm } from "./warm.js";
 
 /** All cases, in the order of the report. */
 export const cases: readonly Case[] = [
   ...languages,
+  sparse,
+  goCompile,
   ...restarts,
   requestHash,
   ...incremental,
@@ -38,6 +43,7 @@ export const cases: readonly Case[] = [
   recording,
   perMegabyte,
   admission,
+  tenants,
   responsePolicy,
   restricted,
   loader,
