@@ -205,7 +205,8 @@ describe("integration/module init", () => {
 
         const written = readFileSync(join(folder, "module.go"), "utf8");
         const [, shown] = /```go\n(.*?)```/su.exec(textOf("docs/migration.md"));
-        expect(shown).toBe(written.replaceAll(/^\/\/ .*\n/gmu, ""));
+        expect(shown).toBe(written.replaceAll(/^\/\/(?: .*)?\n/gmu, ""));
+        expect(readFileSync(join(folder, "warmup.json"), "utf8")).toBe("{}\n");
         expect(init(folder, "--lang", "go").stderr).toContain("already exist");
       },
     );

@@ -11,7 +11,8 @@ use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 const RUNS_PER_WORKER: usize = 2;
-/// After this time a run lets the next one start, so that one that loops or sleeps blocks no other.
+/// After this much compute time a run lets the next one start, so that a run that loops or sleeps blocks
+/// no other. Wall-clock time would let ever more runs start as they slow each other down.
 const HEAD_START: Duration = Duration::from_millis(50);
 const MAX_WAIT: Duration = Duration::from_secs(1);
 
@@ -33,8 +34,10 @@ impl StartGate {
             () = sleep(MAX_WAIT) => None,
         };
         let mut run = pin!(run);
-        if let Ok(output) = timeout(HEAD_START, &mut run).await {
-            return output;
+        while permit.is_some() && deadline.compute() < HEAD_START {
+            if let Ok(output) = timeout(HEAD_START, &mut run).await {
+                return output;
+            }
         }
         drop(permit);
         run.await
@@ -64,6 +67,8 @@ mod tests {
         cancel.cancel();
         assert_eq!(gate.pass(&cancelled, ready(2)).now_or_never(), Some(2));
 
+        open.begin();
+        sleep(HEAD_START).await;
         assert!(timeout(2 * HEAD_START, &mut endless).await.is_err());
         assert_eq!(gate.pass(&open, ready(3)).now_or_never(), Some(3));
     }
