@@ -93,7 +93,7 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     expect(await build()).toMatchObject({ code: 0 });
 
     // V8 compiles lazily, so this takes seconds where the server's compile takes a minute.
-    const wasi = new WASI({ version: "preview1" });
+    const wasi = new WASI({ version: "preview1", args: ["function"] });
     const { instance } = await WebAssembly.instantiate(
       readFileSync(at("out/function-greeter.wasm")),
       { ...wasi.getImportObject(), wasmfn: { log: () => 0, http: () => 0n } },

@@ -122,7 +122,7 @@ describe("integration/module init", () => {
     expect(textIn("module.go")).toContain(
       '"github.com/example/function-hello/v2/wasmfn"',
     );
-    expect(textIn("module.go")).toContain("wasmfn.Run(&Hello{})");
+    expect(textIn("module.go")).toContain("wasmfn.Run(&Hello{}, ");
     expect(textIn("wasmfn.yaml")).toBe(
       'abi: 1\nname: "function-hello"\nversion: 0.1.0\n',
     );
@@ -130,7 +130,7 @@ describe("integration/module init", () => {
       expect(textIn(file)).toBe(text);
     const before = filesIn(folder);
     expect(before.join()).toMatch(
-      /^\.gitattributes,build,fn\.go,go\.mod,module\.go,wasmfn\.yaml,wasmfn\//u,
+      /^\.gitattributes,build,fn\.go,go\.mod,module\.go,warmup\.json,wasmfn\.yaml,wasmfn\//u,
     );
     expect(init("Function Hello", "--lang", "go")).toMatchObject({
       code: 0,

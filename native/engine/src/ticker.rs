@@ -115,3 +115,21 @@ impl Drop for ActiveRun {
         self.0.lock().active -= 1;
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parks_within_two_ticks_of_the_last_run() -> std::io::Result<()> {
+        let ticker = Ticker::start(&[])?;
+
+        drop(ticker.activate());
+
+        while !ticker.0.lock().parked {
+            thread::sleep(TICK);
+        }
+        assert!(ticker.0.lock().idle_ticks <= 2);
+        Ok(())
+    }
+}

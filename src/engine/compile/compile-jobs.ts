@@ -6,6 +6,7 @@ import type {
   Digest,
   Metrics,
 } from "../../common/ports.js";
+import { startTimer } from "../../common/request-scope.js";
 import type { WorkQueue } from "../../util/work-queue.js";
 import type { QueuedJob } from "./compile-queue.js";
 import type {
@@ -32,6 +33,9 @@ type OnEnd = (
   outcome: CompilerOutcome,
   snapshot: SnapshotOutcome | "preempted",
 ) => void;
+
+/** Most snapshots finish within this time, and preempting one costs a second compile. */
+const SNAPSHOT_GRACE_MS = 5_000;
 
 const NOT_STARTED = {
   full: "too many modules are waiting to be compiled",
@@ -107,11 +111,12 @@ export function createCompileJobs(
       const run = await work(killed.signal);
       const outcome = await run.outcome;
       onOutcome(outcome);
-      if (isPreemptible) {
+      const graceMs = isPreemptible ? SNAPSHOT_GRACE_MS : Infinity;
+      const stopTimer = startTimer(graceMs, () => {
         job.preempt = kill;
         lane.advance();
-      }
-      const snapshot = await run.snapshot;
+      });
+      const snapshot = await run.snapshot.finally(stopTimer);
       if (isClosed() || signal?.aborted) return;
       if (killed.signal.aborted && snapshot.kind !== "taken")
         onEnd?.(outcome, "preempted");

@@ -6,11 +6,13 @@ import (
 	"crypto/rand"
 	"encoding/binary"
 	"errors"
+	mathrand "math/rand/v2"
 	"os"
 	"runtime"
 	"strconv"
 	"strings"
 	"sync"
+	"time"
 	"unsafe"
 )
 
@@ -32,6 +34,9 @@ func field(tag byte, content string) string {
 }
 
 func warmUpRequest() ([]byte, error) {
+	if habit == "sleeps" {
+		time.Sleep(8 * time.Second)
+	}
 	if habit == "breaks" {
 		return nil, errors.New("the sample is not JSON")
 	}
@@ -80,6 +85,10 @@ func respond(request string) string {
 	}
 	// Like a real function, it returns early unless its config is valid.
 	if !strings.Contains(request, "Sample") {
+		// After the warm-up, it always picks the wording that a new instance rarely picks.
+		if habit == "varies" && (isWarm || mathrand.IntN(6) == 0) {
+			return "unable to read the config"
+		}
 		return "invalid config"
 	}
 	isWarm = true

@@ -106,13 +106,13 @@ describe.skipIf(missingTool("go"))(
       expect(misses).toEqual([]);
     });
 
-    it("postpones a snapshot for another compile, and then serves a tenant from the snapshot", async () => {
+    it("postpones a slow snapshot for another compile, and then serves a tenant from the snapshot", async () => {
       const engine = await startEngine({
         preemptsSnapshots: true,
         maxTotalRunMemoryBytes: 1024 * MiB,
       });
       onTestFinished(() => engine.close());
-      const wasm = await readFile(await build("plain"));
+      const wasm = await readFile(await build("sleeps"));
       const lease = await engine.load(wasm);
 
       await engine.load(largeCustomSection(wasm.length));
@@ -133,6 +133,20 @@ describe.skipIf(missingTool("go"))(
       // The guest retains 140 MiB, which exceeds the first two memory tiers.
       expect(await ask("allocate 0 140")).toMatch(/^\d+ after/u);
       expect(await ask("warm")).toBe("true");
+    });
+
+    it("keeps the warm-up of a guest that words an error at random, and restores it without the pool", async () => {
+      // No machine has the address space for this pool.
+      const { ask, engine, misses } = await load("varies", true, {
+        maxConcurrentRuns: 100_000,
+      });
+      onTestFinished(() => engine.close());
+
+      expect(engine.lines.map(({ fields }) => fields["pooled"])).toContain(
+        false,
+      );
+      expect(await ask("warm")).toBe("true");
+      expect(misses).toEqual([]);
     });
 
     describe("with a snapshot", () => {

@@ -20,8 +20,8 @@ function open() {
   const ends = [];
   return {
     events,
-    enter(name, demand = new RequestDemand(name[0])) {
-      void queue.enter(name, demand).then((turn) => {
+    enter(name, demand = new RequestDemand(name[0]), signal?) {
+      void queue.enter(name, demand, signal).then((turn) => {
         events.push(turn.kind === "started" ? name : `${name} ${turn.kind}`);
         if (turn.kind === "started") ends.push(turn.end);
       });
@@ -40,6 +40,19 @@ describe("WorkQueue", () => {
     await drain();
 
     expect(events).toEqual(["a1", "b1", "c1", "a2", "b2", "a3"]);
+  });
+
+  it("drops a job that is cancelled while it waits", async () => {
+    const { drain, enter, events } = open();
+    const controller = new AbortController();
+    enter("a1");
+    enter("a2", undefined, controller.signal);
+    enter("a3");
+
+    controller.abort();
+    await drain();
+
+    expect(events).toEqual(["a1", "a2 dropped", "a3"]);
   });
 
   it("runs a shared job at its earliest position in any tenant's queue", async () => {

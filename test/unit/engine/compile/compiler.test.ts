@@ -1,9 +1,18 @@
+import { ChildProcess } from "node:child_process";
 import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import {
+  afterEach,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+  vi,
+} from "vitest";
 
 import {
   createCompiler,
@@ -516,15 +525,24 @@ describe("engine/compile/compiler tenants", () => {
     expect(reserve).toHaveBeenCalledWith(4 * LARGE_BYTES, "sha256:a", "team-a");
   });
 
-  it("kills a snapshot that another module's compile would wait for", async () => {
+  it("kills a snapshot after 5 s if another module's compile waits for it", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
+    onTestFinished(() => void vi.useRealTimers());
     // The first line reports the artifact as written; the snapshot then never finishes.
     useFakeCompiler(`echo '{"done":true,"kind":"core"}'; ${scriptThatWaits()}`);
     const { compiler } = open({ preemptsSnapshots: true });
     const onSnapshot = vi.fn();
     expect(await start(compiler, "go", "a", { onSnapshot })).toBeNull();
 
-    expect(await start(compiler, "next", "b")).toBeNull();
+    const kill = vi.spyOn(ChildProcess.prototype, "kill");
+    onTestFinished(() => kill.mockRestore());
 
+    const next = start(compiler, "next", "b");
+    await vi.advanceTimersByTimeAsync(4_999);
+    expect(kill).not.toHaveBeenCalled();
+    await vi.advanceTimersByTimeAsync(1);
+
+    expect(await next).toBeNull();
     expect(onSnapshot).toHaveBeenCalledExactlyOnceWith({
       kind: "preempted",
       path: `${artifact("go")}.snapshot`,
