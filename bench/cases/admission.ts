@@ -51,7 +51,7 @@ const CREDENTIALS = {
 
 const MIB = 1024 * 1024;
 
-/** Writes the files of a typical `module.from` step, which needs six Cedar decisions per tenant. */
+/** Writes the files of a typical `module.from` step, which needs several Cedar decisions per tenant. */
 export async function typicalStep(
   bench: Bench,
 ): Promise<{ policyFile: string; step: Partial<RequestParts> }> {
