@@ -73,7 +73,6 @@ fn code_of(module: &[u8], sections: &[Payload<'_>]) -> Option<Module> {
     for section in sections {
         match section {
             Payload::StartSection { .. } => return None,
-            Payload::ImportSection(_) | Payload::MemorySection(_) => {}
             Payload::TypeSection(_) => {
                 code.section(&raw(module, section)?);
                 code.section(&imports_with_memory(sections)?);
@@ -90,7 +89,7 @@ fn code_of(module: &[u8], sections: &[Payload<'_>]) -> Option<Module> {
                 }
                 code.section(&data);
             }
-            Payload::DataSection(_) => {}
+            Payload::ImportSection(_) | Payload::MemorySection(_) | Payload::DataSection(_) => {}
             _ => {
                 refers_to_segments |= matches!(section, Payload::DataCountSection { .. });
                 code.section(&raw(module, section)?);
