@@ -69,7 +69,7 @@ export function applyDenyList(
 
 /**
  * The cache key of a decision: the SHA-256 of the policy, the whole principal and every field of the
- * request. It takes a sixth of the memory of their text.
+ * request. A hash keeps the cache small.
  */
 export function decisionKey(
   { hash }: CompiledPolicy,

@@ -8,9 +8,9 @@ import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
 } from "../../../gen/run_function_pb.js";
-import { isJsonObject } from "../../../util/formats/json.js";
 import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
+import { objectOrEmpty } from "../../files/fields.js";
 import {
   isSameOutputFile,
   type OutputFile,
@@ -65,7 +65,7 @@ export async function saveRequest(
 /** A warm-up request is published with the module, so it keeps only what the function needs. */
 function publishable(request: RunFunctionRequest): JsonObject {
   const json = toJson(RunFunctionRequestSchema, request) as JsonObject;
-  const input = Object.entries(objectOf(json["input"]));
+  const input = Object.entries(objectOrEmpty(json["input"]));
   json["input"] = Object.fromEntries(
     input.filter(([name]) => KEPT_INPUT_FIELDS.has(name)),
   );
@@ -80,21 +80,19 @@ function publishable(request: RunFunctionRequest): JsonObject {
   // Older SDKs cannot parse its capabilities.
   delete json["meta"];
   for (const state of [json["observed"], json["desired"]]) {
-    const resources = objectOf(objectOf(state)["resources"]);
+    const resources = objectOrEmpty(objectOrEmpty(state)["resources"]);
     for (const [name, resource] of Object.entries(resources))
       if (isSecret(resource)) Reflect.deleteProperty(resources, name);
   }
   for (const required of [json["requiredResources"], json["extraResources"]])
-    for (const list of Object.values(objectOf(required)).map(objectOf))
+    for (const list of Object.values(objectOrEmpty(required)).map(
+      objectOrEmpty,
+    ))
       if (Array.isArray(list["items"]))
         list["items"] = list["items"].filter((item) => !isSecret(item));
   return json;
 }
 
 function isSecret(entry: JsonValue): boolean {
-  return isSecretKind(objectOf(objectOf(entry)["resource"])["kind"]);
-}
-
-function objectOf(value: JsonValue | undefined): JsonObject {
-  return isJsonObject(value) ? value : {};
+  return isSecretKind(objectOrEmpty(objectOrEmpty(entry)["resource"])["kind"]);
 }
