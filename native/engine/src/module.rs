@@ -272,8 +272,8 @@ fn map(engine: &Engine, artifact: &File, kind: ModuleKind) -> Result<Mapped> {
     // wasmtime opens components by path only; this path is the verified file itself.
     let path = format!("{OPEN_FILES}/{}", artifact.as_raw_fd());
     let is_core = kind != ModuleKind::Component;
-    let compiled_as = Engine::detect_precompiled_file(&path).ok().flatten();
-    if is_core && compiled_as != Some(Precompiled::Component) {
+    let compiled_as = || Engine::detect_precompiled_file(&path).ok().flatten();
+    if is_core && compiled_as() != Some(Precompiled::Component) {
         // SAFETY: the artifact was written by our own compiler: its MAC verified, or the
         // operator vouches for the directory. Only we may write to the file.
         let module = unsafe { Module::deserialize_open_file(engine, artifact.try_clone()?) }?;

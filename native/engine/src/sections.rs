@@ -1,5 +1,6 @@
 //! Reads the sections of a binary that is about to be rewritten.
 
+use wasm_encoder::RawSection;
 use wasmparser::{
     Chunk, ComponentAlias, ComponentExternalKind, ComponentOuterAliasKind, Parser, Payload,
 };
@@ -27,6 +28,13 @@ pub(crate) fn sections_of(wasm: &[u8]) -> Option<Vec<Payload<'_>>> {
         }
         sections.push(payload);
     }
+}
+
+/// A section of `wasm`, to be copied unchanged.
+pub(crate) fn raw<'a>(wasm: &'a [u8], section: &Payload<'_>) -> Option<RawSection<'a>> {
+    let (id, range) = section.as_section()?;
+    let data = wasm.get(range)?;
+    Some(RawSection { id, data })
 }
 
 /// As [`sections_of`], for a component whose core modules can be renumbered. `None` when it declares a core

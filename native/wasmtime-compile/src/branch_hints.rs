@@ -77,34 +77,4 @@ fn hints_of(body: &FunctionBody<'_>) -> Option<Vec<BranchHint>> {
 }
 
 #[cfg(test)]
-mod tests {
-    use wasm_encoder::{BlockType, Function};
-    use wasmparser::BinaryReader;
-
-    use super::*;
-
-    #[test]
-    fn marks_slow_paths_and_leaves_ordinary_branches_unhinted() {
-        const IF: u8 = 0x04;
-        const BR_IF: u8 = 0x0d;
-        let mut function = Function::new([]);
-        let mut code = function.instructions();
-        code.local_get(0).br_if(0).local_get(0).br_table([0], 0);
-        code.local_get(0).if_(BlockType::Empty).br(1).end();
-        code.call(0).br_if(0);
-        code.local_get(0).if_(BlockType::Empty);
-        code.call(0).br_if(1).end().end();
-        let body = function.into_raw_body();
-
-        let hints = hints_of(&FunctionBody::new(BinaryReader::new(&body, 100)));
-
-        let hinted = |hint: &BranchHint| {
-            (
-                body[hint.branch_func_offset as usize],
-                hint.branch_hint_value,
-            )
-        };
-        let hints: Vec<_> = hints.iter().flatten().map(hinted).collect();
-        assert_eq!(hints, [(BR_IF, 1), (BR_IF, 0), (IF, 0), (BR_IF, 1)]);
-    }
-}
+mod tests;

@@ -16,6 +16,8 @@ mod branch_hints;
 mod incremental;
 mod jump_threading;
 mod limits;
+#[cfg(test)]
+mod random;
 mod unzstd;
 
 use std::path::{Path, PathBuf};

@@ -22,7 +22,7 @@ use wasmparser::{
     Import, Instance, InstantiationArg, Payload, Validator, WasmFeatures,
 };
 
-use crate::sections::{renumberable_sections_of, sections_of};
+use crate::sections::{raw, renumberable_sections_of, sections_of};
 use items::{Item, Kind, PerKind, next};
 use module::LinkedModule;
 
@@ -97,11 +97,7 @@ impl<'a> Linker<'a> {
             // Their names refer to the original indices.
             Payload::CustomSection(_) => {}
             _ if refers_to_core_items(&section)? => return None,
-            _ => {
-                let (id, range) = section.as_section()?;
-                let data = component.get(range)?;
-                RawSection { id, data }.append_to_component(&mut self.output);
-            }
+            _ => raw(component, &section)?.append_to_component(&mut self.output),
         }
         Some(())
     }

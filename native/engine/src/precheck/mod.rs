@@ -87,10 +87,7 @@ pub fn precheck(
                         check_component(types.as_ref(), &names)?;
                         if let Some(inner) = inner_of(bytes, types.as_ref(), engine)? {
                             kind = ModuleKind::Inner;
-                            is_from_go = Parser::new(0)
-                                .parse_all(inner.bytes)
-                                .flatten()
-                                .any(|payload| names_go_as_its_language(&payload));
+                            is_from_go = crate::is_from_go(inner.bytes);
                         }
                     }
                 }

@@ -9,11 +9,11 @@
 use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
 use wasm_encoder::{
     Component, ComponentExportKind, ComponentExportSection, DataSection, ExportKind, ExportSection,
-    ImportSection, Module, ModuleSection, RawSection,
+    ImportSection, Module, ModuleSection,
 };
 use wasmparser::{DataKind, ExternalKind, Payload};
 
-use crate::sections::sections_of;
+use crate::sections::{raw, sections_of};
 use crate::split::STATE_IMPORT;
 
 /// The exports of the component.
@@ -153,10 +153,4 @@ fn state_of(module: &[u8], sections: &[Payload<'_>], mut exports: ExportSection)
     exports.export(MEMORY_EXPORT, ExportKind::Memory, 0);
     state.section(&exports).section(&data);
     Some(state)
-}
-
-fn raw<'a>(module: &'a [u8], section: &Payload<'_>) -> Option<RawSection<'a>> {
-    let (id, range) = section.as_section()?;
-    let data = module.get(range)?;
-    Some(RawSection { id, data })
 }

@@ -1,10 +1,11 @@
 //! Marks Go modules with an export, because compiled code does not keep the `producers` section.
 
 use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
-use wasm_encoder::{ExportKind, ExportSection, Module, RawSection};
+use wasm_encoder::{ExportKind, ExportSection, Module};
 use wasmparser::{Parser, Payload};
 
 use crate::precheck::names_go_as_its_language;
+use crate::sections::raw;
 
 pub(crate) const GO_MARKER: &str = "wasmfn_built_with_go";
 
@@ -33,9 +34,8 @@ pub fn mark_if_go(module: &[u8]) -> Option<Vec<u8>> {
                 RoundtripReencoder.parse_export(&mut exports, export).ok()?;
             }
             marked.section(exports.export(GO_MARKER, ExportKind::Memory, 0));
-        } else if let Some((id, range)) = payload.as_section() {
-            let data = module.get(range)?;
-            marked.section(&RawSection { id, data });
+        } else if payload.as_section().is_some() {
+            marked.section(&raw(module, &payload)?);
         }
     }
     Some(marked.finish())

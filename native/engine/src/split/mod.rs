@@ -17,7 +17,7 @@ use wasm_encoder::{
 };
 use wasmparser::{Instance, Parser, Payload, TypeRef};
 
-use crate::sections::renumberable_sections_of;
+use crate::sections::{raw, renumberable_sections_of};
 
 pub use artifact::append_state;
 pub(crate) use artifact::read_state;
@@ -91,9 +91,7 @@ pub fn split_component(component: &[u8]) -> Option<SplitComponent> {
             // They have no effect, and may differ between versions.
             Payload::CustomSection(_) => {}
             _ => {
-                let (id, range) = section.as_section()?;
-                let data = component.get(range)?;
-                code.section(&RawSection { id, data });
+                code.section(&raw(component, &section)?);
             }
         }
     }

@@ -3,12 +3,12 @@
 use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
 use wasm_encoder::{
     ConstExpr, DataSection, EntityType, ExportKind, ExportSection, GlobalSection, GlobalType,
-    ImportSection, MemorySection, MemoryType, Module, ModuleType, RawSection,
+    ImportSection, MemorySection, MemoryType, Module, ModuleType,
 };
 use wasmparser::{DataKind, Operator, Payload, TypeRef};
 
 use super::STATE_IMPORT;
-use crate::sections::sections_of;
+use crate::sections::{raw, sections_of};
 
 /// The state module under construction.
 pub(super) struct State {
@@ -87,9 +87,7 @@ impl State {
                 rewritten.section(&imports);
             }
             if !is_dropped {
-                let (id, range) = section.as_section()?;
-                let data = module.get(range)?;
-                rewritten.section(&RawSection { id, data });
+                rewritten.section(&raw(module, section)?);
             }
         }
         Some(rewritten.finish())

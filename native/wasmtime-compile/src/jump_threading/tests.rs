@@ -1,4 +1,4 @@
-//! Differential tests with generated functions. `PROPERTY_RUNS` and `PROPERTY_SEED` turn them into a fuzz run.
+//! Differential tests with generated functions.
 
 use wasm_encoder::{
     BlockType, CodeSection, ExportKind, ExportSection, Function, FunctionSection, InstructionSink,
@@ -7,28 +7,13 @@ use wasm_encoder::{
 use wasmtime::{Engine, Instance, Store, Trap};
 
 use super::thread_jumps;
+use crate::random::{Random, generate};
 
 const SELECTOR: u32 = 0;
 const TRACE: u32 = 1;
 const STEPS: u32 = 2;
 const MAX_STEPS: i32 = 40;
 const FUNCTIONS_PER_MODULE: u32 = 20;
-
-/// xorshift64.
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u32) -> u32 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 32) as u32 % bound
-    }
-
-    fn small(&mut self) -> i32 {
-        self.below(12).cast_signed() - 1
-    }
-}
 
 /// A function with a dispatcher like Go's, and segments that do what Go's never do. It returns a hash of
 /// the path that it took, and of the selector at each step.
@@ -178,16 +163,10 @@ fn results(module: &[u8]) -> wasmtime::Result<Vec<i32>> {
     Ok(results)
 }
 
-fn setting(name: &str, default: u64) -> u64 {
-    let value = std::env::var(name).ok();
-    value.and_then(|text| text.parse().ok()).unwrap_or(default)
-}
-
 fn generated_modules() -> impl Iterator<Item = Vec<u8>> {
-    let mut random = Random(setting("PROPERTY_SEED", 1).wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    (0..setting("PROPERTY_RUNS", 50)).map(move |_| {
+    generate(|random| {
         let functions: Vec<_> = (0..FUNCTIONS_PER_MODULE)
-            .map(|_| function(&mut random))
+            .map(|_| function(random))
             .collect();
         module(&functions)
     })
@@ -208,9 +187,7 @@ fn does_not_panic_on_corrupted_modules() {
     let mut rewritten = 0;
     for original in generated_modules() {
         for _ in 0..20 {
-            let mut corrupted = original.clone();
-            let at = random.below(u32::MAX) as usize % corrupted.len();
-            corrupted[at] = random.below(20).to_le_bytes()[0];
+            let corrupted = random.corrupt(&original);
             rewritten += usize::from(thread_jumps(&corrupted).is_some());
         }
     }
