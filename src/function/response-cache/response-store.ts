@@ -54,10 +54,9 @@ export class ResponseStore {
    */
   readonly #evictable = new Set<Entry>();
   /** The entries of {@link #current}, indexed by tenant. */
-  readonly #shares = new Map<
-    Tenant,
-    { bytes: number; readonly entries: Set<Entry> }
-  >();
+  readonly #shares = new Map<Tenant, Set<Entry>>();
+  /** The size of each of {@link #shares}. */
+  readonly #usage = new Map<Tenant, number>();
   #bytes = 0;
   #evictableBytes = 0;
   #sweeper: NodeJS.Timeout | undefined;
@@ -125,13 +124,14 @@ export class ResponseStore {
    * `tenant` itself would use the most after adding `sizeBytes`.
    */
   #entryOfLargerUser(tenant: Tenant, sizeBytes: number): Entry | undefined {
-    const usage = new Map(
-      Array.from(this.#shares, ([user, { bytes }]) => [user, bytes]),
-    );
-    usage.set(tenant, (usage.get(tenant) ?? 0) + sizeBytes);
-    const largest = largestUser(usage);
+    const ownBytes = this.#charge(tenant, sizeBytes);
+    const largest = largestUser(this.#usage);
+    this.#charge(tenant, -sizeBytes);
     if (largest === undefined || largest === tenant) return undefined;
-    const [oldest] = this.#shares.get(largest)?.entries ?? [];
+    // Tenants of equal size would evict each other in rotation, and none would get a hit.
+    if (tenant !== null && this.#usage.get(largest) === ownBytes)
+      return undefined;
+    const [oldest] = this.#shares.get(largest) ?? [];
     return oldest;
   }
 
@@ -154,13 +154,9 @@ export class ResponseStore {
     };
     this.#current.set(entry.xr, current);
     current.entries.add(entry);
-    const share = this.#shares.get(entry.tenant) ?? {
-      bytes: 0,
-      entries: new Set(),
-    };
-    this.#shares.set(entry.tenant, share);
-    share.entries.add(entry);
-    share.bytes += entry.sizeBytes;
+    const share = this.#shares.get(entry.tenant) ?? new Set();
+    this.#shares.set(entry.tenant, share.add(entry));
+    this.#charge(entry.tenant, entry.sizeBytes);
     if (current.entries.size <= MAX_ENTRIES_PER_STEP) return;
     // Context and required resources can change while the observed state does not.
     const ofStep = [...current.entries].filter(
@@ -185,8 +181,16 @@ export class ResponseStore {
     entries?.delete(entry);
     if (entries?.size === 0) this.#current.delete(entry.xr);
     const share = this.#shares.get(entry.tenant);
-    if (share?.entries.delete(entry)) share.bytes -= entry.sizeBytes;
-    if (share?.entries.size === 0) this.#shares.delete(entry.tenant);
+    if (share?.delete(entry)) this.#charge(entry.tenant, -entry.sizeBytes);
+    if (share?.size === 0) this.#shares.delete(entry.tenant);
+  }
+
+  /** Returns the tenant's new usage. */
+  #charge(tenant: Tenant, deltaBytes: number): number {
+    const bytes = (this.#usage.get(tenant) ?? 0) + deltaBytes;
+    if (bytes === 0) this.#usage.delete(tenant);
+    else this.#usage.set(tenant, bytes);
+    return bytes;
   }
 
   #delete(entry: Entry): void {

@@ -195,6 +195,21 @@ describe("ResponseStore tenants", () => {
     },
   );
 
+  it.each([1, 2, 3])(
+    "keeps its entries when equal tenants with %i XRs each overflow the cache",
+    (count) => {
+      const tenants = Array.from(
+        { length: 120 / count },
+        (_, index) => `team-${100 + index}`,
+      );
+      const round = () =>
+        tenants.reduce((hits, tenant) => hits + poll(tenant, count), 0);
+      round();
+
+      expect([round(), round()]).toEqual([100, 100]);
+    },
+  );
+
   it("two large tenants converge to half of the cache each", () => {
     for (let round = 0; round < 3; round++)
       for (const tenant of ["a", "b"]) poll(tenant, 200);
