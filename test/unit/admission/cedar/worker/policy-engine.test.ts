@@ -1213,6 +1213,27 @@ describe("admission/cedar/worker/policy-engine", () => {
         await decideAndReply(1);
         expect(worker.jobs(1)).toHaveLength(count + 2);
       });
+
+      it("caches fewer decisions if each names many rules", async () => {
+        const count = 20_000;
+        const { engine, worker } = open();
+        const policy = await compile(engine, worker);
+        const deciding = Array.from({ length: 32 }, () => 0);
+
+        for (let i = 0; i <= count; i++) {
+          const decision = engine.decide(policy, NO_PRINCIPAL, {
+            action: "pullModule",
+            location: `ghcr.io/example/${i % count}`,
+          });
+          await worker.reply(1, {
+            kind: "decided",
+            verdict: { allowed: true, deciding, failed: [] },
+          });
+          await decision;
+        }
+
+        expect(worker.jobs(1)).toHaveLength(count + 1);
+      });
     });
 
     it("rejects a policy that another engine compiled", async () => {
