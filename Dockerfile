@@ -57,4 +57,5 @@ EXPOSE 9443 8080 8081
 # Numeric, so that Kubernetes sees that it is not root; there need be no such user.
 USER 65532:65532
 # Not CMD, which the args of a container replace.
-ENTRYPOINT ["/nodejs/bin/node", "/app/dist/main.js"]
+# The flag limits V8's young generation to 32 MB. By default, Node 24 lets it grow to 128 MB.
+ENTRYPOINT ["/nodejs/bin/node", "--max-semi-space-size=16", "/app/dist/main.js"]

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 
+import { NODE_FLAGS } from "../scripts/lib/xpkg/runtime-image.mjs";
+
 /** A server in its own process. */
 export interface ServerProcess {
   readonly pid: number;
@@ -102,7 +104,7 @@ export async function snapshotTaken(
 }
 
 async function startServer(args: readonly string[]): Promise<ServerProcess> {
-  const child = spawn(process.execPath, args, {
+  const child = spawn(process.execPath, [...NODE_FLAGS, ...args], {
     stdio: ["ignore", "ignore", "pipe"],
   });
   const ended = new Promise<number | null>((resolve) => {

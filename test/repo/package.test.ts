@@ -116,6 +116,7 @@ describe("Dockerfile", () => {
 
     expect(JSON.parse(entrypoint)).toEqual([
       "/nodejs/bin/node",
+      "--max-semi-space-size=16",
       "/app/dist/main.js",
     ]);
     const ids = user.split(":").map(Number);

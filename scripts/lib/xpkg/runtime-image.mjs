@@ -27,6 +27,8 @@ import { XpkgError } from "./xpkg-error.mjs";
 /** Where base images have Node: distroless, the official ones, Debian's package. */
 const NODE_PLACES = ["nodejs/bin/node", "usr/local/bin/node", "usr/bin/node"];
 const OWN_NODE = "nodejs/bin/node";
+/** As in the Dockerfile's ENTRYPOINT. V8 reads heap sizes at startup, so the program cannot set them. */
+export const NODE_FLAGS = ["--max-semi-space-size=16"];
 
 /** Numeric, so that Kubernetes can see that it is not root. */
 const USER = "65532:65532";
@@ -97,7 +99,7 @@ function settings(root, node, { config }) {
   );
   return {
     // Not Cmd, which the args of a container replace.
-    Entrypoint: [`/${node}`, `/${APP_DIR}/dist/main.js`],
+    Entrypoint: [`/${node}`, ...NODE_FLAGS, `/${APP_DIR}/dist/main.js`],
     Cmd: null,
     User: USER,
     WorkingDir: `/${APP_DIR}`,

@@ -95,7 +95,11 @@ describe("scripts/build-image", () => {
       os: "linux",
       architecture: "amd64",
       config: {
-        Entrypoint: ["/nodejs/bin/node", "/app/dist/main.js"],
+        Entrypoint: [
+          "/nodejs/bin/node",
+          "--max-semi-space-size=16",
+          "/app/dist/main.js",
+        ],
         Cmd: null,
         User: "65532:65532",
         WorkingDir: "/app",
@@ -141,7 +145,11 @@ describe("scripts/build-image", () => {
     const image = runtimeImage(root, base);
 
     expect(image.config["config"]).toMatchObject({
-      Entrypoint: ["/usr/local/bin/node", "/app/dist/main.js"],
+      Entrypoint: [
+        "/usr/local/bin/node",
+        "--max-semi-space-size=16",
+        "/app/dist/main.js",
+      ],
     });
   });
 
