@@ -1,7 +1,7 @@
 import { fromBinary, toJsonString } from "@bufbuild/protobuf";
 
 import { RunFunctionResponseSchema } from "../src/gen/run_function_pb.js";
-import type { FunctionClient } from "./function-client.js";
+import { connectFunction, type FunctionClient } from "./function-client.js";
 import { ascending, percentile } from "./percentile.js";
 import { cpuUs } from "./process-usage.js";
 import { realisticStates } from "./realistic-state.js";
@@ -13,6 +13,31 @@ export interface Side {
   readonly pid: number;
   readonly client: FunctionClient;
   readonly step: RequestParts;
+}
+
+interface Server {
+  readonly pid: number;
+  readonly address: string;
+  stop(): Promise<unknown>;
+}
+
+/** Runs a comparison. Afterwards, it stops every server that was passed to `sideOf`. */
+export async function withSides<T>(
+  compare: (sideOf: (server: Server, step: RequestParts) => Side) => Promise<T>,
+): Promise<T> {
+  const connected: { client: FunctionClient; server: Server }[] = [];
+  try {
+    return await compare((server, step) => {
+      const client = connectFunction(server.address);
+      connected.push({ client, server });
+      return { pid: server.pid, client, step };
+    });
+  } finally {
+    for (const { client, server } of connected) {
+      client.close();
+      await server.stop();
+    }
+  }
 }
 
 /** Consecutive calls never send the same bytes. */

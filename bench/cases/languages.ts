@@ -3,10 +3,9 @@ import { join } from "node:path";
 
 import { type Bench, type Case, EXAMPLE_CONFIG } from "../bench.js";
 import { coldStartUs } from "../cold-start.js";
-import { cpuPerCall, type Side } from "../cpu-per-call.js";
-import { connectFunction } from "../function-client.js";
+import { cpuPerCall, type Side, withSides } from "../cpu-per-call.js";
 import { memoryOf } from "../process-usage.js";
-import { type RequestParts, runFunctionRequest } from "../request.js";
+import { runFunctionRequest } from "../request.js";
 import { snapshotTaken, startFunction } from "../server-process.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";
@@ -65,12 +64,6 @@ export const languages: readonly Case[] = TEMPLATES.map((template) => ({
   run: (bench) => measure(bench, template),
 }));
 
-interface Server {
-  readonly pid: number;
-  readonly address: string;
-  stop(): Promise<unknown>;
-}
-
 async function measure(bench: Bench, template: Template): Promise<Row[]> {
   const { language, name, native: nativeLanguage, overlay } = template;
   bench.progress(`  building ${name}`);
@@ -82,16 +75,7 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
   );
   const step = { modulePath, timeout: "30s", config: EXAMPLE_CONFIG };
   const nativeStep = { ...step, isNative: true };
-  const stops: (() => unknown)[] = [];
-  const sideOf = (server: Server, parts: RequestParts): Side => {
-    const client = connectFunction(server.address);
-    stops.push(
-      () => client.close(),
-      () => server.stop(),
-    );
-    return { pid: server.pid, client, step: parts };
-  };
-  try {
+  return await withSides(async (sideOf) => {
     const nativeDir =
       nativeLanguage === language ? dir : templateDir(nativeLanguage);
     const native = sideOf(
@@ -137,9 +121,7 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
       target: "",
     });
     return rows;
-  } finally {
-    for (const stop of stops) await stop();
-  }
+  });
 }
 
 async function cacheHitRow(

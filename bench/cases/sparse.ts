@@ -2,8 +2,7 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import { type Case, EXAMPLE_CONFIG } from "../bench.js";
-import { requireWork, type Side } from "../cpu-per-call.js";
-import { connectFunction } from "../function-client.js";
+import { requireWork, type Side, withSides } from "../cpu-per-call.js";
 import { ascending, percentile } from "../percentile.js";
 import { cpuUs, wakeUps } from "../process-usage.js";
 import { realisticStates } from "../realistic-state.js";
@@ -28,25 +27,16 @@ export const sparse: Case = {
       timeout: "30s",
       config: EXAMPLE_CONFIG,
     };
-    const stops: (() => unknown)[] = [];
-    try {
-      const native = await startNative("go", templateDir("go"));
-      stops.push(() => native.stop());
+    return await withSides(async (sideOf) => {
+      const nativeServer = await startNative("go", templateDir("go"));
+      const native = sideOf(nativeServer, { ...step, isNative: true });
       const cacheDir = join(bench.workDir, "sparse");
-      const server = await startFunction({ moduleDir, cacheDir });
-      stops.push(() => server.stop());
-      const sides = [server, native].map(({ address, pid }): Side => {
-        const client = connectFunction(address);
-        stops.unshift(() => client.close());
-        return { pid, client, step: { ...step, isNative: pid === native.pid } };
-      });
+      const wasm = sideOf(await startFunction({ moduleDir, cacheDir }), step);
       return [
-        await callRow(sides, bench.quick ? 3 : 9),
-        await idleRow(server.pid),
+        await callRow([wasm, native], bench.quick ? 3 : 9),
+        await idleRow(wasm.pid),
       ];
-    } finally {
-      for (const stop of stops) await stop();
-    }
+    });
   },
 };
 
