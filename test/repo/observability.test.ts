@@ -66,6 +66,12 @@ const alerts = rules.groups.flatMap((group) => group.rules);
 /** Labels that a scraper adds. */
 const targetLabels = ["job", "instance", "pod", "namespace"];
 
+/** These are usually final before the first scrape, so their rate() is always 0. */
+const startupCounters = [
+  "function_wasm_peer_copies_total",
+  "function_wasm_peers_unreachable_total",
+];
+
 /** The metrics of a server before its first request. */
 let families: readonly MetricFamily[];
 beforeAll(async () => {
@@ -93,7 +99,8 @@ function problemsOf(expression: string): readonly string[] {
   return [
     ...found.flatMap(({ selector, type, samples }) => [
       ...(samples.length === 0 ? [`unknown series ${selector.name}`] : []),
-      ...(selector.isRate === (type === "gauge")
+      ...(selector.isRate ===
+      (type === "gauge" || startupCounters.includes(selector.name))
         ? [`${selector.name} has type ${type ?? "unknown"}`]
         : []),
     ]),
