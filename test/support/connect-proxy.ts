@@ -8,6 +8,8 @@ import {
 import { createServer as createTlsServer } from "node:https";
 import { type AddressInfo, connect, type Socket } from "node:net";
 
+import { freePort } from "./free-port.js";
+
 /** A local HTTP proxy that routes every target to a local port. */
 export interface ConnectProxy {
   /** `127.0.0.1:<port>`, or `localhost:<port>` with TLS, to match the certificate. */
@@ -83,7 +85,7 @@ export async function startConnectProxy(
     client.once("close", () => upstream.destroy());
     upstream.once("close", () => client.destroy());
   });
-  server.listen(0, "127.0.0.1");
+  server.listen(await freePort(), "127.0.0.1");
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   return {

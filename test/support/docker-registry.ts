@@ -14,6 +14,7 @@ import {
   startRegistryProcess,
   type RegistryProcess,
 } from "./docker-registry-process.js";
+import { freePort } from "./free-port.js";
 import { missingTool } from "./tools.js";
 
 /** The only login that a registry with `auth` accepts. */
@@ -99,10 +100,12 @@ export async function startDockerRegistry(
     await rm(dir, { recursive: true, force: true });
   }
 
-  const port = await start(options.port ?? 0).catch(async (error: unknown) => {
-    await removeFiles();
-    throw error;
-  });
+  const port = await start(options.port ?? (await freePort())).catch(
+    async (error: unknown) => {
+      await removeFiles();
+      throw error;
+    },
+  );
   return {
     authority: `${certificates === null ? "127.0.0.1" : "localhost"}:${port}`,
     port,

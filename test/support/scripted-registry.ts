@@ -3,6 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { AddressInfo, Socket } from "node:net";
 
+import { freePort } from "./free-port.js";
 import {
   basicGuard,
   bearerGuard,
@@ -167,7 +168,7 @@ async function listenWith(
     return (server.address() as AddressInfo).port;
   }
 
-  const port = await listen(0);
+  const port = await listen(await freePort());
   return {
     port,
     async stop() {

@@ -11,6 +11,7 @@ import { afterEach, beforeEach, onTestFinished } from "vitest";
 
 import { customSection } from "../../../bench/guests.js";
 import { peerKey, TLS_OPTIONS } from "../../../src/function/peers/protocol.js";
+import { freePort } from "../../support/free-port.js";
 import { guest } from "../../support/guests.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
 import { type Program, usePrograms } from "../loader/program.js";
@@ -104,7 +105,7 @@ export function scriptedPeer(
 export async function listen(server: Server): Promise<string> {
   const sockets: Socket[] = [];
   server.on("connection", (socket) => sockets.push(socket));
-  await once(server.listen(0, "127.0.0.1"), "listening");
+  await once(server.listen(await freePort(), "127.0.0.1"), "listening");
   onTestFinished(() => {
     server.close();
     for (const socket of sockets) socket.destroy();

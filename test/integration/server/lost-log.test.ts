@@ -1,7 +1,6 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
 import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -15,6 +14,7 @@ import {
   onTestFinished,
 } from "vitest";
 
+import { freePort } from "../../support/free-port.js";
 import { guest } from "../../support/guests.js";
 import { readLogLine } from "../../support/log-lines.js";
 import { openTerminal } from "../../support/terminal.js";
@@ -44,7 +44,9 @@ describe("integration/server/lost-log", () => {
    * unreadable.
    */
   async function prepareServer() {
-    const [grpc, metrics, health] = await freePorts(3);
+    const grpc = await freePort();
+    const metrics = await freePort();
+    const health = await freePort();
     const command = [
       ...[process.execPath, PROGRAM, "serve", "--insecure", "--no-debug"],
       ...["--address", `127.0.0.1:${grpc}`],
@@ -221,14 +223,4 @@ function trySignal(pid: number, signal: NodeJS.Signals | 0): boolean {
   } catch {
     return false;
   }
-}
-
-async function freePorts(count: number): Promise<number[]> {
-  const servers = Array.from({ length: count }, () =>
-    createServer().listen(0, "127.0.0.1"),
-  );
-  await Promise.all(servers.map((server) => once(server, "listening")));
-  const ports = servers.map((each) => (each.address() as AddressInfo).port);
-  for (const server of servers) server.close();
-  return ports;
 }

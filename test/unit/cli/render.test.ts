@@ -17,6 +17,7 @@ import {
   Severity,
   Status,
 } from "../../../src/gen/run_function_pb.js";
+import { freePort } from "../../support/free-port.js";
 import { captureWrites } from "../../support/captured-writes.js";
 import { fakeEngine, openScope, pipelineAround } from "../function/fixtures.js";
 import {
@@ -1861,7 +1862,7 @@ metadata:
 
   describe("function call failures", () => {
     it("reports an unreachable function with its address", async () => {
-      const port = await unusedPort();
+      const port = await freePort();
 
       const { code, stdout, stderr } = await run(
         "--target",
@@ -1877,7 +1878,7 @@ metadata:
     });
 
     it("connects to the target in the Function's annotation", async () => {
-      const port = await unusedPort();
+      const port = await freePort();
       await write(
         "functions.yaml",
         `${functionsYaml}    render.crossplane.io/runtime-development-target: dns:///127.0.0.1:${port}\n`,
@@ -1955,13 +1956,3 @@ metadata:
     expect(stderr).toContain(flag.replace(/=.*/, ""));
   });
 });
-
-async function unusedPort(): Promise<number> {
-  const probe = createServer();
-  await new Promise<void>((resolve) => {
-    probe.listen(0, "127.0.0.1", resolve);
-  });
-  const { port } = probe.address() as { port: number };
-  await new Promise((resolve) => probe.close(resolve));
-  return port;
-}

@@ -8,6 +8,8 @@ import {
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
+import { freePort } from "../../../support/free-port.js";
+
 /** A registry's content. Several servers can share it, like a registry and its storage backend. */
 export class Store {
   readonly blobs = new Map<string, Buffer>();
@@ -69,8 +71,9 @@ export class PushRegistry {
   }
 
   async listen(): Promise<this> {
+    const port = await freePort();
     await new Promise<void>((resolve) => {
-      this.#server.listen(0, "127.0.0.1", resolve);
+      this.#server.listen(port, "127.0.0.1", resolve);
     });
     return this;
   }

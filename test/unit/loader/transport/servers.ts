@@ -7,6 +7,8 @@ import {
   type Socket,
 } from "node:net";
 
+import { freePort } from "../../../support/free-port.js";
+
 /** The servers of one test, each on its own port of 127.0.0.1. */
 export interface Servers {
   /** Starts an HTTP server and returns its port. */
@@ -35,7 +37,7 @@ export function createServers(): Servers {
       socket.on("error", () => undefined);
       socket.on("close", () => sockets.delete(socket));
     });
-    server.listen(0, "127.0.0.1");
+    server.listen(await freePort(), "127.0.0.1");
     await once(server, "listening");
     return (server.address() as AddressInfo).port;
   }
