@@ -4,14 +4,13 @@
  * table. Exits with 1 if a target is missed, and 2 if nothing could be measured. See
  * bench/soak/options.ts for the flags.
  */
-import { once } from "node:events";
 import { mkdtemp, rm } from "node:fs/promises";
-import { createServer, type AddressInfo } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import { errorText } from "../src/common/errors.js";
+import { freePort } from "../test/support/free-port.js";
 import { buildGrpcGoClient, hasGo } from "./grpc-go-client.js";
 import { machineText } from "./machine.js";
 import {
@@ -243,16 +242,6 @@ function policyFiles(version: number) {
 
 function alternate<T>([even, odd]: readonly [T, T], turn: number): T {
   return turn % 2 === 0 ? even : odd;
-}
-
-/** Finds a free port in advance, because this process must know the server's metrics address. */
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  server.close();
-  await once(server, "close");
-  return port;
 }
 
 function progress(line: string): void {

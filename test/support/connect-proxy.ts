@@ -6,7 +6,7 @@ import {
   type Server,
 } from "node:http";
 import { createServer as createTlsServer } from "node:https";
-import { type AddressInfo, connect, type Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 
 import { freePort } from "./free-port.js";
 
@@ -85,9 +85,9 @@ export async function startConnectProxy(
     client.once("close", () => upstream.destroy());
     upstream.once("close", () => client.destroy());
   });
-  server.listen(await freePort(), "127.0.0.1");
+  const port = await freePort();
+  server.listen(port, "127.0.0.1");
   await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
   return {
     authority: `${tls === undefined ? "127.0.0.1" : "localhost"}:${port}`,
     targets,

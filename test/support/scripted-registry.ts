@@ -1,7 +1,7 @@
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import { createServer as createTlsServer } from "node:https";
-import type { AddressInfo, Socket } from "node:net";
+import type { Socket } from "node:net";
 
 import { freePort } from "./free-port.js";
 import {
@@ -162,13 +162,14 @@ async function listenWith(
     socket.once("close", () => sockets.delete(socket));
   });
 
-  async function listen(port: number): Promise<number> {
+  const port = await freePort();
+
+  async function listen(): Promise<void> {
     server.listen(port, "127.0.0.1");
     await once(server, "listening");
-    return (server.address() as AddressInfo).port;
   }
 
-  const port = await listen(await freePort());
+  await listen();
   return {
     port,
     async stop() {
@@ -178,8 +179,6 @@ async function listenWith(
       for (const socket of sockets) socket.destroy();
       await closed;
     },
-    async restart() {
-      await listen(port);
-    },
+    restart: listen,
   };
 }

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { readdirSync, writeFileSync } from "node:fs";
 import type { RequestListener } from "node:http";
 import { createServer, type ServerOptions } from "node:https";
-import type { AddressInfo, Server, Socket } from "node:net";
+import type { Server, Socket } from "node:net";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, onTestFinished } from "vitest";
@@ -105,10 +105,11 @@ export function scriptedPeer(
 export async function listen(server: Server): Promise<string> {
   const sockets: Socket[] = [];
   server.on("connection", (socket) => sockets.push(socket));
-  await once(server.listen(await freePort(), "127.0.0.1"), "listening");
+  const port = await freePort();
+  await once(server.listen(port, "127.0.0.1"), "listening");
   onTestFinished(() => {
     server.close();
     for (const socket of sockets) socket.destroy();
   });
-  return `127.0.0.1:${(server.address() as AddressInfo).port}`;
+  return `127.0.0.1:${port}`;
 }

@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import {
   createServer as createTcpServer,
-  type AddressInfo,
   type Server as TcpServer,
   type Socket,
 } from "node:net";
@@ -37,9 +36,10 @@ export function createServers(): Servers {
       socket.on("error", () => undefined);
       socket.on("close", () => sockets.delete(socket));
     });
-    server.listen(await freePort(), "127.0.0.1");
+    const port = await freePort();
+    server.listen(port, "127.0.0.1");
     await once(server, "listening");
-    return (server.address() as AddressInfo).port;
+    return port;
   }
 
   return {
