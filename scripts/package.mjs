@@ -10,13 +10,14 @@ if (tooOld !== null) {
 
 const { installPackages } = await import("./lib/packages.mjs");
 const { reportFailure, thisMachine } = await import("./lib/setup.mjs");
-const { findBuilder } = await import("./lib/package/builders.mjs");
+const { findBuilder, requireMemory } =
+  await import("./lib/package/builders.mjs");
 const { runScript, UsageError } = await import("./lib/xpkg/command.mjs");
 
 const USAGE = `npm run package -- <registry/repository:tag> [options]
 
 Builds the image and the Crossplane package, pushes it, and prints the command that installs it.
-Credentials come from docker login, podman login or buildah login.
+The builder needs 4 GiB of memory. Credentials come from docker login, podman login or buildah login.
 
   --platform <platform>       linux/amd64 (default) or linux/arm64
   --builder <program>         docker, podman or buildah (default: the first that works)
@@ -46,6 +47,7 @@ await runScript(
         `--platform: expected linux/amd64 or linux/arm64, got ${platform}`,
       );
     const builder = findBuilder(values.builder);
+    requireMemory(builder);
     const machine = thisMachine();
     await installPackages(machine, { install: true });
 

@@ -63,7 +63,7 @@ jobs:
         with:
           node-version: 24
       - run: rustup default 1.95.0 && npm ci && npm run build
-      - uses: actions/download-artifact@634f93cb2916e3fdff6788551b99b062d0335ce0 # v5.0.0
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: python-extensions
           path: build/python-extensions

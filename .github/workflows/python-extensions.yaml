@@ -21,7 +21,7 @@ jobs:
           apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv
           rustup target add wasm32-wasip2
           cd examples/python && python3 -m wasmfn.builder extensions ../../python-extensions
-      - uses: actions/upload-artifact@ea165f8d65b6e75b540449e92b4886f43607fa02 # v4.6.2
+      - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: python-extensions
           path: python-extensions

@@ -1,4 +1,4 @@
-import { existsSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 
 import { parse } from "yaml";
@@ -27,10 +27,17 @@ describe("repo/release", () => {
     ]);
   });
 
-  it.each(["ci", "cluster", "platforms", "python-extensions", "release"])(
-    "%s.yaml pins actions by commit and interpolates nothing into scripts",
+  it("runs npm run audit every day", () => {
+    const { jobs, on } = parse(textOf(".github/workflows/audit.yaml"));
+
+    expect(on.schedule[0].cron).toMatch(/^\d+ \d+ \* \* \*$/u);
+    expect(jobs.audit.steps).toContainEqual({ run: "npm run audit" });
+  });
+
+  it.each(readdirSync(join(root, ".github/workflows")))(
+    "%s pins actions by commit and interpolates nothing into scripts",
     (name) => {
-      const one = parse(textOf(`.github/workflows/${name}.yaml`)) as Workflow;
+      const one = parse(textOf(`.github/workflows/${name}`)) as Workflow;
 
       expect(one.permissions).toEqual({});
       for (const { run, uses } of Object.values(one.jobs).flatMap(

@@ -34,12 +34,22 @@ describe.skipIf(["docker-registry", "helm", "skopeo"].some(missingTool))(
       writeFileSync(join(dir, "config.json"), JSON.stringify({ auths }));
     });
 
-    function install(builder, failingCommand = "none") {
-      const script = `#!/bin/sh
+    /** Like Docker's container driver, the builder stores an image only with `--load`. */
+    function install(builder, failingCommand = "none", memoryMib = 3900) {
+      const isStored =
+        builder === "docker" && failingCommand !== "buildx"
+          ? '"$*" != "${*#--load}"'
+          : '"$*" = "${*#--load}"';
+      const script = `#!/bin/bash
       case $1 in
         ${failingCommand}) echo "${builder} is broken" >&2; exit 1 ;;
-        build) echo ${builder} "$@" | /usr/bin/tee ${dir}/built ;;
-        save | push) /bin/cp ${dir}/image.tar "\${3#docker-archive:}" ;;
+        info) echo ${memoryMib * 1024 * 1024} ;;
+        build)
+          echo ${builder} "$@" | /usr/bin/tee ${dir}/built
+          if [ ${isStored} ]; then echo "$5" >>${dir}/tags; fi ;;
+        save) /bin/grep -qx "$4" ${dir}/tags && /bin/cp ${dir}/image.tar "$3" ;;
+        push) /bin/grep -qx "$2" ${dir}/tags && /bin/cp ${dir}/image.tar "\${3#docker-archive:}" ;;
+        rmi) /bin/sed -i "\\|$2|d" ${dir}/tags ;;
       esac`;
       writeFileSync(join(dir, builder), script, { mode: 0o755 });
     }
@@ -93,6 +103,33 @@ describe.skipIf(["docker-registry", "helm", "skopeo"].some(missingTool))(
       expect(built()).toMatch(
         /^podman build --platform linux\/arm64 .*NODE_IMAGE=a/u,
       );
+    });
+
+    it("builds with Docker's legacy builder, which has no --load", () => {
+      install("docker", "buildx");
+
+      expect(run("legacy:v1")).toMatchObject({ status: 0 });
+    });
+
+    it("exports a tag that no earlier run used, and removes it", () => {
+      install("docker");
+      const tagOfRun = () => {
+        run("unique:v1");
+        return /--tag (\S+)/u.exec(built())[1];
+      };
+
+      expect(tagOfRun()).not.toBe(tagOfRun());
+      expect(readFileSync(join(dir, "tags"), "utf8")).toBe("");
+    });
+
+    it("refuses a default Podman machine before the build", () => {
+      install("podman", "none", 1950);
+
+      const { status, stderr } = run("a:v1");
+
+      expect(status).toBe(1);
+      expect(stderr).toMatch(/1\.9 GiB.*at least 4 GiB.*podman machine set/u);
+      expect(existsSync(join(dir, "built"))).toBe(false);
     });
 
     it("names each missing tool", () => {
