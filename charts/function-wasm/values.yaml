@@ -20,6 +20,9 @@ package: ""
 packagePullPolicy: ""
 # Names of Secrets for pulling the package.
 packagePullSecrets: []
+# Set it for every installation after the first; see docs/install.md. No Configuration can then have this
+# Function in its dependsOn.
+skipDependencyResolution: false
 # The image of the init container; default: the package. Set it if an ImageConfig rewrites the
 # package, because Crossplane does not rewrite init containers.
 initImage: ""
@@ -34,8 +37,12 @@ moduleFromProfile: ""
 # A ValidatingAdmissionPolicy that stops tenants from editing the objects of their claims' hooks. It
 # needs Kubernetes 1.30.
 #   enabled: true  # default: whether moduleFromProfile is set
-#   namespaceSelector: {}  # the tenants' namespaces; default: all
-admissionPolicy: {}
+#   namespaceSelector: {}  # the tenants' namespaces; default: all but kube-* and Crossplane's
+admissionPolicy:
+  # The kinds that hooks may add, written as in Cedar. `example.org/*` covers a group.
+  kinds: [core/ConfigMap]
+  # The namePrefix of each hook step.
+  namePrefixes: [hook-]
 
 # More flags for `serve`; see docs/flags.md. They override the chart's flags.
 args: []
@@ -47,7 +54,9 @@ replicas: 2
 # revisionHistoryLimit: 3
 
 # The runtime derives all its memory budgets from limits.memory. 4Gi compiles and serves six Go
-# functions of 105 MB, and 1Gi is enough for Rust; see docs/operating.md.
+# functions of 105 MB, and 1Gi is enough for Rust; see docs/operating.md. A request above its limit is
+# lowered to it. Unless you request ephemeral-storage, its request and limit are the size of the pod's
+# emptyDir volumes and logs, by default 7Gi.
 resources:
   requests:
     cpu: 500m

@@ -52,9 +52,11 @@ spec:
                       fieldPath: metadata.labels['pkg.crossplane.io/revision']
               resources:
                 limits:
+                  ephemeral-storage: 7168Mi
                   memory: 4Gi
                 requests:
                   cpu: 500m
+                  ephemeral-storage: 7168Mi
                   memory: 1Gi
               securityContext:
                 allowPrivilegeEscalation: false
@@ -93,11 +95,16 @@ spec:
                   port: 8081
                 periodSeconds: 20
                 failureThreshold: 3
+              # The runtime reads its memory limit only at startup.
+              resizePolicy:
+                - { resourceName: memory, restartPolicy: RestartContainer }
               resources:
                 limits:
+                  ephemeral-storage: 7168Mi
                   memory: 4Gi
                 requests:
                   cpu: 500m
+                  ephemeral-storage: 7168Mi
                   memory: 1Gi
               securityContext:
                 allowPrivilegeEscalation: false

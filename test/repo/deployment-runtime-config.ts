@@ -112,6 +112,16 @@ function container() {
       readinessProbe: probe,
       livenessProbe: probe,
       startupProbe: probe,
+      resizePolicy: {
+        type: "array",
+        items: object(
+          {
+            resourceName: { type: "string" },
+            restartPolicy: { type: "string" },
+          },
+          ["resourceName", "restartPolicy"],
+        ),
+      },
       resources: object({ requests: quantities(), limits: quantities() }),
       securityContext: object({
         ...identity(),

@@ -61,6 +61,38 @@ type. It replaces containers as a whole, so Localhost profiles go there.
 {{- toJson (dict "pod" $pod "container" $container) }}
 {{- end }}
 
+{{/* "true" if the chart installs the admission policy, or nothing. */}}
+{{- define "function-wasm.hasAdmissionPolicy" -}}
+{{- if and .enabled (dig "enabled" (not (empty .moduleFromProfile)) .admissionPolicy) }}true{{ end }}
+{{- end }}
+
+{{/*
+The runtime's environment variables, as JSON. The last entry with a name replaces earlier ones, because
+server-side apply rejects a repeated name.
+*/}}
+{{- define "function-wasm.env" -}}
+{{- $entries := list }}
+{{- if .runtimeClassName }}
+{{- /* A sandboxed container runtime may hide the cgroup's limit. */}}
+{{- $limit := dict "resourceFieldRef" (dict "resource" "limits.memory" "divisor" "1Mi") }}
+{{- $entries = append $entries (dict "name" "MEMORY_BUDGET" "valueFrom" $limit) }}
+{{- end }}
+{{- if .credentialHelper }}
+{{- $entries = append $entries (dict "name" "DOCKER_CONFIG" "value" "/keys") }}
+{{- $entries = append $entries (dict "name" "PATH" "value" "/helpers") }}
+{{- /* Helpers cache their tokens in the home directory. */}}
+{{- $entries = append $entries (dict "name" "HOME" "value" "/tmp") }}
+{{- end }}
+{{- $env := list }}
+{{- range $entry := concat $entries (default list .extraEnv) }}
+{{- range $env }}
+{{- if eq .name $entry.name }}{{ $env = without $env . }}{{ end }}
+{{- end }}
+{{- $env = append $env $entry }}
+{{- end }}
+{{- toJson $env }}
+{{- end }}
+
 {{/* The ServiceAccount of the pods, or nothing if Crossplane creates it. */}}
 {{- define "function-wasm.serviceAccountName" -}}
 {{- if not .serviceAccount.create }}

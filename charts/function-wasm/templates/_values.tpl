@@ -24,7 +24,7 @@ keys in it. In that case the booleans that the same release added to values.yaml
 {{/* The part of values.yaml that templates cannot do without. A test keeps the two equal. */}}
 {{- define "function-wasm.defaults" -}}
 enabled: true
-admissionPolicy: {}
+admissionPolicy: { kinds: [core/ConfigMap], namePrefixes: [hook-] }
 replicas: 2
 resources: {}
 cache: { maxSize: 3584, sizeLimit: 6Gi }

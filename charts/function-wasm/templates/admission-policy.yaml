@@ -1,6 +1,8 @@
 {{- /* See "Admission policy" in docs/restricted-profile.md. */}}
 {{- $v := include "function-wasm.values" . | fromJson }}
-{{- if and $v.enabled (dig "enabled" (not (empty $v.moduleFromProfile)) $v.admissionPolicy) }}
+{{- if include "function-wasm.hasAdmissionPolicy" $v }}
+{{- $kinds := $v.admissionPolicy.kinds }}
+{{- $cause := "the function-wasm chart covers this kind in admissionPolicy.kinds" }}
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:
@@ -9,12 +11,27 @@ spec:
   failurePolicy: Fail
   matchConstraints:
     resourceRules:
-      - apiGroups: ["*"]
+      {{- range $kinds }}
+      {{- /* Rules select by plural, which follows from the kind only in the core group. */}}
+      {{- $isCore := eq (dir .) "core" }}
+      {{- $resource := "*" }}
+      {{- if and $isCore (ne (base .) "*") }}
+      {{- $resource = printf "%ss" (base . | lower | trimSuffix "s") }}
+      {{- end }}
+      - apiGroups: [{{ ternary "" (dir .) $isCore | quote }}]
         apiVersions: ["*"]
         operations: [CREATE, UPDATE]
-        resources: ["*", "*/status"]
+        resources: [{{ quote $resource }}, {{ print $resource "/status" | quote }}]
         scope: Namespaced
+      {{- end }}
   matchConditions:
+    - name: covered-kind
+      expression: >-
+        [request.kind.kind.lowerAscii(), "*"].exists(kind,
+        (request.kind.group == "" ? "core" : request.kind.group) + "/" + kind in {{ toJson $kinds | lower }})
+    - name: not-a-system-namespace
+      expression: >-
+        !request.namespace.startsWith("kube-") && request.namespace != {{ quote $v.namespace }}
     # Every object of a hook has such a name.
     - name: generated-name
       expression: object.?metadata.?name.orValue("").matches("-[0-9a-f]{12}$")
@@ -25,47 +42,65 @@ spec:
         oldObject.metadata.?annotations[?"crossplane.io/composition-resource-name"].orValue("")
     - name: newResourceName
       expression: object.metadata.?annotations[?"crossplane.io/composition-resource-name"].orValue("")
-    # Crossplane removes both labels just before it deletes an object.
-    - name: belongsToClaim
+    # Each is a list of at most one UID.
+    - name: oldController
       expression: >-
-        variables.oldResourceName != "" &&
+        oldObject == null ? [] :
+        oldObject.metadata.?ownerReferences.orValue([]).filter(owner, owner.?controller.orValue(false)).map(owner, owner.uid)
+    - name: newController
+      expression: >-
+        object.metadata.?ownerReferences.orValue([]).filter(owner, owner.?controller.orValue(false)).map(owner, owner.uid)
+    # Crossplane removes both labels just before it deletes an object.
+    - name: belongsToClaimHook
+      expression: >-
+        {{ toJson $v.admissionPolicy.namePrefixes }}.exists(prefix, variables.oldResourceName.startsWith(prefix)) &&
         (oldObject.metadata.?labels[?"crossplane.io/claim-namespace"].hasValue() ||
         !oldObject.metadata.?labels[?"crossplane.io/composite"].hasValue())
-    # Crossplane, administrators and backup tools.
-    - name: mayEditCompositions
-      expression: authorizer.group("apiextensions.crossplane.io").resource("compositions").check("update").allowed()
+    # Other changes do not matter with the last finalizer, because the object is then removed.
+    - name: removesFinalizer
+      expression: >-
+        oldObject != null && has(oldObject.metadata.deletionTimestamp) &&
+        size(object.metadata.?finalizers.orValue([])) < size(oldObject.metadata.?finalizers.orValue([])) &&
+        (size(object.metadata.?finalizers.orValue([])) == 0 ||
+        dyn(object).all(field, field == "metadata" || dyn(object)[?field] == dyn(oldObject)[?field]) &&
+        object.metadata.?labels == oldObject.metadata.?labels &&
+        object.metadata.?annotations == oldObject.metadata.?annotations &&
+        object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences)
+    # Crossplane, administrators and backup tools. The garbage collector may update every kind, but create none.
+    - name: mayCreateCompositions
+      expression: authorizer.group("apiextensions.crossplane.io").resource("compositions").check("create").allowed()
     # Providers, the garbage collector and other controllers.
     - name: mayWriteInAllNamespaces
       expression: >-
         (oldObject == null ? ["create"] : ["update", "patch"]).exists(verb,
         authorizer.group(request.resource.group).resource(request.resource.resource)
         .subresource(request.?subResource.orValue("")).check(verb).allowed())
-    # If Crossplane uses another ServiceAccount, every kind is protected.
-    - name: isComposableKind
-      expression: >-
-        [authorizer.serviceAccount({{ $v.namespace | quote }}, "crossplane")].all(crossplane,
-        !crossplane.group("apiextensions.crossplane.io").resource("compositions").check("update").allowed() ||
-        crossplane.group(request.resource.group).resource(request.resource.resource)
-        .namespace(request.namespace).check("patch").allowed())
   validations:
     # Crossplane applies the resource that this annotation names to the object, in the object's namespace.
-    # Controllers are not exempt, because some write annotations that a tenant chooses.
+    # Some controllers write annotations that a tenant chooses, so they may set it only on a new object
+    # that has a controller reference. Crossplane ignores such an object.
     - expression: >-
-        variables.newResourceName == variables.oldResourceName ||
-        variables.mayEditCompositions || !variables.isComposableKind
-      message: only Crossplane may set, change or remove the annotation crossplane.io/composition-resource-name
+        variables.newResourceName == variables.oldResourceName || variables.mayCreateCompositions ||
+        oldObject == null && size(variables.newController) > 0 && variables.mayWriteInAllNamespaces
+      message: only Crossplane may set, change or remove the annotation crossplane.io/composition-resource-name ({{ $cause }})
+      reason: Forbidden
+    # An XR accepts an object without a controller as its own, and a tenant can make a second XR create an
+    # object with any name. The garbage collector is not exempt, because it orphans objects for a tenant.
+    - expression: >-
+        variables.oldResourceName == "" || size(variables.oldController) == 0 ||
+        variables.newController == variables.oldController ||
+        variables.removesFinalizer || variables.mayCreateCompositions
+      message: only Crossplane or an administrator may orphan a composed object or change its controller ({{ $cause }})
       reason: Forbidden
     # An XR can refer to a name before its object exists, and fails while another object has that name.
-    - expression: >-
-        oldObject != null ||
-        variables.mayEditCompositions || variables.mayWriteInAllNamespaces || !variables.isComposableKind
-      message: names that end in a hyphen and 12 hexadecimal digits are reserved for Crossplane; choose another name
+    - expression: oldObject != null || variables.mayCreateCompositions || variables.mayWriteInAllNamespaces
+      message: names that end in a hyphen and 12 hexadecimal digits are reserved for Crossplane; choose another name ({{ $cause }})
       reason: Forbidden
     # Crossplane sends the whole object to every step of the pipeline.
     - expression: >-
-        !variables.belongsToClaim ||
-        variables.mayEditCompositions || variables.mayWriteInAllNamespaces || !variables.isComposableKind
-      message: this object is composed for a claim; change the claim or its hook instead
+        !variables.belongsToClaimHook || variables.removesFinalizer ||
+        variables.mayCreateCompositions || variables.mayWriteInAllNamespaces
+      message: this object is composed for a claim by its hook; change the claim or its hook instead ({{ $cause }}, and this resource name in admissionPolicy.namePrefixes)
       reason: Forbidden
 ---
 apiVersion: admissionregistration.k8s.io/v1

@@ -3,6 +3,7 @@
 {{- $hasKeys := include "function-wasm.keys" $v }}
 {{- $peerPort := include "function-wasm.peerPort" $v }}
 {{- $security := include "function-wasm.securityContexts" $v | fromJson }}
+{{- $resources := include "function-wasm.resources" $v }}
 {{- $labels := mergeOverwrite (deepCopy $v.commonLabels) $v.podLabels }}
 {{- $annotations := deepCopy $v.podAnnotations }}
 {{- with $v.files }}{{ $_ := set $annotations "checksum/files" (toJson . | sha256sum) }}{{ end }}
@@ -93,7 +94,7 @@ spec:
                       fieldPath: metadata.labels['pkg.crossplane.io/revision']
               {{- end }}
               resources:
-                {{- toYaml $v.resources | nindent 16 }}
+                {{- $resources | nindent 16 }}
               securityContext:
                 {{- toYaml $security.container | nindent 16 }}
               volumeMounts:
@@ -109,7 +110,7 @@ spec:
               image: {{ $v.initImage | default $v.package | quote }}
               command: [/nodejs/bin/node, --eval, 'fs.readFileSync("/artifact-key/artifact.key")']
               resources:
-                {{- toYaml $v.resources | nindent 16 }}
+                {{- $resources | nindent 16 }}
               securityContext:
                 {{- toYaml $security.container | nindent 16 }}
               volumeMounts:
@@ -120,7 +121,7 @@ spec:
               image: {{ .image | quote }}
               command: [cp, /usr/local/bin/docker-credential-{{ .name }}, /helpers/]
               resources:
-                {{- toYaml $v.resources | nindent 16 }}
+                {{- $resources | nindent 16 }}
               securityContext:
                 {{- toYaml $security.container | nindent 16 }}
               volumeMounts:
@@ -174,23 +175,9 @@ spec:
                 {{- range $v.args }}
                 - {{ quote . }}
                 {{- end }}
-              {{- if or $v.runtimeClassName $v.credentialHelper $v.extraEnv }}
+              {{- with include "function-wasm.env" $v | fromJsonArray }}
               env:
-                {{- if $v.runtimeClassName }}
-                # A sandboxed container runtime may hide the cgroup's limit.
-                - name: MEMORY_BUDGET
-                  valueFrom:
-                    resourceFieldRef: { resource: limits.memory, divisor: 1Mi }
-                {{- end }}
-                {{- if $v.credentialHelper }}
-                - { name: DOCKER_CONFIG, value: /keys }
-                - { name: PATH, value: /helpers }
-                # Helpers cache their tokens in the home directory.
-                - { name: HOME, value: /tmp }
-                {{- end }}
-                {{- range $v.extraEnv }}
-                - {{ toJson . }}
-                {{- end }}
+                {{- toYaml . | nindent 16 }}
               {{- end }}
               readinessProbe:
                 httpGet:
@@ -203,8 +190,11 @@ spec:
                   port: 8081
                 periodSeconds: 20
                 failureThreshold: 3
+              # The runtime reads its memory limit only at startup.
+              resizePolicy:
+                - { resourceName: memory, restartPolicy: RestartContainer }
               resources:
-                {{- toYaml $v.resources | nindent 16 }}
+                {{- $resources | nindent 16 }}
               securityContext:
                 {{- toYaml $security.container | nindent 16 }}
               volumeMounts:

@@ -1,5 +1,21 @@
 {{- $v := include "function-wasm.values" . | fromJson }}
 {{- if $v.enabled }}
+{{- /*
+Two packages from one repository break Crossplane's dependency resolution for all packages. `lookup`
+finds nothing under `helm template`, which Argo CD uses.
+*/}}
+{{- if and (not $v.skipDependencyResolution) (.Capabilities.APIVersions.Has "pkg.crossplane.io/v1/Function") }}
+{{- $tagAndDigest := "(:[^:/@]+)?(@.*)?$" }}
+{{- $repository := regexReplaceAll $tagAndDigest (default "" $v.package) "" }}
+{{- range (lookup "pkg.crossplane.io/v1" "Function" "" "").items }}
+{{- $annotations := default dict .metadata.annotations }}
+{{- $release := list (get $annotations "meta.helm.sh/release-namespace") (get $annotations "meta.helm.sh/release-name") }}
+{{- $isOwn := or (eq .metadata.name $v.name) (deepEqual $release (list $.Release.Namespace $.Release.Name)) }}
+{{- if and (not $isOwn) (not .spec.skipDependencyResolution) (eq $repository (regexReplaceAll $tagAndDigest .spec.package "")) }}
+{{- fail (printf "skipDependencyResolution: found false, expected true, because the Function %s is already installed from %s. Two packages from one repository make Crossplane's dependency resolution fail for all packages" .metadata.name $repository) }}
+{{- end }}
+{{- end }}
+{{- end }}
 apiVersion: pkg.crossplane.io/v1
 kind: Function
 metadata:
@@ -14,6 +30,9 @@ spec:
     {{- range . }}
     - name: {{ . | quote }}
     {{- end }}
+  {{- end }}
+  {{- if $v.skipDependencyResolution }}
+  skipDependencyResolution: true
   {{- end }}
   runtimeConfigRef:
     apiVersion: pkg.crossplane.io/v1beta1

@@ -201,7 +201,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       ]);
     });
 
-    it("pulls with a credential helper, and keeps serving during a registry outage until the token rotates", async () => {
+    it("pulls with a credential helper, and keeps serving during a registry outage, also with a new token", async () => {
       const { password, username } = DOCKER_REGISTRY_LOGIN;
       const secured = await startDockerRegistry({
         auth: DOCKER_REGISTRY_LOGIN,
@@ -236,7 +236,7 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       await secured.stop({ keepFiles: true });
       expect(await restarted()).toEqual(HELLO);
       write("tmp/token", "rotated\n");
-      expect(await restarted()).toEqual([expect.stringMatching(/^FATAL/u)]);
+      expect(await restarted()).toEqual(HELLO);
     });
   },
 );

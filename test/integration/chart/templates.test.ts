@@ -102,6 +102,52 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     });
   });
 
+  it("sends only the covered kinds to the admission policy", () => {
+    const rulesOf = (kinds?: string[]) =>
+      render({ admissionPolicy: { enabled: true, kinds } })
+        .find("ValidatingAdmissionPolicy")
+        .spec.matchConstraints.resourceRules.map(
+          ({ apiGroups, resources }) => `${apiGroups}: ${resources}`,
+        );
+
+    expect(rulesOf()).toEqual([": configmaps,configmaps/status"]);
+    expect(rulesOf(["core/Endpoints", "example.org/Policy"])).toEqual([
+      ": endpoints,endpoints/status",
+      "example.org: *,*/status",
+    ]);
+  });
+
+  it("names a chart value in every refusal of the admission policy", () => {
+    const { validations } = render({ admissionPolicy: { enabled: true } }).find(
+      "ValidatingAdmissionPolicy",
+    ).spec;
+
+    for (const { message } of validations)
+      expect(message).toContain("admissionPolicy.kinds");
+  });
+
+  it("prints the covered kinds after an installation", () => {
+    const notesOf = (values: object) =>
+      helm(
+        ["install", "test", CHART, "--dry-run=client", "--values=-"],
+        JSON.stringify({ package: PACKAGE, ...values }),
+      ).split("NOTES:")[1];
+    const kinds = ["core/ConfigMap", "example.org/*"];
+
+    expect(notesOf({ admissionPolicy: { enabled: true, kinds } })).toContain(
+      "admissionPolicy.kinds: core/ConfigMap, example.org/*",
+    );
+    expect(notesOf({})).not.toContain("admissionPolicy");
+  });
+
+  it("skips dependency resolution only on request, so that dependsOn keeps working", () => {
+    const skips = (values: object) =>
+      render(values).find("Function").spec.skipDependencyResolution;
+
+    expect(skips({ name: "wasm" })).toBeUndefined();
+    expect(skips({ skipDependencyResolution: true })).toBe(true);
+  });
+
   it("selects the Function's pods for monitoring, the NetworkPolicy and the PodDisruptionBudget", () => {
     const enabled = { enabled: true };
 
@@ -263,6 +309,21 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
       { serviceAccount: { create: false } },
       "serviceAccount.name is required",
       "serviceAccount.create set to false but no name",
+    ],
+    [
+      { admissionPolicy: { kinds: ["configmaps"] } },
+      "admissionPolicy",
+      "a plural in admissionPolicy.kinds",
+    ],
+    [
+      { admissionPolicy: { kinds: ["v1/Secret"] } },
+      "admissionPolicy",
+      "an apiVersion in admissionPolicy.kinds",
+    ],
+    [
+      { admissionPolicy: { kinds: [] } },
+      "admissionPolicy",
+      "an empty admissionPolicy.kinds",
     ],
     [{ policy: null }, "policy", "a null policy"],
     [{ package: "" }, "package is required", "an empty package"],

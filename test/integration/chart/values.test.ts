@@ -33,6 +33,7 @@ const NO_FALLBACK = `name package policy resources podSecurityContext.runAsUser
 
 const ON = { enabled: true };
 const FEATURES = {
+  admissionPolicy: ON,
   monitoring: ON,
   networkPolicy: ON,
   podDisruptionBudget: ON,
@@ -163,7 +164,8 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
     ).toMatchObject({ replicas: 0, revisionHistoryLimit: 0 });
     const [{ args, resources, securityContext }] = pod.containers;
     expect(args).toContain("--max-total-run-memory=0");
-    expect(resources).toEqual({ requests: DEFAULTS.resources.requests });
+    expect(resources.requests).toMatchObject(DEFAULTS.resources.requests);
+    expect(resources.limits).not.toHaveProperty("memory");
     expect(securityContext.readOnlyRootFilesystem).toBe(false);
     expect(podMetadata.labels).toEqual({ a: "" });
     expect(find("PodDisruptionBudget").spec).toEqual({
@@ -201,7 +203,7 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
       monitoring: { enabled: true, labels: { release: "b" } },
     });
 
-    expect(objects).toHaveLength(10);
+    expect(objects).toHaveLength(12);
     for (const { apiVersion, metadata } of objects) {
       expect(metadata.labels).toMatchObject({
         ...commonLabels,
@@ -210,7 +212,9 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
       });
       expect(metadata.annotations).toEqual(commonAnnotations);
       expect(metadata.namespace).toBe(
-        apiVersion.startsWith("pkg.") ? undefined : "other",
+        /^(?:pkg|admissionregistration)\./u.test(apiVersion)
+          ? undefined
+          : "other",
       );
     }
     expect(JSON.stringify(objects)).not.toContain("crossplane-system");

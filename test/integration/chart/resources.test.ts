@@ -1,0 +1,94 @@
+import { describe, expect, it } from "vitest";
+
+import { missingTool } from "../../support/tools.js";
+import { render } from "./helm.js";
+
+const STORAGE = "ephemeral-storage";
+
+/** The resources of the runtime, which the init containers must share. */
+function resourcesOf(values: object) {
+  const { containers, initContainers } = render(values).pod;
+  for (const { resources } of initContainers)
+    expect(resources).toEqual(containers[0].resources);
+  return containers[0].resources;
+}
+
+describe.skipIf(missingTool("helm"))("chart: resources", () => {
+  it.each([
+    { limits: { memory: "512Mi" }, want: { memory: "512Mi", cpu: "500m" } },
+    { limits: { memory: "1G" }, want: { memory: "1G" } },
+    { limits: { memory: "0.75Gi" }, want: { memory: "0.75Gi" } },
+    { limits: { memory: 805_306_368 }, want: { memory: 805_306_368 } },
+    { limits: { memory: "2Gi" }, want: { memory: "1Gi" } },
+    { limits: { cpu: "250m" }, want: { cpu: "250m" } },
+    { limits: { cpu: 0.25 }, want: { cpu: 0.25 } },
+    { limits: { cpu: 2 }, want: { cpu: "500m" } },
+    { limits: { [STORAGE]: "5Gi" }, want: { [STORAGE]: "5Gi" } },
+  ])("requests $want with the limits $limits", ({ limits, want }) => {
+    expect(resourcesOf({ resources: { limits } })).toMatchObject({
+      limits,
+      requests: want,
+    });
+  });
+
+  it.each([
+    { values: {}, want: "7168Mi" },
+    { values: { cache: { sizeLimit: "10G" } }, want: "10561Mi" },
+    { values: { recording: { enabled: true } }, want: "7680Mi" },
+    {
+      values: {
+        cache: { persistence: { existingClaim: "a", artifactKeySecret: "b" } },
+        credentialHelper: { name: "a", image: "a", registries: ["a"] },
+      },
+      want: "1280Mi",
+    },
+    {
+      values: {
+        extraVolumes: [
+          { name: "a", emptyDir: { sizeLimit: "1Gi" } },
+          { name: "b", emptyDir: { sizeLimit: "1Gi", medium: "Memory" } },
+          { name: "c", emptyDir: {} },
+          { name: "d", secret: { secretName: "d" } },
+        ],
+      },
+      want: "8192Mi",
+    },
+  ])("requests $want of ephemeral storage with $values", ({ values, want }) => {
+    const { limits, requests } = resourcesOf(values);
+
+    expect([requests[STORAGE], limits[STORAGE]]).toEqual([want, want]);
+  });
+
+  it("adds no storage limit to an explicit request", () => {
+    const { limits, requests } = resourcesOf({
+      resources: { requests: { [STORAGE]: 0 } },
+    });
+
+    expect([requests[STORAGE], limits[STORAGE]]).toEqual([0, undefined]);
+  });
+
+  it("restarts the container when its memory is resized in place", () => {
+    expect(render().pod.containers[0].resizePolicy).toEqual([
+      { resourceName: "memory", restartPolicy: "RestartContainer" },
+    ]);
+  });
+
+  it("lets extraEnv replace a variable, because server-side apply rejects a repeated name", () => {
+    const extraEnv = ["HOME", "MEMORY_BUDGET", "HOME"].map((name, at) => ({
+      name,
+      value: String(at),
+    }));
+
+    const [{ env }] = render({
+      runtimeClassName: "gvisor",
+      credentialHelper: { name: "a", image: "a", registries: ["a"] },
+      extraEnv,
+    }).pod.containers;
+
+    expect(env).toEqual([
+      { name: "DOCKER_CONFIG", value: "/keys" },
+      { name: "PATH", value: "/helpers" },
+      ...extraEnv.slice(1),
+    ]);
+  });
+});
