@@ -52,7 +52,7 @@ function isContainer(kind: ScalarKind | ContainerKind): kind is ContainerKind {
 }
 
 /** Field numbers of google.protobuf.Value. */
-const valueField = {
+export const valueField = {
   null: 1,
   number: 2,
   string: 3,

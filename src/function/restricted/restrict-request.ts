@@ -30,6 +30,7 @@ import { HeaderReader, stringAt } from "../state/object-header.js";
 import { encodeResource, readResource } from "../state/resource.js";
 import { chunksOf, type Part } from "../protobuf/same-struct.js";
 import { IdentityResolver } from "../state/identity.js";
+import { withoutUids } from "./hide-uids.js";
 import { hideInStruct, mayHaveSecrets } from "./secrets.js";
 
 type RequestPolicy = Pick<ResponsePolicy, "mayRequire" | "mayHaveAdded">;
@@ -38,9 +39,10 @@ type RequestPolicy = Pick<ResponsePolicy, "mayRequire" | "mayHaveAdded">;
 type OnHidden = (path: string) => void;
 
 /**
- * The request as a restricted module sees it: without connection details, Secrets, required resources
- * that the policies would not let it require, and fields that this version does not know. The bodies
- * of the objects that the step added are not filtered, because the module wrote them.
+ * The request as a restricted module sees it: without connection details, Secrets, the UIDs of observed
+ * resources, required resources that the policies would not let it require, and fields that this
+ * version does not know. The bodies of the objects that the step added are not filtered, because the
+ * module wrote them.
  * @param request carries only the granted credentials
  * @throws FunctionError wire-malformed, input-unreadable; AdmissionError policy-unavailable
  */
@@ -129,6 +131,7 @@ class RequestFilter {
     this.#onHidden = onHidden;
   }
 
+  /** @param isOwn given for the observed state */
   state(
     { composite, resources }: State,
     name: string,
@@ -143,15 +146,12 @@ class RequestFilter {
         ),
       );
     for (const [key, resource] of resources) {
-      if (isFullyVisible(resource)) {
+      if (isOwn === undefined && isFullyVisible(resource)) {
         fields.push(entryBytesOf(resource));
         continue;
       }
-      const visible = this.#resource(
-        resource,
-        [name, "resources", key],
-        isOwn?.(key) ? "own" : "other",
-      );
+      const role = isOwn && (isOwn(key) ? "own" : "observed");
+      const visible = this.#resource(resource, [name, "resources", key], role);
       if (visible)
         fields.push(...mapEntryChunks(stateField.resources, key, visible));
     }
@@ -194,17 +194,20 @@ class RequestFilter {
   #resource(
     resource: Part,
     path: readonly PathSegment[],
-    role: "composite" | "own" | "other" = "other",
+    role?: "composite" | "observed" | "own",
   ): Chunks | null {
     const { body, connectionDetails, ready } = readResource(resource);
     if (connectionDetails.length > 0)
       this.#hide([...path, "connectionDetails"]);
-    if (role === "own" || !mayHaveSecrets(body))
-      return encodeResource(chunksOf(body), ready);
-    if (role === "composite" || !isSecretKind(stringAt(resource, "kind")))
-      return encodeResource(this.struct(body, path), ready);
-    this.#hide(path);
-    return null;
+    const isClean = role === "own" || !mayHaveSecrets(body);
+    if (!isClean && role !== "composite" && isSecret(resource)) {
+      this.#hide(path);
+      return null;
+    }
+    const visible = isClean ? body : partOf(this.struct(body, path));
+    const anonymous = role === "observed" ? withoutUids(visible) : null;
+    if (anonymous) this.#onHidden?.("observed.resources[*].metadata.uid");
+    return encodeResource(anonymous ?? chunksOf(visible), ready);
   }
 
   #hide(path: readonly PathSegment[]): void {
@@ -213,7 +216,7 @@ class RequestFilter {
 }
 
 /**
- * Whether a resource can be copied unfiltered, as most can. In every protocol version, a map entry
+ * Whether a desired resource can be copied unfiltered, as most can. In every protocol version, a map entry
  * has only a key and a value.
  */
 function isFullyVisible(resource: Part): boolean {
@@ -223,6 +226,15 @@ function isFullyVisible(resource: Part): boolean {
     unknown.length === 0 &&
     !mayHaveSecrets(body)
   );
+}
+
+function isSecret(resource: Part): boolean {
+  return isSecretKind(stringAt(resource, "kind"));
+}
+
+function partOf(chunks: Chunks): Part {
+  const bytes = Buffer.concat(chunks);
+  return { bytes, pieces: [{ start: 0, end: bytes.length }] };
 }
 
 function labelsOf(resource: Part): ReturnType<RequiredObject["labels"]> {
