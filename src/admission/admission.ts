@@ -7,7 +7,7 @@ import type {
   SignatureRequirement,
   SourceParsers,
 } from "../common/ports.js";
-import type { PolicyLayer, ResourceKind } from "./cedar/actions.js";
+import type { PolicyLayer } from "./cedar/actions.js";
 import type {
   CompiledPolicy,
   PolicyEngine,
@@ -55,6 +55,7 @@ import {
   createLayer,
   type Layer,
 } from "./policy/layer.js";
+import { addedKinds } from "./policy/added-kinds.js";
 import { permittedUnsafeKinds } from "./policy/unsafe-kinds.js";
 import { policyWarnings } from "./policy/warnings.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
@@ -168,15 +169,15 @@ export interface Admission {
    */
   unrestrictedExposures(input: AdmittedInput): Promise<readonly Exposure[]>;
   /**
-   * Lists the kinds that the compositionPolicy of a `module.from` step permits, although they are
-   * never safe for tenants.
+   * Lists the kinds that the compositionPolicy of a `module.from` step permits: those that its module
+   * may add, and those that are never safe for tenants.
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
-  unsafeKinds(
+  permittedKinds(
     input: AdmittedInput,
     xr: CompositeResource,
     logger: Logger,
-  ): Promise<readonly ResourceKind[]>;
+  ): Promise<Record<"added" | "unsafe", readonly string[]>>;
   /**
    * Parses a module manifest, cached by digest.
    * @throws AdmissionError manifest-invalid
@@ -362,15 +363,19 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return exposures.filter((exposure) => !restricted.includes(exposure));
     },
 
-    async unsafeKinds(input, xr, logger) {
+    async permittedKinds(input, xr, logger) {
+      const none = { added: [], unsafe: [] };
       const text = input.compositionPolicy;
-      if (input.module.kind !== "from" || text === null) return [];
+      if (input.module.kind !== "from" || text === null) return none;
       const context = { engine, logger, scope: null };
       const compositionPolicy = await compileComposition(text, context);
       const layers = responseLayers({ compositionPolicy, input, xr }, context);
-      return layers
-        ? await permittedUnsafeKinds(stepOf(input, xr), layers)
-        : [];
+      if (!layers) return none;
+      const step = stepOf(input, xr);
+      return {
+        added: await addedKinds(step, layers),
+        unsafe: await permittedUnsafeKinds(step, layers),
+      };
     },
 
     readModuleManifest(manifest, module) {

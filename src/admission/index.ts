@@ -47,7 +47,11 @@ export {
   type JsonValue,
 } from "../util/formats/json.js";
 export type { ModuleChoice } from "./module-choice.js";
-export type { ProfileName, RestrictedProfile } from "./profile.js";
+export {
+  DEFAULT_NAME_PREFIX,
+  type ProfileName,
+  type RestrictedProfile,
+} from "./profile.js";
 export {
   isReservedKey,
   profileRefusal,

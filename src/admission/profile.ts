@@ -15,7 +15,7 @@ export interface RestrictedProfile {
   readonly limits: ResponseLimits;
 }
 
-const DEFAULT_NAME_PREFIX = "hook-";
+export const DEFAULT_NAME_PREFIX = "hook-";
 const NAME_PREFIX = /^[A-Za-z0-9][\w./-]{0,62}$/u;
 
 /**

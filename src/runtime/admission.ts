@@ -156,6 +156,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
       kinds: new Map(),
       groups: [],
       composed: [],
+      added: [],
       restricted: [],
     },
     dialAddress: { permit: [], forbid: [] },

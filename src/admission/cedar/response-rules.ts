@@ -71,6 +71,11 @@ export interface ResponseRules {
    */
   readonly composed: readonly string[];
   /**
+   * Like `composed`, but with the kinds and groups in the conditions of a permit without a scope, and
+   * without the permits that mention only other changes than `add`. Used for warnings.
+   */
+  readonly added: readonly string[];
+  /**
    * The exposures that the policy restricts at least in part. Used for warnings, never for a
    * decision.
    */
@@ -96,6 +101,9 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
     conditions: restrictsAction(rules, "setCondition"),
     context: restrictsAction(rules, "setContext"),
   };
+  const permits = rules.filter(
+    (rule) => rule.effect === "permit" && mayCompose(rule),
+  );
   return {
     denyLists,
     reads: attributesRead(rules),
@@ -103,9 +111,8 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
     groups: rules
       .flatMap(entitiesIn)
       .flatMap(({ type, id }) => (type === "Group" ? [id] : [])),
-    composed: rules
-      .filter((rule) => rule.effect === "permit" && mayCompose(rule))
-      .map(resourceInScope),
+    composed: permits.map(resourceInScope),
+    added: permits.filter(mayAdd).flatMap(resourcesOf),
     restricted: exposures.filter((exposure) => restricts[exposure]),
   };
 }
@@ -121,6 +128,19 @@ function mayCompose(rule: PolicyJson): boolean {
 function resourceInScope(rule: PolicyJson): string {
   const entities = entitiesIn({ ...rule, conditions: [] });
   return entities.find(({ type }) => type !== "Request")?.id ?? "*";
+}
+
+function mayAdd(rule: PolicyJson): boolean {
+  const mentions = (value: string) => hasPart(rule, "Value", value);
+  return mentions("add") || !["modify", "remove", "composite"].some(mentions);
+}
+
+function resourcesOf(rule: PolicyJson): string[] {
+  const scope = resourceInScope(rule);
+  const mentioned = entitiesIn(rule)
+    .filter(({ type }) => type === "Kind" || type === "Group")
+    .map(({ id }) => id);
+  return scope === "*" && mentioned.length > 0 ? mentioned : [scope];
 }
 
 /** Whether a `forbid` with an unconstrained action mentions the action or a type of its resources. */

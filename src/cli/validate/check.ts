@@ -28,6 +28,7 @@ import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
 import type { CompositeType, FoundInput } from "../files/steps.js";
 import {
+  admissionPolicyWarnings,
   inputWarnings,
   policyWarnings,
   pullWarnings,
@@ -128,14 +129,15 @@ async function admit(
   try {
     const lintWarnings = await admission.policyWarnings(input);
     const unrestricted = await admission.unrestrictedExposures(input);
-    const unsafeKinds = await admission.unsafeKinds(
+    const kinds = await admission.permittedKinds(
       input,
       xr ?? parts.unknownXr,
       parts.logger,
     );
     findings.warnings.push(
       ...policyWarnings(lintWarnings, unrestricted, input),
-      ...unsafeKindWarnings(unsafeKinds),
+      ...unsafeKindWarnings(kinds.unsafe),
+      ...admissionPolicyWarnings(kinds.added, input, xr),
     );
     chosen = await chooseSource(input, xr, parts);
   } catch (thrown) {

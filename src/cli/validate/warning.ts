@@ -1,6 +1,8 @@
 import {
   type AdmittedInput,
   ANY_CREDENTIAL,
+  type CompositeResource,
+  DEFAULT_NAME_PREFIX,
   type Exposure,
   type Grants,
   guestfnConfigWarning,
@@ -23,6 +25,7 @@ export interface Warning {
 
 /** The warning codes, which are documented in `docs/validate.md`. */
 export type WarningCode =
+  | "admission-policy"
   | "config-format"
   | "config-from"
   | "config-unknown"
@@ -143,6 +146,40 @@ export function unsafeKindWarnings(kinds: readonly string[]): Warning[] {
       field: ["compositionPolicy"],
     },
   ];
+}
+
+/** The default of the chart's `admissionPolicy.kinds`. */
+const COVERED_KIND = "core/ConfigMap";
+
+/**
+ * Warns if a claim's hook can add objects that the chart's admission policy does not cover by default.
+ * @param xr null if unknown, in which case it may have a claim
+ */
+export function admissionPolicyWarnings(
+  kinds: readonly string[],
+  { profile }: AdmittedInput,
+  xr: CompositeResource | null,
+): Warning[] {
+  if (!profile || kinds.length === 0) return [];
+  if (xr !== null && (!xr.exists || xr.namespace !== "")) return [];
+  const needs: string[] = [];
+  if (kinds.includes("*"))
+    needs.push(
+      "admissionPolicy.kinds must list every kind that the hook adds, and the compositionPolicy permits any: permit them by name",
+    );
+  else if (kinds.some((kind) => kind !== COVERED_KIND))
+    needs.push(
+      `admissionPolicy.kinds must include ${escaped(kinds.join(", "), 1000)}`,
+    );
+  if (!profile.namePrefix.startsWith(DEFAULT_NAME_PREFIX))
+    needs.push(
+      `admissionPolicy.namePrefixes must include ${quoted(profile.namePrefix)}`,
+    );
+  return needs.map((need) => ({
+    code: "admission-policy",
+    message: `if the composite resource has claims, the chart's ${need}`,
+    field: ["compositionPolicy"],
+  }));
 }
 
 /** Warns if the step does not declare the credential that its module is pulled with. */

@@ -950,6 +950,85 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       });
     });
 
+    describe("admission-policy", () => {
+      const permit = (rest: string) =>
+        `permit (principal, action == Action::"composeResource", ${rest};`;
+      const CONFIG_MAPS = permit('resource == Kind::"core/ConfigMap")');
+      const SECRETS = permit('resource == Kind::"core/Secret")');
+      const needsOf = async (policy: string, fields = {}, ...flags) => {
+        const input = inputOf({
+          module: { type: "OCI", from: "spec.m", allowEmpty: true },
+          compositionPolicy: policy,
+          profile: "restricted",
+          ...fields,
+        });
+        const { code, warnings } = await warningsOf([step(input)], ...flags);
+        expect(code).toBe(0);
+        return warnings
+          .filter((warning) => warning.code === "admission-policy")
+          .map(({ message }) => message.split("the chart's ")[1]);
+      };
+
+      it.each([
+        {
+          name: "another kind",
+          policy: CONFIG_MAPS + SECRETS,
+          want: "core/ConfigMap, core/Secret",
+        },
+        {
+          name: "a group",
+          policy: permit('resource in Group::"s3.aws.m.upbound.io")'),
+          want: "s3.aws.m.upbound.io/*",
+        },
+        {
+          name: "a kind in a condition, for one tenant",
+          policy: permit(
+            'resource) when { resource == Kind::"apps/Deployment" && principal.namespace == "a" }',
+          ),
+          want: "apps/Deployment",
+        },
+        {
+          name: "every change but one",
+          policy: permit(
+            'resource == Kind::"core/Secret") when { context.change != "remove" }',
+          ),
+          want: "core/Secret",
+        },
+      ])("names the kinds of a policy with $name", async ({ policy, want }) => {
+        expect(await needsOf(policy)).toEqual([
+          `admissionPolicy.kinds must include ${want}`,
+        ]);
+      });
+
+      it("reports a policy that permits any kind, and another namePrefix", async () => {
+        expect(
+          await needsOf(permit("resource)"), { namePrefix: "team-" }),
+        ).toEqual([
+          expect.stringContaining("permits any"),
+          'admissionPolicy.namePrefixes must include "team-"',
+        ]);
+      });
+
+      it("does not warn about ConfigMaps, or about kinds that are only modified or required", async () => {
+        const policy = [
+          CONFIG_MAPS,
+          permit('resource) when { context.target == "composite" }'),
+          permit(
+            'resource == Kind::"apps/Deployment") when { context.change == "modify" }',
+          ),
+          SECRETS.replace("composeResource", "requireResource"),
+        ].join("\n");
+
+        expect(await needsOf(policy)).toEqual([]);
+      });
+
+      it("does not warn for a namespaced XR, which has no claim", async () => {
+        const xr = await xrFile({ metadata: { name: "a", namespace: "a" } });
+
+        expect(await needsOf(SECRETS, {}, xr)).toEqual([]);
+      });
+    });
+
     it("warns about a pull credential that the step does not declare", async () => {
       const input = ociInput({ ref: pinned, credentials: "registry" });
       const steps = [

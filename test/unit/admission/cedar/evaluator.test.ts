@@ -35,6 +35,7 @@ describe("admission/cedar/evaluator", () => {
           denyLists: {},
           groups: [],
           composed: [],
+          added: [],
           reads: [],
           kinds: new Map(),
           restricted: [],

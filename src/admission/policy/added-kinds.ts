@@ -1,0 +1,35 @@
+/** Finds the kinds that a tenant step may add, which the chart's admission policy must cover. */
+import {
+  composeSamples,
+  type DeclaringStep,
+  refusingLayers,
+} from "./declared-refusals.js";
+import type { ResponseLayers } from "./response-layer.js";
+
+/** No policy names this group or kind, so a rule that permits it permits any. */
+const UNNAMED = { group: "unnamed.invalid", kind: "Unnamed" };
+
+/**
+ * Lists the kinds as `<group>/<Kind>`, `<group>/*` or `*`: those that a `permit` for additions selects,
+ * whatever its conditions, and those for which every layer permits a typical addition.
+ */
+export async function addedKinds(
+  step: DeclaringStep,
+  layers: ResponseLayers,
+): Promise<string[]> {
+  if (layers.composition === null) return [];
+  const { added, groups, kinds } = layers.composition.policy.responseRules;
+  const found = new Set(added);
+  for (const scope of [...[...kinds.values()].flat(), ...groups, "*"]) {
+    const group = scope === "*" ? UNNAMED.group : scope;
+    const kind = scope.includes("/") ? scope : `${group}/${UNNAMED.kind}`;
+    const requests = composeSamples(kind, "add", step, layers);
+    const refusing = await refusingLayers("composeResource", requests, layers);
+    if (refusing.length === 0) found.add(scope);
+  }
+  return [...found]
+    .map((scope) =>
+      scope === "*" || scope.includes("/") ? scope : `${scope}/*`,
+    )
+    .sort();
+}
