@@ -1,11 +1,14 @@
 //! What the compiler may use, set by itself before it reads the module.
 
+use std::sync::OnceLock;
+
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// Below everything the server does.
 const NICENESS: i32 = 10;
-/// The kernel's out-of-memory killer takes the compiler before the server, whose own score a kubelet
-/// sets to up to 999. Nobody needs a right to raise his.
+/// Makes the out-of-memory killer choose the compiler before the server, whose score a kubelet sets to
+/// up to 999. Since Kubernetes 1.28 on cgroup v2, it then kills the whole container anyway, unless the
+/// node sets `singleProcessOOMKill`. [`limit_memory`] is what protects the server.
 const OOM_SCORE: &str = "1000";
 /// Between the signal that says that the CPU time is over and the one that nothing survives. That
 /// one would look like the out-of-memory killer's.
@@ -14,6 +17,11 @@ const CPU_GRACE_SECONDS: u64 = 5;
 const INSTANCE_ADDRESS_SPACE_BYTES: u64 = 8 << 30;
 /// A compiled module holds its memory as well, and several times while it is made.
 const SNAPSHOT_ADDRESS_SPACE_BYTES: u64 = 512 << 20;
+/// Address space that holds no private memory: the program and its libraries.
+const UNUSED_ADDRESS_SPACE_BYTES: u64 = 64 << 20;
+
+/// The address space limit that stands in for the memory limit, if the kernel does not enforce that.
+static ADDRESS_SPACE_CEILING: OnceLock<u64> = OnceLock::new();
 
 /// Limits CPU time, address space and priority, and dies with the parent. Priorities are best effort:
 /// a container may not let us change them.
@@ -56,13 +64,37 @@ pub(crate) fn apply(
 }
 
 /// Limits private writable memory: the heap, thread stacks and an instance's linear memory. Unlike the
-/// address space, this excludes reservations and mapped files. Only Linux applies it to `mmap`.
+/// address space, this excludes reservations and mapped files. Only Linux applies it to `mmap`. gVisor
+/// does not, so there the address space is limited instead.
 pub(crate) fn limit_memory(bytes: u64) -> Result<(), String> {
     if !cfg!(target_os = "linux") {
         return Ok(());
     }
     limit(Resource::Data, bytes, bytes)
-        .map_err(|error| format!("memory (ulimit -d) to {} MiB: {error}", bytes >> 20))
+        .map_err(|error| format!("memory (ulimit -d) to {} MiB: {error}", bytes >> 20))?;
+    if !can_allocate(bytes) {
+        return Ok(());
+    }
+    // Each further arena would reserve 64 MiB that the other threads cannot use.
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    mallopt(M_ARENA_MAX, 1);
+    let ceiling = *ADDRESS_SPACE_CEILING.get_or_init(|| bytes + UNUSED_ADDRESS_SPACE_BYTES);
+    let Rlimit { current, maximum } = getrlimit(Resource::As);
+    let current = current.unwrap_or(u64::MAX).min(ceiling);
+    limit(Resource::As, current, maximum.unwrap_or(u64::MAX)).map_err(|error| {
+        format!(
+            "address space (ulimit -v) to {} MiB: {error}",
+            current >> 20
+        )
+    })
+}
+
+/// Tries an allocation. Its pages are never touched, so it uses no memory.
+fn can_allocate(bytes: u64) -> bool {
+    let mut block = Vec::<u8>::new();
+    let reserved = block.try_reserve_exact(usize::try_from(bytes).unwrap_or(usize::MAX));
+    std::hint::black_box(&block);
+    reserved.is_ok()
 }
 
 /// Does what takes an instance's address space on top of `address_space_bytes`. Afterwards there is as much
@@ -84,7 +116,10 @@ pub(crate) fn with_room_for_an_instance<T>(
     };
     set(most);
     let done = work();
-    set(Some(address_space_bytes + SNAPSHOT_ADDRESS_SPACE_BYTES));
+    let ceiling = ADDRESS_SPACE_CEILING.get().copied().unwrap_or(u64::MAX);
+    set(Some(
+        ceiling.min(address_space_bytes + SNAPSHOT_ADDRESS_SPACE_BYTES),
+    ));
     done
 }
 
@@ -95,7 +130,11 @@ pub(crate) fn return_memory() {
 }
 
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
+const M_ARENA_MAX: i32 = -8;
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
 unsafe extern "C" {
+    safe fn mallopt(parameter: i32, value: i32) -> i32;
     safe fn malloc_trim(keep_bytes: usize) -> i32;
 }
 

@@ -4,7 +4,7 @@ import type { CompileFailure } from "./compiler-process.js";
 const MEBIBYTE = 1024 * 1024;
 /**
  * Limits scale with module size, which also bounds a compile bomb. A 77 MB module with its snapshot
- * needs 1.8 GB of address space and 90 CPU seconds. The base includes the 64 MiB malloc arena that
+ * needs 1.8 GB of address space. The base includes the 64 MiB malloc arena that
  * the C library reserves for other threads.
  */
 const BASE_ADDRESS_SPACE_BYTES = 320 * MEBIBYTE;

@@ -211,7 +211,7 @@ async function waitForExit(
   closing.addEventListener("abort", kill, { once: true });
   if (closing.aborted) kill();
   try {
-    const { code, signal } = await ended;
+    const { signal } = await ended;
     if (closing.aborted)
       return { kind: "unavailable", text: "the runtime is shutting down" };
     if (idle.signal.aborted)
@@ -219,7 +219,7 @@ async function waitForExit(
         kind: "unavailable",
         text: "the compiler made no progress for two minutes",
       };
-    return classifyExit(job, { code, signal }, stderr());
+    return classifyExit(job, signal, stderr());
   } catch (thrown) {
     return spawnFailure(thrown);
   } finally {
@@ -358,11 +358,8 @@ function parseIncrementalReport({
   };
 }
 
-/** Exit code of a Rust program that panicked. */
-const PANICKED = 101;
 /** The messages of Rust's allocator and of wasmtime. */
 const OUT_OF_MEMORY = /memory allocation of|out.of.memory/iu;
-const CRASHES: readonly (string | null)[] = ["SIGSEGV", "SIGBUS", "SIGILL"];
 
 /**
  * Classifies an exit without output: a resource limit, a crash caused by the module, or an external
@@ -370,7 +367,7 @@ const CRASHES: readonly (string | null)[] = ["SIGSEGV", "SIGBUS", "SIGILL"];
  */
 function classifyExit(
   job: CompilerJob,
-  { code, signal }: ExitStatus,
+  signal: ExitStatus["signal"],
   stderr: string,
 ): CompileFailure {
   if (signal === "SIGKILL") {
@@ -381,24 +378,19 @@ function classifyExit(
   }
   const stderrLine = escaped(firstLine(stderr), 200);
   const detail = [signal, stderrLine].filter(Boolean).join(": ");
-  const { memoryBytes = Infinity } = job;
-  if (memoryBytes < job.addressSpaceBytes && OUT_OF_MEMORY.test(stderr)) {
+  if (signal === "SIGXCPU") {
+    const text = `it reached the CPU time limit of ${job.cpuLimitSeconds} s for a module of its size`;
+    return { kind: "exhausted", text, detail };
+  }
+  if (!OUT_OF_MEMORY.test(stderr))
+    return { kind: "exhausted", text: "it crashed the compiler", detail };
+  const { addressSpaceBytes, memoryBytes = Infinity } = job;
+  if (memoryBytes < addressSpaceBytes) {
     const text = `it needs more than ${Math.ceil(memoryBytes / MEBIBYTE)} MiB`;
     return { kind: "over-budget", text, detail };
   }
-  if (
-    code === PANICKED ||
-    CRASHES.includes(signal) ||
-    stderr.includes("overflowed its stack")
-  ) {
-    return { kind: "exhausted", text: "it crashed the compiler", detail };
-  }
-  const mebibytes = Math.round(job.addressSpaceBytes / MEBIBYTE);
-  return {
-    kind: "exhausted",
-    text: `it needs more than ${String(job.cpuLimitSeconds)} CPU seconds or ${String(mebibytes)} MiB`,
-    detail,
-  };
+  const text = `it reached the memory limit of ${Math.round(addressSpaceBytes / MEBIBYTE)} MiB for a module of its size`;
+  return { kind: "exhausted", text, detail };
 }
 
 /** The first line of stderr, without the thread ID and the build machine's source directory. */

@@ -45,7 +45,11 @@ const MEBIBYTE = 1024 * 1024;
  */
 const CODE_BYTES_PER_BYTE = 4;
 const BASE_CPU_SECONDS = 20;
-const CPU_SECONDS_PER_MEBIBYTE = 3;
+/**
+ * The limit only stops hostile modules, and CPU time can double on an overloaded node. On a 2 GHz Xeon,
+ * the templates take up to 2.6 s per MiB, so this leaves a fivefold margin.
+ */
+const CPU_SECONDS_PER_MEBIBYTE = 15;
 /** Each thread's stack and heap count against the address-space limit. */
 const MAX_THREADS = 4;
 const PROGRESS_INTERVAL_MS = 5_000;

@@ -334,13 +334,13 @@ describe("engine/compile/compiler-process limits", () => {
     {
       name: "CPU time",
       change: { cpuLimitSeconds: 1, addressSpaceBytes: 4096 * MiB },
-      text: "it needs more than 1 CPU seconds or 4096 MiB",
+      text: "it reached the CPU time limit of 1 s for a module of its size",
       want: /^SIGXCPU$/,
     },
     {
       name: "address space",
       change: { cpuLimitSeconds: 20, addressSpaceBytes: 200 * MiB },
-      text: "it needs more than 20 CPU seconds or 200 MiB",
+      text: "it reached the memory limit of 200 MiB for a module of its size",
       want: /^SIGABRT: memory allocation of \d+ bytes failed$/,
     },
   ])(
@@ -357,14 +357,8 @@ describe("engine/compile/compiler-process limits", () => {
     },
   );
 
-  const limitMessage = "it needs more than 23 CPU seconds or 256 MiB";
+  const crashed = "it crashed the compiler";
   it.each([
-    { name: "SIGXCPU", script: "kill -XCPU $$", want: "SIGXCPU" },
-    {
-      name: "a failed allocation",
-      script: "echo 'memory allocation failed' >&2; kill -ABRT $$",
-      want: "SIGABRT: memory allocation failed",
-    },
     { name: "an exit without output", script: "exit 1", want: "" },
     {
       name: "output that is not a JSON object",
@@ -386,21 +380,6 @@ describe("engine/compile/compiler-process limits", () => {
       script: "head -c 1000000 /dev/zero | tr '\\0' '{'; exit 2",
       want: "",
     },
-  ])(
-    "reports $name as an exceeded resource limit",
-    async ({ script, want }) => {
-      useFakeCompiler(script);
-
-      expect(await run(jobOf())).toEqual({
-        kind: "exhausted",
-        text: limitMessage,
-        detail: want,
-      });
-    },
-  );
-
-  const crashed = "it crashed the compiler";
-  it.each([
     { name: "SIGSEGV", script: "kill -SEGV $$", want: "SIGSEGV" },
     { name: "SIGBUS", script: "kill -BUS $$", want: "SIGBUS" },
     { name: "SIGILL", script: "kill -ILL $$", want: "SIGILL" },

@@ -217,12 +217,12 @@ describe("engine/compile/compiler jobs", () => {
         digest: "sha256:m",
         sizeBytes: 1,
         stackLimitBytes: 12345,
-        cpuLimitSeconds: 23,
+        cpuLimitSeconds: 35,
         addressSpaceBytes: 320 * MiB + 24,
         threads: Math.min(4, availableParallelism()),
       });
       expect(await job(77 * MiB)).toMatchObject({
-        cpuLimitSeconds: 20 + 3 * 77,
+        cpuLimitSeconds: 20 + 15 * 77,
         addressSpaceBytes: 320 * MiB + 24 * 77 * MiB,
       });
     },
