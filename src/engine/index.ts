@@ -5,7 +5,6 @@
  * authorize modules (src/admission), download them (src/loader) or build responses (src/function).
  */
 export {
-  type ArtifactFile,
   type ArtifactFiles,
   digestOfArtifact,
 } from "./artifacts/artifact-files.js";

@@ -52,4 +52,9 @@ export {
   type Sweeper,
   type SweeperOptions,
 } from "./store/sweeper.js";
+export {
+  digestOfBlob,
+  type DownloadCache,
+  openDownloadCache,
+} from "./store/download-cache.js";
 export { createCacheQuota } from "./store/cache-quota.js";

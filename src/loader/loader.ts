@@ -61,7 +61,7 @@ export interface LoaderOptions extends SchemeOptions, MirrorOptions {
   /**
    * HMAC key for the stored digests of large files under `moduleDir`. Storing them avoids rehashing
    * the files after a restart. An empty key means that the cache directory is trusted. Without a
-   * key, no digests are stored.
+   * key, no digests are stored. The salt of a new access store is derived from this key too.
    */
   readonly fileDigestKey?: Uint8Array | null;
   readonly tags: TagOptions;
@@ -180,7 +180,7 @@ export function createLoader(
     clock,
   );
   const proofs = createAccessProofs(
-    createAccessStore(cacheDir, clock, logger),
+    createAccessStore(cacheDir, clock, logger, fileDigestKey),
     options.accessRecheckIntervalMs,
     clock,
   );

@@ -59,12 +59,17 @@ export interface ScriptedRegistry extends Pick<
 }
 
 /**
- * Starts a registry on a free port of 127.0.0.1.
+ * Starts a registry on a free port.
+ * @param options.host an address of this machine; default 127.0.0.1
  * @param options.tls PEM; default plain HTTP
  */
 export async function startScriptedRegistry(
-  options: { tls?: { key: string | Buffer; cert: string | Buffer } } = {},
+  options: {
+    host?: string;
+    tls?: { key: string | Buffer; cert: string | Buffer };
+  } = {},
 ): Promise<ScriptedRegistry> {
+  const { host = "127.0.0.1" } = options;
   const content = createRegistryContent();
   const requests: RegistryRequest[] = [];
   const intercepts: Intercept[] = [];
@@ -78,7 +83,7 @@ export async function startScriptedRegistry(
     return serve(content, request);
   }
 
-  const server = await listenWith(options.tls, (message, response) => {
+  const server = await listenWith(host, options.tls, (message, response) => {
     void (async () => {
       const request = await readRequest(message).catch(() => null);
       if (request === null) return;
@@ -95,7 +100,7 @@ export async function startScriptedRegistry(
       }
     })();
   });
-  const authority = `${options.tls === undefined ? "127.0.0.1" : "localhost"}:${server.port}`;
+  const authority = `${options.tls === undefined ? host : "localhost"}:${server.port}`;
   const url = `${options.tls === undefined ? "http" : "https"}://${authority}`;
 
   return {
@@ -150,6 +155,7 @@ function serve(
 }
 
 async function listenWith(
+  host: string,
   tls: { key: string | Buffer; cert: string | Buffer } | undefined,
   listener: RequestListener,
 ) {
@@ -165,7 +171,7 @@ async function listenWith(
   const port = await freePort();
 
   async function listen(): Promise<void> {
-    server.listen(port, "127.0.0.1");
+    server.listen(port, host);
     await once(server, "listening");
   }
 

@@ -5,15 +5,16 @@ import {
   peerKey,
   startPeerServer,
 } from "../../function/index.js";
+import { openDownloadCache } from "../../loader/index.js";
 import type { Runtime } from "../../runtime/create.js";
 import { readArtifactKey, type Settings } from "../../runtime/settings.js";
 import { systemLookup } from "../../util/dns.js";
 
-/** Copies compiled code from other replicas and serves it to them. */
+/** Copies the cache of other replicas, and serves this one to them. */
 export interface Peers {
   /** The listen address of the peer server (`--peer-address`). */
   readonly address: string | undefined;
-  /** Copies compiled code from the replicas in `--peers`, if that flag is set. Never rejects. */
+  /** Copies the cache of the replicas in `--peers`, if that flag is set. Never rejects. */
   copy(): Promise<void>;
   /** Aborts the cache transfer from peers and stops listening. Never rejects. */
   close(): Promise<void>;
@@ -35,7 +36,7 @@ export function readPeerKey(config: Settings, env: Environment): Buffer | null {
   );
 }
 
-/** @throws FunctionError start-refused */
+/** @throws FunctionError start-refused; LoaderError cache-unwritable */
 export async function startPeers(
   key: Buffer,
   config: Settings,
@@ -45,7 +46,8 @@ export async function startPeers(
   const { clock, logger, quota } = runtime;
   const { artifactFiles: files, trustsCacheDir } = runtime.engine();
   const { peerAddress, peers, peerTimeoutMs: timeoutMs } = config;
-  const parts = { key, files, clock, logger };
+  const downloads = openDownloadCache(config.cacheDir);
+  const parts = { key, files, downloads, clock, logger };
   const server =
     peerAddress &&
     (await startPeerServer(
@@ -69,7 +71,12 @@ export async function startPeers(
       }
       const { signal } = closing;
       copying = copyFromPeers({
-        ...{ ...parts, peers, timeoutMs, signal, quota, metrics },
+        ...parts,
+        peers,
+        timeoutMs,
+        signal,
+        quota,
+        metrics,
         lookup: systemLookup,
       });
       await copying;

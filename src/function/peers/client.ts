@@ -1,16 +1,12 @@
 import { once } from "node:events";
 import type { IncomingMessage } from "node:http";
 import { get, type RequestOptions } from "node:https";
+import { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { ConnectionOptions } from "node:tls";
 
 import { errnoOf } from "../../common/errors.js";
-import {
-  CODE_PATH,
-  type PeerAddress,
-  PSK_IDENTITY,
-  TLS_OPTIONS,
-} from "./protocol.js";
+import { type PeerAddress, PSK_IDENTITY, TLS_OPTIONS } from "./protocol.js";
 
 /**
  * Throughput check interval. In each interval, a response must finish or average at least 1 MiB per
@@ -25,8 +21,7 @@ export class PeerTimeout extends Error {}
 export interface PeerRequest {
   readonly peer: PeerAddress;
   readonly key: Buffer;
-  /** A file name, or "" for the index. */
-  readonly name: string;
+  readonly path: string;
   readonly maxBytes: number;
   readonly signal: AbortSignal;
 }
@@ -37,13 +32,13 @@ export interface PeerRequest {
  * @throws PeerTimeout; Error for every other failure
  */
 export async function download(
-  { key, maxBytes, name, peer, signal }: PeerRequest,
+  { key, maxBytes, path, peer, signal }: PeerRequest,
   destination: NodeJS.WritableStream,
 ): Promise<number> {
   const options: RequestOptions & ConnectionOptions = {
     ...peer,
     ...TLS_OPTIONS,
-    path: CODE_PATH + name,
+    path,
     agent: false,
     signal,
     pskCallback: () => ({ psk: key, identity: PSK_IDENTITY }),
@@ -96,4 +91,17 @@ export async function download(
     clearInterval(watchdog);
     request.destroy();
   }
+}
+
+/** Like {@link download}, but returns the response as a string. */
+export async function downloadText(request: PeerRequest): Promise<string> {
+  const chunks: Buffer[] = [];
+  const body = new Writable({
+    write(chunk: Buffer, _encoding, done) {
+      chunks.push(chunk);
+      done();
+    },
+  });
+  await download(request, body);
+  return Buffer.concat(chunks).toString();
 }

@@ -1,11 +1,11 @@
 import type { Clock, Digest, Tenant } from "../../common/ports.js";
-import type { ArtifactFile } from "../../engine/index.js";
 import { type DigestUse, KEEP_MS } from "../../loader/index.js";
+import type { CacheFile } from "../../util/cache-files.js";
 import { evictionOrder } from "../../util/fair-share.js";
 import type { IndexEntry } from "./protocol.js";
 
 interface CachedModule {
-  readonly files: ArtifactFile[];
+  readonly files: CacheFile[];
   /** The tenants that use the module. Empty if it is not in use. */
   readonly users: Set<Tenant>;
   readonly isEvictable: true;
@@ -19,7 +19,7 @@ interface CachedModule {
  * out the others. Unused modules follow, newest first.
  */
 export function inCopyOrder(
-  files: readonly ArtifactFile[],
+  files: readonly CacheFile[],
   usesSince: (atMs: number) => Iterable<DigestUse>,
   clock: Clock,
 ): IndexEntry[] {

@@ -1,84 +1,60 @@
-import { isIPv6 } from "node:net";
-import { Writable } from "node:stream";
-import { setTimeout as delay } from "node:timers/promises";
+import pLimit from "p-limit";
 
-import { errnoOf, errorText } from "../../common/errors.js";
-import type {
-  CacheQuota,
-  Clock,
-  Digest,
-  Logger,
-  Metrics,
-} from "../../common/ports.js";
+import { quoted } from "../../common/errors.js";
+import type { CacheQuota, Digest } from "../../common/ports.js";
 import type { ArtifactFiles } from "../../engine/index.js";
-import type { Lookup } from "../../util/dns.js";
-import { download, PeerTimeout } from "./client.js";
+import type { DownloadCache } from "../../loader/index.js";
+import type { CacheFiles } from "../../util/cache-files.js";
+import { download, downloadText, PeerTimeout } from "./client.js";
 import {
-  MAX_INDEX_BYTES,
+  type DiscoveryOptions,
+  findPeers,
+  logFailure,
+  type Peer,
+} from "./discovery.js";
+import {
+  BLOB_PATH,
+  CODE_PATH,
+  MAX_RECORDS_RESPONSE_BYTES,
   type OfferedFile,
-  parseIndex,
-  type PeerAddress,
+  type OfferedRecord,
+  parseRecords,
+  RECORDS_PATH,
 } from "./protocol.js";
 
-const DNS_TIMEOUT_MS = 2_000;
-const MAX_PEERS = 8;
-/** A new pod may have no connectivity until its NetworkPolicy is applied or its sidecar starts. */
-const RETRY_WINDOW_MS = 10_000;
-const RETRY_DELAY_MS = 500;
-const RETRYABLE_ERRNOS = new Set([
-  "EAI_AGAIN",
-  "ECONNREFUSED",
-  "ECONNRESET",
-  "EHOSTUNREACH",
-  "ENETUNREACH",
-  "EPERM",
-  "EPIPE",
-  "ETIMEDOUT",
-]);
 /**
  * Failures after which a peer is skipped. A few are tolerated, because a healthy peer may have
  * evicted or replaced a file after listing it.
  */
 const MAX_FAILURES = 3;
+const MAX_CONCURRENT_WRITES = 16;
 
-export interface CopyOptions {
-  /** Each hostname may resolve to several replicas. */
-  readonly peers: readonly PeerAddress[];
-  /** The TLS pre-shared key, derived by `peerKey`. */
-  readonly key: Buffer;
+export interface CopyOptions extends DiscoveryOptions {
   readonly timeoutMs: number;
-  /** Aborts the cache transfer from peers at shutdown. */
-  readonly signal: AbortSignal;
   readonly files: ArtifactFiles;
+  readonly downloads: DownloadCache;
   /** Null = the cache has no size limit. */
   readonly quota: Pick<CacheQuota, "freeBytes" | "wrote"> | null;
-  readonly lookup: Lookup;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Pick<Metrics, "peerCopyEnded" | "peerUnreachable">;
 }
 
-interface Peer {
-  readonly address: PeerAddress;
-  readonly files: readonly OfferedFile[];
-  failures: number;
+/** A cache that receives files, and the URL path under which peers serve them. */
+interface Destination {
+  readonly cache: CacheFiles;
+  readonly path: string;
 }
 
-/** A failed DNS lookup or index request. */
-interface Unreachable {
-  readonly address: PeerAddress;
-  readonly thrown: unknown;
-}
+/** `skipped` = time or cache space ran out. */
+type Outcome = "copied" | "failed" | "skipped";
 
 /** The peers that offer one file, best first. */
 type Offers = { readonly peer: Peer; readonly file: OfferedFile }[];
 
 /**
- * Copies missing compiled code from peers into the local cache, until `timeoutMs` elapses. Never
- * evicts cached files, and never rejects. A module that is not copied is compiled on first use.
+ * Copies what the local cache lacks from peers, until `timeoutMs` elapses. Never evicts cached files,
+ * and never rejects. A module that is not copied is downloaded and compiled on first use.
  */
 export async function copyFromPeers(given: CopyOptions): Promise<void> {
-  const { clock, logger, metrics } = given;
+  const { clock, logger } = given;
   const startedAtMs = clock.monotonicMs();
   const stop = new AbortController();
   const abort = () => stop.abort();
@@ -87,19 +63,18 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   const options = { ...given, signal: stop.signal };
 
   const peers = await findPeers(options);
-  const present = new Set((await given.files.list()).map(({ name }) => name));
-  const counts = { copied: 0, skipped: 0, failed: 0 };
-  for (const files of missingModules(peers, present)) {
-    const outcome = await copyModule(files, options);
-    counts[outcome] += 1;
-    metrics.peerCopyEnded(outcome);
-  }
+  // Blobs come last, because most modules run with only their records and their code.
+  const records = await copyRecords(peers, options);
+  const counts = await copyCode(peers, options);
+  const blobs = await copyBlobs(peers, options);
   clearTimeout(timer);
   const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
   logger.info(
     {
       peers: peers.length,
       ...counts,
+      records,
+      blobs,
       timedOut: stop.signal.aborted,
       elapsedMs,
     },
@@ -107,96 +82,121 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   );
 }
 
-/** Retries network errors until one peer responds, which shows that the pod's network is up. */
-async function findPeers(options: CopyOptions): Promise<Peer[]> {
-  const { clock, metrics, signal } = options;
-  const retryUntilMs = clock.monotonicMs() + RETRY_WINDOW_MS;
-  for (;;) {
-    const results = await contactPeers(options);
-    const peers = results.filter((result) => "files" in result);
-    const failures = results.filter((result) => "thrown" in result);
-    if (peers.length === 0 && failures.some(isRetryable)) {
-      await delay(RETRY_DELAY_MS);
-      if (!signal.aborted && clock.monotonicMs() < retryUntilMs) continue;
+/** Copies the newest version of each record, and returns the number of new records. */
+async function copyRecords(
+  peers: readonly Peer[],
+  options: CopyOptions,
+): Promise<number> {
+  const { clock, downloads, signal } = options;
+  const newest = new Map<string, { peer: Peer; record: OfferedRecord }>();
+  for (const peer of peers)
+    for (const record of await recordsOf(peer, options)) {
+      const otherAgeMs = newest.get(record.name)?.record.ageMs ?? Infinity;
+      if (record.ageMs < otherAgeMs) newest.set(record.name, { peer, record });
     }
-    for (const { address, thrown } of failures) {
-      warn(address, thrown, options);
-      metrics.peerUnreachable();
+  let count = 0;
+  const limit = pLimit(MAX_CONCURRENT_WRITES);
+  await limit.map(newest.values(), async ({ peer, record }) => {
+    if (peer.failures >= MAX_FAILURES || signal.aborted) return;
+    try {
+      const isNew = await downloads.addRecord({
+        name: record.name,
+        modifiedAtMs: Math.max(0, clock.nowMs() - record.ageMs),
+        content: Buffer.from(record.content, "base64"),
+      });
+      if (isNew) count += 1;
+    } catch (thrown) {
+      peer.failures += 1;
+      logFailure(peer.address, thrown, options, quoted(record.name));
     }
-    return peers;
-  }
-}
-
-function isRetryable({ thrown }: Unreachable): boolean {
-  return thrown instanceof PeerTimeout || RETRYABLE_ERRNOS.has(errnoOf(thrown));
-}
-
-async function contactPeers(
-  options: CopyOptions,
-): Promise<(Peer | Unreachable)[]> {
-  const resolved = await Promise.all(
-    options.peers.map((name) => resolve(name, options)),
-  );
-  const failures = resolved.flat().filter((one) => "thrown" in one);
-  const addresses = resolved.flat().filter((one) => "host" in one);
-  const indexes = await Promise.all(
-    addresses.slice(0, MAX_PEERS).map((address) => readIndex(address, options)),
-  );
-  return [...failures, ...indexes];
-}
-
-async function resolve(
-  name: PeerAddress,
-  options: CopyOptions,
-): Promise<(PeerAddress | Unreachable)[]> {
-  const { lookup, signal } = options;
-  const timeout = delay(DNS_TIMEOUT_MS, null, { signal, ref: false });
-  try {
-    const found = await Promise.race([lookup(name.host, {}), timeout]);
-    if (found === null)
-      throw new PeerTimeout(
-        `its DNS lookup timed out after ${DNS_TIMEOUT_MS} ms`,
-      );
-    return found.map(({ address }) => ({ host: address, port: name.port }));
-  } catch (thrown) {
-    // A headless Service without ready pods has no records, as on the first installation.
-    return errnoOf(thrown) === "ENOTFOUND" ? [] : [{ address: name, thrown }];
-  }
-}
-
-async function readIndex(
-  address: PeerAddress,
-  options: CopyOptions,
-): Promise<Peer | Unreachable> {
-  const { files, key, signal } = options;
-  const chunks: Buffer[] = [];
-  const body = new Writable({
-    write(chunk: Buffer, _encoding, done) {
-      chunks.push(chunk);
-      done();
-    },
   });
+  return count;
+}
+
+async function recordsOf(
+  { address, blobs }: Peer,
+  options: CopyOptions,
+): Promise<OfferedRecord[]> {
+  if (blobs === null) return [];
   try {
-    const request = { key, signal, name: "", maxBytes: MAX_INDEX_BYTES };
-    await download({ ...request, peer: address }, body);
-    const index = Buffer.concat(chunks).toString();
-    const offered = parseIndex(index, files.compatibilityHash);
-    return { address, files: offered, failures: 0 };
+    const text = await downloadText({
+      peer: address,
+      key: options.key,
+      path: RECORDS_PATH,
+      maxBytes: MAX_RECORDS_RESPONSE_BYTES,
+      signal: options.signal,
+    });
+    return parseRecords(text);
   } catch (thrown) {
-    return { address, thrown };
+    logFailure(address, thrown, options);
+    return [];
   }
+}
+
+/** Returns the number of modules with each outcome. */
+async function copyCode(
+  peers: readonly Peer[],
+  options: CopyOptions,
+): Promise<Record<Outcome, number>> {
+  const { files: cache, metrics } = options;
+  const missing = await missingModules(cache, peers, (peer) => {
+    if (peer.compatibilityHash === cache.compatibilityHash) return peer.files;
+    const reason = `its code is for other CPU features or engine settings: expected ${cache.compatibilityHash}, got ${quoted(peer.compatibilityHash)}`;
+    logFailure(peer.address, new Error(reason), options);
+    return [];
+  });
+  const destination = { cache, path: CODE_PATH };
+  const counts = { copied: 0, skipped: 0, failed: 0 };
+  for (const files of missing.values()) {
+    const outcome = await copyModule(files, destination, options);
+    counts[outcome] += 1;
+    metrics.peerCopyEnded(outcome);
+  }
+  return counts;
+}
+
+/**
+ * Returns the number of copied blobs. Tar layers and modules without compiled code come first. The
+ * others are needed only for another compile, as on a later replica with other CPU features.
+ */
+async function copyBlobs(
+  peers: readonly Peer[],
+  options: CopyOptions,
+): Promise<number> {
+  const cache = options.downloads.blobs;
+  const missing = await missingModules(
+    cache,
+    peers,
+    (peer) => peer.blobs ?? [],
+  );
+  const compiled = new Set(
+    (await options.files.list()).map(({ digest }) => digest),
+  );
+  const ordered = [...missing].sort(
+    ([a], [b]) => Number(compiled.has(a)) - Number(compiled.has(b)),
+  );
+  const destination = { cache, path: BLOB_PATH };
+  let count = 0;
+  for (const [, files] of ordered)
+    if ((await copyModule(files, destination, options)) === "copied")
+      count += 1;
+  return count;
 }
 
 /**
  * Lists the files to copy, grouped by module. The peers' indexes are interleaved by rank, because
  * each peer has served different calls.
  */
-function missingModules(
+async function missingModules(
+  cache: CacheFiles,
   peers: readonly Peer[],
-  present: ReadonlySet<string>,
-): Offers[][] {
+  filesOf: (peer: Peer) => readonly OfferedFile[],
+): Promise<Map<Digest, Map<string, Offers>>> {
+  const present = new Set((await cache.list()).map(({ name }) => name));
   const offers = peers
-    .flatMap((peer) => peer.files.map((file, rank) => ({ peer, file, rank })))
+    .flatMap((peer) =>
+      filesOf(peer).map((file, rank) => ({ peer, file, rank })),
+    )
     .filter(({ file }) => !present.has(file.name))
     .sort((a, b) => a.rank - b.rank);
   const modules = new Map<Digest, Map<string, Offers>>();
@@ -211,21 +211,23 @@ function missingModules(
     else sources.push(offer);
     modules.set(digest, files.set(name, sources));
   }
-  return Array.from(modules.values(), (files) => [...files.values()]);
+  return modules;
 }
 
-/** Copies one module's files. Returns `skipped` if time or cache space ran out. */
+/** Copies one module's files. */
 async function copyModule(
-  files: readonly Offers[],
+  byName: ReadonlyMap<string, Offers>,
+  destination: Destination,
   options: CopyOptions,
-): Promise<"copied" | "failed" | "skipped"> {
+): Promise<Outcome> {
   const { quota, signal } = options;
+  const files = [...byName.values()];
   const sizeBytes = files
     .map((offers) => Math.max(...offers.map(({ file }) => file.sizeBytes)))
     .reduce((sum, bytes) => sum + bytes, 0);
   if (quota !== null && sizeBytes > (await quota.freeBytes())) return "skipped";
   for (const offers of files)
-    if (!(await copyFile(offers, options)))
+    if (!(await copyFile(offers, destination, options)))
       return signal.aborted ? "skipped" : "failed";
   return "copied";
 }
@@ -233,9 +235,10 @@ async function copyModule(
 /** Tries each peer in turn until one delivers the file. */
 async function copyFile(
   offers: Offers,
+  { cache, path }: Destination,
   options: CopyOptions,
 ): Promise<boolean> {
-  const { clock, files, key, quota, signal } = options;
+  const { clock, key, quota, signal } = options;
   for (const { file, peer } of offers) {
     if (peer.failures >= MAX_FAILURES || signal.aborted) continue;
     const { ageMs, name, sizeBytes: maxBytes } = file;
@@ -243,9 +246,9 @@ async function copyFile(
     // replicas use to order files.
     const modifiedAtMs = Math.max(0, clock.nowMs() - ageMs);
     try {
-      await files.add({ name, modifiedAtMs }, async (destination) => {
-        const request = { peer: peer.address, key, name, maxBytes, signal };
-        const bytes = await download(request, destination);
+      await cache.add({ name, modifiedAtMs }, async (stream) => {
+        const request = { peer: peer.address, key, maxBytes, signal };
+        const bytes = await download({ ...request, path: path + name }, stream);
         if (bytes < maxBytes)
           throw new Error(`it sent ${bytes} bytes, expected ${maxBytes}`);
       });
@@ -253,22 +256,8 @@ async function copyFile(
       return true;
     } catch (thrown) {
       peer.failures += thrown instanceof PeerTimeout ? MAX_FAILURES : 1;
-      warn(peer.address, thrown, options, name);
+      logFailure(peer.address, thrown, options, name);
     }
   }
   return false;
-}
-
-function warn(
-  { host, port }: PeerAddress,
-  thrown: unknown,
-  { logger, signal }: CopyOptions,
-  file?: string,
-): void {
-  if (signal.aborted) return;
-  const peer = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
-  logger.warn(
-    { peer, file, reason: errorText(thrown) },
-    "cannot copy compiled code from a peer",
-  );
 }

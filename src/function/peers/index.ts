@@ -1,8 +1,8 @@
 /**
- * Cache transfer between replicas: each peer serves its compiled artifacts read-only.
+ * Cache transfer between replicas: each peer serves its compiled code and downloads read-only.
  *
- * Owns: the protocol, its authentication and limits, and the order in which code is copied.
- * Never: decides whether a module may run. Copied code is used like any other cached code.
+ * Owns: the protocol, its authentication and limits, and the order in which files are copied.
+ * Never: decides whether a module may run. Copied files are used like any other cached files.
  */
 export { copyFromPeers } from "./copy.js";
 export { peerKey } from "./protocol.js";

@@ -1,12 +1,15 @@
 /**
  * HTTP over TLS 1.3 with a pre-shared key (PSK), which authenticates both sides without certificates.
- * `GET /v1/code/` returns the index, and `GET /v1/code/<name>` one file.
+ *
+ * - `GET /v1/code/` returns the index.
+ * - `GET /v1/code/<name>` and `GET /v1/blobs/<name>` return one of its files.
+ * - `GET /v1/records` returns all small files of the download cache.
  */
 import { hkdfSync } from "node:crypto";
 
-import { quoted } from "../../common/errors.js";
 import type { Digest } from "../../common/ports.js";
 import { digestOfArtifact } from "../../engine/index.js";
+import { digestOfBlob } from "../../loader/index.js";
 import {
   isJsonObject,
   type JsonValue,
@@ -14,6 +17,8 @@ import {
 } from "../../util/formats/json.js";
 
 export const CODE_PATH = "/v1/code/";
+export const BLOB_PATH = "/v1/blobs/";
+export const RECORDS_PATH = "/v1/records";
 export const PSK_IDENTITY = "function-wasm";
 /** OpenSSL uses an external PSK only with SHA-256 cipher suites. */
 export const TLS_OPTIONS = {
@@ -22,19 +27,26 @@ export const TLS_OPTIONS = {
 } as const;
 
 export const MAX_INDEX_FILES = 4096;
-/** An index entry is at most 250 bytes. */
-export const MAX_INDEX_BYTES = 256 * MAX_INDEX_FILES;
+/** An index has two lists, whose entries are at most 250 bytes. */
+export const MAX_INDEX_BYTES = 2 * 256 * MAX_INDEX_FILES;
+/** The names and contents of the records that a peer offers. An ordinary module has about 2 KB. */
+export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
+/** JSON and base64 less than double the size of a record. */
+export const MAX_RECORDS_RESPONSE_BYTES = 2 * MAX_RECORD_BYTES;
 
 export interface PeerAddress {
   readonly host: string;
   readonly port: number;
 }
 
-/** The files that a replica offers. */
-export interface PeerIndex {
+/** The files that a replica offers, in the order in which they should be copied. */
+export interface PeerIndex<File = IndexEntry> {
+  /** Identifies the CPU features and engine settings that `files` were compiled for. */
   readonly compatibilityHash: string;
-  /** In the order in which they should be copied. */
-  readonly files: readonly IndexEntry[];
+  /** Compiled code. */
+  readonly files: readonly File[];
+  /** Downloaded modules and layers. Null for an earlier release, which serves no records either. */
+  readonly blobs: readonly File[] | null;
 }
 
 export interface IndexEntry {
@@ -51,6 +63,11 @@ export interface OfferedFile extends IndexEntry {
   readonly digest: Digest;
 }
 
+export interface OfferedRecord extends Pick<IndexEntry, "ageMs" | "name"> {
+  /** Base64. */
+  readonly content: string;
+}
+
 /**
  * Derives the PSK. Pods of different package revisions get different PSKs, even with the same
  * artifact key.
@@ -60,42 +77,63 @@ export function peerKey(artifactKey: Uint8Array, revision: string): Buffer {
   return Buffer.from(hkdfSync("sha256", artifactKey, revision, info, 32));
 }
 
-/**
- * Parses a peer's index.
- * @throws Error if the index is malformed, or the peer's code is for other CPU features or engine
- * settings
- */
-export function parseIndex(
-  text: string,
-  compatibilityHash: string,
-): readonly OfferedFile[] {
+/** @throws Error if the index is malformed */
+export function parseIndex(text: string): PeerIndex<OfferedFile> {
   const malformed = new Error("its index is malformed");
-  let index: JsonValue;
-  try {
-    index = JSON.parse(text) as JsonValue;
-  } catch {
-    throw malformed;
-  }
+  const index = parseJson(text);
   if (!isJsonObject(index)) throw malformed;
-  const [hash, files] = [
-    member(index, "compatibilityHash"),
-    member(index, "files"),
-  ];
-  if (typeof hash !== "string" || !Array.isArray(files)) throw malformed;
-  if (hash !== compatibilityHash)
-    throw new Error(
-      `its code is for other CPU features or engine settings: expected ${compatibilityHash}, got ${quoted(hash)}`,
-    );
-  return (files as readonly JsonValue[])
-    .slice(0, MAX_INDEX_FILES)
-    .map((file) => {
-      const { ageMs, name, sizeBytes } = isJsonObject(file) ? file : {};
-      if (typeof name !== "string" || !isCount(sizeBytes) || !isCount(ageMs))
-        throw malformed;
-      const digest = digestOfArtifact(name);
-      if (digest === null) throw malformed;
-      return { name, digest, sizeBytes, ageMs };
-    });
+  const compatibilityHash = member(index, "compatibilityHash");
+  if (typeof compatibilityHash !== "string") throw malformed;
+
+  function filesIn(
+    list: JsonValue,
+    digestOf: (name: string) => Digest | null,
+  ): OfferedFile[] {
+    if (!Array.isArray(list)) throw malformed;
+    return (list as readonly JsonValue[])
+      .slice(0, MAX_INDEX_FILES)
+      .map((file) => {
+        const { ageMs, name, sizeBytes } = isJsonObject(file) ? file : {};
+        if (typeof name !== "string" || !isCount(sizeBytes) || !isCount(ageMs))
+          throw malformed;
+        const digest = digestOf(name);
+        if (digest === null) throw malformed;
+        return { name, digest, sizeBytes, ageMs };
+      });
+  }
+
+  const blobs = member(index, "blobs");
+  return {
+    compatibilityHash,
+    files: filesIn(member(index, "files"), digestOfArtifact),
+    blobs: blobs === null ? null : filesIn(blobs, digestOfBlob),
+  };
+}
+
+/**
+ * Parses a peer's records. The download cache validates their names and contents.
+ * @throws Error if the response is malformed
+ */
+export function parseRecords(text: string): OfferedRecord[] {
+  const malformed = new Error("its records are malformed");
+  const list = parseJson(text);
+  if (!Array.isArray(list)) throw malformed;
+  return (list as readonly JsonValue[]).map((record) => {
+    const { ageMs, content, name } = isJsonObject(record) ? record : {};
+    if (typeof name !== "string" || typeof content !== "string")
+      throw malformed;
+    if (!isCount(ageMs)) throw malformed;
+    return { name, ageMs, content };
+  });
+}
+
+/** Returns null for invalid JSON. */
+function parseJson(text: string): JsonValue {
+  try {
+    return JSON.parse(text) as JsonValue;
+  } catch {
+    return null;
+  }
 }
 
 function isCount(value: JsonValue | undefined): value is number {

@@ -7,7 +7,7 @@ export interface AccessRequest {
   /** A canonical repository location or a URL. The same digest may exist at several locations. */
   readonly location: string;
   readonly digest: Digest;
-  /** `anonymous`, or the hash of a credential. */
+  /** See `accessIdentityOf`. */
   readonly identity: string;
 }
 

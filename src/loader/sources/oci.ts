@@ -17,7 +17,7 @@ import { detachedScope } from "../../common/request-scope.js";
 import type { UseLog } from "../cache/use-log.js";
 import type { StepCredential } from "../oci/credentials/credential.js";
 import type { Credentials } from "../oci/credentials/credentials.js";
-import { identityOf } from "../oci/credentials/identity.js";
+import { accessIdentityOf } from "../oci/credentials/identity.js";
 import { type FileInLayer, findInImage } from "../oci/images/image-files.js";
 import type { Image, Layer } from "../oci/images/image.js";
 import type { Images } from "../oci/images/images.js";
@@ -112,7 +112,7 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
       step,
       scope,
     );
-    return { at: ref, credential, identity: identityOf(credential) };
+    return { at: ref, credential, identity: accessIdentityOf(credential) };
   }
 
   async function imageOf(

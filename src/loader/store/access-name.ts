@@ -7,7 +7,7 @@ export interface AccessKey {
   /** A canonical repository location, or a full URL whose query string may be a secret. */
   readonly location: string;
   readonly digest: Digest;
-  /** `anonymous`, or the hex SHA-256 of a credential. */
+  /** See `accessIdentityOf`. */
   readonly identity: string;
 }
 

@@ -1,4 +1,4 @@
-import { randomBytes } from "node:crypto";
+import { hkdfSync, randomBytes } from "node:crypto";
 import { closeSync, fstatSync, openSync, readSync, rmSync } from "node:fs";
 import path from "node:path";
 import { errnoOf } from "../../common/errors.js";
@@ -7,18 +7,24 @@ import { READ_NO_FOLLOW } from "../../util/open-flags.js";
 
 const FILE_NAME = "salt";
 const SALT_BYTES = 32;
+const SALT_INFO = "function-wasm access salt 1";
 
 /**
- * Returns the 32 random bytes in `<directory>/salt`, creating the file if it is missing or damaged.
+ * Returns the 32 bytes in `<directory>/salt`, creating the file if it is missing or damaged.
  * Processes that start concurrently get the same salt. Throws system errors.
+ * @param key a new salt is derived from it, so that replicas can use each other's records. Without
+ * a key, the salt is random.
  */
-export function openSalt(directory: string): Buffer {
+export function openSalt(directory: string, key?: Uint8Array | null): Buffer {
   const filePath = path.join(directory, FILE_NAME);
   const present = readSalt(filePath);
   if (present.kind === "ok") return present.salt;
   if (present.kind === "damaged") rmSync(filePath, { force: true });
+  const salt = key?.length
+    ? Buffer.from(hkdfSync("sha256", key, "", SALT_INFO, SALT_BYTES))
+    : randomBytes(SALT_BYTES);
   try {
-    writeFileAtomicSync(filePath, randomBytes(SALT_BYTES), { exclusive: true });
+    writeFileAtomicSync(filePath, salt, { exclusive: true });
   } catch (error) {
     // EEXIST means that another process created the salt first.
     if (errnoOf(error) !== "EEXIST") throw error;

@@ -40,12 +40,14 @@ const RECORD_NAME = /^[0-9a-f]{64}$/u;
 /**
  * Opens `<cacheDir>/access`, and removes leftover temporary files and records unused for 90 days.
  * The last 10,000 records are also cached in memory.
+ * @param saltKey see `openSalt`
  * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createAccessStore(
   cacheDir: string,
   clock: Clock,
   logger: Logger,
+  saltKey?: Uint8Array | null,
 ): AccessStore {
   const directory = openCacheDir(cacheDir, "access");
   tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
@@ -66,7 +68,7 @@ export function createAccessStore(
    */
   function attemptSalt(): Buffer | null {
     try {
-      return openSalt(directory);
+      return openSalt(directory, saltKey);
     } catch (error) {
       warnOnce(error);
       return null;

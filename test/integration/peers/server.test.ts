@@ -41,10 +41,15 @@ describe("peers: --peer-address", () => {
     expect((await start()).peer).toMatch(/^127\.0\.0\.1:/u);
   });
 
-  it("lets only a client with the PSK list or download compiled code", async () => {
+  it("lets only a client with the PSK list or download files", async () => {
     const { file, replica } = await withModule();
 
-    for (const path of ["/v1/code/", `/v1/code/${file}`]) {
+    for (const path of [
+      "/v1/code/",
+      `/v1/code/${file}`,
+      `/v1/blobs/${file}`,
+      "/v1/records",
+    ]) {
       expect(await send(replica, path)).toMatchObject({ status: 200 });
       await expect(send(replica, path, null)).rejects.toThrow();
       await expect(send(replica, path, randomBytes(32))).rejects.toThrow();
@@ -52,7 +57,7 @@ describe("peers: --peer-address", () => {
     }
   });
 
-  it("is read-only, and serves nothing but artifacts", async () => {
+  it("is read-only, and serves nothing but cache files", async () => {
     const { file, replica } = await withModule();
     const link = `sha256-${"a".repeat(64)}`;
     symlinkSync(join(programs.dir(), "key"), join(replica.codeDir, link));
@@ -68,6 +73,11 @@ describe("peers: --peer-address", () => {
       expect(await send(replica, `/v1/code/${name}`)).toMatchObject({
         status: 404,
       });
+    expect(await send(replica, "/v1/blobs/../access/salt")).toMatchObject({
+      status: 404,
+    });
+    const { body: records } = await send(replica, "/v1/records");
+    expect(String(records)).not.toContain("access/salt");
     const { files } = JSON.parse(
       String((await send(replica, "/v1/code/")).body),
     );

@@ -2,7 +2,12 @@
  * A registry credential. Passwords and tokens are secret. Where allowed, `null` means anonymous
  * access.
  */
-export type Credential =
+export type Credential = Secret & {
+  /** The `credHelpers` entry that issued it, if any. */
+  readonly helper?: string;
+};
+
+type Secret =
   | {
       readonly kind: "basic";
       readonly username: string;

@@ -15,6 +15,16 @@ export function identityOf(credential: Credential | null): string {
   return identity;
 }
 
+/**
+ * The identity under which access to cached content is recorded. For a credential helper, that is
+ * the helper itself, because it issues a new token to each pod and every few minutes.
+ */
+export function accessIdentityOf(credential: Credential | null): string {
+  return credential?.helper === undefined
+    ? identityOf(credential)
+    : `helper:${credential.helper}`;
+}
+
 /** Memoized, because every request needs the identity of an already parsed credential. */
 const identities = new WeakMap<Credential, string>();
 

@@ -123,7 +123,10 @@ export function createRuntimeCredentials({
     const result = await helpers.get(name, serverUrlOf(registry), scope);
     switch (result.kind) {
       case "credential":
-        return result;
+        // A store holds whichever account last logged in, so only the secret identifies it.
+        return helper.isStore
+          ? result
+          : { ...result, credential: { ...result.credential, helper: name } };
       case "none":
         return fromAuths();
       case "missing":

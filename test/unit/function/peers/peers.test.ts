@@ -3,7 +3,10 @@ import { describe, expect, it } from "vitest";
 
 import { inCopyOrder } from "../../../../src/function/peers/copy-order.js";
 import { copyFromPeers } from "../../../../src/function/peers/copy.js";
-import { parseIndex } from "../../../../src/function/peers/protocol.js";
+import {
+  parseIndex,
+  parseRecords,
+} from "../../../../src/function/peers/protocol.js";
 import { noMetrics } from "../../../../src/runtime/noop.js";
 import { recordingLogger } from "../../../support/recorded-log.js";
 
@@ -60,6 +63,7 @@ describe("peers: DNS", () => {
       timeoutMs: 600_000,
       signal: new AbortController().signal,
       files: { list: async () => [] },
+      downloads: { blobs: { list: async () => [] } },
     });
     return lines;
   }
@@ -104,7 +108,7 @@ describe("peers: index", () => {
   it("parses every valid index", () => {
     fc.assert(
       fc.property(fc.array(entry), (files) => {
-        expect(parseIndex(indexOf(files), "h")).toMatchObject(files);
+        expect(parseIndex(indexOf(files)).files).toMatchObject(files);
       }),
     );
   });
@@ -123,7 +127,7 @@ describe("peers: index", () => {
       fc.property(fc.oneof(odd, fc.jsonValue()), (file) => {
         let parsed;
         try {
-          [parsed] = parseIndex(indexOf([file]), "h");
+          [parsed] = parseIndex(indexOf([file])).files;
         } catch (error) {
           expect(error.message).toBe("its index is malformed");
           return;
@@ -131,6 +135,42 @@ describe("peers: index", () => {
         expect(parsed.name).toMatch(/^sha256-[0-9a-z.-]+$/u);
         expect(parsed.sizeBytes).toBeGreaterThanOrEqual(0);
       }),
+    );
+  });
+});
+
+describe("peers: records", () => {
+  it("returns well-formed records from any response, or rejects it", () => {
+    const record = fc.record({
+      name: fc.string(),
+      ageMs: fc.nat(),
+      content: fc.base64String(),
+    });
+    const odd = fc.record({
+      name: fc.jsonValue(),
+      ageMs: fc.jsonValue(),
+      content: fc.jsonValue(),
+    });
+    fc.assert(
+      fc.property(
+        fc.array(record),
+        fc.oneof(odd, fc.jsonValue()),
+        (valid, other) => {
+          expect(parseRecords(JSON.stringify(valid))).toEqual(valid);
+          let parsed;
+          try {
+            [parsed] = parseRecords(JSON.stringify([other]));
+          } catch (error) {
+            expect(error.message).toBe("its records are malformed");
+            return;
+          }
+          expect(parsed).toEqual({
+            name: expect.any(String),
+            ageMs: expect.toSatisfy((age) => age >= 0),
+            content: expect.any(String),
+          });
+        },
+      ),
     );
   });
 });

@@ -1,0 +1,142 @@
+import { isIPv6 } from "node:net";
+import { setTimeout as delay } from "node:timers/promises";
+
+import { errnoOf, errorText } from "../../common/errors.js";
+import type { Clock, Logger, Metrics } from "../../common/ports.js";
+import type { Lookup } from "../../util/dns.js";
+import { downloadText, PeerTimeout } from "./client.js";
+import {
+  CODE_PATH,
+  MAX_INDEX_BYTES,
+  type OfferedFile,
+  parseIndex,
+  type PeerAddress,
+  type PeerIndex,
+} from "./protocol.js";
+
+const DNS_TIMEOUT_MS = 2_000;
+const MAX_PEERS = 8;
+/** A new pod may have no connectivity until its NetworkPolicy is applied or its sidecar starts. */
+const RETRY_WINDOW_MS = 10_000;
+const RETRY_DELAY_MS = 500;
+const RETRYABLE_ERRNOS = new Set([
+  "EAI_AGAIN",
+  "ECONNREFUSED",
+  "ECONNRESET",
+  "EHOSTUNREACH",
+  "ENETUNREACH",
+  "EPERM",
+  "EPIPE",
+  "ETIMEDOUT",
+]);
+
+export interface DiscoveryOptions {
+  /** Each hostname may resolve to several replicas. */
+  readonly peers: readonly PeerAddress[];
+  /** The TLS pre-shared key, derived by `peerKey`. */
+  readonly key: Buffer;
+  /** Aborts the cache transfer from peers at shutdown. */
+  readonly signal: AbortSignal;
+  readonly lookup: Lookup;
+  readonly clock: Clock;
+  readonly logger: Logger;
+  readonly metrics: Pick<Metrics, "peerCopyEnded" | "peerUnreachable">;
+}
+
+export interface Peer extends PeerIndex<OfferedFile> {
+  readonly address: PeerAddress;
+  failures: number;
+}
+
+/** A failed DNS lookup or index request. */
+interface Unreachable {
+  readonly address: PeerAddress;
+  readonly thrown: unknown;
+}
+
+/**
+ * Resolves the peers and reads their indexes. Retries network errors until one peer responds, which
+ * shows that the pod's network is up.
+ */
+export async function findPeers(options: DiscoveryOptions): Promise<Peer[]> {
+  const { clock, metrics, signal } = options;
+  const retryUntilMs = clock.monotonicMs() + RETRY_WINDOW_MS;
+  for (;;) {
+    const results = await contactPeers(options);
+    const peers = results.filter((result) => "files" in result);
+    const failures = results.filter((result) => "thrown" in result);
+    if (peers.length === 0 && failures.some(isRetryable)) {
+      await delay(RETRY_DELAY_MS);
+      if (!signal.aborted && clock.monotonicMs() < retryUntilMs) continue;
+    }
+    for (const { address, thrown } of failures) {
+      logFailure(address, thrown, options);
+      metrics.peerUnreachable();
+    }
+    return peers;
+  }
+}
+
+function isRetryable({ thrown }: Unreachable): boolean {
+  return thrown instanceof PeerTimeout || RETRYABLE_ERRNOS.has(errnoOf(thrown));
+}
+
+async function contactPeers(
+  options: DiscoveryOptions,
+): Promise<(Peer | Unreachable)[]> {
+  const resolved = await Promise.all(
+    options.peers.map((name) => resolve(name, options)),
+  );
+  const failures = resolved.flat().filter((one) => "thrown" in one);
+  const addresses = resolved.flat().filter((one) => "host" in one);
+  const indexes = await Promise.all(
+    addresses.slice(0, MAX_PEERS).map((address) => readIndex(address, options)),
+  );
+  return [...failures, ...indexes];
+}
+
+async function resolve(
+  name: PeerAddress,
+  options: DiscoveryOptions,
+): Promise<(PeerAddress | Unreachable)[]> {
+  const { lookup, signal } = options;
+  const timeout = delay(DNS_TIMEOUT_MS, null, { signal, ref: false });
+  try {
+    const found = await Promise.race([lookup(name.host, {}), timeout]);
+    if (found === null)
+      throw new PeerTimeout(
+        `its DNS lookup timed out after ${DNS_TIMEOUT_MS} ms`,
+      );
+    return found.map(({ address }) => ({ host: address, port: name.port }));
+  } catch (thrown) {
+    // A headless Service without ready pods has no records, as on the first installation.
+    return errnoOf(thrown) === "ENOTFOUND" ? [] : [{ address: name, thrown }];
+  }
+}
+
+async function readIndex(
+  address: PeerAddress,
+  { key, signal }: DiscoveryOptions,
+): Promise<Peer | Unreachable> {
+  try {
+    const request = { key, signal, path: CODE_PATH, maxBytes: MAX_INDEX_BYTES };
+    const index = await downloadText({ ...request, peer: address });
+    return { ...parseIndex(index), address, failures: 0 };
+  } catch (thrown) {
+    return { address, thrown };
+  }
+}
+
+export function logFailure(
+  { host, port }: PeerAddress,
+  thrown: unknown,
+  { logger, signal }: DiscoveryOptions,
+  file?: string,
+): void {
+  if (signal.aborted) return;
+  const peer = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
+  logger.warn(
+    { peer, file, reason: errorText(thrown) },
+    "cannot copy compiled code from a peer",
+  );
+}
