@@ -4,13 +4,11 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { ociLayout, writeLayout } from "../../scripts/lib/xpkg/oci-layout.mjs";
-import { addPackage } from "../../scripts/lib/xpkg/package-layer.mjs";
 import { textOf } from "../repo/committed-files.js";
-import { smallImage } from "../slow/scripts/xpkg-images.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
 import { codeBlock } from "./code-blocks.js";
 import { run } from "./command.js";
+import { pushConfiguration } from "./configuration-package.js";
 import { API_VERSION } from "./definitions.js";
 import { create, createNamespace, kubectl, list, waitFor } from "./kubectl.js";
 import { runOptions } from "./options.js";
@@ -43,27 +41,15 @@ async function pushModule(size: string, ...flags: string[]): Promise<void> {
   cli("module", "push", at("m.wasm"), MODULE, "--overwrite", ...flags);
 }
 
-/** Pushes and pins the module, and returns its Configuration's package as `crossplane xpkg` would push it. */
+/** Pushes and pins the module, and returns the reference of its Configuration's package. */
 async function release(size: string, version: string): Promise<string> {
   await pushModule(size, "--pin", at("composition.yaml"));
   cli("pin", "--check", at("."));
-  const documents = [
+  return pushConfiguration(`configuration:${version}`, [
     codeBlock("docs/publishing.md", "yaml", "kind: Configuration"),
     example("xrd.yaml"),
     readFileSync(at("composition.yaml"), "utf8"),
-  ];
-  writeLayout(
-    at(version),
-    ociLayout([addPackage(smallImage(), documents.join("---\n"))]),
-  );
-  const ref = `${registry}/configuration:${version}`;
-  run("skopeo", [
-    "copy",
-    `--dest-tls-verify=${insecureHost === undefined}`,
-    `oci:${at(version)}`,
-    `docker://${ref}`,
   ]);
-  return ref;
 }
 
 const sizes = () =>

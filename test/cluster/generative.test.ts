@@ -15,8 +15,10 @@ import {
 } from "./generative/response-mutators.js";
 import { type CaseResult, runCase } from "./generative/run-case.js";
 import { Site } from "./generative/site.js";
+import { setAdmissionKinds } from "./install.js";
 import { publishModules } from "./modules.js";
 import { runOptions } from "./options.js";
+import { GROUP } from "./widget.js";
 
 const { seed, caseNumbers } = runOptions();
 const cases = caseNumbers.map((number) => generateCase(seed, number));
@@ -28,10 +30,14 @@ let api: Api;
 await publishModules("replay-before", "replay-hook", "replay-after");
 
 beforeAll(async () => {
+  setAdmissionKinds(["core/ConfigMap", "core/Secret", `${GROUP}/Widget`]);
   defineKinds();
   api = await connect();
 });
-afterAll(() => api?.close());
+afterAll(async () => {
+  setAdmissionKinds(null);
+  await api?.close();
+});
 
 describe("the mutators", () => {
   it("cover every field of RunFunctionResponse", () => {

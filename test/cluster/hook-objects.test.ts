@@ -1,13 +1,20 @@
-/** Tests the chart's admission policy, and the documented procedure after a restore. */
+/** Tests what protects a hook's objects and the platform's, and the documented procedure after a restore. */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import { cannedModule } from "../support/canned-module.js";
 import { type Api, connect } from "./api.js";
 import { codeBlock } from "./code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";
-import { hookStepWith } from "./hook-step.js";
-import { create, kubectlEnv, type KubeObject, list } from "./kubectl.js";
-import { publishModules, stepOf } from "./modules.js";
+import { hookStep, hookStepWith } from "./hook-step.js";
+import {
+  create,
+  kubectl,
+  kubectlEnv,
+  type KubeObject,
+  list,
+} from "./kubectl.js";
+import { publishCanned, publishModules, stepOf } from "./modules.js";
 import { editorRole } from "./rbac.js";
 import { encodeResponse, KEPT_VALUE, replayScript } from "./replay-module.js";
 import { Tenant } from "./tenant.js";
@@ -19,11 +26,14 @@ const CONFIG_MAP = { apiVersion: "v1", kind: "ConfigMap" };
 const SECRET = { apiVersion: "v1", kind: "Secret" };
 let api: Api;
 
-await publishModules("replay-hook");
+await publishModules("replay-before", "replay-hook");
 
 beforeAll(async () => {
   define("HookedApp", "Namespaced", [hookStepWith(SECRET)]);
   define("HookedLegacyApp", "Claim", [hookStepWith(SECRET)]);
+  const pipeline = [stepOf("replay-before"), hookStep()];
+  define("GrantingApp", "Claim", pipeline);
+  define("HelperApp", "Namespaced", pipeline);
   create(...editorRole(CONTROLLER));
   api = await connect();
 });
@@ -50,6 +60,14 @@ async function withHook(kind: string, type = CONFIG_MAP) {
   return { tenant, namespace, object: find(), find };
 }
 
+/** A script for the platform's step, which composes the ConfigMap `bucket` in a namespace. */
+function bucketIn(namespace: string) {
+  const resource = { ...CONFIG_MAP, metadata: { namespace } };
+  const resources = { bucket: { resource, ready: "READY_TRUE" } };
+  const response = encodeResponse({ desired: { resources } });
+  return { script: { before: replayScript("before", response) } };
+}
+
 const renamed = { metadata: { annotations: { [RESOURCE_NAME]: "access" } } };
 const edited = { data: { added: "yes" } };
 
@@ -61,7 +79,7 @@ describe("the admission policy", () => {
 
     await expect(user.patch(object, renamed)).rejects.toThrow(RESOURCE_NAME);
     await expect(user.patch(object, edited)).rejects.toThrow(
-      "composed for a claim",
+      /composed for a claim.*admissionPolicy\.namePrefixes/u,
     );
     await expect(user.create({ ...CONFIG_MAP, metadata })).rejects.toThrow(
       "reserved for Crossplane",
@@ -101,7 +119,78 @@ describe("the admission policy", () => {
     );
   });
 
-  it("leaves a tenant its other objects, and kinds that Crossplane cannot compose", async () => {
+  it.each(["HookedApp", "HookedLegacyAppClaim"])(
+    "lets a namespaced user remove finalizers after the hook of a %s has dropped its object",
+    async (kind) => {
+      const { tenant, object } = await withHook(kind);
+      const finalizers = ["example.org/first", "example.org/second"];
+      await api.patch(object, { metadata: { finalizers } });
+      tenant.edit({ hook: null });
+      await expect
+        .poll(async () => (await api.get(object)).metadata)
+        .toMatchObject({ deletionTimestamp: expect.anything(), finalizers });
+      const user = api.as(TENANT);
+      const metadata = { finalizers: finalizers.slice(1) };
+
+      await expect(user.patch(object, { metadata, ...edited })).rejects.toThrow(
+        "composed for a claim",
+      );
+      await expect(
+        user.patch(object, { metadata: { ...metadata, ...renamed.metadata } }),
+      ).rejects.toThrow(RESOURCE_NAME);
+      await user.patch(object, { metadata });
+      await user.patch(object, { metadata: { finalizers: null } });
+
+      expect(await api.get(object)).toBeUndefined();
+    },
+  );
+
+  // A second XR copies the name and annotation of an object that it refers to, whatever its kind.
+  it("keeps an object that a second XR created from a decoy away from the claim", async () => {
+    const tenant = new Tenant("GrantingAppClaim", bucketIn("default"));
+    const { namespace } = tenant;
+    create(...editorRole(TENANT, namespace));
+    const user = api.as(TENANT);
+    const name = "shop-ffffffffffff";
+    const annotations = { [RESOURCE_NAME]: "bucket" };
+    const decoy = { ...SECRET, metadata: { namespace, name, annotations } };
+    // With another field manager, Crossplane would first patch the decoy.
+    kubectl(
+      [
+        ...["apply", "--server-side", "--as", TENANT, "-f", "-"],
+        "--field-manager=apiextensions.crossplane.io/composed",
+      ],
+      decoy,
+    );
+    const helper = await user.create({
+      apiVersion: API_VERSION,
+      kind: "HelperApp",
+      metadata: { namespace, name: "helper" },
+      spec: {
+        ...bucketIn(namespace),
+        crossplane: { resourceRefs: [{ ...SECRET, name }] },
+      },
+    });
+    const copy = { ...CONFIG_MAP, metadata: { namespace, name } };
+    await expect.poll(() => api.get(copy)).toBeDefined();
+    const orphaned = { metadata: { ownerReferences: null } };
+    const collector = api.as(
+      "system:serviceaccount:kube-system:generic-garbage-collector",
+    );
+
+    for (const writer of [user, collector])
+      await expect(writer.patch(copy, orphaned)).rejects.toThrow(
+        /may orphan.*admissionPolicy\.kinds/u,
+      );
+
+    // The procedure in the manual.
+    const remove = ["delete", "--cascade=orphan", "--wait=false", "-f", "-"];
+    kubectl([...remove, "--as", TENANT], helper);
+    await api.patch(copy, orphaned);
+    await expect.poll(() => api.get(helper)).toBeUndefined();
+  });
+
+  it("leaves a tenant its other objects, and kinds that it does not cover", async () => {
     const { namespace, object } = await withHook("HookedApp");
     const user = api.as(TENANT);
     const own = { ...CONFIG_MAP, metadata: { namespace, name: "own" } };
@@ -117,6 +206,28 @@ describe("the admission policy", () => {
     await expect(user.patch(own, renamed)).resolves.toMatchObject(renamed);
     await expect(user.create(template)).resolves.toMatchObject(template);
   });
+});
+
+it("a hook does not receive the UID of a platform object in another namespace", async () => {
+  const tenant = new Tenant("GrantingAppClaim", bucketIn("default"));
+  const selector = `crossplane.io/claim-namespace=${tenant.namespace}`;
+  const [{ metadata }] = list("configmaps", "-n", "default", "-l", selector);
+  const failing = (message: string) => ({
+    results: [{ severity: 1, message }],
+  });
+  const searchFor = async (field: "name" | "uid") => {
+    const module = await cannedModule(failing(`the ${field} is hidden`), {
+      when: metadata[field],
+      then: failing(`the ${field} is visible`),
+    });
+    tenant.edit({ hook: { ref: publishCanned(`hooks/${field}`, module) } });
+    const message = () => tenant.condition("Synced").message;
+    await expect.poll(message).toContain(`the ${field} is `);
+    return message();
+  };
+
+  expect(await searchFor("name")).toContain("is visible");
+  expect(await searchFor("uid")).toContain("is hidden");
 });
 
 it("an XR that is restored with a new UID keeps its hook's Secret", async () => {

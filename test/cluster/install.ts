@@ -5,18 +5,25 @@ import { setTimeout as delay } from "node:timers/promises";
 import { textOf } from "../repo/committed-files.js";
 import { run } from "./command.js";
 import { kubectl, kubectlEnv, list, waitFor } from "./kubectl.js";
-import type { Options } from "./options.js";
+import { type Options, runOptions } from "./options.js";
 import { inWorkspace } from "./workspace.js";
 
 const NAMESPACE = ["--namespace", "crossplane-system"];
 const RELEASE = "function-wasm-cluster-test";
-const CHART = [RELEASE, "charts/function-wasm", "--values", "-"];
+/** The release of a second installation, which a test file installs and uninstalls. */
+export const SECOND = "function-wasm-cluster-test-second";
+const VALUES = ["charts/function-wasm", "--values", "-"];
+const CHART = [RELEASE, ...VALUES];
+/** Four replicas and a rollout must fit on a two-core node. */
+const RESOURCES = { requests: { cpu: "100m" } };
 const ENFORCE = "pod-security.kubernetes.io/enforce";
-const FUNCTION = {
+const FIRST_NAME = "function-wasm";
+
+const functionNamed = (name: string) => ({
   apiVersion: "pkg.crossplane.io/v1",
   kind: "Function",
-  metadata: { name: "function-wasm" },
-};
+  metadata: { name },
+});
 
 /**
  * Enforces Pod Security `restricted` in Crossplane's namespace. Returns a function that restores
@@ -35,19 +42,16 @@ export function restrictPods(): () => void {
 
 /** Installs with the chart's defaults, then upgrades to the values that the tests need. */
 export async function installFunction(options: Options): Promise<void> {
-  const { insecureHost } = options;
   const base = {
     package: options.packageRef ?? publishPackage(options),
-    // Two replicas and a rollout must fit on a two-core node.
-    resources: { requests: { cpu: "100m" } },
+    resources: RESOURCES,
   };
   helm(["install", ...CHART], base);
-  waitFor("Healthy", FUNCTION);
+  waitFor("Healthy", functionNamed(FIRST_NAME));
 
   helm(["upgrade", ...CHART], {
     ...base,
-    args:
-      insecureHost === undefined ? [] : [`--insecure-registry=${insecureHost}`],
+    args: registryFlags(options),
     policy: textOf("examples/package/policy.cedar"),
     admissionPolicy: { enabled: true },
     recording: { enabled: true },
@@ -69,12 +73,38 @@ export async function setModuleFromProfile(
   );
 }
 
+/** Upgrades the release to other `admissionPolicy.kinds`; null = the default. No pod restarts. */
+export function setAdmissionKinds(kinds: readonly string[] | null): void {
+  helm(["upgrade", ...CHART, "--reuse-values"], { admissionPolicy: { kinds } });
+}
+
+/** Installs the first release's package again with other values, and returns Helm's output. */
+export async function installSecond(values: { name: string }): Promise<string> {
+  const [first] = list(
+    "functions.pkg",
+    `--field-selector=metadata.name=${FIRST_NAME}`,
+  );
+  const output = helm(["install", SECOND, ...VALUES], {
+    package: first.spec.package,
+    resources: RESOURCES,
+    args: registryFlags(runOptions()),
+    ...values,
+  });
+  await waitForPods(() => true, values.name);
+  return output;
+}
+
+function registryFlags({ insecureHost }: Options): string[] {
+  return insecureHost ? [`--insecure-registry=${insecureHost}`] : [];
+}
+
 /** @param isUpgraded receives a pod as JSON */
-async function waitForPods(
+export async function waitForPods(
   isUpgraded: (pod: string) => boolean,
+  name = FIRST_NAME,
 ): Promise<void> {
   await until("two upgraded pods are ready", () => {
-    const pods = functionPods().map((pod) => JSON.stringify(pod));
+    const pods = functionPods(name).map((pod) => JSON.stringify(pod));
     return pods.length === 2 && pods.every(isUpgraded);
   });
   kubectl([
@@ -83,25 +113,30 @@ async function waitForPods(
     "--for=condition=Ready",
     "--timeout=5m",
     "pods",
-    SELECTOR,
+    selectorOf(name),
   ]);
-  waitFor("Healthy", FUNCTION);
+  waitFor("Healthy", functionNamed(name));
 }
 
-/** Uninstalls the tests' release, if it exists, and waits until Crossplane has removed its pods. */
-export async function uninstallFunction(): Promise<void> {
-  if (!helm(["list", "--short"]).split("\n").includes(RELEASE)) return;
-  helm(["uninstall", RELEASE, "--wait"]);
+/** Uninstalls a release, if it exists, and waits until Crossplane has removed its pods. */
+export async function uninstallFunction(release = RELEASE): Promise<void> {
+  if (!helm(["list", "--short"]).split("\n").includes(release)) return;
+  const { name } = JSON.parse(
+    helm(["get", "values", release, "--all", "--output=json"]),
+  );
+  helm(["uninstall", release, "--wait"]);
   await until(
     "the function's pods are deleted",
-    () => functionPods().length === 0,
+    () => functionPods(name).length === 0,
   );
 }
 
-const SELECTOR = "--selector=pkg.crossplane.io/function=function-wasm";
+function selectorOf(name: string): string {
+  return `--selector=pkg.crossplane.io/function=${name}`;
+}
 
-export function functionPods() {
-  return list("pods", ...NAMESPACE, SELECTOR);
+export function functionPods(name = FIRST_NAME) {
+  return list("pods", ...NAMESPACE, selectorOf(name));
 }
 
 /**

@@ -9,7 +9,12 @@ import { join } from "node:path";
 
 import { root } from "../repo/committed-files.js";
 import { applicableTests, crossplaneVersion } from "./crossplane-version.js";
-import { installFunction, restrictPods, uninstallFunction } from "./install.js";
+import {
+  installFunction,
+  restrictPods,
+  SECOND,
+  uninstallFunction,
+} from "./install.js";
 import { cleanUp, kubectl, useKubeconfig } from "./kubectl.js";
 import { type Options, parseOptions, saveOptions } from "./options.js";
 import { WORKSPACE_VARIABLE } from "./workspace.js";
@@ -37,6 +42,7 @@ async function testCluster(options: Options): Promise<number> {
   log(`using context ${kubectl(["config", "current-context"]).trim()}`);
   const tests = applicableTests(options.tests, crossplaneVersion(), log);
   cleanUp();
+  await uninstallFunction(SECOND);
   await uninstallFunction();
   const restorePodSecurity = restrictPods();
   try {
@@ -55,6 +61,7 @@ async function testCluster(options: Options): Promise<number> {
     log("cleaning up");
     restorePodSecurity();
     cleanUp();
+    await uninstallFunction(SECOND);
     await uninstallFunction();
   }
 }

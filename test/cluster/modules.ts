@@ -71,17 +71,26 @@ export async function publishModules(...names: ModuleName[]): Promise<void> {
 }
 
 /** The pipeline step that `module step` printed for a module. */
-export function stepOf(name: ModuleName) {
+export function stepOf(name: string) {
   return parse(readFileSync(inWorkspace(name, "step.yaml"), "utf8"))[0];
 }
 
+/** Publishes a module that a test has assembled, and returns its pinned reference. */
+export function publishCanned(repository: string, wasm: Uint8Array): string {
+  const name = basename(repository);
+  pushBytes(name, repository, wasm);
+  return stepOf(name).input.module.oci.ref;
+}
+
 function assembled(repository: string, assemble: () => Promise<Uint8Array>) {
-  return async (name: string) => {
-    const file = `${basename(repository)}.wasm`;
-    mkdirSync(inWorkspace(name), { recursive: true });
-    writeFileSync(inWorkspace(name, file), await assemble());
-    push(name, file, `${repository}:${name}`);
-  };
+  return async (name: string) => pushBytes(name, repository, await assemble());
+}
+
+function pushBytes(name: string, repository: string, wasm: Uint8Array): void {
+  const file = `${basename(repository)}.wasm`;
+  mkdirSync(inWorkspace(name), { recursive: true });
+  writeFileSync(inWorkspace(name, file), wasm);
+  push(name, file, `${repository}:${name}`);
 }
 
 function publishProject(
