@@ -36,8 +36,11 @@ await publishModules("replay-before", "replay-hook");
 
 describe("a second installation", () => {
   afterAll(async () => {
+    // Crossplane reinstalls the dependency for as long as the dependent's revision exists.
+    const flags = ["--cascade=foreground", "--ignore-not-found"];
+    kubectl(["delete", "configuration.pkg", NAME, ...flags]);
     for (const { metadata, spec } of list("configurations.pkg"))
-      if (spec.package.startsWith(`${runOptions().registry}/dependen`))
+      if (spec.package.startsWith(`${runOptions().registry}/dependency`))
         kubectl(["delete", "configuration.pkg", metadata.name]);
     await uninstallFunction(SECOND);
   });
