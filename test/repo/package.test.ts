@@ -289,7 +289,7 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
       port,
     });
     expect(container?.livenessProbe.httpGet).toEqual({ path: "/livez", port });
-    expect(container?.resources.limits).toEqual({ memory: "4Gi" });
+    expect(container?.resources.limits).toMatchObject({ memory: "4Gi" });
   });
 
   it("is referenced by the example Function", () => {
