@@ -157,6 +157,15 @@ function comparable(report, xrFields: readonly string[] = []) {
   return copy;
 }
 
+/**
+ * A step's context is its own output only if it is called again for its requirements. Since 2.4,
+ * Crossplane remembers those from the XR's last reconcile, and calls the step once.
+ */
+function withoutOwnContext([first, ...rest]) {
+  const request = { ...first.request, context: undefined };
+  return [{ ...first, request }, ...rest].map((one) => comparable(one));
+}
+
 beforeAll(() => {
   createNamespace(NAMESPACE);
   const settings = (name: string) => ({
@@ -238,8 +247,8 @@ describe.each([
 
         const built = render(current, "-o", save("observed", all));
 
-        expect(built.map((one) => comparable(one))).toEqual(
-          [sent[0], sent.at(-1)].map((one) => comparable(one)),
+        expect(withoutOwnContext(built)).toEqual(
+          withoutOwnContext([sent[0], sent.at(-1)]),
         );
         expect(built[0].request.observed.resources).toHaveProperty("note");
       }, PATIENCE);
