@@ -7,8 +7,7 @@ import type {
   Metrics,
 } from "../../common/ports.js";
 import { startTimer } from "../../common/request-scope.js";
-import type { WorkQueue } from "../../util/work-queue.js";
-import type { QueuedJob } from "./compile-queue.js";
+import type { CompileQueue, QueuedJob } from "./compile-queue.js";
 import type {
   CompileFailure,
   CompilerOutcome,
@@ -18,7 +17,7 @@ import type {
 
 /** A job's queue, and the resources that it needs to start. */
 interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
-  readonly lane: WorkQueue<QueuedJob>;
+  readonly lane: CompileQueue;
   readonly demand?: Demand | undefined;
   /** The cache space that the job reserves. */
   readonly disk?: { readonly digest: Digest; readonly bytes: number };
@@ -28,7 +27,15 @@ interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
   readonly signal?: AbortSignal | undefined;
 }
 
-type Work = (signal: AbortSignal) => CompilerRun | Promise<CompilerRun>;
+/** Limits of a job's process. */
+export interface JobControl {
+  /** Kills the process. */
+  readonly signal: AbortSignal;
+  /** Unset if its queue's memory is unlimited. */
+  readonly memoryBytes: number | undefined;
+}
+
+type Work = (control: JobControl) => CompilerRun | Promise<CompilerRun>;
 type OnEnd = (
   outcome: CompilerOutcome,
   snapshot: SnapshotOutcome | "preempted",
@@ -84,14 +91,15 @@ export function createCompileJobs(
     const killed = new AbortController();
     const kill = () => killed.abort();
     signal?.addEventListener("abort", kill);
-    const { isBackground = false, isBaseline = false, memoryBytes = 0 } = needs;
+    const { isBackground = false, isBaseline = false } = needs;
+    const memoryBytes = Math.min(needs.memoryBytes ?? 0, lane.maxBytes);
     const job: QueuedJob = {
       isBackground,
       isBaseline,
       memoryBytes,
       preempt: isBackground ? kill : null,
     };
-    const turn = await lane.enter(job, demand, signal);
+    const turn = await lane.jobs.enter(job, demand, signal);
     if (turn.kind !== "started") {
       if (turn.kind === "full") metrics.tenantThrottled("queue-full");
       onOutcome(unavailable(NOT_STARTED[turn.kind]));
@@ -108,13 +116,17 @@ export function createCompileJobs(
         return;
       }
       closing.signal.addEventListener("abort", kill);
-      const run = await work(killed.signal);
+      const isLimited = memoryBytes > 0 && lane.maxBytes < Infinity;
+      const run = await work({
+        signal: killed.signal,
+        memoryBytes: isLimited ? memoryBytes : undefined,
+      });
       const outcome = await run.outcome;
       onOutcome(outcome);
       const graceMs = isPreemptible ? SNAPSHOT_GRACE_MS : Infinity;
       const stopTimer = startTimer(graceMs, () => {
         job.preempt = kill;
-        lane.advance();
+        lane.jobs.advance();
       });
       const snapshot = await run.snapshot.finally(stopTimer);
       if (isClosed() || signal?.aborted) return;

@@ -17,12 +17,12 @@ const SNAPSHOT_ADDRESS_SPACE_BYTES = 512 * MEBIBYTE;
 /** Compiles really use 15 (Python) to 33 (TypeScript) times the module size. */
 const MIN_USED_PER_BYTE = 12;
 /** An upper estimate for the templates' languages, including a snapshot. */
-const BASE_USED_BYTES = 200 * MEBIBYTE;
-const USED_PER_BYTE = 19.5;
+const BASE_USED_BYTES = 250 * MEBIBYTE;
+const USED_PER_BYTE = 15;
 
 /**
- * The compiler's part of `--memory-budget`, besides `--max-total-compile-memory`. Under a budget,
- * the kernel limits each process to the memory that it has reserved.
+ * The compiler's part of `--memory-budget`, besides `--max-total-compile-memory`. In a queue with
+ * limited memory, the kernel limits each process to what it has reserved.
  */
 export interface CompileBudget {
   /** The memory of the queue for small modules. 0 = they use the queue for large ones. */
@@ -32,6 +32,12 @@ export interface CompileBudget {
   /** Names the setting with which a compile would get this much memory. */
   limitFor(bytes: number): string;
 }
+
+export const NO_BUDGET: CompileBudget = {
+  smallBytes: Infinity,
+  checkBytes: Infinity,
+  limitFor: (bytes) => `a --max-total-compile-memory of ${mebibytes(bytes)}`,
+};
 
 /**
  * The most memory that the compiler process can use for a module, given its address-space limit.
@@ -56,18 +62,10 @@ export function checkMemoryBytes(moduleBytes: number): number {
 export function tooLargeToCompile(
   moduleBytes: number,
   maxBytes: number,
-  budget: CompileBudget | undefined,
+  budget: CompileBudget,
 ): CompileFailure | null {
-  if (budget !== undefined) {
-    const mayFit = MIN_USED_PER_BYTE * moduleBytes <= maxBytes;
-    return mayFit ? null : overBudget(moduleBytes, maxBytes, budget);
-  }
-  const bytes = compileMemoryBytes(moduleBytes, false);
-  if (bytes <= maxBytes) return null;
-  return {
-    kind: "exhausted",
-    text: `its compile may need ${mebibytes(bytes)} MiB, more than the runtime's --max-total-compile-memory of ${mebibytes(maxBytes)} MiB`,
-  };
+  const mayFit = MIN_USED_PER_BYTE * moduleBytes <= maxBytes;
+  return mayFit ? null : overBudget(moduleBytes, maxBytes, budget);
 }
 
 /** The failure for a compile that does not fit into `maxBytes`. */

@@ -12,6 +12,12 @@ export interface QueuedJob {
   preempt: (() => void) | null;
 }
 
+export interface CompileQueue {
+  readonly jobs: WorkQueue<QueuedJob>;
+  /** The memory of its running jobs together. May be infinite. */
+  readonly maxBytes: number;
+}
+
 /**
  * A queue of compiler jobs that is round-robin by tenant and starts a job only when enough memory
  * is free. A job that would wait for a running snapshot preempts that snapshot.
@@ -20,7 +26,7 @@ export function createCompileQueue(
   maxConcurrent: number,
   maxMemoryBytes: number,
   clock: Clock,
-): WorkQueue<QueuedJob> {
+): CompileQueue {
   const queue: WorkQueue<QueuedJob> = new WorkQueue(({ work }, started) => {
     const running = started.map((one) => one.work);
     const sameTier = running.filter(
@@ -42,5 +48,5 @@ export function createCompileQueue(
       ?.preempt?.();
     return hasSlot ? "block" : "skip";
   }, clock);
-  return queue;
+  return { jobs: queue, maxBytes: maxMemoryBytes };
 }

@@ -1,11 +1,8 @@
-import { availableParallelism } from "node:os";
-
 import { lastingDemand, PLATFORM_DEMAND } from "../../common/demand.js";
 import type {
   CacheQuota,
   Clock,
   Demand,
-  LogFields,
   Logger,
   Metrics,
   ModuleFile,
@@ -17,42 +14,29 @@ import {
   checkMemoryBytes,
   type CompileBudget,
   compileMemoryBytes,
+  NO_BUDGET,
   overBudget,
   tooLargeToCompile,
 } from "./compile-memory.js";
-import { createCompileQueue } from "./compile-queue.js";
+import { type CompileQueue, createCompileQueue } from "./compile-queue.js";
+import { createLauncher, type LaunchExtras } from "./compiler-launcher.js";
 import {
-  runCompiler,
   SNAPSHOT_SUFFIX,
   type CompileFailure,
-  type CompilerJob,
   type CompilerOutcome,
-  type CompilerRun,
-  type CompileTask,
   type PackedCode,
   type SnapshotBounds,
 } from "./compiler-process.js";
-import type { IncrementalCompile } from "./incremental-cache.js";
 
 /** Modules up to this size have their own queue, so they never wait behind a large module. */
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
 /** Checks take milliseconds and never wait for a compile. Each holds a whole module in memory. */
 const MAX_CONCURRENT_CHECKS = 2;
-const MEBIBYTE = 1024 * 1024;
 /**
  * Estimated bytes of compiled code and snapshot per module byte. The quota measures the actual size
  * afterwards.
  */
 const CODE_BYTES_PER_BYTE = 4;
-const BASE_CPU_SECONDS = 20;
-/**
- * The limit only stops hostile modules, and CPU time can double on an overloaded node. On a 2 GHz Xeon,
- * the templates take up to 2.6 s per MiB, so this leaves a fivefold margin.
- */
-const CPU_SECONDS_PER_MEBIBYTE = 15;
-/** Each thread's stack and heap count against the address-space limit. */
-const MAX_THREADS = 4;
-const PROGRESS_INTERVAL_MS = 5_000;
 
 /**
  * Checks and compiles modules in child processes. Small and large modules have separate queues,
@@ -97,16 +81,13 @@ export interface Compiler {
   close(): void;
 }
 
-export interface CompileExtras {
+export interface CompileExtras extends LaunchExtras {
   /** Used if `artifactPath` is not writable. Its directory must not exist. */
   readonly sparePath?: string;
   /** Whether to produce baseline code, which compiles fast and runs slowly. */
   readonly isBaseline?: boolean;
   /** Requests a snapshot. Called once, with the result of the attempt. */
   readonly onSnapshot?: ((taken: SnapshotResult) => void) | undefined;
-  readonly incremental?: IncrementalCompile | undefined;
-  /** Log fields of the request that started the compile. */
-  readonly logFields?: LogFields;
   /** The tenants that need the compile, for fair scheduling. Defaults to the platform. */
   readonly demand?: Demand | undefined;
   /** Whether the compile only produces a snapshot for a module that is already compiled. */
@@ -166,9 +147,6 @@ interface CompileRequest {
   readonly extras: CompileExtras;
 }
 
-/** A job's input file, and the memory that the job has reserved. */
-type JobInput = ModuleFile & { readonly memoryBytes?: number };
-
 /** No child process starts before the first job. */
 export function createCompiler(
   options: CompilerOptions,
@@ -176,25 +154,28 @@ export function createCompiler(
   logger: Logger,
   metrics: Pick<Metrics, "compileEnded" | "tenantThrottled">,
 ): Compiler {
-  const {
-    compileBudget: budget,
-    preemptsSnapshots = false,
-    quota = null,
-  } = options;
-  const maxMemoryBytes = (options.maxTotalCompileMemoryBytes ?? 0) || Infinity;
+  const { compileBudget: budget = NO_BUDGET, preemptsSnapshots = false } =
+    options;
   const checks = createCompileQueue(
     MAX_CONCURRENT_CHECKS,
-    budget?.checkBytes ?? Infinity,
+    budget.checkBytes,
     clock,
   );
-  const small = createCompileQueue(1, Infinity, clock);
+  const small = createCompileQueue(1, budget.smallBytes, clock);
   const large = createCompileQueue(
     options.maxConcurrentCompiles,
-    maxMemoryBytes,
+    (options.maxTotalCompileMemoryBytes ?? 0) || Infinity,
     clock,
   );
   const unpacking = createCompileQueue(1, Infinity, clock);
-  const jobs = createCompileJobs(quota, metrics);
+  const jobs = createCompileJobs(options.quota ?? null, metrics);
+  const launcher = createLauncher(
+    options.stackLimitBytes,
+    () => jobs.isClosed,
+    clock,
+    logger,
+    metrics,
+  );
   const snapshotBounds: SnapshotBounds = {
     timeoutMs: options.timeoutLimitMs,
     memoryLimitBytes: options.memoryLimitBytes,
@@ -205,37 +186,36 @@ export function createCompiler(
     async check(module, demand) {
       const task = { check: { memoryLimitBytes: options.memoryLimitBytes } };
       const memoryBytes = checkMemoryBytes(module.sizeBytes);
-      const fitsChecks = memoryBytes <= (budget?.checkBytes ?? Infinity);
-      const refusal = fitsChecks
-        ? null
-        : tooLargeToCompile(module.sizeBytes, maxMemoryBytes, budget);
-      if (refusal !== null) return refusal;
-      return await jobs.run(
-        {
-          lane: fitsChecks ? checks : large,
-          demand,
-          memoryBytes: fitsChecks
-            ? memoryBytes
-            : Math.min(memoryBytes, maxMemoryBytes),
-        },
-        (signal) => startJob({ ...module, memoryBytes }, task, signal),
+      const lane = memoryBytes <= checks.maxBytes ? checks : large;
+      if (lane === large) {
+        const refusal = tooLargeToCompile(
+          module.sizeBytes,
+          lane.maxBytes,
+          budget,
+        );
+        if (refusal !== null) return refusal;
+      }
+      return await jobs.run({ lane, demand, memoryBytes }, (control) =>
+        launcher.start(module, task, control),
       );
     },
     async compile(module, kind, artifactPath, extras = {}) {
-      const smallBytes = budget?.smallBytes ?? Infinity;
       const request = { module, kind, artifactPath, extras };
+      const { sizeBytes } = module;
       // The memory for a snapshot does not depend on the module size.
-      const needsMore = budget !== undefined && extras.onSnapshot !== undefined;
-      if (isSmall(module) && smallBytes > 0 && !needsMore) {
-        const outcome = await compileIn(small, smallBytes, request);
+      const minBytes = extras.onSnapshot
+        ? compileMemoryBytes(sizeBytes, true)
+        : 1;
+      if (isSmall(module) && small.maxBytes >= minBytes) {
+        const outcome = await compileIn(small, request);
         // A small module with very large functions is retried with more memory.
         if (outcome?.kind !== "over-budget") return outcome;
       }
       const outcome =
-        tooLargeToCompile(module.sizeBytes, maxMemoryBytes, budget) ??
-        (await compileIn(large, maxMemoryBytes, request));
-      return budget && outcome?.kind === "over-budget"
-        ? overBudget(module.sizeBytes, maxMemoryBytes, budget)
+        tooLargeToCompile(sizeBytes, large.maxBytes, budget) ??
+        (await compileIn(large, request));
+      return outcome?.kind === "over-budget"
+        ? overBudget(sizeBytes, large.maxBytes, budget)
         : outcome;
     },
     async compileFor(cpu, module, kind, packedPath, wantsSnapshot) {
@@ -247,7 +227,7 @@ export function createCompiler(
         void jobs
           .run(
             { lane: isSmall(module) ? small : large },
-            (signal) => compileLogged(module, task, undefined, signal),
+            (control) => launcher.compile(module, task, control),
             (ended, taken) => {
               if (ended.kind !== "done" || taken === "preempted") return;
               resolve({
@@ -268,8 +248,8 @@ export function createCompiler(
       };
       const outcome = await jobs.run(
         { lane: unpacking, disk: { digest, bytes: sizeBytes } },
-        (signal) =>
-          startJob(packed, { unpack: { kind, artifactPath } }, signal),
+        (control) =>
+          launcher.start(packed, { unpack: { kind, artifactPath } }, control),
       );
       return outcome.kind === "done" ? null : outcome;
     },
@@ -278,30 +258,12 @@ export function createCompiler(
   };
 
   async function compileIn(
-    lane: typeof large,
-    laneBytes: number,
+    lane: CompileQueue,
     { module, kind, artifactPath, extras }: CompileRequest,
   ): ReturnType<Compiler["compile"]> {
-    const {
-      sparePath = null,
-      isBaseline = false,
-      onSnapshot,
-      logFields,
-    } = extras;
-    const {
-      demand = PLATFORM_DEMAND,
-      incremental,
-      isForSnapshot = false,
-    } = extras;
-    const withSnapshot =
-      onSnapshot !== undefined &&
-      (budget !== undefined ||
-        compileMemoryBytes(module.sizeBytes, true) <= laneBytes);
-    const memoryBytes = Math.min(
-      compileMemoryBytes(module.sizeBytes, withSnapshot),
-      laneBytes,
-    );
-    const input = { ...module, memoryBytes };
+    const { isBaseline = false, onSnapshot, sparePath = null } = extras;
+    const { demand = PLATFORM_DEMAND, isForSnapshot = false } = extras;
+    const withSnapshot = onSnapshot !== undefined;
     const task = {
       ...{ kind, artifactPath, sparePath, quick: isBaseline, cpu: null },
       snapshot: withSnapshot ? snapshotBounds : null,
@@ -312,7 +274,7 @@ export function createCompiler(
         signal: extras.signal,
         demand: isForSnapshot ? lastingDemand(demand) : demand,
         isBaseline: isBaseline && !isSmall(module),
-        memoryBytes,
+        memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
         disk: {
           digest: module.digest,
           bytes: CODE_BYTES_PER_BYTE * module.sizeBytes,
@@ -320,117 +282,27 @@ export function createCompiler(
         isBackground: preemptsSnapshots && isForSnapshot,
         isPreemptible: preemptsSnapshots && withSnapshot,
       },
-      (signal) =>
-        incremental === undefined
-          ? compileLogged(input, task, logFields, signal)
-          : compileIncrementally(input, task, incremental, logFields, signal),
+      (control) => launcher.compile(module, task, control, extras),
       (ended, taken) => {
         const isSpared = ended.kind === "done" && ended.spared !== undefined;
         const path =
           (isSpared ? (sparePath ?? "") : artifactPath) + SNAPSHOT_SUFFIX;
         if (taken === "preempted") onSnapshot?.({ kind: taken, path });
-        else if (!withSnapshot)
+        else if (taken.kind === "taken")
           onSnapshot?.({
-            kind: "none",
-            reason: "it needs more than --max-total-compile-memory",
+            kind: "taken",
+            path,
+            warmUpSkipped: taken.warmUpSkipped,
           });
-        else if (budget && taken.kind === "over-budget")
-          onSnapshot({
-            kind: taken.kind,
-            reason: overBudget(module.sizeBytes, laneBytes, budget).text,
-          });
-        else
-          onSnapshot(
-            taken.kind === "taken"
-              ? { kind: "taken", path, warmUpSkipped: taken.warmUpSkipped }
-              : taken,
-          );
+        else if (taken.kind === "over-budget") {
+          const { text } = overBudget(module.sizeBytes, lane.maxBytes, budget);
+          onSnapshot?.({ kind: taken.kind, reason: text });
+        } else onSnapshot?.(taken);
       },
     );
     if (outcome.kind !== "done") return outcome;
     const { spared } = outcome;
     return spared === undefined ? null : { kind: "spared", text: spared };
-  }
-
-  /**
-   * Reads the incremental cache only after the job leaves the queue, so that a compile finds the
-   * entries that the previous compile wrote.
-   */
-  async function compileIncrementally(
-    module: JobInput,
-    task: CompileTask,
-    cache: IncrementalCompile,
-    logFields: LogFields | undefined,
-    signal: AbortSignal,
-  ): Promise<CompilerRun> {
-    const incremental = await cache.begin();
-    const run = compileLogged(
-      module,
-      { ...task, incremental },
-      logFields,
-      signal,
-    );
-    const outcome = run.outcome.then(async (ended) => {
-      await cache.end(ended);
-      return ended;
-    });
-    return { ...run, outcome };
-  }
-
-  function compileLogged(
-    module: JobInput,
-    task: CompileTask,
-    logFields: LogFields | undefined,
-    signal: AbortSignal,
-  ): CompilerRun {
-    const startedMs = clock.monotonicMs();
-    const elapsedMs = () => clock.monotonicMs() - startedMs;
-    const currentFields = () => ({
-      ...logFields,
-      digest: module.digest,
-      sizeBytes: module.sizeBytes,
-      kind: task.kind,
-      elapsedMs: Math.round(elapsedMs()),
-    });
-    const progress = setInterval(() => {
-      logger.info(currentFields(), "still compiling");
-    }, PROGRESS_INTERVAL_MS);
-    const run = startJob(module, { compile: task }, signal);
-    const outcome = run.outcome.then((ended) => {
-      clearInterval(progress);
-      metrics.compileEnded(elapsedMs() / 1000);
-      if (ended.kind === "done") {
-        const counts = ended.incremental && {
-          incrementalHits: ended.incremental.hits,
-          incrementalMisses: ended.incremental.misses,
-        };
-        logger.info({ ...currentFields(), ...counts }, "compiled");
-      } else if (!signal.aborted || jobs.isClosed) {
-        logger.warn({ ...currentFields(), failure: ended }, "compile failed");
-      }
-      return ended;
-    });
-    return { ...run, outcome };
-  }
-
-  function startJob(
-    module: JobInput,
-    task: CompilerJob["task"],
-    signal: AbortSignal,
-  ): CompilerRun {
-    const mebibytes = Math.ceil(module.sizeBytes / MEBIBYTE);
-    const job = {
-      task,
-      modulePath: module.filePath,
-      digest: module.digest,
-      sizeBytes: module.sizeBytes,
-      stackLimitBytes: options.stackLimitBytes,
-      cpuLimitSeconds: BASE_CPU_SECONDS + CPU_SECONDS_PER_MEBIBYTE * mebibytes,
-      addressSpaceBytes: compileMemoryBytes(module.sizeBytes, false),
-      memoryBytes: budget && module.memoryBytes,
-      threads: Math.min(MAX_THREADS, availableParallelism()),
-    };
-    return runCompiler(job, signal);
   }
 }
 

@@ -506,11 +506,13 @@ describe("engine/compile/compiler tenants", () => {
   });
 
   it("refuses a module whose compile needs more than the total compile memory", async () => {
-    const { compiler } = open({ maxTotalCompileMemoryBytes: 500 * MiB });
+    const { compiler } = open({ maxTotalCompileMemoryBytes: 100 * MiB });
 
     expect(await start(compiler, "a", "a")).toEqual({
-      kind: "exhausted",
-      text: "its compile may need 560 MiB, more than the runtime's --max-total-compile-memory of 500 MiB",
+      kind: "over-budget",
+      text: expect.stringMatching(
+        /more than the 100 MiB .* a --max-total-compile-memory of 400,/u,
+      ),
     });
   });
 

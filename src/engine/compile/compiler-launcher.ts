@@ -1,0 +1,117 @@
+/** Starts compiler processes with their limits, and logs compiles. */
+import { availableParallelism } from "node:os";
+
+import type {
+  Clock,
+  LogFields,
+  Logger,
+  Metrics,
+  ModuleFile,
+} from "../../common/ports.js";
+import type { JobControl } from "./compile-jobs.js";
+import { compileMemoryBytes } from "./compile-memory.js";
+import {
+  type CompilerJob,
+  type CompilerRun,
+  type CompileTask,
+  runCompiler,
+} from "./compiler-process.js";
+import type { IncrementalCompile } from "./incremental-cache.js";
+
+const MEBIBYTE = 1024 * 1024;
+const BASE_CPU_SECONDS = 20;
+/**
+ * The limit only stops hostile modules, and CPU time can double on an overloaded node. On a 2 GHz Xeon,
+ * the templates take up to 2.6 s per MiB, so this leaves a fivefold margin.
+ */
+const CPU_SECONDS_PER_MEBIBYTE = 15;
+/** Each thread's stack and heap count against the address-space limit. */
+const MAX_THREADS = 4;
+const PROGRESS_INTERVAL_MS = 5_000;
+
+export interface LaunchExtras {
+  readonly incremental?: IncrementalCompile | undefined;
+  /** Log fields of the request that started the compile. */
+  readonly logFields?: LogFields;
+}
+
+export interface Launcher {
+  start(
+    module: ModuleFile,
+    task: CompilerJob["task"],
+    control: JobControl,
+  ): CompilerRun;
+  /**
+   * Reads the incremental cache only now that the job has left its queue, so that a compile finds
+   * the entries that the previous one wrote.
+   */
+  compile(
+    module: ModuleFile,
+    task: CompileTask,
+    control: JobControl,
+    extras?: LaunchExtras,
+  ): Promise<CompilerRun>;
+}
+
+export function createLauncher(
+  stackLimitBytes: number,
+  isClosed: () => boolean,
+  clock: Clock,
+  logger: Logger,
+  metrics: Pick<Metrics, "compileEnded">,
+): Launcher {
+  const start: Launcher["start"] = (module, task, { memoryBytes, signal }) => {
+    const mebibytes = Math.ceil(module.sizeBytes / MEBIBYTE);
+    const job = {
+      task,
+      modulePath: module.filePath,
+      digest: module.digest,
+      sizeBytes: module.sizeBytes,
+      stackLimitBytes,
+      cpuLimitSeconds: BASE_CPU_SECONDS + CPU_SECONDS_PER_MEBIBYTE * mebibytes,
+      addressSpaceBytes: compileMemoryBytes(module.sizeBytes, false),
+      memoryBytes,
+      threads: Math.min(MAX_THREADS, availableParallelism()),
+    };
+    return runCompiler(job, signal);
+  };
+
+  return {
+    start,
+    async compile(module, task, control, extras = {}) {
+      const cache = extras.incremental;
+      const compile = cache
+        ? { ...task, incremental: await cache.begin() }
+        : task;
+      const startedMs = clock.monotonicMs();
+      const elapsedMs = () => clock.monotonicMs() - startedMs;
+      const currentFields = () => ({
+        ...extras.logFields,
+        digest: module.digest,
+        sizeBytes: module.sizeBytes,
+        kind: task.kind,
+        elapsedMs: Math.round(elapsedMs()),
+      });
+      const progress = setInterval(() => {
+        logger.info(currentFields(), "still compiling");
+      }, PROGRESS_INTERVAL_MS);
+      const run = start(module, { compile }, control);
+      const outcome = run.outcome.then(async (ended) => {
+        clearInterval(progress);
+        metrics.compileEnded(elapsedMs() / 1000);
+        if (ended.kind === "done") {
+          const counts = ended.incremental && {
+            incrementalHits: ended.incremental.hits,
+            incrementalMisses: ended.incremental.misses,
+          };
+          logger.info({ ...currentFields(), ...counts }, "compiled");
+        } else if (!control.signal.aborted || isClosed()) {
+          logger.warn({ ...currentFields(), failure: ended }, "compile failed");
+        }
+        await cache?.end(ended);
+        return ended;
+      });
+      return { ...run, outcome };
+    },
+  };
+}
