@@ -120,7 +120,7 @@ describe("loader/oci/credentials/credentials", () => {
         credsStore: "store",
       });
 
-      expect(await create()("a.io/x")).toEqual(U_P);
+      expect(await create()("a.io/x")).toEqual({ ...U_P, helper: "own" });
       expect(helperInputs("own")).toEqual(["a.io"]);
       expect(existsSync(path.join(dir, "store.input"))).toBe(false);
     });
