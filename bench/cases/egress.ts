@@ -61,6 +61,7 @@ async function measure(bench: Bench, port: number): Promise<Row> {
     ],
     dial: DIAL,
     digest: `sha256:${"0".repeat(64)}` as const,
+    family: "bench",
     logger: silentLogger,
   };
   const direct = async (): Promise<void> => {

@@ -25,7 +25,12 @@ export const requestHash: Case = {
       maxResponseBytes: MB,
     };
     const ignore = (): void => undefined;
-    const engine = new (loadAddon().NativeEngine)(settings, ignore, ignore);
+    const engine = new (loadAddon().NativeEngine)(
+      settings,
+      ignore,
+      ignore,
+      ignore,
+    );
     const states = realisticStates(800);
     const request = shuffleMaps(
       runFunctionRequest({ ...states, modulePath: "a.wasm", timeout: "1s" }),

@@ -368,9 +368,10 @@ export interface PhaseTimeouts {
 
 /**
  * Charges bytes to the run's memory limit until the request completes. Returns false if they exceed
- * the limit, which fails the run.
+ * the limit, which fails the run. Returns a promise if the run must wait for memory before it is
+ * charged more.
  */
-export type ChargeMemory = (bytes: number) => boolean;
+export type ChargeMemory = (bytes: number) => boolean | Promise<void>;
 
 /** The result of an HTTP request, as returned to the module. */
 export type EgressResult =
@@ -456,6 +457,15 @@ export type CacheEvent = "hit" | "miss" | "stale";
  */
 export type CodeOutcome = "published" | "compiled" | "refused";
 
+/** A resource that groups share. */
+export type SharedResource = (typeof SHARED_RESOURCES)[number];
+
+export const SHARED_RESOURCES = [
+  "run-slots",
+  "run-memory",
+  "request-memory",
+] as const;
+
 /** The limit that denied an allocation: the run's own limit, or the pool shared by all runs. */
 export type MemoryDenialReason = "limit" | "pool";
 
@@ -490,8 +500,8 @@ export const RECORD_OUTCOMES = [
 export type RecordOutcome = (typeof RECORD_OUTCOMES)[number];
 
 /**
- * Metrics recorder. Label values are constants: they never contain a host or digest, and name a
- * module only if the operator opts in.
+ * Metrics recorder. Label values are bounded and never contain a digest. They name a module only if
+ * the operator opts in, or calls had to wait for it.
  */
 export interface Metrics {
   requestEnded(outcome: RequestOutcome): void;
@@ -525,6 +535,8 @@ export interface Metrics {
   runsInFlight(count: number): void;
   /** Records the outcome and duration of a sandbox run. */
   runEnded(outcome: RunOutcome, seconds: number, source: ModuleSource): void;
+  /** Records a wait. `holder` is the name of the group that held most of the resource. */
+  waitedFor(resource: SharedResource, holder: string, seconds: number): void;
   /** Records `count` denied memory allocations. */
   memoryDenied(reason: MemoryDenialReason, count: number): void;
   /** Records the outcome of a module's HTTP request. */

@@ -9,8 +9,14 @@ import {
 } from "../util/dns.js";
 import { EgressFailure } from "./failure.js";
 
-/** Resolves a hostname to all its addresses. Rejects with an error code such as ENOTFOUND. */
-export type FindAddresses = (host: string) => Promise<readonly string[]>;
+/**
+ * Resolves a hostname to all its addresses. Rejects with an error code such as ENOTFOUND.
+ * @param family whose share of the lookups it takes
+ */
+export type FindAddresses = (
+  host: string,
+  family?: string,
+) => Promise<readonly string[]>;
 
 /** The maximum wait for a lookup, equal to the timeout of a module's HTTP request. */
 const MAX_WAIT_MS = 10_000;
@@ -25,9 +31,9 @@ export function createEgressResolver(
   queue: DnsQueue = dnsQueues.module,
 ): FindAddresses {
   const { resolve } = createDnsResolver(clock, queue, MAX_WAIT_MS, find);
-  return async (host) => {
+  return async (host, family) => {
     try {
-      const found = await resolve(host, { order: "verbatim" });
+      const found = await resolve(host, { order: "verbatim" }, family);
       return found.map(({ address }) => address);
     } catch (thrown) {
       if (!(thrown instanceof DnsQueueTimeout)) throw thrown;

@@ -122,9 +122,12 @@ function collect(
       status = statusCode;
       headers = withoutHopByHop(all);
     },
-    onResponseData(_, chunk) {
+    onResponseData(controller, chunk) {
       timer?.refresh();
-      body.append(chunk);
+      const granted = body.append(chunk);
+      if (granted === undefined) return;
+      controller.pause();
+      void granted.then(() => controller.resume());
     },
     onResponseEnd: complete,
     onResponseError(_, error) {

@@ -31,20 +31,25 @@ export class ResponseBody {
     this.#length = 0;
   }
 
-  /** @throws EgressFailure when the body is too large, or does not fit the run's memory */
-  append(chunk: Uint8Array): void {
+  /**
+   * @returns a promise if the caller must wait for it before it reads more
+   * @throws EgressFailure when the body is too large, or does not fit the run's memory
+   */
+  append(chunk: Uint8Array): Promise<void> | undefined {
+    let charged: ReturnType<ChargeMemory> = true;
     const length = this.#length + chunk.length;
     if (length > MAX_BODY_BYTES)
       throw overBudget(`the response is larger than ${MAX_BODY_BYTES} bytes`);
     this.#buffer ??= new ArrayBuffer(0, { maxByteLength: MAX_BODY_BYTES });
     if (length > this.#buffer.byteLength) {
       const capacity = Math.ceil(length / GROWTH_BYTES) * GROWTH_BYTES;
-      if (!this.#charge(capacity - this.#buffer.byteLength))
-        throw outOfMemory();
+      charged = this.#charge(capacity - this.#buffer.byteLength);
+      if (charged === false) throw outOfMemory();
       this.#buffer.resize(capacity);
     }
     new Uint8Array(this.#buffer).set(chunk, this.#length);
     this.#length = length;
+    return charged === true ? undefined : charged;
   }
 
   release(): void {

@@ -38,6 +38,8 @@ export interface EgressRun {
   readonly dial: DialRules;
   /** The module's digest. All runs of a module share one rate limit. */
   readonly digest: Digest;
+  /** The family of the run's group, which has one share of the DNS lookups. */
+  readonly family: string;
   /** Receives an audit line for each request. */
   readonly logger: Logger;
 }
@@ -73,10 +75,15 @@ const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 
 /** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
-  { calls, clock, connections, dialler, metrics, takeToken }: SharedEgress,
-  { digest, logger, rules }: EgressRun,
+  shared: SharedEgress,
+  { digest, family, logger, rules }: EgressRun,
   addressFilter: AddressFilter,
 ): RunEgress {
+  const { calls, clock, connections, metrics, takeToken } = shared;
+  const dialler: Dialler = {
+    ...shared.dialler,
+    findAddresses: (host) => shared.dialler.findAddresses(host, family),
+  };
   let requests = 0;
 
   function spendRequest(): void {
@@ -97,7 +104,7 @@ export function openRun(
     trace.target = target;
     checkHeaderLimits(headers, "the request");
     admitByRules(rules, method, target);
-    if (!charge(REQUEST_OVERHEAD_BYTES)) throw outOfMemory();
+    if (charge(REQUEST_OVERHEAD_BYTES) === false) throw outOfMemory();
     return { target, method, headers, timeouts, body: await readBody(body) };
   }
 

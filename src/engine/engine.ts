@@ -1,6 +1,7 @@
 import { randomBytes } from "node:crypto";
 
 import { errorText } from "../common/errors.js";
+import { type Group, TENANTS, tenantGroup } from "../common/group.js";
 import type {
   CacheQuota,
   Clock,
@@ -34,15 +35,19 @@ import {
 import { returnMemory } from "./process.js";
 import { createPrecompiledModules } from "./artifacts/precompiled-modules.js";
 import { createNativeRuns, type NativeRuns } from "./run/native-runs.js";
-import { MemoryTiers } from "./run/memory-tiers.js";
+import { ORDINARY_RUN_BYTES } from "./run/run-memory.js";
 import { run, type BoundedRunRequest, type RunRequest } from "./run/run.js";
 import { createSlots, createTurnEnd } from "./run/slots.js";
 import { createSnapshots } from "./artifacts/snapshots.js";
 
 /** The concurrent run limit and memory pool size if the operator sets no limit. */
 export const DEFAULT_CONCURRENT_RUNS = 256;
-const MIN_TENANT_RUNS = 4;
-const SMALL_LIMIT_BYTES = 128 * 1024 * 1024;
+/**
+ * A tenant gets fewer runs than its share, because each also holds one of the 100 workers that
+ * Crossplane has for an XR kind. Runs with an egress grant mostly wait, so it needs more of them.
+ */
+const TENANT_RUNS = 4;
+const TENANT_EGRESS_RUNS = 12;
 const ARTIFACT_KEY_BYTES = 32;
 /** Cancelled runs stop within one epoch tick, but a bulk memory instruction can take longer. */
 const CLOSE_WAIT_MS = 2_000;
@@ -70,6 +75,8 @@ export interface EngineOptions {
   readonly maxConcurrentRuns: number;
   /** 0 = unbounded. */
   readonly maxTotalRunMemoryBytes: number;
+  /** The memory limit of one run that `--memory-budget` derived, if it is below the total. */
+  readonly maxRunMemoryBytes?: number | undefined;
   /** Whether a compiled module stays in memory while no run uses it. */
   readonly keepsIdleModules: boolean;
   /** Compiled modules kept in memory; 0 = unbounded. */
@@ -78,7 +85,7 @@ export interface EngineOptions {
   readonly maxCachedCodeBytes?: number;
   /** The total memory of concurrent compiles of large modules; 0 = unbounded, the default. */
   readonly maxTotalCompileMemoryBytes?: number;
-  /** Without it, only the address space of the compiler is limited. */
+  /** Unlimited by default. */
   readonly compileBudget?: CompileBudget | undefined;
   /** Whether a snapshot is postponed when it would delay a compile. Default false. */
   readonly preemptsSnapshots?: boolean;
@@ -242,8 +249,9 @@ export function createEngine(
     },
     {
       onEgress: runs.onEgress,
-      done(id, response, report) {
-        runs.done(id, response, report);
+      onGrow: runs.onGrow,
+      done(id, response, report, neededBytes) {
+        runs.done(id, response, report, neededBytes);
         memoryRelease.runEnded(report?.peakHostBytes ?? 0);
       },
     },
@@ -300,19 +308,11 @@ export function createEngine(
     fastFirstCompile: options.fastFirstCompile,
     baselineOnDisk,
   });
-  const slots = createSlots(
-    {
-      maxConcurrentRuns,
-      maxTotalRunMemoryBytes: options.maxTotalRunMemoryBytes,
-      maxRunMemoryBytes: options.memoryLimitBytes,
-      maxTenantRuns: Math.max(MIN_TENANT_RUNS, options.engineWorkers),
-    },
-    clock,
-    metrics,
-  );
+  const slots = createSlots({ ...options, maxConcurrentRuns }, clock, metrics);
   const egressAllowanceBytes = addon.egressAllowanceBytes();
   const turnEnd = createTurnEnd();
-  const tiers = new MemoryTiers(clock);
+  /** The memory that each module's last run needed. Starting with it saves requests for more. */
+  const usualBytes = new WeakMap<NativeModule, number>();
   let closed = false;
 
   async function runInSlot(
@@ -320,22 +320,30 @@ export function createEngine(
     bounded: BoundedRunRequest,
     scope: RequestScope,
   ): Promise<Uint8Array> {
-    const { limits } = bounded;
+    const { egress, limits, stepKey } = bounded;
+    const { module } = lease;
     const queuedAtMs = clock.monotonicMs();
-    const release = await slots.acquire(
+    const group = bounded.group ?? defaultGroup(lease, scope);
+    const tenantRuns = Math.max(
+      egress === null ? TENANT_RUNS : TENANT_EGRESS_RUNS,
+      options.engineWorkers,
+    );
+    const slot = await slots.acquire(
       {
-        module: lease.digest,
-        hasEgress: bounded.egress !== null,
-        stepKey: bounded.stepKey,
+        group,
+        maxGroupRuns: group.family === TENANTS ? tenantRuns : Infinity,
+        stepKey,
         stepConcurrency: limits.concurrency,
-        memoryBytes: reservedBytes(bounded, egressAllowanceBytes),
+        initialBytes: Math.min(usualBytes.get(module) ?? 0, ORDINARY_RUN_BYTES),
+        maxBytes:
+          limits.memoryBytes + (egress === null ? 0 : egressAllowanceBytes),
       },
       scope,
     );
-    bounded.progress?.started();
+    bounded.onStarted?.();
     await turnEnd();
     if (closed) {
-      release();
+      slot.release();
       throw new EngineError(
         "run-cancelled",
         `module ${lease.description}: the runtime is shutting down`,
@@ -345,13 +353,12 @@ export function createEngine(
     try {
       return await run(
         { native, runs, clock, metrics },
-        lease.module,
+        module,
         lease.description,
         bounded,
         scope,
-        // The slot is held until the sandbox finishes, even if the caller already has a timeout
-        // error.
-        release,
+        slot,
+        (neededBytes) => usualBytes.set(module, neededBytes),
       );
     } finally {
       // The request's logger is reserved for guest output. The fields are computed lazily, because
@@ -407,15 +414,10 @@ export function createEngine(
     async run(candidate, request, scope) {
       const lease = ownLease(candidate, native);
       const bounded: BoundedRunRequest = {
-        ...capMemory(options.maxTotalRunMemoryBytes, request),
+        ...capMemory(options, request),
         maySnapshot: lease.maySnapshot,
       };
-      const tenant = scope.demand?.tenant ?? null;
-      if (options.maxTotalRunMemoryBytes === 0)
-        return await runInSlot(lease, bounded, scope);
-      return await tiers.run(tenant, lease.digest, bounded, (attempt) =>
-        runInSlot(lease, attempt, scope),
-      );
+      return await runInSlot(lease, bounded, scope);
     },
 
     async close() {
@@ -475,44 +477,39 @@ function ownLease(lease: ModuleLease, native: NativeEngine): EngineLease {
   );
 }
 
-/** Caps a run's memory limit at `--max-total-run-memory`. */
+/** Caps a run's memory limit at what the memory of all runs allows. */
 function capMemory(
-  maxTotalRunMemoryBytes: number,
+  { maxRunMemoryBytes, maxTotalRunMemoryBytes }: EngineOptions,
   request: RunRequest,
 ): Omit<BoundedRunRequest, "maySnapshot"> {
   const { limits } = request;
-  if (
-    maxTotalRunMemoryBytes === 0 ||
-    limits.memoryBytes <= maxTotalRunMemoryBytes
-  )
+  const memoryBytes = maxRunMemoryBytes ?? (maxTotalRunMemoryBytes || Infinity);
+  if (limits.memoryBytes <= memoryBytes)
     return { memoryBoundBy: "limits.memory", ...request };
   return {
     ...request,
-    limits: { ...limits, memoryBytes: maxTotalRunMemoryBytes },
-    memoryBoundBy: "--max-total-run-memory",
+    limits: { ...limits, memoryBytes },
+    memoryBoundBy:
+      maxRunMemoryBytes === undefined
+        ? "--max-total-run-memory"
+        : "the limit under --memory-budget",
   };
 }
 
-/**
- * The share of `--max-total-run-memory` that a run reserves. For memory limits of
- * {@link SMALL_LIMIT_BYTES} or more, the egress allowance is not reserved: it adds only a few
- * percent, but a total of twice the limit would then fit one run instead of two.
- */
-function reservedBytes(
-  { egress, limits: { memoryBytes } }: RunRequest,
-  egressAllowanceBytes: number,
-): number {
-  const reservesAllowance = egress !== null && memoryBytes < SMALL_LIMIT_BYTES;
-  return memoryBytes + (reservesAllowance ? egressAllowanceBytes : 0);
+function defaultGroup(lease: ModuleLease, { demand }: RequestScope): Group {
+  const { description, digest } = lease;
+  const tenant = demand?.tenant ?? null;
+  if (tenant !== null) return tenantGroup(tenant);
+  return { key: digest, family: digest, name: `module ${description}` };
 }
 
 function startNative(
   addon: NativeAddon,
   settings: EngineSettings,
-  { done, onEgress }: Pick<NativeRuns, "done" | "onEgress">,
+  { done, onEgress, onGrow }: Pick<NativeRuns, "done" | "onEgress" | "onGrow">,
 ): NativeEngine {
   try {
-    return new addon.NativeEngine(settings, done, onEgress);
+    return new addon.NativeEngine(settings, done, onEgress, onGrow);
   } catch (thrown) {
     throw new EngineError("engine-fault", errorText(thrown), { cause: thrown });
   }

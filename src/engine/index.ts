@@ -16,11 +16,10 @@ export {
 } from "./compile/aot-compiler.js";
 export type { CpuTarget } from "./native.js";
 export { egressDetail, egressNote } from "./run/egress-failures.js";
-export { FIRST_TIER_BYTES } from "./run/memory-tiers.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
 export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
 export type { RunRequest } from "./run/run.js";
 export { createEngine, DEFAULT_CONCURRENT_RUNS } from "./engine.js";
 export { createModuleChecker } from "./compile/module-checker.js";
 export { exitProcess, returnMemory, tuneGarbageCollector } from "./process.js";
-export type { CompileBudget } from "./compile/compile-memory.js";
+export { type CompileBudget, NO_BUDGET } from "./compile/compile-memory.js";

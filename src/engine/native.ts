@@ -89,13 +89,18 @@ export interface RunReport {
 
 /**
  * Called once for every run. `response` is null if the run failed. `report` is null if there is
- * nothing to report besides the response. Must not throw, because that would crash the process.
+ * nothing to report besides the response. `neededBytes` is the most that it needed of its memory grant.
+ * Must not throw, because that would crash the process.
  */
 export type RunDone = (
   id: number,
   response: Buffer | null,
   report: RunReport | null,
+  neededBytes: number,
 ) => void;
+
+/** Called when a run waits for {@link NativeEngine.grantMemory} to cover `bytes`. Must not throw. */
+export type RunGrows = (id: number, bytes: number) => void;
 
 /** A guest's HTTP request. Header values are Latin-1 strings, one character per byte. */
 export interface NativeRequest {
@@ -170,7 +175,8 @@ export interface NativeEngine {
     context: string,
   ): Promise<RequestHashes | null>;
   /**
-   * Starts a run. `id` must be unique among running runs, and `deadlineInMs` may be infinite.
+   * Starts a run. `id` must be unique among running runs, and `deadlineInMs` and
+   * `grantedBytes` may be infinite. Concurrent runs with the same `group` have one CPU share.
    * Throws if the module was disposed of or the engine is closed.
    */
   run(
@@ -185,17 +191,20 @@ export interface NativeEngine {
     hasEgress: boolean,
     privateTmp: boolean,
     replay: Replay | null,
-    finalMemoryLimitBytes: number | null,
+    grantedBytes: number,
+    group: number,
   ): void;
+  /** Lets a run use this much of the memory of all runs. Does nothing if the run has ended. */
+  grantMemory(id: number, bytes: number): void;
   /** Delivers the response to an HTTP request. Does nothing if the request is no longer pending. */
   answer(requestId: number, response: NativeResponse): void;
   /** Lets the guest write the request's body, which then arrives through {@link EgressCallback}. */
   requestBody(requestId: number): void;
   /**
-   * Charges bytes to the run's memory until the request has its response. A false result fails the
-   * run, unless the run has already ended.
+   * Charges bytes to the run's memory until the request has its response, and returns the grant that
+   * the run then needs. Null fails the run, unless the run has already ended.
    */
-  charge(requestId: number, bytes: number): boolean;
+  charge(requestId: number, bytes: number): number | null;
   /** Stops a run at its next epoch tick. Does nothing if the run has ended. */
   cancel(id: number): void;
   /**
@@ -210,6 +219,7 @@ export interface NativeAddon {
     settings: EngineSettings,
     done: RunDone,
     onEgress: EgressCallback,
+    onGrow: RunGrows,
   ) => NativeEngine;
   /** The CPU targets for precompiled code on this architecture, fastest first. */
   publishedCode(stackLimitBytes: number): CpuTarget[];

@@ -152,6 +152,15 @@ function subjectOf(path: readonly PathSegment[]): string {
   return `${formatFieldPath(path)} from the composite resource`;
 }
 
+/** The XR's kind, or "" if it is unreadable. A step that does not need its XR must not fail for that. */
+export function kindOrEmpty(xr: CompositeResource): string {
+  try {
+    return xr.kind;
+  } catch {
+    return "";
+  }
+}
+
 /** The XR's name for the log. Undefined if there is no XR or it is unreadable. */
 export function describeXr(xr: CompositeResource): string | undefined {
   try {

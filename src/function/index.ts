@@ -22,6 +22,7 @@ export {
   startHealthServer,
   startMetricsServer,
 } from "./metrics/index.js";
+export { RequestShare } from "./request-share.js";
 export { copyFromPeers, peerKey, startPeerServer } from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";

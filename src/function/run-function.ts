@@ -4,6 +4,7 @@ import {
 } from "../admission/index.js";
 import { RequestDemand } from "../common/demand.js";
 import { escaped, WasmFunctionError } from "../common/errors.js";
+import { type Group, stepGroup, tenantGroup } from "../common/group.js";
 import type {
   Clock,
   LogFields,
@@ -13,11 +14,17 @@ import type {
 } from "../common/ports.js";
 import { withLogFields } from "../common/request-scope.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
-import { describeXr, readComposite, reportsFailure } from "./composite.js";
+import {
+  describeXr,
+  kindOrEmpty,
+  readComposite,
+  reportsFailure,
+} from "./composite.js";
 import type { Explainer } from "./explain/explainer.js";
 import { RequestTrace } from "./explain/explanation.js";
 import { fatalFrom, type Fatal } from "./fatal.js";
-import { createInputCache } from "./input-cache.js";
+import { type AdmittedStep, createInputCache } from "./input-cache.js";
+import type { RequestShare } from "./request-share.js";
 import { logTagOf, scanRequest, type ScannedRequest } from "./request.js";
 import {
   fatalResponse,
@@ -30,12 +37,15 @@ import {
   type StepCall,
   type StepOutcome,
 } from "./run-module.js";
+import { SMALL_REQUEST_BYTES } from "./server/request-memory.js";
 import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 import { createStepWarnings } from "./step-warnings.js";
 
 export interface RunFunctionOptions extends RunModuleOptions {
   /** Default: no throttling, as in CLI commands, where no call belongs to a tenant. */
   readonly throttle?: TenantThrottle;
+  /** By default, one group may hold all request memory. */
+  readonly requestShare?: RequestShare;
   /** By default no request is explained. */
   readonly explainer?: Explainer;
   readonly clock: Clock;
@@ -62,7 +72,8 @@ export type RunFunction = (
  * {@link runModule}, in that order.
  */
 export function createRunFunction(options: RunFunctionOptions): RunFunction {
-  const { admission, clock, explainer, metrics, throttle } = options;
+  const { admission, clock, explainer, metrics, requestShare, throttle } =
+    options;
   const readStep = createInputCache((input) => admission.readInput(input));
   const warnings = createStepWarnings(admission);
   return async (bytes, caller) => {
@@ -72,6 +83,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
     let trace: RequestTrace | undefined;
     let demand: RequestDemand | undefined;
     let tenantCall: TenantCall | undefined;
+    let leaveShare: (() => void) | undefined;
     let logFields = () => caller.logFields;
     let { logger } = options;
     try {
@@ -98,7 +110,20 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
         trace,
         demand,
       );
-      call = { step, request, xr, scope, logger, trace, warnings, tenantCall };
+      const group = groupOf(step, request, xr);
+      if (bytes.length > SMALL_REQUEST_BYTES)
+        leaveShare = await requestShare?.enter(group, bytes.length, scope);
+      call = {
+        step,
+        request,
+        xr,
+        group,
+        scope,
+        logger,
+        trace,
+        warnings,
+        tenantCall,
+      };
       const { outcome, reason, bytes: response } = await runStep(call, options);
       tenantCall?.end();
       metrics.requestEnded(outcome);
@@ -138,9 +163,23 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
         response = withLeadingWarning(response, fatal.message, "claim");
       return { kind: "response", bytes: response };
     } finally {
+      leaveShare?.();
       demand?.end(clock.monotonicMs());
     }
   };
+}
+
+function groupOf(
+  { input: { module } }: AdmittedStep,
+  { input }: ScannedRequest,
+  xr: CompositeResource,
+): Group {
+  if (module.kind === "from") return tenantGroup(tenantNamespaceOf(xr));
+  const inputBytes = input.reduce(
+    (sum, { end, start }) => sum + end - start,
+    0,
+  );
+  return stepGroup(module.source, kindOrEmpty(xr), inputBytes);
 }
 
 /**

@@ -16,6 +16,7 @@ import {
   type RunRequest,
 } from "../engine/index.js";
 import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
+import type { Group } from "../common/group.js";
 import type {
   Digest,
   Logger,
@@ -74,6 +75,7 @@ export interface StepCall {
   readonly step: AdmittedStep;
   readonly request: ScannedRequest;
   readonly xr: CompositeResource;
+  readonly group: Group;
   readonly scope: RequestScope;
   readonly logger: Logger;
   /** Set only if the request is being explained. */
@@ -243,7 +245,7 @@ async function runInSandbox(
   bytes: Uint8Array,
 ): Promise<FinishedRun> {
   const { engine, responseCache } = options;
-  const { step, request, scope, tenantCall, trace, xr } = call;
+  const { group, step, request, scope, tenantCall, trace, xr } = call;
   const { digest } = found.module;
   const hasSecrets = () => grants.carried.size > 0 || containsSecrets(bytes);
   let egressFailures: readonly RequestFailure[] = [];
@@ -251,12 +253,17 @@ async function runInSandbox(
     bytes,
     limits: step.input.limits,
     env,
-    egress: openEgress(grants, digest, logger, options),
+    egress: openEgress(
+      grants,
+      { digest, family: group.family, logger },
+      options,
+    ),
     privateTmp: grants.privateTmp,
     hasSecrets,
     onEgressFailures: (failures) => (egressFailures = failures),
     source: chosen.source,
-    progress: tenantCall,
+    onStarted: tenantCall && (() => tenantCall.started()),
+    group,
     stepKey: step.key,
     logger,
   };
@@ -407,12 +414,15 @@ function logIgnoredFailures(
 /** Opens HTTP egress for a run, limited to the hosts that its module was granted. */
 function openEgress(
   { egress }: Grants,
-  digest: Digest,
-  logger: Logger,
+  run: {
+    readonly digest: Digest;
+    readonly family: string;
+    readonly logger: Logger;
+  },
   options: RunModuleOptions,
 ): RunEgress | null {
   if (egress === null) return null;
-  return options.egress.open({ ...egress, digest, logger });
+  return options.egress.open({ ...egress, ...run });
 }
 
 /** The pull credential, redirect policy and signature requirement for pulling the module. */

@@ -5,7 +5,7 @@
 import type { Logger } from "../common/ports.js";
 import { ConfigError, containerLimitBytes } from "../config/config.js";
 import type { FlagName } from "../config/flags.js";
-import { DEFAULT_CONCURRENT_RUNS, FIRST_TIER_BYTES } from "../engine/index.js";
+import { DEFAULT_CONCURRENT_RUNS, NO_BUDGET } from "../engine/index.js";
 import type { Settings } from "./settings.js";
 
 const MIB = 1024 * 1024;
@@ -18,9 +18,10 @@ const RECORDER_BYTES = 170 * MIB;
 /** A request and its response are copied several times, and freed only by garbage collection. */
 const COPIES_PER_REQUEST = 4;
 /** A slot's stack, its host memory allowance, and the pages that the pool keeps resident. */
-const SLOT_BYTES = 6 * MIB;
-/** Most runs reserve at least this much, so more slots would stay empty. */
-const RUN_BYTES_PER_SLOT = FIRST_TIER_BYTES;
+const SLOT_BYTES = 4 * MIB;
+const BUDGET_BYTES_PER_SLOT = 64 * MIB;
+/** The most that one run may take of the memory of all runs, so that others can run beside it. */
+const MAX_RUN_PART = 8 / 9;
 const MIN_RUN_BYTES = 64 * MIB;
 /** Enough for a module of a few megabytes. */
 const MIN_COMPILE_BYTES = 128 * MIB;
@@ -40,6 +41,8 @@ type DerivedFlag = keyof typeof DERIVED;
 
 interface Plan {
   readonly limits: Pick<Settings, (typeof DERIVED)[DerivedFlag]>;
+  /** Set if the budget lowers the memory limit of one run. */
+  readonly maxRunMemoryBytes: number | undefined;
   /** See `CompileBudget`. */
   readonly smallBytes: number;
   readonly checkBytes: number;
@@ -55,6 +58,7 @@ export function applyMemoryBudget(
   settings: Settings,
   logger: Logger,
 ): Settings {
+  warnIfRunsTakeTurns(settings, logger);
   const budgetBytes = settings.memoryBudgetBytes;
   if (budgetBytes === 0) return settings;
   if (budgetBytes < MIN_BUDGET_BYTES) throw tooSmall(settings);
@@ -63,6 +67,7 @@ export function applyMemoryBudget(
   return {
     ...settings,
     ...plan.limits,
+    maxRunMemoryBytes: plan.maxRunMemoryBytes,
     compileBudget: {
       smallBytes: plan.smallBytes,
       checkBytes: plan.checkBytes,
@@ -90,8 +95,12 @@ function divide(budgetBytes: number, settings: Settings): Plan {
   const hasOneQueue = budgetBytes < 1.5 * GIB;
   const smallBytes = hasOneQueue ? 0 : MIN_COMPILE_BYTES;
   const checkBytes = hasOneQueue ? 0 : fraction(1 / 32);
+  const slots =
+    choose("max-concurrent-runs", slotsFor(budgetBytes)) ||
+    DEFAULT_CONCURRENT_RUNS;
   const fixedBytes =
     RUNTIME_BYTES +
+    SLOT_BYTES * slots +
     smallBytes +
     checkBytes +
     COPIES_PER_REQUEST * requestBytes +
@@ -102,15 +111,23 @@ function divide(budgetBytes: number, settings: Settings): Plan {
     budgetBytes -
     fixedBytes -
     choose("max-total-compile-memory", MIN_COMPILE_BYTES);
-  const wantedRunBytes = Math.max(fraction(1 / 4), settings.moduleMemoryBytes);
+  const wantedRunBytes = Math.max(
+    fraction(1 / 4),
+    wholeMebibytes(1.25 * settings.moduleMemoryBytes),
+    MIN_RUN_BYTES,
+  );
   const runBytes = choose(
     "max-total-run-memory",
-    Math.min(wantedRunBytes, runMemoryWithin(freeBytes)),
+    Math.min(
+      wantedRunBytes,
+      Math.max(MIN_RUN_BYTES, wholeMebibytes(freeBytes)),
+    ),
   );
-  const slots =
-    choose("max-concurrent-runs", slotsFor(runBytes)) ||
-    DEFAULT_CONCURRENT_RUNS;
-  const otherBytes = fixedBytes + runBytes + SLOT_BYTES * slots;
+  const oneRunBytes = wholeMebibytes(MAX_RUN_PART * runBytes);
+  const capsRuns =
+    !settings.isGiven("max-total-run-memory") &&
+    oneRunBytes < settings.moduleMemoryBytes;
+  const otherBytes = fixedBytes + runBytes;
 
   const restBytes = budgetBytes - otherBytes;
   const compileBytes = choose(
@@ -128,28 +145,22 @@ function divide(budgetBytes: number, settings: Settings): Plan {
       maxTotalCompileMemoryBytes: compileBytes,
       maxCachedCodeBytes: choose("max-cached-code-size", fraction(5 / 8)),
     },
+    maxRunMemoryBytes: capsRuns ? oneRunBytes : undefined,
     smallBytes,
     checkBytes,
     totalBytes: isUnlimited ? Infinity : otherBytes + compileBytes,
   };
 }
 
-/** The run memory that fits into `bytes` together with its slots. */
-function runMemoryWithin(bytes: number): number {
-  const runBytes = bytes / (1 + SLOT_BYTES / RUN_BYTES_PER_SLOT);
-  return Math.max(MIN_RUN_BYTES, wholeMebibytes(runBytes));
-}
-
-/** @param runBytes 0 = unlimited */
-function slotsFor(runBytes: number): number {
-  const slots = Math.floor((runBytes || Infinity) / RUN_BYTES_PER_SLOT);
-  return Math.max(1, Math.min(slots, DEFAULT_CONCURRENT_RUNS));
+function slotsFor(budgetBytes: number): number {
+  const slots = Math.floor(budgetBytes / BUDGET_BYTES_PER_SLOT);
+  return Math.min(slots, DEFAULT_CONCURRENT_RUNS);
 }
 
 /** The smallest setting with which a compile gets `bytes`. */
 function limitForCompile(bytes: number, settings: Settings): string {
   if (settings.isGiven("max-total-compile-memory"))
-    return `a --max-total-compile-memory of ${Math.ceil(bytes / MIB)}`;
+    return NO_BUDGET.limitFor(bytes);
   let gibibytes = Math.floor(settings.memoryBudgetBytes / GIB) + 1;
   while (
     divide(gibibytes * GIB, settings).limits.maxTotalCompileMemoryBytes < bytes
@@ -159,7 +170,7 @@ function limitForCompile(bytes: number, settings: Settings): string {
 }
 
 function logPlan(
-  { limits, totalBytes }: Plan,
+  { limits, maxRunMemoryBytes, totalBytes }: Plan,
   settings: Settings,
   logger: Logger,
 ): void {
@@ -197,14 +208,22 @@ function logPlan(
       "memory settings exceed the memory limit",
     );
   }
-  if (
-    !settings.isGiven("max-total-run-memory") &&
-    limits.maxTotalRunMemoryBytes < settings.moduleMemoryBytes
-  )
+  if (maxRunMemoryBytes !== undefined)
     logger.warn(
-      { budgetMb, runsMb },
+      { budgetMb, runsMb, runMb: maxRunMemoryBytes / MIB },
       "the memory budget caps runs below --module-memory-limit",
     );
+}
+
+/** Room for one run to reach its limit is always kept, so concurrent runs need more than that. */
+function warnIfRunsTakeTurns(settings: Settings, logger: Logger): void {
+  const { maxTotalRunMemoryBytes: totalBytes, moduleMemoryBytes } = settings;
+  if (totalBytes === 0 || MAX_RUN_PART * totalBytes >= moduleMemoryBytes)
+    return;
+  logger.warn(
+    { runsMb: totalBytes / MIB, runMb: moduleMemoryBytes / MIB },
+    "--max-total-run-memory leaves little room for concurrent runs",
+  );
 }
 
 function tooSmall({

@@ -28,6 +28,7 @@ export const noMetrics: Metrics = {
   runQueued: () => undefined,
   runsInFlight: () => undefined,
   runEnded: () => undefined,
+  waitedFor: () => undefined,
   memoryDenied: () => undefined,
   egressEnded: () => undefined,
   policyReloaded: () => undefined,

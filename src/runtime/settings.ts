@@ -40,7 +40,8 @@ export interface Settings extends Config {
   readonly origin: (flag: FlagName) => string;
   /** Whether the flag or its environment variable is set. */
   readonly isGiven: (flag: FlagName) => boolean;
-  /** Set by `applyMemoryBudget`. */
+  /** Set by `applyMemoryBudget`, like the next field. */
+  readonly maxRunMemoryBytes?: number | undefined;
   readonly compileBudget?: CompileBudget;
 }
 
@@ -114,6 +115,7 @@ export function engineOptions(config: Settings): EngineOptions {
     maxResponseBytes: 4 * maxReceivableBytes,
     maxConcurrentRuns: config.maxConcurrentRuns,
     maxTotalRunMemoryBytes: config.maxTotalRunMemoryBytes,
+    maxRunMemoryBytes: config.maxRunMemoryBytes,
     keepsIdleModules: config.enableMemoryCache,
     maxCachedModules: config.maxCachedModules,
     maxCachedCodeBytes: config.maxCachedCodeBytes,

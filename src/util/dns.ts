@@ -2,23 +2,28 @@
 import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 
 import { LRUCache } from "lru-cache";
-import pLimit from "p-limit";
+import pLimit, { type LimitFunction } from "p-limit";
 
 import type { Clock } from "../common/ports.js";
 
-/** Resolves to all addresses of a host; rejects with a code, such as ENOTFOUND. */
+/**
+ * Resolves to all addresses of a host; rejects with a code, such as ENOTFOUND.
+ * @param owner whose share the lookup takes
+ */
 export type Lookup = (
   host: string,
   options: LookupOptions,
+  owner?: string,
 ) => Promise<readonly LookupAddress[]>;
 
 /**
- * Runs a DNS lookup when a concurrency slot is free. Hostnames that are not known to resolve
- * quickly are looked up one at a time.
+ * Runs a DNS lookup when a concurrency slot is free. An owner's hostnames that are not known to
+ * resolve quickly are looked up one at a time.
  */
 export type DnsQueue = <T>(
   isFast: boolean,
   run: () => Promise<T>,
+  owner?: string,
 ) => Promise<T>;
 
 export interface DnsResolver {
@@ -58,8 +63,13 @@ export const dnsQueues = createDnsQueues(process.env["UV_THREADPOOL_SIZE"]);
 
 function createQueue(slots: number): DnsQueue {
   const all = pLimit(slots);
-  const slow = pLimit(1);
-  return (isFast, run) => (isFast ? all(run) : slow(() => all(run)));
+  const slow = pLimit(Math.max(1, slots - 1));
+  const byOwner = new LRUCache<string, LimitFunction>({
+    max: MAX_HOSTS,
+    memoMethod: () => pLimit(1),
+  });
+  return (isFast, run, owner = "") =>
+    isFast ? all(run) : byOwner.memo(owner)(() => slow(() => all(run)));
 }
 
 /** @param maxWaitMs lookups that were queued for longer reject with {@link DnsQueueTimeout} */
@@ -72,9 +82,9 @@ export function createDnsResolver(
   const fast = new LRUCache<string, true>({ max: MAX_HOSTS });
   const pending = new Map<string, ReturnType<Lookup>>();
 
-  const enqueue: Lookup = (host, options) => {
+  const enqueue: Lookup = (host, options, owner) => {
     const queuedAtMs = clock.monotonicMs();
-    return queue(fast.has(host), async () => {
+    const run = async () => {
       const startedAtMs = clock.monotonicMs();
       if (startedAtMs - queuedAtMs > maxWaitMs)
         throw new DnsQueueTimeout("other DNS lookups are slow");
@@ -82,14 +92,15 @@ export function createDnsResolver(
       const addresses = await lookup(host, options);
       if (clock.monotonicMs() - startedAtMs < FAST_MS) fast.set(host, true);
       return addresses;
-    });
+    };
+    return queue(fast.has(host), run, owner);
   };
 
   return {
-    resolve(host, options) {
+    resolve(host, options, owner) {
       const result =
         pending.get(host) ??
-        enqueue(host, options).finally(() => pending.delete(host));
+        enqueue(host, options, owner).finally(() => pending.delete(host));
       pending.set(host, result);
       return result;
     },

@@ -338,7 +338,9 @@ function expectedRow({ name, type, samples }: MetricFamily) {
     type,
     labels: [...labels].map((label) => [
       label,
-      /^(?:grpc_|module$)/.test(label) ? undefined : valuesOf(label).sort(),
+      /^(?:grpc_|module$|holder$)/.test(label)
+        ? undefined
+        : valuesOf(label).sort(),
     ]),
   };
 }

@@ -125,7 +125,7 @@ describe("Dockerfile", () => {
     expect(argumentsOf(runtime, "WORKDIR")).toEqual(["/app"]);
     expect(argumentsOf(runtime, "ENV")).toEqual([
       "NODE_ENV=production",
-      "UV_THREADPOOL_SIZE=8",
+      "UV_THREADPOOL_SIZE=16",
     ]);
   });
 

@@ -203,29 +203,27 @@ describe("security/host-memory", () => {
     expect(memoryDenied.mock.calls).toEqual([["limit", 1]]);
   });
 
-  it.each([
-    { limitMiB: 16, totalMiB: 48, want: 2 },
-    { limitMiB: 128, totalMiB: 384, want: 3 },
-  ])(
-    "starts $want concurrent $limitMiB MiB runs with egress when total run memory is $totalMiB MiB",
-    async ({ limitMiB, totalMiB, want }) => {
-      const inFlight: number[] = [];
-      const bounded = await startEngine({
-        maxTotalRunMemoryBytes: totalMiB * MiB,
-        metrics: { ...noMetrics, runsInFlight: (runs) => inFlight.push(runs) },
-      });
-      const lease = await bounded.load("v1/hello");
+  it("makes HTTP bodies wait for the memory of all runs, and repeats no request", async () => {
+    const waitedFor = vi.fn();
+    const bounded = await startEngine({
+      maxTotalRunMemoryBytes: 34 * MiB,
+      metrics: { ...noMetrics, waitedFor },
+    });
+    const body = repeat(3, steps.post, steps.read);
+    const lease = await bounded.load(
+      await httpComponent("p2", body, authority),
+    );
 
-      await Promise.all(
-        Array.from({ length: 4 }, () =>
-          bounded.run(lease, { memoryBytes: limitMiB * MiB, egress: grant() }),
-        ),
-      );
-      await bounded.close();
+    await Promise.all(
+      Array.from({ length: 4 }, () =>
+        bounded.run(lease, { memoryBytes: 16 * MiB, egress: grant() }),
+      ),
+    );
+    await bounded.close();
 
-      expect(Math.max(...inFlight)).toBe(want);
-    },
-  );
+    expect(received).toHaveLength(12);
+    expect(waitedFor.mock.calls[0]?.[0]).toBe("run-memory");
+  });
 });
 
 describe("security/host-memory wasmfn.http", () => {

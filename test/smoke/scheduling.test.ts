@@ -142,23 +142,23 @@ describe("smoke/scheduling", () => {
     await holding.cancel();
   });
 
-  it("reserves run memory before a run", async () => {
-    await start({ maxTotalRunMemoryBytes: 48 * MiB });
-    const lease = await engine.load("hostile/loop-run");
-    const large = { memoryBytes: 96 * MiB };
-    const holding = startEndless(engine, lease, large);
+  it("makes a run wait to grow, names the holder, and refuses no allocation below the limit", async () => {
+    await start({ maxTotalRunMemoryBytes: 64 * MiB });
+    const holder = await engine.load("hostile/grow-for-ever");
+    const grower = await engine.load("hostile/grow-loop");
+    const large = { memoryBytes: 48 * MiB };
+    const alone = messages(await engine.run(grower, large));
+    const holding = startEndless(engine, holder, large);
 
-    const error = await refusal(
-      engine.run(lease, { ...large, deadlineMs: 100 }),
-    );
-
-    expect(error.code).toBe("slot-wait");
-    expect(error.message).toMatch(
-      /^waiting for .*memory.*: deadline exceeded$/,
-    );
+    await expect
+      .poll(() =>
+        engine.run(grower, { ...large, deadlineMs: 200 }).catch(String),
+      )
+      .toMatch(/waiting for run memory \(held by module Path module-0.wasm\)/u);
+    const waiting = engine.run(grower, large);
     await holding.cancel();
-    const after = await timed(engine.run(lease, { ...large, timeoutMs: 50 }));
-    expect(after.outcome).toMatchObject({ reason: { code: "run-timeout" } });
+
+    expect(messages(await waiting)).toEqual(alone);
   });
 
   it("caps a single run at --max-total-run-memory", async () => {

@@ -9,6 +9,7 @@ mod call;
 mod config;
 mod core_pre;
 mod cpu;
+mod cpu_share;
 mod failure;
 mod hooks;
 mod inner;
@@ -25,7 +26,6 @@ mod sections;
 mod snapshot;
 mod source;
 mod split;
-mod start_gate;
 mod ticker;
 mod unmetered;
 mod wire;
@@ -36,11 +36,12 @@ pub use config::{
     quick_compiler_config,
 };
 pub use cpu::CpuLevel;
+pub use cpu_share::CpuShare;
 pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
     CancelToken, Charge, ChargedBytes, Deadline, EGRESS_ALLOWANCE_BYTES, EgressAnswer,
-    EgressFailure, EgressRequest, EgressResult, Headers, Line, MeteredAllocator, Outlet,
-    PendingReply, Replay, Reply, Source, Timeout,
+    EgressFailure, EgressRequest, EgressResult, Headers, Line, MemoryGrant, MeteredAllocator,
+    Outlet, PendingReply, Replay, Reply, Source, Timeout,
 };
 pub use inner::{InnerModule, inner_module};
 pub use link::link_statically;
@@ -53,4 +54,3 @@ pub use sandbox::Sandbox;
 pub use snapshot::{Snapshot, SnapshotBounds, Snapshotter, is_from_go, mark_if_go};
 pub use source::{SourceError, read_module};
 pub use split::{SplitComponent, append_state, split_component};
-pub use start_gate::StartGate;

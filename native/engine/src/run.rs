@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use host::{
-    Clocks, Deadline, EgressFailure, EgressFailures, HeldMemory, Line, MemoryBudget, Outlet,
-    Output, OverBudget, Replay, RunConfig, RunState,
+    Clocks, Deadline, EgressFailure, EgressFailures, HeldMemory, Line, MemoryBudget, MemoryGrant,
+    MemoryHook, Outlet, Output, OverBudget, Replay, RunConfig, RunState,
 };
-use wasmtime::{Engine, Error, PoolConcurrencyLimitError, ResourceLimiter, Store};
+use wasmtime::{Engine, Error, PoolConcurrencyLimitError, Store};
 
 use crate::call::{Called, CoreGuest, call_component};
 use crate::core_pre::CorePre;
@@ -34,9 +34,8 @@ pub struct RunOptions {
     /// Made when the run was asked for; the caller keeps a clone and can see how late the run is.
     pub deadline: Deadline,
     pub memory_limit_bytes: usize,
-    /// The step's own limit, if `memory_limit_bytes` is lower and the caller repeats a run that needs
-    /// more. The guest tunes its garbage collector for this limit.
-    pub final_memory_limit_bytes: Option<usize>,
+    /// `None` = the run never waits for memory.
+    pub memory_grant: Option<Arc<MemoryGrant>>,
     pub max_response_bytes: usize,
     /// Whether it has a `/tmp` of its own.
     pub private_tmp: bool,
@@ -258,11 +257,8 @@ impl Run<'_> {
             .is_some_and(EgressFailures::may_have_side_effects)
     }
 
-    /// False below the final limit, where the caller retries with more memory instead.
     fn was_denied_memory(&self) -> bool {
-        self.memory_denials > 0
-            && !self.is_over_budget()
-            && self.options.final_memory_limit_bytes.is_none()
+        self.memory_denials > 0 && !self.is_over_budget()
     }
 
     /// Nothing of an attempt that another one replaces is the run's.
@@ -339,6 +335,7 @@ pub(crate) fn new_store(
     let state = RunState::new(RunConfig {
         env: &options.env,
         memory_limit_bytes: options.memory_limit_bytes,
+        memory_grant: options.memory_grant.clone(),
         private_tmp: options.private_tmp,
         deadline: options.deadline.clone(),
         output,
@@ -347,7 +344,7 @@ pub(crate) fn new_store(
         outlet: options.outlet.clone(),
     });
     let mut store = Store::new(engine, state);
-    store.limiter(|state| &mut state.budget as &mut dyn ResourceLimiter);
+    store.limiter_async(|state| &mut state.budget);
     store.set_hostcall_fuel(HOSTCALL_BYTES.max(options.max_response_bytes));
     store.set_max_component_handles(MAX_HANDLES);
     if let Some(tasks) = store.concurrent_resource_table() {
@@ -355,9 +352,7 @@ pub(crate) fn new_store(
     }
     // Not at epoch checks alone: code without loops can make any number of host calls between two.
     let stack_bytes = engine.get_max_wasm_stack();
-    store.call_hook(move |mut cx, hook| {
-        Ok(cx.data_mut().budget.on_transition(hook, stack_bytes)?)
-    });
+    store.call_hook_async(MemoryHook { stack_bytes });
     store.set_epoch_deadline(EPOCH_DELTA_TICKS);
     store.epoch_deadline_callback(|cx| cx.data().deadline.on_tick());
     store
@@ -416,12 +411,7 @@ async fn call_core(
     }
     if *tuning != Tuning::Withheld
         && guest
-            .set_memory_limit(
-                store,
-                options
-                    .final_memory_limit_bytes
-                    .unwrap_or(options.memory_limit_bytes),
-            )
+            .set_memory_limit(store, options.memory_limit_bytes)
             .await?
     {
         *tuning = Tuning::Accepted;

@@ -28,6 +28,12 @@ impl Charge {
         self.memory.check()
     }
 
+    /// What the run needs of the memory of all runs, with this charge.
+    #[must_use]
+    pub fn needed_bytes(&self) -> usize {
+        self.memory.needed_bytes()
+    }
+
     /// Takes over the bytes of another charge of the same run.
     pub fn merge(&mut self, mut other: Self) {
         self.bytes += std::mem::take(&mut other.bytes);

@@ -54,6 +54,8 @@ struct Waits {
     asked: AtomicUsize,
     /// The guest does nothing.
     parked: AtomicBool,
+    /// The guest yielded at a tick, and is not waiting for anything.
+    yielded: AtomicBool,
 }
 
 const NOT_WAITING: u64 = u64::MAX;
@@ -67,6 +69,7 @@ impl Credit {
             since: AtomicU64::new(0),
             asked: AtomicUsize::new(0),
             parked: AtomicBool::new(false),
+            yielded: AtomicBool::new(false),
         }))
     }
 
@@ -115,14 +118,17 @@ impl Credit {
 
     fn wait_for_servers(&self) {
         if self.0.asked.load(Ordering::SeqCst) > 0 && self.0.parked.load(Ordering::SeqCst) {
-            // A wait that has begun goes on.
-            let _ = self.0.since.compare_exchange(
-                NOT_WAITING,
-                self.now(),
-                Ordering::AcqRel,
-                Ordering::Relaxed,
-            );
+            self.begin_unless_waiting();
         }
+    }
+
+    fn begin_unless_waiting(&self) {
+        let _ = self.0.since.compare_exchange(
+            NOT_WAITING,
+            self.now(),
+            Ordering::AcqRel,
+            Ordering::Relaxed,
+        );
     }
 
     /// Awaits a guest's call, and credits the time in which it does nothing while a server is asked.
@@ -185,6 +191,17 @@ impl Deadline {
     /// The run has a thread: what passes from now on is the guest's.
     pub fn begin(&self) {
         self.credit.end();
+    }
+
+    /// Credits the time until the guest is polled again.
+    pub fn pause(&self) {
+        self.credit.begin_unless_waiting();
+    }
+
+    /// Whether the guest has yielded at a tick since the last call.
+    #[must_use]
+    pub fn take_yield(&self) -> bool {
+        self.credit.0.yielded.swap(false, Ordering::Relaxed)
     }
 
     #[must_use]
@@ -255,6 +272,7 @@ impl Deadline {
             return Err(wasmtime::Error::new(stop));
         }
         let credit = self.credit();
+        credit.0.yielded.store(true, Ordering::Relaxed);
         let turn = async move { credit.host_wait(tokio::task::yield_now()).await };
         Ok(UpdateDeadline::YieldCustom(1, Box::pin(turn)))
     }

@@ -13,6 +13,7 @@ mod deadline;
 mod egress;
 mod egress_failures;
 mod files;
+mod grant;
 mod heap;
 mod http_v1;
 mod lift;
@@ -23,6 +24,7 @@ mod output;
 mod replay;
 mod state;
 mod struct_json;
+mod transition;
 
 pub use cancel::CancelToken;
 pub use charge::{Charge, ChargedBytes};
@@ -30,6 +32,7 @@ pub use clocks::Clocks;
 pub use deadline::{Credit, Deadline, Stop};
 pub use egress::{EgressAnswer, EgressRequest, EgressResult, Headers, Outlet, PendingReply, Reply};
 pub use egress_failures::{EgressFailure, EgressFailures, Timeout};
+pub use grant::MemoryGrant;
 pub use heap::{MeteredAllocator, unmetered};
 pub use lift::Lift;
 pub use limiter::{EGRESS_ALLOWANCE_BYTES, HeldMemory, MemoryBudget, OverBudget};
@@ -37,3 +40,4 @@ pub use linker::{component_linker, core_linker, inner_linker, is_known_component
 pub use output::{Line, Output, Source, printable};
 pub use replay::Replay;
 pub use state::{RunConfig, RunState};
+pub use transition::MemoryHook;

@@ -7,9 +7,11 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
 use std::task::Poll;
 
-use wasmtime::{CallHook, ResourceLimiter, Result};
+use async_trait::async_trait;
+use wasmtime::{CallHook, ResourceLimiterAsync, Result};
 
 use crate::cancel::CancelToken;
+use crate::grant::MemoryGrant;
 use crate::heap::metered;
 
 /// A table element is a pointer on the host.
@@ -51,6 +53,8 @@ pub struct HeldMemory {
     host_peak: AtomicUsize,
     /// Set for good when a check fails.
     exceeded: CancelToken,
+    /// `None` = the memory of all runs is unbounded.
+    grant: Option<Arc<MemoryGrant>>,
 }
 
 /// Host allocations have exceeded the run's budget. The text has no sizes, which depend on timing.
@@ -106,6 +110,18 @@ impl HeldMemory {
         self.host.load(Relaxed)
     }
 
+    /// What the run needs of the memory of all runs. Its slot covers the base allowance.
+    pub(crate) fn needed_bytes(&self) -> usize {
+        let total = self.used.load(Relaxed).saturating_add(self.host_bytes());
+        total.saturating_sub(BASE_ALLOWANCE_BYTES)
+    }
+
+    pub(crate) async fn wait_for_grant(&self) {
+        if let Some(grant) = &self.grant {
+            grant.wait_for(self.needed_bytes()).await;
+        }
+    }
+
     /// The most host memory that the run held at once.
     #[must_use]
     pub fn peak_host_bytes(&self) -> usize {
@@ -149,14 +165,27 @@ impl MemoryBudget {
     /// For a run without an egress grant.
     #[must_use]
     pub fn new(limit_bytes: usize) -> Self {
-        Self::with_allowance(limit_bytes, BASE_ALLOWANCE_BYTES)
+        Self::for_run(limit_bytes, false, None)
     }
 
-    pub(crate) fn with_egress(limit_bytes: usize) -> Self {
-        Self::with_allowance(limit_bytes, BASE_ALLOWANCE_BYTES + EGRESS_ALLOWANCE_BYTES)
+    pub(crate) fn for_run(
+        limit_bytes: usize,
+        has_egress: bool,
+        grant: Option<Arc<MemoryGrant>>,
+    ) -> Self {
+        let egress_bytes = if has_egress {
+            EGRESS_ALLOWANCE_BYTES
+        } else {
+            0
+        };
+        Self::with_allowance(limit_bytes, BASE_ALLOWANCE_BYTES + egress_bytes, grant)
     }
 
-    fn with_allowance(limit_bytes: usize, allowance_bytes: usize) -> Self {
+    fn with_allowance(
+        limit_bytes: usize,
+        allowance_bytes: usize,
+        grant: Option<Arc<MemoryGrant>>,
+    ) -> Self {
         Self {
             held: Arc::new(HeldMemory {
                 limit: limit_bytes,
@@ -166,6 +195,7 @@ impl MemoryBudget {
                 host: AtomicUsize::new(0),
                 host_peak: AtomicUsize::new(0),
                 exceeded: CancelToken::default(),
+                grant,
             }),
             denials: 0,
             calls: 0,
@@ -199,6 +229,13 @@ impl MemoryBudget {
         }
     }
 
+    /// Whether the run's grant covers what it holds.
+    pub(crate) fn is_granted(&self) -> bool {
+        let held = &self.held;
+        let grant = held.grant.as_ref();
+        grant.is_none_or(|grant| grant.covers(held.needed_bytes()))
+    }
+
     /// For what else takes memory from the same limit.
     #[must_use]
     pub fn held(&self) -> Arc<HeldMemory> {
@@ -217,17 +254,21 @@ impl MemoryBudget {
         self.held.peak.load(Relaxed)
     }
 
-    fn grow(&mut self, current_bytes: usize, desired_bytes: usize) -> bool {
+    /// Refuses growth only beyond the run's own limit. Below it, waits for a larger grant.
+    async fn grow(&mut self, current_bytes: usize, desired_bytes: usize) -> bool {
         let fits = self.held.take(desired_bytes.saturating_sub(current_bytes));
-        if !fits {
+        if fits {
+            self.held.wait_for_grant().await;
+        } else {
             self.denials = self.denials.saturating_add(1);
         }
         fits
     }
 }
 
-impl ResourceLimiter for MemoryBudget {
-    fn memory_growing(
+#[async_trait]
+impl ResourceLimiterAsync for MemoryBudget {
+    async fn memory_growing(
         &mut self,
         current: usize,
         desired: usize,
@@ -237,10 +278,10 @@ impl ResourceLimiter for MemoryBudget {
         if maximum.is_some_and(|maximum| desired > maximum) {
             return Ok(false);
         }
-        Ok(self.grow(current, desired))
+        Ok(self.grow(current, desired).await)
     }
 
-    fn table_growing(
+    async fn table_growing(
         &mut self,
         current: usize,
         desired: usize,
@@ -249,10 +290,12 @@ impl ResourceLimiter for MemoryBudget {
         if maximum.is_some_and(|maximum| desired > maximum) {
             return Ok(false);
         }
-        Ok(self.grow(
-            current.saturating_mul(TABLE_ELEMENT_BYTES),
-            desired.saturating_mul(TABLE_ELEMENT_BYTES),
-        ))
+        Ok(self
+            .grow(
+                current.saturating_mul(TABLE_ELEMENT_BYTES),
+                desired.saturating_mul(TABLE_ELEMENT_BYTES),
+            )
+            .await)
     }
 
     fn instances(&self) -> usize {
@@ -272,37 +315,42 @@ impl ResourceLimiter for MemoryBudget {
 mod tests {
     use super::*;
 
-    #[test]
-    fn counts_all_memories_and_tables_together() {
+    #[tokio::test]
+    async fn counts_all_memories_and_tables_together() {
         let mut budget = MemoryBudget::new(300_000);
 
-        assert!(budget.memory_growing(0, 131_072, None).unwrap());
-        assert!(budget.memory_growing(0, 131_072, None).unwrap());
-        assert!(!budget.memory_growing(131_072, 196_608, None).unwrap());
-        assert!(budget.table_growing(0, 4_000, None).unwrap());
-        assert!(!budget.table_growing(4_000, 8_000, None).unwrap());
+        assert!(budget.memory_growing(0, 131_072, None).await.unwrap());
+        assert!(budget.memory_growing(0, 131_072, None).await.unwrap());
+        assert!(!budget.memory_growing(131_072, 196_608, None).await.unwrap());
+        assert!(budget.table_growing(0, 4_000, None).await.unwrap());
+        assert!(!budget.table_growing(4_000, 8_000, None).await.unwrap());
         assert_eq!(budget.denials(), 2);
         assert_eq!(budget.peak_bytes(), 2 * 131_072 + 32_000);
     }
 
-    #[test]
-    fn charges_nothing_for_growth_past_the_maximum() {
+    #[tokio::test]
+    async fn charges_nothing_for_growth_past_the_maximum() {
         let mut budget = MemoryBudget::new(200_000);
 
-        assert!(!budget.memory_growing(0, 131_072, Some(65_536)).unwrap());
-        assert!(budget.memory_growing(0, 196_608, None).unwrap());
+        assert!(
+            !budget
+                .memory_growing(0, 131_072, Some(65_536))
+                .await
+                .unwrap()
+        );
+        assert!(budget.memory_growing(0, 196_608, None).await.unwrap());
         assert_eq!(budget.denials(), 0);
     }
 
-    #[test]
-    fn shares_the_limit_and_the_allowance_between_guest_and_host() {
-        let mut budget = MemoryBudget::with_allowance(1_000, 100);
+    #[tokio::test]
+    async fn shares_the_limit_and_the_allowance_between_guest_and_host() {
+        let mut budget = MemoryBudget::with_allowance(1_000, 100, None);
         let held = budget.held();
 
         held.add_host(600);
-        assert!(!budget.memory_growing(0, 501, None).unwrap());
+        assert!(!budget.memory_growing(0, 501, None).await.unwrap());
         held.remove_host(500);
-        assert!(budget.memory_growing(0, 1_000, None).unwrap());
+        assert!(budget.memory_growing(0, 1_000, None).await.unwrap());
         assert!(held.check().is_ok());
 
         held.add_host(1);
@@ -311,11 +359,11 @@ mod tests {
         assert!(held.check().is_err(), "a failed check is final");
     }
 
-    #[test]
-    fn survives_sizes_that_overflow() {
+    #[tokio::test]
+    async fn survives_sizes_that_overflow() {
         let mut budget = MemoryBudget::new(usize::MAX);
 
-        assert!(budget.table_growing(0, usize::MAX, None).unwrap());
-        assert!(!budget.memory_growing(0, usize::MAX, None).unwrap());
+        assert!(budget.table_growing(0, usize::MAX, None).await.unwrap());
+        assert!(!budget.memory_growing(0, usize::MAX, None).await.unwrap());
     }
 }

@@ -12,6 +12,7 @@ use crate::deadline::Deadline;
 use crate::egress::{Egress, Outlet};
 use crate::egress_failures::EgressFailures;
 use crate::files::{Descriptors, Files};
+use crate::grant::MemoryGrant;
 use crate::limiter::MemoryBudget;
 use crate::output::{Output, Source};
 use crate::replay::Replay;
@@ -28,6 +29,8 @@ pub struct RunConfig<'a> {
     /// Names and values of the environment, all of it.
     pub env: &'a [(String, String)],
     pub memory_limit_bytes: usize,
+    /// `None` = the run never waits for memory.
+    pub memory_grant: Option<Arc<MemoryGrant>>,
     /// Whether it has a `/tmp` of its own, which takes from that limit.
     pub private_tmp: bool,
     pub deadline: Deadline,
@@ -84,10 +87,9 @@ impl RunState {
         wasi.ctx().table.set_max_capacity(MAX_RESOURCES);
         let mut http = WasiHttpCtx::new();
         http.set_field_size_limit(MAX_HTTP_FIELDS_BYTES);
-        let budget = match config.outlet {
-            Some(_) => MemoryBudget::with_egress(config.memory_limit_bytes),
-            None => MemoryBudget::new(config.memory_limit_bytes),
-        };
+        let has_egress = config.outlet.is_some();
+        let budget =
+            MemoryBudget::for_run(config.memory_limit_bytes, has_egress, config.memory_grant);
         let files = config.private_tmp.then(|| Files::with_tmp(&budget));
         Self {
             wasi,

@@ -188,12 +188,13 @@ impl Questions {
         let _ = reply.send(Reply::Continue(Box::new(send)));
     }
 
-    /// False when the run is over its budget, which fails it, or has ended.
-    pub fn charge(&self, number: u32, bytes: usize) -> bool {
+    /// Returns what the run then needs of the memory of all runs. `None` when the run is over its budget,
+    /// which fails it, or has ended.
+    pub fn charge(&self, number: u32, bytes: usize) -> Option<usize> {
         let mut waiting = self.open.lock();
-        waiting
-            .get_mut(&number)
-            .is_some_and(|waiting| waiting.charge.add(bytes).is_ok())
+        let charge = &mut waiting.get_mut(&number)?.charge;
+        charge.add(bytes).ok()?;
+        Some(charge.needed_bytes())
     }
 
     fn send_body(&self, run: u32, number: u32, body: ChargedBytes) -> PendingReply {

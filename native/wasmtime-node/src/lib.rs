@@ -18,8 +18,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{
-    ArtifactKey, CancelToken, CompiledModule, CpuLevel, Deadline, EngineConfig, MeteredAllocator,
-    ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, StartGate, Trust,
+    ArtifactKey, CancelToken, CompiledModule, CpuLevel, CpuShare, Deadline, EngineConfig,
+    MemoryGrant, MeteredAllocator, ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, Trust,
 };
 use futures::FutureExt as _;
 use napi::bindgen_prelude::{FnArgs, Function, Object, Uint8Array};
@@ -30,7 +30,7 @@ use tokio::runtime::{Builder, Runtime};
 
 use crate::egress::{Answer, AskArguments, Question, Questions};
 use crate::error::{EngineError, EngineResult};
-use crate::live::LiveRuns;
+use crate::live::{LiveRun, LiveRuns};
 use crate::report::{Completion, Response, RunReport};
 use crate::request_hash::RequestHashes;
 
@@ -113,10 +113,14 @@ pub struct Replay {
     pub seed: u32,
 }
 
-type DoneArguments = FnArgs<(u32, Response, Option<RunReport>)>;
+type DoneArguments = FnArgs<(u32, Response, Option<RunReport>, f64)>;
 /// One callback for all runs: a promise for each would cost more than a tiny guest. Weak, so that
 /// it does not keep the process alive.
 type Done = ThreadsafeFunction<Completion, (), DoneArguments, Status, false, true>;
+
+type GrowArguments = FnArgs<(u32, f64)>;
+/// Asks for a larger memory grant: the run, and the bytes that it needs in total.
+type Grow = ThreadsafeFunction<(u32, f64), (), GrowArguments, Status, false, true>;
 
 /// The engine and the threads it runs on.
 #[napi]
@@ -135,6 +139,7 @@ struct Open {
     runtime: Runtime,
     live: LiveRuns,
     done: Arc<Done>,
+    grow: Arc<Grow>,
     questions: Questions,
 }
 
@@ -142,7 +147,6 @@ struct Open {
 #[napi]
 pub struct NativeModule {
     module: Option<Arc<CompiledModule>>,
-    gate: Arc<StartGate>,
 }
 
 #[napi]
@@ -232,6 +236,7 @@ impl NativeEngine {
         settings: EngineSettings,
         #[napi(ts_arg_type = "RunDone")] done: Function<'_, DoneArguments, ()>,
         #[napi(ts_arg_type = "RunAsk")] ask: Function<'_, AskArguments, ()>,
+        #[napi(ts_arg_type = "RunGrows")] grow: Function<'_, GrowArguments, ()>,
     ) -> napi::Result<Self> {
         let failed = |error: &dyn std::fmt::Display| {
             Error::from_reason(format!("cannot start the sandbox: {error:#}"))
@@ -265,6 +270,10 @@ impl NativeEngine {
             .build_threadsafe_function::<Question>()
             .weak::<true>()
             .build_callback(|call| Ok(FnArgs::from(call.value.into_arguments())))?;
+        let grow: Grow = grow
+            .build_threadsafe_function::<(u32, f64)>()
+            .weak::<true>()
+            .build_callback(|call| Ok(FnArgs::from(call.value)))?;
         let compatibility_hash =
             engine::compatibility_hash(stack_limit_bytes, None).map_err(|error| failed(&error))?;
         Ok(Self {
@@ -274,6 +283,7 @@ impl NativeEngine {
                 runtime,
                 live: LiveRuns::default(),
                 done: Arc::new(done),
+                grow: Arc::new(grow),
                 questions: Questions::new(ask),
             }),
             max_response_bytes: bytes(settings.max_response_bytes),
@@ -330,14 +340,12 @@ impl NativeEngine {
             sandbox, runtime, ..
         } = self.open()?;
         let (sandbox, key, trust) = (Arc::clone(sandbox), self.key.clone(), self.trust);
-        let gate = Arc::new(StartGate::new(runtime.metrics().num_workers()));
         promise::settle(env, runtime, async move {
             blocking(move || {
                 let path = PathBuf::from(artifact.file_path);
                 let module = CompiledModule::load(&sandbox, &path, &key, trust, &artifact.digest)?;
                 Ok(NativeModule {
                     module: Some(Arc::new(module)),
-                    gate,
                 })
             })
             .await
@@ -410,16 +418,16 @@ impl NativeEngine {
         has_egress: bool,
         private_tmp: bool,
         replay: Option<Replay>,
-        final_memory_limit_bytes: Option<f64>,
+        granted_bytes: f64,
+        group: u32,
     ) -> napi::Result<()> {
-        // A run with egress may spend its time waiting for responses.
-        let gate = (!has_egress).then(|| Arc::clone(&module.gate));
         let module = Arc::clone(module.get()?);
         let Open {
             sandbox,
             runtime,
             live,
             done,
+            grow,
             questions,
         } = self.open()?;
         let (sandbox, live, done) = (Arc::clone(sandbox), live.clone(), Arc::clone(done));
@@ -430,7 +438,31 @@ impl NativeEngine {
             .is_finite()
             .then(|| Instant::now() + millis(deadline_in_ms));
         let deadline = Deadline::new(millis(timeout_ms), request_deadline, cancel.clone());
-        live.add(id, cancel, deadline.clone());
+        let memory_grant = granted_bytes.is_finite().then(|| {
+            let grow = Arc::clone(grow);
+            let ask = move |needed: usize| {
+                let needed = report::as_number(needed as u64);
+                let _ = grow.call((id, needed), ThreadsafeFunctionCallMode::NonBlocking);
+            };
+            Arc::new(MemoryGrant::new(
+                bytes(granted_bytes),
+                deadline.credit(),
+                ask,
+            ))
+        });
+        let cpu_share = live
+            .cpu_share_of(group)
+            .unwrap_or_else(|| Arc::new(CpuShare::new(runtime.metrics().num_workers())));
+        live.add(
+            id,
+            LiveRun {
+                cancel,
+                deadline: deadline.clone(),
+                memory_grant: memory_grant.clone(),
+                group,
+                cpu_share: Arc::clone(&cpu_share),
+            },
+        );
         let options = RunOptions {
             env: env
                 .into_iter()
@@ -438,7 +470,7 @@ impl NativeEngine {
                 .collect(),
             deadline,
             memory_limit_bytes: bytes(memory_limit_bytes),
-            final_memory_limit_bytes: final_memory_limit_bytes.map(bytes),
+            memory_grant,
             max_response_bytes: self.max_response_bytes,
             private_tmp,
             may_use_snapshot,
@@ -450,17 +482,19 @@ impl NativeEngine {
         };
         runtime.spawn(async move {
             let run = pin!(sandbox.run(&module, &request, &options));
-            let run = match &gate {
-                Some(gate) => gate.pass(&options.deadline, run).left_future(),
-                None => run.right_future(),
-            };
-            let report = AssertUnwindSafe(run)
+            let report = AssertUnwindSafe(cpu_share.run(&options.deadline, run))
                 .catch_unwind()
                 .await
                 .unwrap_or_else(|_| Report::fault("the sandbox panicked"));
             live.remove(id);
+            let grant = options.memory_grant.as_deref();
+            let needed_bytes = grant.map_or(0, MemoryGrant::peak_bytes);
             let _ = done.call(
-                Completion { id, report },
+                Completion {
+                    id,
+                    report,
+                    needed_bytes,
+                },
                 ThreadsafeFunctionCallMode::NonBlocking,
             );
         });
@@ -472,6 +506,14 @@ impl NativeEngine {
     pub fn cancel(&self, id: u32) {
         if let Some(open) = &self.open {
             open.live.cancel(id);
+        }
+    }
+
+    /// Lets a run use that many bytes in total, which may be infinite.
+    #[napi(catch_unwind)]
+    pub fn grant_memory(&self, id: u32, granted_bytes: f64) {
+        if let Some(open) = &self.open {
+            open.live.grant_memory(id, bytes(granted_bytes));
         }
     }
 
@@ -494,10 +536,13 @@ impl NativeEngine {
     /// Charges memory that JavaScript allocates for that request to its run, until it is answered.
     #[napi(catch_unwind)]
     #[must_use]
-    pub fn charge(&self, number: u32, bytes: u32) -> bool {
-        self.open
-            .as_ref()
-            .is_some_and(|open| open.questions.charge(number, bytes as usize))
+    pub fn charge(&self, number: u32, bytes: u32) -> Option<f64> {
+        let needed = self
+            .open
+            .as_ref()?
+            .questions
+            .charge(number, bytes as usize)?;
+        Some(report::as_number(needed as u64))
     }
 
     /// Milliseconds a run may still go on; negative once it is overdue, infinite once it has ended.

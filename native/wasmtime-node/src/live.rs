@@ -3,20 +3,37 @@
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use engine::{CancelToken, Deadline};
+use engine::{CancelToken, CpuShare, Deadline, MemoryGrant};
 
 /// Clones share the runs.
 #[derive(Clone, Default)]
 pub struct LiveRuns(Arc<Mutex<HashMap<u32, LiveRun>>>);
 
-struct LiveRun {
-    cancel: CancelToken,
-    deadline: Deadline,
+pub struct LiveRun {
+    pub cancel: CancelToken,
+    pub deadline: Deadline,
+    pub memory_grant: Option<Arc<MemoryGrant>>,
+    pub group: u32,
+    pub cpu_share: Arc<CpuShare>,
 }
 
 impl LiveRuns {
-    pub fn add(&self, id: u32, cancel: CancelToken, deadline: Deadline) {
-        self.lock().insert(id, LiveRun { cancel, deadline });
+    pub fn add(&self, id: u32, run: LiveRun) {
+        self.lock().insert(id, run);
+    }
+
+    /// `None` if no run of the group is under way.
+    pub fn cpu_share_of(&self, group: u32) -> Option<Arc<CpuShare>> {
+        let runs = self.lock();
+        let run = runs.values().find(|run| run.group == group)?;
+        Some(Arc::clone(&run.cpu_share))
+    }
+
+    pub fn grant_memory(&self, id: u32, bytes: usize) {
+        let runs = self.lock();
+        if let Some(grant) = runs.get(&id).and_then(|run| run.memory_grant.as_ref()) {
+            grant.raise(bytes);
+        }
     }
 
     pub fn remove(&self, id: u32) {

@@ -12,15 +12,17 @@ const COPY_BYTES: usize = 64 << 10;
 /// A run that held less host memory needs no report for it; `memory-release.ts` would ignore one.
 const REPORTED_HOST_BYTES: usize = 4 << 20;
 
-/// What the completion callback gets: `(id, response, report)`, see `RunDone` of native.ts.
+/// What the completion callback gets: `(id, response, report, needed bytes)`, see `RunDone` of native.ts.
 pub struct Completion {
     pub id: u32,
     pub report: Report,
+    /// The peak of the run's memory grant.
+    pub needed_bytes: usize,
 }
 
 impl Completion {
     /// A run that only answered has no report.
-    pub fn into_arguments(self) -> (u32, Response, Option<RunReport>) {
+    pub fn into_arguments(self) -> (u32, Response, Option<RunReport>, f64) {
         let Report {
             answer,
             lines,
@@ -68,7 +70,12 @@ impl Completion {
                 .to_owned()
             }),
         });
-        (self.id, Response(response), report)
+        (
+            self.id,
+            Response(response),
+            report,
+            as_number(self.needed_bytes as u64),
+        )
     }
 }
 

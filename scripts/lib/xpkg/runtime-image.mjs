@@ -109,7 +109,7 @@ function settings(root, node, { config }) {
           !/^(NODE_ENV|UV_THREADPOOL_SIZE)=/u.test(String(variable)),
       ),
       "NODE_ENV=production",
-      "UV_THREADPOOL_SIZE=8",
+      "UV_THREADPOOL_SIZE=16",
     ],
     ExposedPorts: { "9443/tcp": {}, "8080/tcp": {}, "8081/tcp": {} },
     Labels: {

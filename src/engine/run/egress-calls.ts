@@ -5,13 +5,14 @@ import type {
   NativeRequest,
   EgressCallback,
 } from "../native.js";
+import type { Slot } from "./slots.js";
 
 /** Connects the HTTP requests of running modules to their egress clients. */
 export interface EgressCalls {
   /** The addon's callback for a run's HTTP request or request body. Never throws. */
   readonly onEgress: EgressCallback;
   /** Registers the egress client that sends a run's requests. */
-  open(run: number, native: NativeEngine, egress: RunEgress): void;
+  open(run: number, native: NativeEngine, egress: RunEgress, slot: Slot): void;
   /** Unregisters a run that has ended and aborts its pending requests. */
   end(run: number): void;
 }
@@ -19,6 +20,7 @@ export interface EgressCalls {
 interface OpenRun {
   readonly native: NativeEngine;
   readonly egress: RunEgress;
+  readonly slot: Slot;
   readonly abortController: AbortController;
   /** Requests that are waiting for the module to write their body, by request ID. */
   readonly bodyReaders: Map<number, (body: Uint8Array | null) => void>;
@@ -40,7 +42,7 @@ export function createEgressCalls(
   const runs = new Map<number, OpenRun>();
 
   async function respond(
-    { native, egress, abortController, bodyReaders }: OpenRun,
+    { native, egress, slot, abortController, bodyReaders }: OpenRun,
     requestId: number,
     { hasBody, ...head }: NativeRequest,
   ): Promise<void> {
@@ -52,9 +54,10 @@ export function createEgressCalls(
       });
     const request = { ...head, body: hasBody ? readBody : NO_BYTES };
     const result = await egress
-      .send(request, abortController.signal, (bytes) =>
-        native.charge(requestId, bytes),
-      )
+      .send(request, abortController.signal, (bytes) => {
+        const neededBytes = native.charge(requestId, bytes);
+        return neededBytes !== null && (slot.grow(neededBytes) ?? true);
+      })
       .catch((thrown: unknown) => {
         onError(thrown);
         return FAILED;
@@ -74,11 +77,12 @@ export function createEgressCalls(
         open.bodyReaders.delete(requestId);
       } else respond(open, requestId, requestOrBody).catch(onError);
     },
-    open(run, native, egress) {
+    open(run, native, egress, slot) {
       const abortController = new AbortController();
       runs.set(run, {
         native,
         egress,
+        slot,
         abortController,
         bodyReaders: new Map(),
       });

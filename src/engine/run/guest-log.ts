@@ -1,18 +1,24 @@
+import { setImmediate as nextTurn } from "node:timers/promises";
+
 import type { Logger } from "../../common/ports.js";
 import type { GuestLine } from "../native.js";
+
+/** A run may have a thousand lines, and writing them together would delay every other call. */
+const LINES_PER_TURN = 10;
 
 /**
  * Writes guest output to the step's logger. The sandbox has already escaped and truncated it.
  * @param hasFailed stderr is a warning only for failed runs, because many programs write all logs
  * there
+ * @returns a promise if some lines are written later
  */
 export function logGuestLines(
   lines: readonly GuestLine[],
   droppedLines: number,
   logger: Logger,
   hasFailed: boolean,
-): void {
-  for (const { source, message, pairs } of lines) {
+): Promise<void> | undefined {
+  for (const { source, message, pairs } of lines.slice(0, LINES_PER_TURN)) {
     // A Map, so that guest-chosen keys such as `__proto__` have no special meaning.
     const kv = new Map(pairs.map(([key, value]) => [key, withTabs(value)]));
     const fields = {
@@ -41,7 +47,17 @@ export function logGuestLines(
         break;
     }
   }
+  if (lines.length > LINES_PER_TURN)
+    return nextTurn().then(() =>
+      logGuestLines(
+        lines.slice(LINES_PER_TURN),
+        droppedLines,
+        logger,
+        hasFailed,
+      ),
+    );
   if (droppedLines > 0) logger.warn({ droppedLines }, "guest output truncated");
+  return undefined;
 }
 
 /**

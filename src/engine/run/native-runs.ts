@@ -5,8 +5,10 @@ import type {
   NativeModule,
   EgressCallback,
   RunDone,
+  RunGrows,
   RunReport,
 } from "../native.js";
+import type { Slot } from "./slots.js";
 
 /** The limits and capabilities of one run, in milliseconds and bytes. */
 export interface RunBounds {
@@ -14,8 +16,7 @@ export interface RunBounds {
   /** May be infinite. */
   readonly deadlineInMs: number;
   readonly memoryLimitBytes: number;
-  /** See `BoundedRunRequest.finalMemoryBytes`. */
-  readonly finalMemoryLimitBytes: number | null;
+  readonly slot: Slot;
   readonly env: readonly EnvVariable[];
   /** Whether the run may start from the module's snapshot. */
   readonly maySnapshot: boolean;
@@ -30,6 +31,7 @@ export interface RunBounds {
 export type RunEnded = (
   response: Uint8Array | null,
   report: RunReport | null,
+  neededBytes: number,
 ) => void;
 
 /** Tracks the runs in progress in the sandbox. */
@@ -38,6 +40,8 @@ export interface NativeRuns {
   readonly done: RunDone;
   /** The addon's callback for a run's HTTP request. Never throws. */
   readonly onEgress: EgressCallback;
+  /** The addon's callback for a run that needs more memory. Never throws. */
+  readonly onGrow: RunGrows;
   /**
    * Starts a run and returns its ID. `ended` is never called synchronously.
    * @throws any error from the addon
@@ -67,14 +71,26 @@ export function createNativeRuns(
   onError: (thrown: unknown) => void,
   { lastId = 0, maxId = MAX_ID } = {},
 ): NativeRuns {
-  const pending = new Map<number, RunEnded>();
+  const pending = new Map<
+    number,
+    { native: NativeEngine; slot: Slot; ended: RunEnded }
+  >();
   const egressCalls = createEgressCalls(reportError);
   let whenIdle = (): void => undefined;
 
   return {
     done: settle,
     onEgress: egressCalls.onEgress,
+    onGrow(id, bytes) {
+      const run = pending.get(id);
+      if (run === undefined) return;
+      const grant = () => run.native.grantMemory(id, run.slot.grantedBytes);
+      const waiting = run.slot.grow(bytes);
+      if (waiting === undefined) grant();
+      else void waiting.then(grant);
+    },
     start(native, module, request, bounds, ended) {
+      const { egress, slot } = bounds;
       const id = nextFreeId();
       native.run(
         id,
@@ -85,13 +101,14 @@ export function createNativeRuns(
         bounds.memoryLimitBytes,
         bounds.env,
         bounds.maySnapshot,
-        bounds.egress !== null,
+        egress !== null,
         bounds.privateTmp,
         bounds.replay,
-        bounds.finalMemoryLimitBytes,
+        slot.grantedBytes,
+        slot.groupId,
       );
-      if (bounds.egress !== null) egressCalls.open(id, native, bounds.egress);
-      pending.set(id, ended);
+      if (egress !== null) egressCalls.open(id, native, egress, slot);
+      pending.set(id, { native, slot, ended });
       return id;
     },
     async cancelAll(native, waitMs) {
@@ -104,16 +121,16 @@ export function createNativeRuns(
           resolve();
         };
       });
-      for (const id of [...pending.keys()]) settle(id, null, CANCELLED);
+      for (const id of [...pending.keys()]) settle(id, null, CANCELLED, 0);
     },
   };
 
-  function settle(...[id, response, report]: Parameters<RunDone>): void {
-    const ended = pending.get(id);
+  function settle(...[id, ...outcome]: Parameters<RunDone>): void {
+    const run = pending.get(id);
     pending.delete(id);
     egressCalls.end(id);
     try {
-      ended?.(response, report);
+      run?.ended(...outcome);
     } catch (thrown) {
       reportError(thrown);
     }

@@ -1,3 +1,4 @@
+import type { Group } from "../../common/group.js";
 import type {
   Clock,
   EnvVariable,
@@ -23,6 +24,7 @@ import {
   type RunReport,
 } from "../native.js";
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
+import type { Slot } from "./slots.js";
 import { startTimer } from "../../common/request-scope.js";
 
 /**
@@ -56,8 +58,10 @@ export interface RunRequest {
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Called before a run ends, if it attempted an HTTP request, granted or not. */
   readonly onEgressAttempt?: () => void;
-  /** Progress callbacks. A run is requeued if it needs more memory. */
-  readonly progress?: { started(): void; requeued(): void } | undefined;
+  /** Called when the run has a slot. */
+  readonly onStarted?: (() => void) | undefined;
+  /** Whose share the run takes. By default, its tenant's or its module's. */
+  readonly group?: Group | undefined;
   /** The module's source, for metric labels. */
   readonly source: ModuleSource;
   /** Runs with equal keys share `limits.concurrency`. */
@@ -69,20 +73,12 @@ export interface RunRequest {
 /** A run request with its effective memory limit. */
 export interface BoundedRunRequest extends RunRequest {
   /** The setting that determined `limits.memoryBytes`. */
-  readonly memoryBoundBy: "limits.memory" | "--max-total-run-memory";
+  readonly memoryBoundBy:
+    | "limits.memory"
+    | "--max-total-run-memory"
+    | "the limit under --memory-budget";
   readonly maySnapshot: boolean;
-  /**
-   * Set for a provisional run, which has less memory than this limit and is repeated if it needs
-   * more. The guest tunes its garbage collector for this limit, so it uses no more CPU.
-   */
-  readonly finalMemoryBytes?: number;
 }
-
-/**
- * Thrown by a provisional run that needs more memory. The run had no side effects: no log lines,
- * metrics or HTTP requests.
- */
-export class MoreMemoryNeeded extends Error {}
 
 export interface RunParts {
   readonly native: NativeEngine;
@@ -92,9 +88,10 @@ export interface RunParts {
 }
 
 /**
- * Runs a module that already holds a slot and returns its RunFunctionResponse bytes. `onEnded` is
- * called once, when the sandbox finishes, which may be after the returned promise has rejected.
- * @throws EngineError run-*, response-invalid, response-too-large, engine-fault
+ * Runs a module and returns its RunFunctionResponse bytes. The slot is released when the sandbox
+ * finishes, which may be after the returned promise has rejected.
+ * @param onEnded receives the most memory that the run needed of its grant
+ * @throws EngineError run-*, slot-wait, response-invalid, response-too-large, engine-fault
  */
 export function run(
   parts: RunParts,
@@ -102,16 +99,17 @@ export function run(
   description: string,
   request: BoundedRunRequest,
   scope: RequestScope,
-  onEnded: () => void,
+  slot: Slot,
+  onEnded: (neededBytes: number) => void,
 ): Promise<Uint8Array> {
   const { native, runs, clock, metrics } = parts;
-  const { limits, logger } = request;
+  const { limits } = request;
   const startedAtMs = clock.monotonicMs();
   const bounds: RunBounds = {
     timeoutMs: limits.timeoutMs,
     deadlineInMs: Math.max(0, scope.deadlineAtMs - startedAtMs),
     memoryLimitBytes: limits.memoryBytes,
-    finalMemoryLimitBytes: request.finalMemoryBytes ?? null,
+    slot,
     env: request.env,
     maySnapshot: request.maySnapshot,
     egress: request.egress,
@@ -122,45 +120,27 @@ export function run(
     let stopTimer = (): void => undefined;
     let stopListening = (): void => undefined;
     const fail = (failure: RunFailure, report?: RunReport) => {
-      reject(runError(failure, report, description, request));
+      const waitError = failure.kind === "deadline" && slot.deadlineError();
+      reject(waitError || runError(failure, report, description, request));
     };
-    const ended: RunEnded = (response, report) => {
+    const ended: RunEnded = (response, report, neededBytes) => {
       stopTimer();
       stopListening();
-      if (
-        request.finalMemoryBytes !== undefined &&
-        report !== null &&
-        lackedMemory(report)
-      ) {
-        onEnded();
-        reject(new MoreMemoryNeeded());
-        return;
-      }
-      try {
-        metrics.runEnded(
-          outcomeOf(report?.failure),
-          (clock.monotonicMs() - startedAtMs) / 1000,
-          request.source,
-        );
-        if (report !== null) {
-          if (report.memoryDenials > 0)
-            metrics.memoryDenied("limit", report.memoryDenials);
-          logGuestLines(
-            report.lines,
-            report.droppedLines,
-            logger,
-            report.failure !== undefined,
-          );
-          if (report.snapshotMiss !== undefined)
-            metrics.snapshotMissed(report.snapshotMiss);
-          if (report.attemptedEgress) request.onEgressAttempt?.();
-          if (report.failure === undefined && report.egressFailures.length > 0)
-            request.onEgressFailures?.(report.egressFailures);
-        }
-      } finally {
-        onEnded();
+      onEnded(neededBytes);
+      const settle = () => {
         if (report?.failure === undefined) resolve(response ?? EMPTY);
         else fail(report.failure, report);
+        slot.release();
+      };
+      const seconds = (clock.monotonicMs() - startedAtMs) / 1000;
+      let reported: Promise<void> | undefined;
+      try {
+        metrics.runEnded(outcomeOf(report?.failure), seconds, request.source);
+        if (report !== null) reported = applyReport(report, request, metrics);
+      } finally {
+        // The run keeps its slot while it logs, so that its share limits the log too.
+        if (reported === undefined) settle();
+        else reported.then(settle, settle);
       }
     };
 
@@ -169,7 +149,7 @@ export function run(
       id = runs.start(native, module, request.bytes, bounds, ended);
     } catch (thrown) {
       // The module was disposed of, or the sandbox is closed.
-      onEnded();
+      slot.release();
       fail(failureOf("internal", nativeError(thrown).text));
       return;
     }
@@ -202,8 +182,26 @@ export function run(
 /** A guest's response may be empty. */
 const EMPTY = new Uint8Array(0);
 
-function lackedMemory({ failure, memoryDenials }: RunReport): boolean {
-  return memoryDenials > 0 || failure?.kind === "memory";
+/** Updates the metrics and calls the request's callbacks. Returns a promise if output remains to be logged. */
+function applyReport(
+  report: RunReport,
+  request: RunRequest,
+  metrics: Metrics,
+): Promise<void> | undefined {
+  const { droppedLines, egressFailures, failure, lines } = report;
+  if (report.memoryDenials > 0)
+    metrics.memoryDenied("limit", report.memoryDenials);
+  if (report.snapshotMiss !== undefined)
+    metrics.snapshotMissed(report.snapshotMiss);
+  if (report.attemptedEgress) request.onEgressAttempt?.();
+  if (failure === undefined && egressFailures.length > 0)
+    request.onEgressFailures?.(egressFailures);
+  return logGuestLines(
+    lines,
+    droppedLines,
+    request.logger,
+    failure !== undefined,
+  );
 }
 
 function outcomeOf(failure: RunFailure | undefined): RunOutcome {

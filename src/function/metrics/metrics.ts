@@ -20,6 +20,7 @@ import {
   type ModuleDurationOptions,
 } from "./module-durations.js";
 import { addProcessMetrics } from "./process-metrics.js";
+import { addQueueWaits } from "./queue-waits.js";
 
 /** The current metrics, rendered in one format. */
 export interface MetricsPage {
@@ -263,6 +264,7 @@ function addOwnMetrics(
       moduleRan(source, seconds);
     },
     runQueued: queue({}),
+    waitedFor: addQueueWaits(make),
     runsInFlight: inFlight({}),
     memoryDenied: seriesOf(["limit", "pool"], (reason) => denials({ reason })),
     egressEnded: seriesOf(["ok", "refused", "budget", "error"], (outcome) =>

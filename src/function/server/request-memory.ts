@@ -34,7 +34,7 @@ export interface RequestMemoryOptions {
  * Requests up to this size bypass the memory limit, because they arrive in a call's first frames
  * and are short-lived.
  */
-const smallBytes = 64 * 1024;
+export const SMALL_REQUEST_BYTES = 64 * 1024;
 /** A gRPC message starts with a 1-byte compression flag and a 4-byte length. */
 const prefixBytes = 5;
 const minFreedBytes = 16 * 1024 * 1024;
@@ -97,7 +97,7 @@ export function createRequestMemory(
   }
 
   function begin(call: Duplex, bytes: number): void {
-    if (bytes <= smallBytes || bytes > maxRequestBytes) return;
+    if (bytes <= SMALL_REQUEST_BYTES || bytes > maxRequestBytes) return;
     const request = { call, bytes };
     if (waiting.size === 0 && hasRoomFor(bytes)) {
       reserve(request);

@@ -72,7 +72,6 @@ export interface TenantCall {
   enqueue(digest: Digest): void;
   /** Marks the call as running. A running call is never throttled. */
   started(): void;
-  requeued(): void;
   /**
    * The error to report instead of the one that a throttled call threw; null = the call is not
    * throttled.
@@ -256,10 +255,6 @@ class Call implements TenantCall {
 
   started(): void {
     this.#enter("run");
-  }
-
-  requeued(): void {
-    this.#enter("queue");
   }
 
   throttle(reason: Reason): void {

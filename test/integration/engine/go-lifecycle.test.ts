@@ -93,7 +93,7 @@ describe.skipIf(missingTool("go"))(
       };
     }
 
-    it("collects no more garbage in a memory tier than with the whole limit", async () => {
+    it("collects no more garbage while its memory is granted in steps", async () => {
       const { ask, engine, misses } = await load("plain", true, {
         maxTotalRunMemoryBytes: 1024 * MiB,
       });
@@ -130,7 +130,6 @@ describe.skipIf(missingTool("go"))(
           }),
         ).join();
       expect(await ask("warm")).toBe("true");
-      // The guest retains 140 MiB, which exceeds the first two memory tiers.
       expect(await ask("allocate 0 140")).toMatch(/^\d+ after/u);
       expect(await ask("warm")).toBe("true");
     });

@@ -116,8 +116,10 @@ describe("integration/engine/metrics", () => {
 
   it("counts runs in flight and runs that time out waiting for memory", async () => {
     const engine = await start({ maxTotalRunMemoryBytes: 32 * MiB });
-    const lease = await engine.load("hostile/loop-run");
+    const lease = await engine.load("hostile/grow-for-ever");
     const large = { memoryBytes: 64 * MiB };
+    // The module's next runs start with the memory that this one needed.
+    await refusal(engine.run(lease, { ...large, timeoutMs: 200 }));
 
     const running = startEndless(engine, lease, large);
     const waiting = refusal(engine.run(lease, { ...large, deadlineMs: 100 }));
@@ -125,7 +127,7 @@ describe("integration/engine/metrics", () => {
     expect((await waiting).code).toBe("slot-wait");
     expect(await counted()).toMatchObject({
       "runs_in_flight{}": 1,
-      "queue_duration_seconds_count{}": 2,
+      "queue_duration_seconds_count{}": 3,
       'memory_denials_total{reason="pool"}': 1,
     });
     await running.cancel();

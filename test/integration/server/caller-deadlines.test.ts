@@ -169,7 +169,7 @@ describe.skipIf(missingTool("go"))(
 
       expect(new Set(inTime(responses))).toEqual(
         new Set([
-          "module Path spin.wasm: waiting for a run slot: deadline exceeded",
+          "module Path spin.wasm: waiting for a run slot (held by module spin.wasm for XApp): deadline exceeded",
         ]),
       );
       await program.kill();

@@ -106,7 +106,7 @@ describe("scripts/build-image", () => {
         Env: [
           "PATH=/nodejs/bin",
           "NODE_ENV=production",
-          "UV_THREADPOOL_SIZE=8",
+          "UV_THREADPOOL_SIZE=16",
         ],
         ExposedPorts: { "9443/tcp": {}, "8080/tcp": {}, "8081/tcp": {} },
         Labels: {

@@ -426,32 +426,19 @@ describe("engine/engine run", () => {
     expect(await running).toHaveLength(0);
   });
 
-  it("enforces limits.concurrency and --max-total-run-memory", async () => {
-    const { engine, request, runs } = setUp({
-      maxTotalRunMemoryBytes: 4 * MiB,
-    });
+  it("enforces limits.concurrency", async () => {
+    const { engine, request, runs } = setUp();
     const lease = await engine.load(moduleFile(1), scope());
     const step = {
       ...request,
       limits: { ...request.limits, concurrency: 1 },
     };
-    const large = {
-      ...request,
-      stepKey: "large",
-      limits: { ...request.limits, memoryBytes: 4 * MiB },
-    };
     void engine.run(lease, step, scope());
 
-    const waits = [step, large].map((one) =>
-      refusal(engine.run(lease, one, scope(10))),
-    );
+    const waiting = refusal(engine.run(lease, step, scope(10)));
     await vi.advanceTimersByTimeAsync(10);
 
-    const messages = (await Promise.all(waits)).map(({ message }) => message);
-    expect(messages).toEqual([
-      expect.stringContaining("limits.concurrency"),
-      expect.stringContaining("run memory"),
-    ]);
+    expect((await waiting).message).toContain("limits.concurrency");
     expect(runs).toHaveLength(1);
   });
 

@@ -153,6 +153,7 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
     runQueued: (seconds) => counted.push(`queued ${seconds}`),
     runsInFlight: (count) => counted.push(`running ${count}`),
     runEnded: (outcome, seconds) => counted.push(`run ${outcome} ${seconds}`),
+    waitedFor: () => undefined,
     memoryDenied: (reason, count) => counted.push(`denied ${reason} ${count}`),
     egressEnded: (outcome) => counted.push(`egress ${outcome}`),
     moduleFetched: (source) => counted.push(`fetched ${source}`),

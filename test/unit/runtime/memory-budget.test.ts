@@ -55,8 +55,11 @@ describe("memory budget", () => {
 
   it("defaults to the container's limit, and fits a default run into 1Gi", () => {
     expect(apply([], 1024 * MIB)).toMatchObject({
-      settings: { maxTotalRunMemoryBytes: 512 * MIB },
-      logged: [{ budgetMb: 1024, runsMb: 512 }],
+      settings: {
+        maxTotalRunMemoryBytes: 576 * MIB,
+        maxRunMemoryBytes: undefined,
+      },
+      logged: [{ budgetMb: 1024, runsMb: 576 }],
       warnings: [],
     });
   });
@@ -126,8 +129,20 @@ describe("memory budget", () => {
 
   it("warns if a default run does not fit", () => {
     expect(apply([], 512 * MIB).warnings).toEqual([
-      { budgetMb: 512, runsMb: expect.any(Number) },
+      { budgetMb: 512, runsMb: 124, runMb: 110 },
     ]);
+  });
+
+  it("warns if --max-total-run-memory leaves no room beside one run, with or without a budget", () => {
+    for (const limit of [0, 4096 * MIB]) {
+      const { settings, warnings } = apply(
+        ["--max-total-run-memory=512"],
+        limit,
+      );
+
+      expect(warnings).toEqual([{ runsMb: 512, runMb: 512 }]);
+      expect(settings.maxRunMemoryBytes).toBeUndefined();
+    }
   });
 
   it("names the setting that is too small to start", () => {

@@ -70,6 +70,19 @@ describe("util/dns with the process-wide queues and the default thread pool", ()
 });
 
 describe("util/dns createDnsQueues", () => {
+  it("resolves a module's new hostname while two other modules' lookups hang", async () => {
+    const { hanging, running } = fakeLookup();
+    const queue = createDnsQueues("16").module;
+    const resolve = createModuleResolver(clock, undefined, queue);
+    for (const host of ["1.a", "2.a", "3.a", "1.b", "2.b"]) {
+      hanging.add(host);
+      void resolve(host, host.at(-1));
+    }
+
+    expect(await resolve("1.c", "c")).toEqual(["192.0.2.1"]);
+    expect(running()).toEqual(["1.a", "1.b"]);
+  });
+
   for (const { size, want } of [
     { size: undefined, want: 1 },
     { size: "", want: 1 },

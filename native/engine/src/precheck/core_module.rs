@@ -29,6 +29,7 @@ impl CoreHost {
         let state = RunState::new(RunConfig {
             env: &[],
             memory_limit_bytes: 0,
+            memory_grant: None,
             private_tmp: false,
             deadline: Deadline::new(Duration::ZERO, None, CancelToken::default()),
             output: Output::default(),

@@ -54,7 +54,7 @@ impl Starter<'_> {
             env: Vec::new(),
             deadline: deadline(self.bounds.timeout),
             memory_limit_bytes: self.bounds.memory_limit_bytes,
-            final_memory_limit_bytes: None,
+            memory_grant: None,
             max_response_bytes: self.bounds.max_response_bytes,
             private_tmp: false,
             may_use_snapshot: false,

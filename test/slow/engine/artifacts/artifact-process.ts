@@ -88,6 +88,7 @@ async function perform(job: ArtifactJob): Promise<ArtifactResult> {
     },
     () => undefined,
     () => undefined,
+    () => undefined,
   );
   if (stop?.kind === "directory") stopAtStep(dirname(cacheDir), stop.at);
   const artifacts = openArtifactStore(

@@ -18,7 +18,12 @@ describe("engine/run/guest-log", () => {
   ])("logs $source at level $level", ({ source, level, message }) => {
     const { logger, lines } = createLogCollector();
 
-    logGuestLines([{ source, message: "hello", pairs: [] }], 0, logger, false);
+    void logGuestLines(
+      [{ source, message: "hello", pairs: [] }],
+      0,
+      logger,
+      false,
+    );
 
     // Guest text goes in a field; the log message is the runtime's.
     expect(lines).toEqual([{ level, message, fields: { guest: "hello" } }]);
@@ -28,7 +33,7 @@ describe("engine/run/guest-log", () => {
     const { logger, lines } = createLogCollector();
     const message = "\\u{9}/src/main.go:12\\u{1b}";
 
-    logGuestLines(
+    void logGuestLines(
       [{ source: "stderr", message, pairs: [["at", message]] }],
       0,
       logger,
@@ -43,7 +48,7 @@ describe("engine/run/guest-log", () => {
     const { logger, lines } = createLogCollector();
     const texts = ["one", "two", "three"];
 
-    logGuestLines(
+    void logGuestLines(
       texts.map((message) => ({ source: "info", message, pairs: [] })),
       0,
       logger,
@@ -61,7 +66,7 @@ describe("engine/run/guest-log", () => {
       ["a", "3"],
     ];
 
-    logGuestLines(
+    void logGuestLines(
       [{ source: "info", message: "hello", pairs }],
       0,
       logger,
@@ -79,7 +84,7 @@ describe("engine/run/guest-log", () => {
     const keys = ["__proto__", "constructor", "toJSON", "guest", "level"];
     const pairs = keys.map((key): [string, string] => [key, `value of ${key}`]);
 
-    logGuestLines(
+    void logGuestLines(
       [{ source: "info", message: "hello", pairs }],
       0,
       logger,
@@ -97,7 +102,7 @@ describe("engine/run/guest-log", () => {
   it("logs the number of dropped lines last", () => {
     const { logger, lines } = createLogCollector();
 
-    logGuestLines(
+    void logGuestLines(
       [{ source: "info", message: "hello", pairs: [] }],
       7,
       logger,
@@ -114,7 +119,7 @@ describe("engine/run/guest-log", () => {
   it("logs nothing when the guest has no output", () => {
     const { logger, lines } = createLogCollector();
 
-    logGuestLines([], 0, logger, false);
+    void logGuestLines([], 0, logger, false);
 
     expect(lines).toEqual([]);
   });
@@ -173,4 +178,20 @@ describe("engine/run/guest-log crashText", () => {
 
     expect(crashText([other, ...lines, other])).toBe(want);
   });
+});
+
+it("a long output is logged in order over several event-loop turns", async () => {
+  const { lines, logger } = createLogCollector();
+  const numbers = Array.from({ length: 25 }, (_, index) => `${index}`);
+  const output = numbers.map((message) => ({
+    source: "info",
+    message,
+    pairs: [],
+  }));
+
+  const logged = logGuestLines(output, 0, logger, false);
+  expect(lines).toHaveLength(10);
+  await logged;
+
+  expect(lines.map(({ fields }) => fields["guest"])).toEqual(numbers);
 });

@@ -38,6 +38,7 @@ const bounds: RunBounds = {
   timeoutMs: 1_000,
   deadlineInMs: Infinity,
   memoryLimitBytes: 65_536,
+  slot: { grantedBytes: Infinity, groupId: 1 },
   env: [{ name: "A", value: "1" }],
   maySnapshot: true,
   egress: null,

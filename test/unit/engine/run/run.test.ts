@@ -88,7 +88,13 @@ function setUp(
         "Path m.wasm",
         request,
         within,
-        onEnded,
+        {
+          grantedBytes: 4096,
+          groupId: 7,
+          deadlineError: () => null,
+          release: onEnded,
+        },
+        () => undefined,
       ),
     /** Ends the run through the addon's completion callback. */
     done: (response: Buffer | null, report: RunReport | null) => {
@@ -131,7 +137,8 @@ describe("engine/run/run", () => {
       false,
       true,
       null,
-      null,
+      4096,
+      7,
     ]);
     expect(parts.native.cancel).not.toHaveBeenCalled();
   });

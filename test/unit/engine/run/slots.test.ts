@@ -6,15 +6,16 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { EngineError } from "../../../../src/engine/error.js";
 import {
   createSlots,
+  type Slot,
   type SlotOptions,
-  type SlotRequest,
   type Slots,
   createTurnEnd,
 } from "../../../../src/engine/run/slots.js";
 import type { RequestScope } from "../../../../src/common/ports.js";
-import { clock, scope, tenantScope } from "../../../support/engine.js";
+import { tenantGroup } from "../../../../src/common/group.js";
+import { clock, MiB, scope } from "../../../support/engine.js";
 import { recordingMetrics } from "../../function/fixtures.js";
-import { digestOf, settle, useFakeTime } from "../fixtures.js";
+import { settle, useFakeTime } from "../fixtures.js";
 
 beforeEach(useFakeTime);
 afterEach(() => {
@@ -26,44 +27,56 @@ interface Client {
   readonly name: string;
   outcome: "waits" | "runs" | EngineError;
   release: () => void;
+  slot?: Slot;
 }
 
-/** Slots that record the order in which requests start. */
-function open(options: Partial<SlotOptions> = {}) {
+const groupOf = (id) => ({
+  key: `${id}`,
+  family: `${id}`,
+  name: `module ${id}`,
+});
+
+/** Slots that record the order in which requests start. Memory is in MiB. */
+function open({
+  totalMb = 0,
+  ...options
+}: Partial<SlotOptions> & { totalMb?: number } = {}) {
   const metrics = recordingMetrics();
+  const waits: string[] = [];
   const slots = createSlots(
     {
-      maxConcurrentRuns: 0,
-      maxTotalRunMemoryBytes: 0,
-      maxRunMemoryBytes: 512,
-      maxTenantRuns: 4,
+      maxConcurrentRuns: Infinity,
+      maxTotalRunMemoryBytes: totalMb * MiB,
       ...options,
     },
     clock,
-    metrics,
+    { ...metrics, waitedFor: (...wait) => waits.push(wait.join(" ")) },
   );
   const order: string[] = [];
   const enqueue = (
     name: string,
-    request: Partial<SlotRequest> = {},
+    { mb = 0, maxMb = mb, ...request } = {},
     within: RequestScope = scope(),
   ): Client => {
     const client: Client = { name, outcome: "waits", release: () => undefined };
     slots
       .acquire(
         {
-          module: digestOf(0),
+          group: groupOf(0),
+          maxGroupRuns: Infinity,
           stepKey: name,
           stepConcurrency: null,
-          memoryBytes: 1,
+          initialBytes: mb * MiB,
+          maxBytes: maxMb * MiB,
           ...request,
         },
         within,
       )
       .then(
-        (release) => {
+        (slot) => {
           client.outcome = "runs";
-          client.release = release;
+          client.slot = slot;
+          client.release = slot.release;
           order.push(name);
         },
         (thrown: unknown) => {
@@ -72,7 +85,7 @@ function open(options: Partial<SlotOptions> = {}) {
       );
     return client;
   };
-  return { slots, order, enqueue, counted: metrics.counted };
+  return { slots, order, enqueue, waits, counted: metrics.counted };
 }
 
 /** Each request's state, with errors formatted as `code: message`. */
@@ -106,7 +119,7 @@ describe("engine/run/slots fairness", () => {
   it("has no limit by default", async () => {
     const { slots, enqueue } = open();
 
-    for (let n = 0; n < 1_000; n++) enqueue(`${n}`, { memoryBytes: 2 ** 40 });
+    for (let n = 0; n < 1_000; n++) enqueue(`${n}`, { mb: 2 ** 20 });
     await settle();
 
     expect(slots.running).toBe(1_000);
@@ -124,10 +137,10 @@ describe("engine/run/slots fairness", () => {
 
   it("alternates between modules, regardless of how many runs each has queued", async () => {
     const { slots, order, enqueue } = open({ maxConcurrentRuns: 1 });
-    const clients = [enqueue("held", { module: digestOf(9) })];
+    const clients = [enqueue("held", { group: groupOf(9) })];
     for (const name of ["a1", "a2", "a3", "a4", "b1", "b2", "c1"]) {
-      const module = digestOf(name.charCodeAt(0));
-      clients.push(enqueue(name, { module }));
+      const group = groupOf(name[0]);
+      clients.push(enqueue(name, { group }));
     }
     await settle();
 
@@ -141,10 +154,10 @@ describe("engine/run/slots fairness", () => {
     const clients = ["a1", "a2", "a3"].map((name) => enqueue(name));
     await settle();
 
-    clients.push(enqueue("b1", { module: digestOf(1) }), enqueue("a4"));
+    clients.push(enqueue("b1", { group: groupOf(1) }), enqueue("a4"));
     await drain(slots, clients);
 
-    expect(order).toEqual(["a1", "a2", "b1", "a3", "a4"]);
+    expect(order).toEqual(["a1", "b1", "a2", "a3", "a4"]);
   });
 
   it("frees only one slot when a release function is called repeatedly", async () => {
@@ -173,7 +186,7 @@ describe("engine/run/slots limits.concurrency", () => {
       enqueue("first", step),
       enqueue("second", step),
       enqueue("other step"),
-      enqueue("other module", { module: digestOf(1) }),
+      enqueue("other module", { group: groupOf(1) }),
       enqueue("too many"),
     ];
     await settle();
@@ -191,8 +204,8 @@ describe("engine/run/slots limits.concurrency", () => {
     const { enqueue } = open();
 
     const clients = [
-      enqueue("one module", { ...step, module: digestOf(1) }),
-      enqueue("another", { ...step, module: digestOf(2) }),
+      enqueue("one module", { ...step, group: groupOf(1) }),
+      enqueue("another", { ...step, group: groupOf(2) }),
     ];
     await settle();
     expect(outcomes(...clients)).toEqual(["runs", "waits"]);
@@ -237,72 +250,146 @@ describe("engine/run/slots limits.concurrency", () => {
 
   it("starts an overtaken run before later runs once its step has capacity", async () => {
     const { order, enqueue } = open({ maxConcurrentRuns: 2 });
-    const first = enqueue("first", { ...step, module: digestOf(1) });
-    const passing = enqueue("passing", { module: digestOf(2) });
-    enqueue("second", { ...step, module: digestOf(1) });
-    enqueue("later", { module: digestOf(2) });
+    const first = enqueue("first", step);
+    enqueue("second", step);
+    enqueue("passing");
+    enqueue("later");
     await settle();
 
     first.release();
-    passing.release();
     await settle();
 
-    expect(order).toEqual(["first", "passing", "second", "later"]);
+    expect(order).toEqual(["first", "passing", "second"]);
   });
 });
 
 describe("engine/run/slots run memory", () => {
-  it("does not let smaller runs overtake and starve a run that waits for memory", async () => {
-    const { order, enqueue } = open({ maxTotalRunMemoryBytes: 10 });
-    const half = enqueue("half", { memoryBytes: 5 });
-    const large = enqueue("large", { memoryBytes: 8, module: digestOf(1) });
-    const small = enqueue("small", { memoryBytes: 1, module: digestOf(2) });
-    await settle();
-    expect(outcomes(half, large, small)).toEqual(["runs", "waits", "waits"]);
+  /** Asks for more memory. The result's `isGranted` becomes true when the run may go on. */
+  function grow({ slot }, mb) {
+    const waiting = slot.grow(mb * MiB);
+    const growth = { isGranted: waiting === undefined };
+    void waiting?.then(() => (growth.isGranted = true));
+    return growth;
+  }
 
-    half.release();
+  it("charges a run for what it uses, not for its limit", async () => {
+    const { slots, enqueue } = open({ totalMb: 1024 });
+
+    for (let n = 0; n < 20; n++) enqueue(`${n}`, { mb: 10, maxMb: 512 });
     await settle();
 
-    expect(order).toEqual(["half", "large", "small"]);
+    expect(slots.running).toBe(20);
   });
 
-  it("lets runs use exactly the total memory", async () => {
-    const { enqueue } = open({ maxTotalRunMemoryBytes: 10 });
-
-    const clients = [4, 6, 1].map((memoryBytes) =>
-      enqueue(`${memoryBytes}`, { memoryBytes }),
+  it("makes a run wait to grow while another needs the memory to reach its limit", async () => {
+    const { enqueue, waits } = open({ totalMb: 100 });
+    const [a, b] = ["a", "b"].map((id) =>
+      enqueue(id, { maxMb: 80, group: groupOf(id) }),
     );
     await settle();
 
-    expect(outcomes(...clients)).toEqual(["runs", "runs", "waits"]);
+    const growths = [grow(a, 50), grow(b, 50), grow(a, 80)];
+    await vi.advanceTimersByTimeAsync(2_000);
+    expect(growths.map(({ isGranted }) => isGranted)).toEqual([
+      true,
+      false,
+      true,
+    ]);
+    expect(b.slot.deadlineError().message).toBe(
+      "waiting for run memory (held by module a): deadline exceeded",
+    );
+    a.release();
+    await settle();
+
+    expect(b.slot.grantedBytes).toBe(50 * MiB);
+    expect(waits).toEqual(["run-memory module a 2"]);
+  });
+
+  it("finishes a group's runs that grow together while the largest run hangs", async () => {
+    const { enqueue } = open({ totalMb: 576 });
+    enqueue("hung", { mb: 100, maxMb: 512, group: groupOf("hung") });
+    const clients = Array.from({ length: 8 }, () =>
+      enqueue("run", { maxMb: 512 }),
+    );
+    await settle();
+
+    const finished = clients.map(async ({ slot }) => {
+      for (let mb = 1; mb <= 20; mb++) await slot.grow(mb * MiB);
+      slot.release();
+    });
+
+    await expect(Promise.all(finished)).resolves.toHaveLength(8);
   });
 
   it("runs a request larger than the total memory alone", async () => {
-    const { enqueue } = open({ maxTotalRunMemoryBytes: 10 });
-    const small = enqueue("small", { memoryBytes: 1 });
-    const huge = enqueue("huge", { memoryBytes: 1_000 });
-    const after = enqueue("after", { memoryBytes: 1 });
+    const { enqueue } = open({ totalMb: 10 });
+    const small = enqueue("small", { mb: 1 });
+    const huge = enqueue("huge", { mb: 1_000 });
     await settle();
-    expect(outcomes(small, huge, after)).toEqual(["runs", "waits", "waits"]);
+    expect(outcomes(small, huge)).toEqual(["runs", "waits"]);
 
     small.release();
     await settle();
-    expect(outcomes(huge, after)).toEqual(["runs", "waits"]);
-    huge.release();
-    await settle();
 
-    expect(outcomes(after)).toEqual(["runs"]);
+    expect(outcomes(huge)).toEqual(["runs"]);
   });
 
-  it("reserves no memory for a run that waits for its step's limit", async () => {
-    const { enqueue } = open({ maxTotalRunMemoryBytes: 10 });
-    const step = { stepKey: "step", stepConcurrency: 1, memoryBytes: 6 };
+  it("holds no memory for a run that waits for its step's limit", async () => {
+    const { enqueue } = open({ totalMb: 10 });
+    const step = { stepKey: "step", stepConcurrency: 1, mb: 6 };
     enqueue("first", step);
     const second = enqueue("second", step);
-    const other = enqueue("other", { memoryBytes: 4 });
+    const other = enqueue("other", { mb: 4, group: groupOf(1) });
     await settle();
 
     expect(outcomes(second, other)).toEqual(["waits", "runs"]);
+  });
+
+  it("lets every run grow to its limit, without a deadlock and within the total", async () => {
+    const run = fc.record({
+      group: fc.oneof(
+        fc.nat(2).map(groupOf),
+        fc.constantFrom("a", "b").map(tenantGroup),
+      ),
+      maxMb: fc.constantFrom(8, 64, 200, 512),
+      percentages: fc.array(fc.nat(100), { minLength: 1, maxLength: 4 }),
+    });
+    const property = fc.asyncProperty(
+      fc.integer({ min: 1, max: 16 }),
+      fc.integer({ min: 512, max: 1200 }),
+      fc.array(run, { maxLength: 25, size: "max" }),
+      fc.infiniteStream(fc.nat()),
+      async (maxConcurrentRuns, totalMb, runs, picks) => {
+        const { enqueue } = open({ maxConcurrentRuns, totalMb });
+        let left = runs.map(({ group, maxMb, percentages }) => {
+          const [mb, ...steps] = percentages.map(
+            (part) => (maxMb * part) / 100,
+          );
+          const client = enqueue("run", { group, mb, maxMb });
+          return { client, maxMb, steps, growth: { isGranted: true } };
+        });
+        while (left.length > 0) {
+          await settle();
+          const started = left.filter(({ client }) => client.slot);
+          const grantedMb = started.map(({ client, maxMb }) =>
+            Math.min(maxMb, client.slot.grantedBytes / MiB),
+          );
+          expect(grantedMb.reduce((a, b) => a + b, 0)).toBeLessThanOrEqual(
+            totalMb,
+          );
+          const active = started.filter(({ growth }) => growth.isGranted);
+          expect(active.length).toBeGreaterThan(0);
+          const next = active[picks.next().value % active.length];
+          if (next.steps.length > 0)
+            next.growth = grow(next.client, next.steps.shift());
+          else {
+            next.client.release();
+            left = left.filter((one) => one !== next);
+          }
+        }
+      },
+    );
+    await fc.assert(property);
   });
 });
 
@@ -312,7 +399,7 @@ describe("engine/run/slots deadlines and cancellation", () => {
       name: "a slot",
       options: { maxConcurrentRuns: 1 },
       request: {},
-      want: "slot-wait: waiting for a run slot: deadline exceeded",
+      want: "slot-wait: waiting for a run slot (held by module 0): deadline exceeded",
     },
     {
       name: "its step's limit",
@@ -322,25 +409,16 @@ describe("engine/run/slots deadlines and cancellation", () => {
     },
     {
       name: "memory",
-      options: { maxTotalRunMemoryBytes: 10 },
-      request: { memoryBytes: 6 },
-      want: "slot-wait: waiting for run memory: deadline exceeded",
-    },
-    {
-      name: "earlier runs",
-      options: { maxTotalRunMemoryBytes: 20 },
-      request: { memoryBytes: 11 },
-      waiter: { memoryBytes: 1 },
-      between: { memoryBytes: 15 },
-      want: "slot-wait: waiting for a run slot: deadline exceeded",
+      options: { totalMb: 10 },
+      request: { mb: 6 },
+      want: "slot-wait: waiting for run memory (held by module 0): deadline exceeded",
     },
   ])(
     "reports at the deadline that the run was waiting for $name",
-    async ({ options, request, waiter, between, want }) => {
+    async ({ options, request, want }) => {
       const { slots, enqueue } = open(options);
       enqueue("held", request);
-      if (between !== undefined) enqueue("between", between);
-      const waiting = enqueue("waiting", waiter ?? request, scope(500));
+      const waiting = enqueue("waiting", request, scope(500));
 
       await vi.advanceTimersByTimeAsync(499);
       expect(outcomes(waiting)).toEqual(["waits"]);
@@ -369,7 +447,7 @@ describe("engine/run/slots deadlines and cancellation", () => {
     {
       name: "is already past its deadline",
       make: () => scope(-1),
-      want: "slot-wait: waiting for a run slot: deadline exceeded",
+      want: "slot-wait: waiting for a run slot (held by module 0): deadline exceeded",
     },
   ])("ends the wait of a caller that $name", async ({ make, want }) => {
     const { slots, enqueue } = open({ maxConcurrentRuns: 1 });
@@ -383,19 +461,14 @@ describe("engine/run/slots deadlines and cancellation", () => {
     expect(slots.running).toBe(0);
   });
 
-  it("unblocks later runs when a run stops waiting for memory", async () => {
-    const { enqueue } = open({ maxTotalRunMemoryBytes: 10 });
-    enqueue("held", { memoryBytes: 5 });
-    const large = enqueue("large", { memoryBytes: 8 }, scope(100));
-    const small = enqueue("small", { memoryBytes: 2, module: digestOf(1) });
-    const same = enqueue("same module", { memoryBytes: 2 });
+  it("starts other runs while one waits for memory", async () => {
+    const { enqueue } = open({ totalMb: 10 });
+    enqueue("held", { mb: 5 });
+    const large = enqueue("large", { mb: 8 });
+    const small = enqueue("small", { mb: 2, group: groupOf(1) });
     await settle();
-    expect(outcomes(small, same)).toEqual(["waits", "waits"]);
 
-    await vi.advanceTimersByTimeAsync(100);
-
-    expect(outcomes(small, same)).toEqual(["runs", "runs"]);
-    expect((large.outcome as EngineError).code).toBe("slot-wait");
+    expect(outcomes(large, small)).toEqual(["waits", "runs"]);
   });
 
   it("keeps the queue order when a waiter cancels", async () => {
@@ -481,13 +554,13 @@ describe("engine/run/slots metrics", () => {
   it.each([
     {
       name: "run memory",
-      bounds: { maxTotalRunMemoryBytes: 1 },
+      bounds: { totalMb: 1 },
       end: "deadline",
       want: ["denied pool 1", "queued 0.25"],
     },
     {
       name: "run memory",
-      bounds: { maxTotalRunMemoryBytes: 1 },
+      bounds: { totalMb: 1 },
       end: "cancelled",
       want: ["queued 0.25"],
     },
@@ -501,14 +574,14 @@ describe("engine/run/slots metrics", () => {
     "records the wait time of a run whose wait for $name ends with the reason $end",
     async ({ bounds, end, want }) => {
       const { enqueue, counted } = open(bounds);
-      enqueue("first");
+      enqueue("first", { mb: 1 });
       await settle();
       const before = counted.length;
       const gone = new AbortController();
 
       enqueue(
         "second",
-        {},
+        { mb: 1 },
         end === "deadline" ? scope(250) : scope(1_000, gone.signal),
       );
       await vi.advanceTimersByTimeAsync(250);
@@ -524,10 +597,9 @@ describe("engine/run/slots close", () => {
   const want = "run-cancelled: waiting for a run slot: shutting down";
 
   it("fails every waiting run and starts none of them", async () => {
-    const { slots, enqueue } = open({ maxTotalRunMemoryBytes: 10 });
-    const held = enqueue("held", { memoryBytes: 5 });
-    // Without `close`, removing the large waiter would let the small one start.
-    const waiting = [enqueue("large", { memoryBytes: 8 }), enqueue("small")];
+    const { slots, enqueue } = open({ totalMb: 10 });
+    const held = enqueue("held", { mb: 5 });
+    const waiting = [enqueue("large", { mb: 8 }), enqueue("small", { mb: 6 })];
     await settle();
 
     slots.close();
@@ -560,7 +632,7 @@ describe("engine/run/slots with random schedules", () => {
     do: fc.constant("acquire" as const),
     module: fc.nat(3),
     step: fc.nat(STEP_CONCURRENCY.length - 1),
-    memoryBytes: fc.integer({ min: 1, max: 15 }),
+    mb: fc.integer({ min: 1, max: 15 }),
   });
   const release = fc.record({
     do: fc.constant("release" as const),
@@ -580,13 +652,13 @@ describe("engine/run/slots with random schedules", () => {
   );
   const bounds = fc.record({
     maxConcurrentRuns: fc.integer({ min: 1, max: 4 }),
-    maxTotalRunMemoryBytes: fc.integer({ min: 1, max: 20 }),
+    totalMb: fc.integer({ min: 1, max: 20 }),
   });
 
   interface Job extends Client {
     readonly module: number;
     readonly step: number;
-    readonly memoryBytes: number;
+    readonly mb: number;
     readonly caller: AbortController;
     released: boolean;
   }
@@ -610,8 +682,8 @@ describe("engine/run/slots with random schedules", () => {
           const running = holding();
           expect(slots.running).toBe(running.length);
           expect(running.length).toBeLessThanOrEqual(options.maxConcurrentRuns);
-          const memory = running.reduce((sum, job) => sum + job.memoryBytes, 0);
-          expect(memory).toBeLessThanOrEqual(options.maxTotalRunMemoryBytes);
+          const memory = running.reduce((sum, job) => sum + job.mb, 0);
+          expect(memory).toBeLessThanOrEqual(options.totalMb);
           for (const [step, concurrency] of STEP_CONCURRENCY.entries()) {
             expect(
               running.filter((job) => job.step === step).length,
@@ -626,19 +698,16 @@ describe("engine/run/slots with random schedules", () => {
             const client = enqueue(
               String(jobs.length),
               {
-                module: digestOf(action.module),
+                group: groupOf(action.module),
                 stepKey: `step ${action.step}`,
                 stepConcurrency: STEP_CONCURRENCY[action.step] ?? null,
-                memoryBytes: action.memoryBytes,
+                mb: action.mb,
               },
               scope(Infinity, caller.signal),
             );
             const job = Object.assign(client, {
               ...action,
-              memoryBytes: Math.min(
-                action.memoryBytes,
-                options.maxTotalRunMemoryBytes,
-              ),
+              mb: Math.min(action.mb, options.totalMb),
               caller,
               released: false,
             });
@@ -671,13 +740,14 @@ describe("engine/run/slots with random schedules", () => {
               (later) =>
                 later?.module === job?.module &&
                 later?.step === job?.step &&
+                later?.mb === job?.mb &&
                 Number(later?.name) < Number(job?.name),
             );
           expect(overtaken).toBeUndefined();
         }
         // Nothing leaked, so a run that needs all the memory starts immediately.
         const all = enqueue("all", {
-          memoryBytes: options.maxTotalRunMemoryBytes,
+          mb: options.totalMb,
           stepKey: "step 1",
           stepConcurrency: 1,
         });
@@ -716,36 +786,22 @@ describe("engine/run/slots createTurnEnd", () => {
   });
 });
 
-describe("engine/run/slots tenants", () => {
-  /** Queues `count` runs for a tenant, each with a different digest. */
-  function flood(enqueue, tenant, count, request = {}) {
-    return Array.from({ length: count }, (_, index) =>
-      enqueue(
-        `${tenant}${index}`,
-        { module: digestOf(index), ...request },
-        tenantScope(tenant),
-      ),
+describe("engine/run/slots shares", () => {
+  const RUN = { mb: 16, maxMb: 512 };
+  const CHART_DEFAULTS = { maxConcurrentRuns: 64, totalMb: 1024 };
+  const flood = (enqueue, group, count, request = {}) =>
+    Array.from({ length: count }, (_, index) =>
+      enqueue(`${group.name.at(-1)}${index}`, { group, ...request }),
     );
-  }
   const running = (clients) =>
     clients.filter(({ outcome }) => outcome === "runs").length;
-
-  it("schedules round-robin by tenant, not by digest", async () => {
-    const { slots, order, enqueue } = open({ maxConcurrentRuns: 1 });
-    const clients = [...flood(enqueue, "a", 4), ...flood(enqueue, "b", 2)];
-    await settle();
-
-    await drain(slots, clients);
-
-    expect(order).toEqual(["a0", "b0", "a1", "b1", "a2", "a3"]);
-  });
 
   it("schedules round-robin by tenant within limits.concurrency", async () => {
     const { slots, order, enqueue } = open();
     const step = { stepKey: "hook", stepConcurrency: 1 };
     const clients = [
-      ...flood(enqueue, "a", 3, step),
-      ...flood(enqueue, "b", 1, step),
+      ...flood(enqueue, tenantGroup("a"), 3, step),
+      ...flood(enqueue, tenantGroup("b"), 1, step),
     ];
     await settle();
     expect(order).toEqual(["a0"]);
@@ -755,83 +811,59 @@ describe("engine/run/slots tenants", () => {
     expect(order).toEqual(["a0", "b0", "a1", "a2"]);
   });
 
+  it("gives a step that is alone more than half of the slots", async () => {
+    const { enqueue } = open(CHART_DEFAULTS);
+
+    const clients = flood(enqueue, groupOf(0), 100);
+    await settle();
+
+    expect(running(clients)).toBeGreaterThan(32);
+  });
+
   it.each([
-    { name: "slots", options: { maxConcurrentRuns: 16 }, memoryBytes: 1 },
-    {
-      name: "memory",
-      options: { maxTotalRunMemoryBytes: 1536 },
-      memoryBytes: 128,
-    },
-    {
-      name: "memory (even at the largest memory limit)",
-      options: { maxTotalRunMemoryBytes: 1536 },
-      memoryBytes: 512,
-    },
+    { name: "slots", request: {} },
+    { name: "memory", request: { mb: 64, maxMb: 512 } },
   ])(
-    "three tenants that flood the queue leave $name for a fourth tenant and for the platform",
-    async ({ options, memoryBytes }) => {
-      const { enqueue } = open({ ...options, maxTenantRuns: 100 });
-      const hostile = ["a", "b", "c"].flatMap((tenant) =>
-        flood(enqueue, tenant, 50, { memoryBytes }),
-      );
-      await settle();
+    "leaves $name for others beside three flooding groups",
+    async ({ request }) => {
+      for (const kind of [groupOf, tenantGroup]) {
+        const { enqueue } = open(CHART_DEFAULTS);
+        for (const id of "abc") flood(enqueue, kind(id), 100, request);
 
-      const victim = enqueue(
-        "victim",
-        { memoryBytes: 32 },
-        tenantScope("victim"),
-      );
-      const platform = enqueue("platform", { memoryBytes: 512 });
-      await settle();
+        const tenant = enqueue("tenant", {
+          ...RUN,
+          group: tenantGroup("victim"),
+        });
+        const platform = enqueue("platform", RUN);
+        await settle();
 
-      expect(running(hostile)).toBeGreaterThan(0);
-      expect(outcomes(victim, platform)).toEqual(["runs", "runs"]);
+        expect(outcomes(tenant, platform)).toEqual(["runs", "runs"]);
+      }
     },
   );
 
-  it("any number of tenants leaves room for the platform's largest run", async () => {
-    const { enqueue } = open({
-      maxConcurrentRuns: 64,
-      maxTotalRunMemoryBytes: 1536,
-    });
-    for (let index = 0; index < 200; index++)
-      flood(enqueue, `t${index}-`, 2, { memoryBytes: 32 });
+  it.each([
+    ["tenants", tenantGroup],
+    ["steps of one module", (key) => ({ ...groupOf("shared"), key })],
+  ])(
+    "leaves room for another module beside any number of %s",
+    async (_, kind) => {
+      const { enqueue } = open(CHART_DEFAULTS);
+      for (let index = 0; index < 200; index++)
+        flood(enqueue, kind(`t${index}`), 2, RUN);
 
-    const platform = enqueue("platform", { memoryBytes: 512 });
-    await settle();
+      const platform = enqueue("platform", { ...RUN, mb: 64 });
+      await settle();
 
-    expect(platform.outcome).toBe("runs");
-  });
-
-  it("a tenant's large run is not starved by small runs", async () => {
-    const { enqueue } = open({ maxTotalRunMemoryBytes: 1536 });
-    const small = ["a", "b", "c"].flatMap((tenant) =>
-      flood(enqueue, tenant, 30, { memoryBytes: 128 }),
-    );
-    const large = enqueue("large", { memoryBytes: 512 }, tenantScope("large"));
-    await settle();
-    expect(large.outcome).toBe("waits");
-
-    for (const client of small.filter(({ outcome }) => outcome === "runs"))
-      client.release();
-    await settle();
-
-    expect(large.outcome).toBe("runs");
-  });
-
-  it("limits a tenant's concurrent runs, unless they have egress", async () => {
-    const { enqueue } = open();
-    const computing = flood(enqueue, "a", 10);
-    const fetching = flood(enqueue, "b", 10, { hasEgress: true });
-    await settle();
-
-    expect([running(computing), running(fetching)]).toEqual([4, 10]);
-  });
+      expect(platform.outcome).toBe("runs");
+    },
+  );
 
   it("names the tenant's share in the error when a waiting run's deadline passes", async () => {
     const { enqueue } = open();
-    flood(enqueue, "a", 4);
-    const late = enqueue("late", {}, tenantScope("a", scope(100)));
+    const request = { group: tenantGroup("a"), maxGroupRuns: 4 };
+    flood(enqueue, request.group, 4, request);
+    const late = enqueue("late", request, scope(100));
 
     await vi.advanceTimersByTimeAsync(100);
 
@@ -840,44 +872,16 @@ describe("engine/run/slots tenants", () => {
     ]);
   });
 
-  it("every run starts eventually, within the limits", async () => {
-    const runs = fc.array(
-      fc.tuple(
-        fc.constantFrom("a", "b", "c", null),
-        fc.integer({ min: 1, max: 30 }),
-      ),
-      { maxLength: 25 },
-    );
-    await fc.assert(
-      fc.asyncProperty(
-        fc.integer({ min: 1, max: 6 }),
-        fc.integer({ min: 30, max: 90 }),
-        runs,
-        async (maxConcurrentRuns, maxTotalRunMemoryBytes, wanted) => {
-          const { enqueue } = open({
-            maxConcurrentRuns,
-            maxTotalRunMemoryBytes,
-            maxRunMemoryBytes: 30,
-          });
-          let left = wanted.map(([tenant, memoryBytes]) => ({
-            memoryBytes,
-            client: enqueue("run", { memoryBytes }, tenantScope(tenant)),
-          }));
-          while (left.length > 0) {
-            await settle();
-            const active = left.filter(
-              ({ client }) => client.outcome === "runs",
-            );
-            expect(active.length).toBeGreaterThan(0);
-            expect(active.length).toBeLessThanOrEqual(maxConcurrentRuns);
-            expect(
-              active.reduce((sum, one) => sum + one.memoryBytes, 0),
-            ).toBeLessThanOrEqual(maxTotalRunMemoryBytes);
-            active[0].client.release();
-            left = left.filter((one) => one !== active[0]);
-          }
-        },
-      ),
-    );
+  it("names a tenant in the metric, but not in another group's error", async () => {
+    const { enqueue, waits } = open({ maxConcurrentRuns: 1 });
+    enqueue("held", { group: tenantGroup("a") });
+    const late = enqueue("late", { group: tenantGroup("b") }, scope(500));
+
+    await vi.advanceTimersByTimeAsync(500);
+
+    expect(outcomes(late)).toEqual([
+      "slot-wait: waiting for a run slot (held by tenants' modules): deadline exceeded",
+    ]);
+    expect(waits).toEqual(["run-slots tenant a 0.5"]);
   });
 });

@@ -24,6 +24,12 @@ const list: Readonly<Record<string, Listed>> = {
     by("outcome", "ok", "error", "timeout"),
   ),
   function_wasm_module_queue_duration_seconds: histogram([{}]),
+  function_wasm_queue_wait_seconds_total: counter(
+    ["run-slots", "run-memory", "request-memory"].map((resource) => ({
+      resource,
+      holder: "other",
+    })),
+  ),
   function_wasm_module_runs_in_flight: gauge([{}]),
   function_wasm_module_memory_denials_total: counter(
     by("reason", "limit", "pool"),
@@ -249,6 +255,21 @@ describe("function/metrics/metrics", () => {
       'clients_refused_total{reason="expired"} 1',
       'clients_refused_total{reason="handshake"} 2',
     ]);
+  });
+
+  it("names at most 100 holders of a resource that calls waited for", async () => {
+    const { metrics, exposition } = createMetrics();
+
+    for (let index = 0; index < 103; index++)
+      metrics.waitedFor("run-slots", `tenant t${index}`, 1);
+    metrics.waitedFor("run-slots", "tenant t0", 1);
+
+    const waits = countedOf(await scrape(exposition)).filter((line) =>
+      line.startsWith("queue_wait"),
+    );
+    expect(waits).toHaveLength(101);
+    expect(waits[1]).toMatch(/holder="tenant t0".* 2$/u);
+    expect(waits[0]).toMatch(/holder="other".* 3$/u);
   });
 
   it("reports whether the last reload succeeded", async () => {

@@ -1,0 +1,125 @@
+//! The CPU share of one group of runs: a platform step or a tenant.
+//!
+//! Runs share the workers in time slices. Without this, a step with 30 looping runs would get 30 slices
+//! for each one of another step. It also staggers a burst, whose runs would finish no sooner if they all
+//! started together, and would each keep a pool slot resident from then on.
+
+use std::future::poll_fn;
+use std::pin::pin;
+use std::task::Poll;
+use std::time::Duration;
+
+use host::Deadline;
+use tokio::sync::{Semaphore, SemaphorePermit};
+
+/// After this much compute time, a run goes to the end of its group's queue.
+const TURN: Duration = Duration::from_millis(50);
+
+/// Lets as many of a group's runs compute as there are workers. A run that sleeps or waits takes no turn.
+pub struct CpuShare(Semaphore);
+
+impl CpuShare {
+    #[must_use]
+    pub fn new(workers: usize) -> Self {
+        Self(Semaphore::new(workers))
+    }
+
+    /// Awaits `run`, and polls it only during its turns.
+    pub async fn run<F: Future>(&self, deadline: &Deadline, run: F) -> F::Output {
+        let mut run = pin!(run);
+        loop {
+            let turn = self.wait_for_turn(deadline).await;
+            let mut turn_ends_at = None;
+            let output = poll_fn(|cx| match run.as_mut().poll(cx) {
+                Poll::Ready(output) => Poll::Ready(Some(output)),
+                Poll::Pending if deadline.take_yield() => {
+                    let compute = deadline.compute();
+                    if compute < *turn_ends_at.get_or_insert(compute + TURN) {
+                        Poll::Pending
+                    } else {
+                        Poll::Ready(None)
+                    }
+                }
+                Poll::Pending => Poll::Ready(None),
+            })
+            .await;
+            drop(turn);
+            match output {
+                Some(output) => return output,
+                None => next_wake().await,
+            }
+        }
+    }
+
+    /// `None` if the run is cancelled or past its deadline, so that it ends without a turn.
+    async fn wait_for_turn(&self, deadline: &Deadline) -> Option<SemaphorePermit<'_>> {
+        if let Ok(turn) = self.0.try_acquire() {
+            return Some(turn);
+        }
+        deadline.pause();
+        tokio::select! {
+            biased;
+            turn = self.0.acquire() => turn.ok(),
+            _ = deadline.expired() => None,
+        }
+    }
+}
+
+/// Ends when the task is woken, by a waker that another of its futures has registered.
+async fn next_wake() {
+    let mut is_woken = false;
+    poll_fn(|_| {
+        if std::mem::replace(&mut is_woken, true) {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    })
+    .await;
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future::{pending, ready};
+
+    use futures::FutureExt as _;
+    use host::CancelToken;
+
+    use super::*;
+
+    fn deadline(cancel: CancelToken) -> Deadline {
+        Deadline::new(Duration::from_hours(1), None, cancel)
+    }
+
+    #[tokio::test]
+    async fn a_waiting_run_takes_no_turn() {
+        let (share, open) = (CpuShare::new(1), deadline(CancelToken::default()));
+        let mut waiting = pin!(share.run(&open, pending::<()>()));
+        assert_eq!((&mut waiting).now_or_never(), None);
+
+        assert_eq!(share.run(&open, ready(1)).now_or_never(), Some(1));
+    }
+
+    #[tokio::test]
+    async fn a_looping_run_delays_the_next_until_its_turn_ends_or_that_is_cancelled() {
+        let share = CpuShare::new(1);
+        let cancel = CancelToken::default();
+        let (open, cancelled) = (deadline(CancelToken::default()), deadline(cancel.clone()));
+        let looping = deadline(CancelToken::default());
+        looping.begin();
+        let ticking = poll_fn(|_| {
+            assert!(looping.on_tick().is_ok());
+            Poll::<()>::Pending
+        });
+        let mut endless = pin!(share.run(&looping, ticking));
+        assert_eq!((&mut endless).now_or_never(), None);
+
+        assert_eq!(share.run(&open, ready(1)).now_or_never(), None);
+        cancel.cancel();
+        assert_eq!(share.run(&cancelled, ready(2)).now_or_never(), Some(2));
+
+        std::thread::sleep(TURN);
+        assert_eq!((&mut endless).now_or_never(), None);
+        assert_eq!(share.run(&open, ready(3)).now_or_never(), Some(3));
+    }
+}
