@@ -4,7 +4,8 @@ const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 
 /** One connection to a function, without TLS. Messages are raw bytes. */
 export interface FunctionClient {
-  call(request: Uint8Array): Promise<Uint8Array>;
+  /** @param signal cancels the call */
+  call(request: Uint8Array, signal?: AbortSignal): Promise<Uint8Array>;
   close(): void;
 }
 
@@ -13,18 +14,21 @@ export function connectFunction(address: string): FunctionClient {
     "grpc.max_receive_message_length": -1,
   });
   return {
-    call: (request) =>
+    call: (request, signal) =>
       new Promise((resolve, reject) => {
-        client.makeUnaryRequest(
+        const cancel = (): void => call.cancel();
+        const call = client.makeUnaryRequest(
           METHOD,
           (bytes: Uint8Array) => Buffer.from(bytes),
           (bytes) => bytes,
           request,
           (error, response) => {
+            signal?.removeEventListener("abort", cancel);
             if (error === null) resolve(response ?? new Uint8Array());
             else reject(error);
           },
         );
+        signal?.addEventListener("abort", cancel);
       }),
     close: () => client.close(),
   };

@@ -13,7 +13,7 @@ export type Json =
 export interface RequestParts {
   readonly modulePath: string;
   /** The Input's `limits.timeout`. */
-  readonly timeout: string;
+  readonly timeout?: string;
   /** The Input's `limits.memory`. */
   readonly memory?: string;
   /** Fields of the Input's `module`. They take precedence over `modulePath`. */
@@ -44,7 +44,7 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
       ...(parts.module ?? { path: parts.modulePath }),
     },
     limits: {
-      timeout: parts.timeout,
+      ...(parts.timeout === undefined ? {} : { timeout: parts.timeout }),
       ...(parts.memory === undefined ? {} : { memory: parts.memory }),
     },
     ...(parts.compositionPolicy === undefined

@@ -7,6 +7,7 @@ import { admission } from "./admission.js";
 import { besideSpinners } from "./beside-spinners.js";
 import { deadline } from "./deadline.js";
 import { egress } from "./egress.js";
+import { failingStep, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
@@ -52,6 +53,8 @@ export const cases: readonly Case[] = [
   egress,
   deadline,
   besideSpinners,
+  failingStep,
+  waitingStep,
   ...neighbours,
   memory,
   memoryBudget,

@@ -105,7 +105,7 @@ async function withFunction(
     "utf8",
   );
   const flags = [
-    `--memory-budget=${/limits:\s+memory: (\S+)/u.exec(config)?.[1] ?? ""}`,
+    `--memory-budget=${/limits:.*?memory: (\S+)/su.exec(config)?.[1] ?? ""}`,
     `--max-cache-size=${CACHE_MIB}`,
   ];
   const cacheDir = join(bench.workDir, "neighbours");

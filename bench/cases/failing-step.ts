@@ -1,0 +1,178 @@
+import { setMaxListeners } from "node:events";
+import { copyFile } from "node:fs/promises";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+
+import type { Bench, Case } from "../bench.js";
+import { connectFunction, type FunctionClient } from "../function-client.js";
+import { ascending, percentile } from "../percentile.js";
+import {
+  type Api,
+  type Behaviour,
+  startApi,
+  startWithBudget,
+  stepRequest,
+  warmUpRequest,
+  writeManifest,
+  writeStep,
+} from "../platform-steps.js";
+import { fatalIn } from "../response.js";
+import { checkTarget, formatUs, type Row } from "../table.js";
+import { buildTemplate } from "../templates.js";
+
+const XRS = 100;
+const PROBES = 20;
+const PROBE_TIMEOUT_MS = 8_000;
+/** Like the TypeScript template. Every module that is not tiny needs some of the shared memory. */
+const MEMORY_MB = 12;
+
+const FAULTS: readonly (Behaviour & { name: string; calls: number })[] = [
+  { name: "two calls wait 4 s for an API", calls: 2, get: "/4000" },
+  { name: "100 XRs call an API that is down", calls: XRS, get: "/down" },
+  { name: "100 XRs hang", calls: XRS, then: "hang" },
+  { name: "100 XRs loop", calls: XRS, then: "loop" },
+  { name: "100 XRs log 2,000 lines", calls: XRS, then: "log" },
+];
+
+/** The latency of an unrelated module while one platform step misbehaves. */
+export const failingStep: Case = {
+  name: "steps:failing",
+  async run(bench) {
+    const rows: Row[] = [];
+    for (const budget of ["4Gi", "2Gi", "1Gi"])
+      await withFunction(bench, budget, async (client, api) => {
+        for (const fault of FAULTS)
+          rows.push(await besideFault(bench, client, api, budget, fault));
+      });
+    return rows;
+  },
+};
+
+/** The time in which one step serves 100 XRs that each wait for an API. */
+export const waitingStep: Case = {
+  name: "steps:waiting",
+  async run(bench) {
+    const built = await buildTemplate("typescript", "typescript-fetch");
+    const path = "typescript-fetch.wasm";
+    await copyFile(
+      join(built, "out/greeter.wasm"),
+      join(bench.moduleDir, path),
+    );
+    const rows: Row[] = [];
+    await withFunction(bench, "4Gi", async (client, api) => {
+      const small = await writeStep(
+        bench.moduleDir,
+        "waits",
+        { get: "/1000" },
+        api,
+      );
+      rows.push(
+        await waitingRow(client, "a small module", stepRequest(small), 4),
+      );
+      const manifestPath = await writeManifest(bench.moduleDir, 2, api);
+      const config = { url: `http://127.0.0.1:${api.port}/1000` };
+      const request = stepRequest({ path, manifestPath }, 1_000, config);
+      rows.push(
+        await waitingRow(client, "the TypeScript template", request, 8),
+      );
+    });
+    return rows;
+  },
+};
+
+async function withFunction(
+  { moduleDir }: Bench,
+  budget: string,
+  use: (client: FunctionClient, api: Api) => Promise<void>,
+): Promise<void> {
+  const api = await startApi();
+  const server = await startWithBudget(moduleDir, budget);
+  const client = connectFunction(server.address);
+  try {
+    await use(client, api);
+  } finally {
+    client.close();
+    api.close();
+    await server.stop();
+  }
+}
+
+async function besideFault(
+  { moduleDir }: Bench,
+  client: FunctionClient,
+  api: Api,
+  budget: string,
+  fault: (typeof FAULTS)[number],
+): Promise<Row> {
+  const memory = { memoryMb: MEMORY_MB };
+  const healthy = await writeStep(moduleDir, "unrelated", memory, api);
+  const name = `faulty-${FAULTS.indexOf(fault)}`;
+  const faulty = await writeStep(moduleDir, name, { ...memory, ...fault }, api);
+  for (const module of [healthy, faulty])
+    await timeMs(client, warmUpRequest(module));
+  const probe = async () => {
+    const samples: number[] = [];
+    for (let count = 0; count < PROBES; count++) {
+      const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
+      samples.push(await timeMs(client, stepRequest(healthy), signal));
+      await delay(50);
+    }
+    return ascending(samples);
+  };
+
+  const aloneMs = percentile(await probe(), 50);
+  const stop = new AbortController();
+  setMaxListeners(0, stop.signal);
+  const calls = Array.from({ length: fault.calls }, async () => {
+    while (!stop.signal.aborted)
+      await client.call(stepRequest(faulty), stop.signal).catch(() => null);
+  });
+  await delay(500);
+  const besideMs = await probe().finally(() => stop.abort());
+  await Promise.all(calls);
+
+  const worstMs = percentile(besideMs, 100);
+  const moreMs = Math.max(0, worstMs - aloneMs);
+  return {
+    measurement: `${budget}, ${fault.name}: slowest of ${PROBES} unrelated calls`,
+    result: formatUs(1000 * worstMs),
+    baseline: `median alone ${formatUs(1000 * aloneMs)}`,
+    comparison: `+${formatUs(1000 * moreMs)}`,
+    target: checkTarget(moreMs, {
+      kind: "at-most",
+      limit: 100,
+      unit: "ms more",
+    }),
+  };
+}
+
+async function waitingRow(
+  client: FunctionClient,
+  name: string,
+  request: Uint8Array,
+  limit: number,
+): Promise<Row> {
+  await timeMs(client, request);
+  const all = await Promise.all(
+    Array.from({ length: XRS }, () => timeMs(client, request)),
+  );
+  const totalMs = Math.max(...all);
+  return {
+    measurement: `${XRS} XRs each wait 1 s for an API, with ${name}`,
+    result: formatUs(1000 * totalMs),
+    baseline: "",
+    comparison: "",
+    target: checkTarget(totalMs / 1000, { kind: "at-most", limit, unit: "s" }),
+  };
+}
+
+async function timeMs(
+  client: FunctionClient,
+  request: Uint8Array,
+  signal?: AbortSignal,
+): Promise<number> {
+  const startedMs = performance.now();
+  const fatal = fatalIn(await client.call(request, signal));
+  if (fatal !== null) throw new Error(fatal);
+  return performance.now() - startedMs;
+}
