@@ -217,7 +217,10 @@ async function sendBursts(
           observed,
           timeout: "30s",
         });
-        const fatal = fatalIn(await client.call(request));
+        let fatal: string | null;
+        // Like Crossplane, retries a large request that is refused while its module is compiling.
+        do fatal = fatalIn(await client.call(request));
+        while (fatal?.includes("would block others") === true);
         if (fatal !== null) throw new Error(fatal);
       }),
     );
