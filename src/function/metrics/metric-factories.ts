@@ -3,7 +3,7 @@ import { Counter, Gauge, Histogram, type Registry } from "prom-client";
 export interface MetricDefinition<L extends string> {
   readonly name: string;
   readonly help: string;
-  /** Label names. Their values must be constants, to bound cardinality. */
+  /** Label names. To bound cardinality, their values are constants or pass {@link seriesByName}. */
   readonly labels: readonly L[];
 }
 
@@ -93,6 +93,25 @@ export function seriesOf<V, A extends unknown[]>(
   const updaters = new Map(values.map((value) => [value, make(value)]));
   return (value, ...args) => {
     updaters.get(value)?.(...args);
+  };
+}
+
+/** Bounds label cardinality for the life of the process, because tenants can choose any number of names. */
+const MAX_NAMES = 100;
+
+/**
+ * Like {@link seriesOf}, for names that are not known up front. A name's series appears with its first
+ * update. Names beyond {@link MAX_NAMES} share the series `other`.
+ */
+export function seriesByName(
+  make: (name: string) => (amount: number) => void,
+): (name: string, amount: number) => void {
+  const others = make("other");
+  const updaters = new Map<string, (amount: number) => void>();
+  return (name, amount) => {
+    if (!updaters.has(name) && updaters.size < MAX_NAMES)
+      updaters.set(name, make(name));
+    (updaters.get(name) ?? others)(amount);
   };
 }
 

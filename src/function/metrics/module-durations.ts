@@ -3,7 +3,7 @@ import { relative, resolve } from "node:path";
 import { locationOf } from "../../common/describe-source.js";
 import { printable } from "../../common/errors.js";
 import type { ModuleSource } from "../../common/ports.js";
-import type { metricFactories } from "./metric-factories.js";
+import { type metricFactories, seriesByName } from "./metric-factories.js";
 
 export interface ModuleDurationOptions {
   /** Enables per-module run durations. */
@@ -12,13 +12,7 @@ export interface ModuleDurationOptions {
   readonly moduleDir: string | null;
 }
 
-/**
- * Bounds label cardinality for the life of the process, because tenants can choose any number of
- * modules.
- */
-const MAX_NAMES = 100;
 const MAX_NAME_CHARS = 300;
-const OTHER = "other";
 
 /**
  * Bucket bounds in seconds. There are only four, because each bucket adds a series for each of up
@@ -43,17 +37,9 @@ export function addModuleDurations(
     },
     BUCKETS,
   );
-  const others = runs({ module: OTHER });
-  const byName = new Map<string, (seconds: number) => void>();
-  return (source, seconds) => {
-    const module = printable(nameOf(source, moduleDir), MAX_NAME_CHARS);
-    let one = byName.get(module);
-    if (one === undefined && byName.size < MAX_NAMES) {
-      one = runs({ module });
-      byName.set(module, one);
-    }
-    (one ?? others)(seconds);
-  };
+  const record = seriesByName((module) => runs({ module }));
+  return (source, seconds) =>
+    record(printable(nameOf(source, moduleDir), MAX_NAME_CHARS), seconds);
 }
 
 /** The label value for a module. It must not contain secrets. */
