@@ -49,8 +49,13 @@ export class RequestShare {
   enter(group: Group, bytes: number, scope: RequestScope): Promise<() => void> {
     const clock = this.#clock;
     const queuedAtMs = clock.monotonicMs();
-    const holder = this.#started.largest() ?? group;
     const earlier = this.#waitersOf(group)[0];
+    if (earlier === undefined && this.#started.admits(group, bytes)) {
+      this.#started.add(group, bytes);
+      this.#advance();
+      return Promise.resolve(() => this.#leave(group, bytes));
+    }
+    const holder = this.#started.largest() ?? group;
     return new Promise((resolve, reject) => {
       const stopWatching = onRequestEnd(scope, clock, (why) =>
         settle(why === "deadline" ? "deadline exceeded" : why),
@@ -59,8 +64,7 @@ export class RequestShare {
         stopWatching();
         this.#queue.delete(waiter);
         const seconds = (clock.monotonicMs() - queuedAtMs) / 1000;
-        if (hasWaited)
-          this.#metrics.waitedFor("request-memory", holder.name, seconds);
+        this.#metrics.waitedFor("request-memory", holder.name, seconds);
         if (refusal === undefined)
           return resolve(() => this.#leave(group, bytes));
         const message = `waiting for request memory (held by ${holderText(holder)}): ${refusal}`;
@@ -68,8 +72,6 @@ export class RequestShare {
       };
       const progressAtMs = earlier?.progressAtMs ?? queuedAtMs;
       const waiter = { group, bytes, progressAtMs, settle };
-      const hasWaited =
-        earlier !== undefined || !this.#started.admits(group, bytes);
       this.#queue.add(waiter, group.key);
       this.#advance();
     });
