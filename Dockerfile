@@ -49,7 +49,7 @@ RUN mv /src/dist /src/node_modules . \
 
 FROM ${RUNTIME_IMAGE}
 ENV NODE_ENV=production
-# Four concurrent DNS lookups: two for modules and two reserved for registries.
+# Eight concurrent DNS lookups: four for modules and four reserved for registries.
 ENV UV_THREADPOOL_SIZE=16
 WORKDIR /app
 COPY --from=build /app /app

@@ -67,7 +67,7 @@ interface Wait {
   /** Why the wait began. */
   readonly blocker: Blocker;
   bytes: number;
-  /** Each is called once, without an error if the run may go on. */
+  /** Each is called once, without an error if the run may continue. */
   readonly listeners: ((error?: EngineError) => void)[];
 }
 
@@ -243,7 +243,7 @@ export function createSlots(
     for (const listener of wait.listeners) listener(error);
   }
 
-  /** Lets every waiting run go on that now can. */
+  /** Starts or resumes every waiting run that now fits. */
   function advance(): void {
     const wanted = (run: Run) => run.wait?.bytes ?? 0;
     while (growing.size > 0 || starting.size > 0) {
