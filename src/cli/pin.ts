@@ -22,15 +22,10 @@ import {
   tagText,
 } from "./pin/resolve-tags.js";
 import { hasTag, type NamedModule, locationText } from "./pin/named-modules.js";
-import {
-  conflictText,
-  findPatchedModules,
-  isConflict,
-  type PatchedModule,
-} from "./pin/overlay-conflicts.js";
-import { type Pin, pinsOf } from "./pin/pins.js";
+import { findConflicts } from "./pin/conflicts.js";
+import { messagesOf, printWarning } from "./pin/findings.js";
+import { pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
-import { findUpdates } from "./pin/updater-conflicts.js";
 import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
 
@@ -70,8 +65,9 @@ The digest is written to expectedDigest, or to ref if that already has a digest.
 file is preserved. Steps without a tag are skipped and listed on stderr. Registry credentials come
 from the Docker config (DOCKER_CONFIG).
 
-Nothing is written if a file cannot be read, a tag cannot be resolved, or Kustomize or an update
-bot would change ref without its digest.
+Nothing is written if a file with an Input is invalid, a tag cannot be resolved, or a Kustomize
+overlay certainly breaks a pin. A suspected conflict, such as an update bot that may change ref,
+is a warning on stderr and does not change the exit code. --exclude ignores the file of either.
 
 Examples:
   # Pin every tag in a directory
@@ -82,7 +78,7 @@ Examples:
 
 Exit codes:
   0  every tag is pinned
-  1  with --check: a tag has moved, a step has no digest, or another tool would break a pin
+  1  with --check: a tag has moved, a step has no digest, or a Kustomize overlay breaks a pin
   2  any other error`;
 
 interface Options {
@@ -119,6 +115,7 @@ async function pin(
       parsers,
       host.stdin,
       exclude,
+      printWarning,
     );
     printSkipped(found);
     if (found.problems.length > 0) return fail(...found.problems);
@@ -132,12 +129,15 @@ async function pin(
     );
     if (printFailures(found.modules, resolutions) > 0) return 2;
     const pins = pinsOf(found.modules, resolutions);
-    const updates = await findUpdates(found, locations, { exclude, inRef });
-    for (const { text } of updates) printError(text);
-    const conflicts =
-      updates.filter((one) => one.isConflict).length +
-      printPatches(await findPatchedModules(found, locations), pins, inRef);
-    if (conflicts > 0 && !isCheck) return 2;
+    const findings = await findConflicts(found, locations, {
+      exclude,
+      inRef,
+      digestOf: (module) => pins.get(module)?.newDigest ?? module.ref.digest,
+    });
+    const { conflicts, warnings } = messagesOf(findings);
+    for (const warning of warnings) printWarning(warning);
+    for (const conflict of conflicts) printError(conflict);
+    if (conflicts.length > 0 && !isCheck) return 2;
     if (!isCheck)
       await writeDigests(
         found,
@@ -151,7 +151,7 @@ async function pin(
     const isPinned = [...pins.values()].every(
       ({ newDigest, oldDigest }) => newDigest === oldDigest,
     );
-    return isCheck && (!isPinned || conflicts > 0) ? 1 : 0;
+    return isCheck && (!isPinned || conflicts.length > 0) ? 1 : 0;
   } catch (thrown) {
     return fail(thrown);
   }
@@ -177,28 +177,6 @@ function printFailures(
   }
   for (const line of failures.values()) printError(line);
   return failures.size;
-}
-
-/**
- * Prints each Kustomize patch of a `ref`. Returns the number of patches that conflict with an
- * `expectedDigest`.
- */
-function printPatches(
-  patched: readonly PatchedModule[],
-  pins: ReadonlyMap<NamedModule, Pin>,
-  inRef: boolean,
-): number {
-  const conflicts = patched.filter((one) => isConflict(one, inRef));
-  const lines = patched.map((one) =>
-    conflicts.includes(one)
-      ? conflictText(
-          one,
-          pins.get(one.module)?.newDigest ?? one.module.ref.digest ?? "",
-        )
-      : `${one.patch}: the ref in this patch was not checked: pipe the output of kustomize build to pin --check -`,
-  );
-  for (const line of new Set(lines)) printError(line);
-  return conflicts.length;
 }
 
 function printSkipped({ modules, others, skipped }: Compositions): void {

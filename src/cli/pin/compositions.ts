@@ -1,9 +1,14 @@
+import { createReadStream } from "node:fs";
+import { resolve } from "node:path";
+import { createInterface } from "node:readline";
+
 import type { Digest, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { inputFilesAt, readUnlessUnrelated } from "../files/input-files.js";
 import { createSkipCounter } from "../files/skipped.js";
 import { selectByInput, type StepSelector } from "../files/steps.js";
 import { applyEdits, digestEdits } from "./digest-edits.js";
+import { excludeFlag } from "./findings.js";
 import {
   findModules,
   type FoundModules,
@@ -21,6 +26,9 @@ import {
 } from "./text-file.js";
 
 type Parsers = Pick<SourceParsers, "parseReference">;
+
+/** A line that has the API version of an Input outside a comment. */
+const INPUT_API_VERSION = /^[^#]*wasm\.fn\.crossplane\.io\\?\/v\d/u;
 
 /** The modules referenced in a set of files. */
 export interface Compositions extends FoundModules {
@@ -42,22 +50,37 @@ export interface CompositionFile {
  * Reads files and the YAML files in directories, as `validate` does. File errors are returned in
  * `problems`, not thrown.
  * @param stdin read for the location `-`
+ * @param warn if set, an invalid file in a directory is only a warning, unless it has an Input
  */
 export async function readCompositions(
   locations: readonly string[],
   parsers: Parsers,
   stdin?: () => AsyncIterable<Uint8Array>,
   exclude: readonly string[] = [],
+  warn?: (text: string) => void,
 ): Promise<Compositions> {
   const problems: FileError[] = [];
+  const filesInDirectories = new Set<string>();
   const collectErrors = async <T>(
+    name: string,
     work: () => T[] | Promise<T[]>,
   ): Promise<T[]> => {
     try {
       return await work();
     } catch (thrown) {
       if (!(thrown instanceof FileError)) throw thrown;
-      problems.push(thrown);
+      if (warn === undefined || !filesInDirectories.has(name)) {
+        problems.push(thrown);
+      } else if (
+        thrown.code === "file-invalid" &&
+        !(await namesInputApi(name))
+      ) {
+        warn(
+          `${thrown.message}; the file was skipped, because it has no Input of wasm.fn.crossplane.io: silence this warning with ${excludeFlag(resolve(name))}`,
+        );
+      } else {
+        problems.push(withExcludeAdvice(thrown, name));
+      }
       return [];
     }
   };
@@ -68,7 +91,10 @@ export async function readCompositions(
     const stream = location === "-" ? stdin?.() : undefined;
     for (const name of stream
       ? [location]
-      : await collectErrors(() => inputFilesAt(location, exclude, skipped))) {
+      : await collectErrors(location, () =>
+          inputFilesAt(location, exclude, skipped),
+        )) {
+      if (!locations.includes(name)) filesInDirectories.add(name);
       const path = await realPathOf(name);
       // Read a file only once, even if several arguments name it.
       if (seen.has(path)) continue;
@@ -79,7 +105,7 @@ export async function readCompositions(
         return [{ file, content }];
       };
       read.push(
-        ...(await collectErrors(() =>
+        ...(await collectErrors(name, () =>
           readUnlessUnrelated(name, location, skipped, parse),
         )),
       );
@@ -91,7 +117,7 @@ export async function readCompositions(
   const found: (FoundModules & CompositionFile)[] = [];
   for (const { content, file } of read)
     found.push(
-      ...(await collectErrors(() => [
+      ...(await collectErrors(file.name, () => [
         { file, ...findModules(content, selector, skipped, parsers) },
       ])),
     );
@@ -99,9 +125,31 @@ export async function readCompositions(
     files: found,
     modules: found.flatMap(({ modules }) => modules),
     others: found.flatMap(({ others }) => others),
-    ...{ selector, problems },
+    selector,
+    problems,
     skipped: skipped.text(),
   };
+}
+
+function withExcludeAdvice(error: FileError, file: string): FileError {
+  if (error.message.includes("--exclude")) return error;
+  return new FileError(
+    error.code,
+    `${error.message}; or skip the file with ${excludeFlag(resolve(file))}`,
+    { cause: error.cause },
+  );
+}
+
+/** Searches a file of any size and encoding. Removing NUL bytes makes UTF-16 searchable. */
+async function namesInputApi(file: string): Promise<boolean> {
+  const input = createReadStream(file, "latin1");
+  try {
+    for await (const line of createInterface({ input }))
+      if (INPUT_API_VERSION.test(line.replaceAll("\0", ""))) return true;
+    return false;
+  } finally {
+    input.destroy();
+  }
 }
 
 /**

@@ -1,50 +1,75 @@
-/** Finds the Kustomize overlays that build on a file, and reads their JSON patches. */
+/** Finds the Kustomize overlays that build on a file, and reads the edits that they make. */
 import { existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
-import { dirname, join, relative, resolve } from "node:path";
+import { dirname, join, resolve } from "node:path";
 
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
 import { realPathOf } from "./text-file.js";
 
-/** A JSON patch, or a Kustomize replacement converted to a JSON patch. */
-export interface Patch {
-  /** The file that contains the patch, for messages. */
+interface EditSource {
+  /** The absolute path of the file that contains the edit. */
   readonly file: string;
-  /** Selects the objects that the patch applies to. */
-  readonly target: JsonObject;
+  /** The absolute path of the kustomization file that lists the edit. */
+  readonly kustomization: string;
+}
+
+/** A JSON patch, or a replacement or strategic merge patch converted to a JSON patch. */
+export interface Patch extends EditSource {
+  readonly kind: "patch";
+  /** Selects the objects that the patch applies to. Null if the patch has no target. */
+  readonly target: JsonObject | null;
+  /** Selectors that remove objects from the target. */
+  readonly rejects: readonly JsonObject[];
+  /** Whether the patch replaces only a part of a string. */
+  readonly isPartial: boolean;
   readonly operations: readonly JsonObject[];
 }
+
+/** An entry of `images`, or an ImageTagTransformer. */
+export interface ImageEdit extends EditSource {
+  readonly kind: "image";
+  readonly image: JsonObject;
+  /** The fields in which Kustomize looks for the image. */
+  readonly fieldSpecs: readonly JsonObject[];
+}
+
+export type Edit = Patch | ImageEdit;
+
+/** The edits that one top-level kustomization applies to a file, in order. */
+export type Build = readonly Edit[];
 
 interface Kustomization {
   /** Real paths of the files and directories that the kustomization includes. */
   readonly includes: readonly string[];
   readonly components: readonly string[];
-  readonly patches: readonly Patch[];
+  /** The image fields of its `configurations`. They also apply to the overlays that include it. */
+  readonly imageFields: readonly JsonObject[];
+  readonly edits: readonly Edit[];
+}
+
+/** A YAML document, and the file that contains it. */
+interface Document {
+  readonly file: string;
+  readonly value: JsonValue;
 }
 
 const NAMES = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
 const MAX_DEPTH = 12;
 
 /**
- * Returns the patches that may apply to each file. Searches for overlays in the given directories.
- * For a file that is part of a kustomization, also searches its Git repository, or the parent
- * directory if there is no repository.
+ * Returns the builds that include each file.
  * @param files real paths
+ * @param roots the directories in which to search for kustomizations
  */
-export async function findPatches(
+export async function findBuilds(
   files: readonly string[],
-  locations: readonly string[],
-): Promise<ReadonlyMap<string, readonly Patch[]>> {
-  const roots = new Set([
-    ...(await Promise.all(locations.map(realPathOf))),
-    ...files.flatMap(searchRootOf),
-  ]);
+  roots: readonly string[],
+): Promise<ReadonlyMap<string, readonly Build[]>> {
   const all = new Map<string, Kustomization>();
   const seen = new Set<string>();
   for (const root of roots) await collect(root, 0, seen, all);
@@ -52,18 +77,49 @@ export async function findPatches(
   for (const [dir, { includes }] of all)
     for (const path of includes)
       includers.set(path, [...(includers.get(path) ?? []), dir]);
+
+  /** Each chain lists directories, from the base to a top-level overlay. */
+  const chainsAbove = (path: string, chain: readonly string[]): string[][] => {
+    const overlays = (includers.get(path) ?? []).filter(
+      (dir) => !chain.includes(dir),
+    );
+    if (overlays.length === 0) return [[...chain]];
+    return overlays.flatMap((dir) => chainsAbove(dir, [...chain, dir]));
+  };
   return new Map(
-    files.map((file) => {
-      const dirs = new Set(includers.get(file));
-      for (const dir of dirs)
-        for (const overlay of includers.get(dir) ?? []) dirs.add(overlay);
-      // A component patches the resources of the kustomization that uses it.
-      for (const dir of dirs)
-        for (const component of all.get(dir)?.components ?? [])
-          dirs.add(component);
-      return [file, [...dirs].flatMap((dir) => all.get(dir)?.patches ?? [])];
-    }),
+    files.map((file) => [
+      file,
+      chainsAbove(file, []).map((chain) => buildOf(chain, all)),
+    ]),
   );
+}
+
+function buildOf(
+  chain: readonly string[],
+  all: ReadonlyMap<string, Kustomization>,
+): Build {
+  const edits: Edit[] = [];
+  const imageFields: JsonObject[] = [];
+  const applied = new Set<string>();
+  const apply = (dir: string): void => {
+    const kustomization = all.get(dir);
+    if (kustomization === undefined || applied.has(dir)) return;
+    applied.add(dir);
+    imageFields.push(...kustomization.imageFields);
+    // A component edits the resources of the kustomization that uses it.
+    for (const component of kustomization.components) apply(component);
+    for (const edit of kustomization.edits) {
+      const isImagesEntry =
+        edit.kind === "image" && edit.file === edit.kustomization;
+      edits.push(
+        isImagesEntry
+          ? { ...edit, fieldSpecs: [...edit.fieldSpecs, ...imageFields] }
+          : edit,
+      );
+    }
+  };
+  for (const dir of chain) apply(dir);
+  return edits;
 }
 
 /** The Git repository, or else the parent, of a kustomization that contains the file. */
@@ -89,7 +145,7 @@ async function collect(
     const { name } = entry;
     if (!entry.isDirectory()) {
       if (NAMES.includes(name))
-        found.set(dir, await readKustomization(join(dir, name)));
+        found.set(dir, await readKustomization(resolve(dir, name)));
     } else if (!name.startsWith(".") && name !== "node_modules") {
       await collect(join(dir, name), depth + 1, seen, found);
     }
@@ -97,71 +153,145 @@ async function collect(
 }
 
 async function readKustomization(file: string): Promise<Kustomization> {
-  const dir = dirname(file);
-  const content = objectOrEmpty(await readValue(() => readFileText(file)));
-  const itemsOf = (...names: string[]) =>
+  const [document] = await readDocuments(file, { path: file });
+  const content = objectOrEmpty(document?.value);
+  const itemsOf = (...names: string[]): JsonValue[] =>
     names.flatMap((name) => listOf(content[name]));
-  const pathsOf = (...names: string[]) =>
+  const pathsOf = (...names: string[]): Promise<string[]> =>
     Promise.all(
       itemsOf(...names).map((item) =>
-        realPathOf(resolve(dir, textOrEmpty(item))),
+        realPathOf(resolve(dirname(file), textOrEmpty(item))),
       ),
     );
-  /** The file that an entry points to, or the kustomization file for an inline entry. */
-  const fileOf = ({ path }: JsonObject) =>
-    typeof path === "string" ? resolve(dir, path) : file;
-  const shown = (entry: JsonObject) =>
-    escaped(relative(".", fileOf(entry)), 4096);
+  /** Reads a field whose items are paths or inline YAML. */
+  const documentsOf = async (name: string): Promise<Document[]> => {
+    const entries = itemsOf(name)
+      .map(textOrEmpty)
+      .map((item) => (item.includes("\n") ? { patch: item } : { path: item }));
+    const documents = entries.map((entry) => readDocuments(file, entry));
+    return (await Promise.all(documents)).flat();
+  };
 
-  const patches: Patch[] = [];
-  for (const entry of itemsOf("patches", "patchesJson6902").map(
-    objectOrEmpty,
-  )) {
-    const operations = await readValue(() =>
-      "path" in entry
-        ? readFileText(fileOf(entry))
-        : Promise.resolve(textOrEmpty(entry["patch"])),
-    );
-    patches.push({
-      file: shown(entry),
-      target: objectOrEmpty(entry["target"]),
-      operations: listOf(operations).map(objectOrEmpty),
+  // Kustomize applies the fields in this order.
+  const edits: Edit[] = [];
+  for (const patch of await documentsOf("patchesStrategicMerge"))
+    edits.push(patchOf(file, patch, undefined));
+  for (const entry of itemsOf("patches", "patchesJson6902").map(objectOrEmpty))
+    for (const patch of await readDocuments(file, entry))
+      edits.push(patchOf(file, patch, entry["target"]));
+  for (const image of itemsOf("images").map(objectOrEmpty))
+    edits.push({
+      kind: "image",
+      file,
+      kustomization: file,
+      image,
+      fieldSpecs: [],
     });
-  }
   for (const entry of itemsOf("replacements").map(objectOrEmpty)) {
-    const value =
+    const replacements =
       "path" in entry
-        ? await readValue(() => readFileText(fileOf(entry)))
-        : entry;
-    const targets = [value]
-      .flat()
-      .flatMap((one) => listOf(objectOrEmpty(one)["targets"]));
-    for (const { fieldPaths, select } of targets.map(objectOrEmpty))
-      patches.push({
-        file: shown(entry),
-        target: objectOrEmpty(select),
-        operations: listOf(fieldPaths).map((path) => ({
-          op: "replace",
-          path: `/${textOrEmpty(path).replaceAll(".", "/")}`,
-        })),
-      });
+        ? await readDocuments(file, entry)
+        : [{ file, value: entry }];
+    edits.push(...replacements.flatMap((one) => replacementsOf(file, one)));
   }
+  for (const transformer of await documentsOf("transformers"))
+    edits.push(...(await transformerEdits(file, transformer)));
+
+  const configurations = await documentsOf("configurations");
   return {
     includes: await pathsOf("resources", "bases", "components"),
     components: await pathsOf("components"),
-    patches,
+    imageFields: configurations.flatMap(({ value }) =>
+      listOf(objectOrEmpty(value)["images"]).map(objectOrEmpty),
+    ),
+    edits,
   };
 }
 
+function patchOf(
+  kustomization: string,
+  { file, value }: Document,
+  target: JsonValue | undefined,
+): Patch {
+  const patch: Patch = {
+    kind: "patch",
+    file,
+    kustomization,
+    target: (target ?? null) === null ? null : objectOrEmpty(target),
+    rejects: [],
+    isPartial: false,
+    operations: listOf(value).map(objectOrEmpty),
+  };
+  if (Array.isArray(value)) return patch;
+
+  // A strategic merge patch replaces the lists of a custom resource, and so all of its steps.
+  const { $patch, kind = "", metadata, spec } = objectOrEmpty(value);
+  const { operationTemplate, pipeline } = objectOrEmpty(spec);
+  const templateSpec = objectOrEmpty(objectOrEmpty(operationTemplate)["spec"]);
+  const replacesSteps =
+    ($patch ?? pipeline ?? templateSpec["pipeline"]) !== undefined;
+  const name = textOrEmpty(objectOrEmpty(metadata)["name"]);
+  return {
+    ...patch,
+    target: patch.target ?? { kind, name },
+    operations: replacesSteps ? [{ op: "replace", path: "/spec" }] : [],
+  };
+}
+
+function replacementsOf(
+  kustomization: string,
+  { file, value }: Document,
+): Patch[] {
+  const targets = [value]
+    .flat()
+    .flatMap((replacement) => listOf(objectOrEmpty(replacement)["targets"]))
+    .map(objectOrEmpty);
+  return targets.map(({ fieldPaths, options, reject, select }) => ({
+    kind: "patch",
+    file,
+    kustomization,
+    target: objectOrEmpty(select),
+    rejects: listOf(reject).map(objectOrEmpty),
+    isPartial: "delimiter" in objectOrEmpty(options),
+    operations: listOf(fieldPaths).map((path) => ({
+      op: "replace",
+      path: `/${textOrEmpty(path).replaceAll(".", "/")}`,
+    })),
+  }));
+}
+
+async function transformerEdits(
+  kustomization: string,
+  { file, value }: Document,
+): Promise<Edit[]> {
+  const transformer = objectOrEmpty(value);
+  if (transformer["kind"] === "ImageTagTransformer") {
+    const image = objectOrEmpty(transformer["imageTag"]);
+    const fieldSpecs = listOf(transformer["fieldSpecs"]).map(objectOrEmpty);
+    return [{ kind: "image", file, kustomization, image, fieldSpecs }];
+  }
+  if (transformer["kind"] !== "PatchTransformer") return [];
+  const patches = await readDocuments(kustomization, transformer);
+  return patches.map((patch) =>
+    patchOf(kustomization, { file, value: patch.value }, transformer["target"]),
+  );
+}
+
 /**
- * Returns the first YAML document, or null if it is unreadable. Such an overlay does not build, so
- * `pin` cannot break it.
+ * Reads the file in an entry's `path`, or its inline `patch`. Returns no documents if they are
+ * unreadable: such an overlay does not build, so `pin` cannot break it.
  */
-async function readValue(read: () => Promise<string>): Promise<JsonValue> {
+async function readDocuments(
+  kustomization: string,
+  { patch, path }: JsonObject,
+): Promise<Document[]> {
+  const isInline = typeof path !== "string";
+  const file = isInline ? kustomization : resolve(dirname(kustomization), path);
   try {
-    return readYaml(await read(), "")[0]?.value ?? null;
+    const text = isInline ? textOrEmpty(patch) : await readFileText(file);
+    return readYaml(text, "").map(({ value }) => ({ file, value }));
   } catch (thrown) {
-    if (thrown instanceof FileError) return null;
+    if (thrown instanceof FileError) return [];
     throw thrown;
   }
 }

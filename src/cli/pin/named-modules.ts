@@ -34,6 +34,8 @@ export interface NamedModule {
   readonly oci: ObjectSource;
   /** Null for a standalone Input. */
   readonly position: FoundInput["step"];
+  /** The Composition, Operation or standalone Input that contains the module. */
+  readonly container: JsonObject;
 }
 
 /** Identifies a step or standalone Input in messages. */
@@ -116,6 +118,7 @@ export function findModules(
           location,
           oci: written,
           position: found.step,
+          container: objectOrEmpty(container.object.value),
         });
     }
   return { modules, others };

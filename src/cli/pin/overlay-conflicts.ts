@@ -1,75 +1,194 @@
 /**
- * Finds Kustomize overlays that replace `ref` but keep the base's `expectedDigest`. The runtime
- * refuses the result.
+ * Finds Kustomize overlays that change `ref` but keep the base's `expectedDigest`, or that drop the
+ * digest in `ref`. A conflict is certain if the build provably applies the change to the step.
  */
-import type { JsonObject } from "@bufbuild/protobuf";
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { RE2JS } from "re2js";
 
-import { textOrEmpty } from "../files/fields.js";
-import type { Compositions } from "./compositions.js";
-import { findPatches, type Patch } from "./kustomizations.js";
+import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import type { IsExcluded } from "../files/input-files.js";
+import type { CompositionFile } from "./compositions.js";
+import {
+  excludeFlag,
+  type Finding,
+  pathText,
+  usesExpectedDigest,
+} from "./findings.js";
+import type { Build, Edit, ImageEdit, Patch } from "./kustomizations.js";
 import { type NamedModule, locationText } from "./named-modules.js";
 
-/** A module for which a patch replaces `ref` but not `expectedDigest`. */
-export interface PatchedModule {
-  readonly module: NamedModule;
-  /** The file of the patch. */
-  readonly patch: string;
+export interface PinOptions {
+  /** Whether a new digest goes into `ref`. */
+  readonly inRef: boolean;
+  /** The digest that the module will be pinned to, or null if it is not published yet. */
+  readonly digestOf: (module: NamedModule) => string | null;
+}
+
+/** A change of one step's `ref`. */
+interface RefChange {
+  readonly edit: Edit;
   /** The new `ref`, or "" if unknown. */
   readonly value: string;
+  /** Why the change may not apply, or null if it certainly does. */
+  readonly doubt: string | null;
 }
 
-const REF_PATH = /\/pipeline\/(?<step>[^/]+)\/input\/module\/oci\/ref$/u;
+type Match = "yes" | "maybe" | "no";
 
-/** @param locations the command's arguments */
-export async function findPatchedModules(
-  { files }: Compositions,
-  locations: readonly string[],
-): Promise<PatchedModule[]> {
-  const named = files.filter(
-    ({ file, modules }) => !file.isStdin && modules.length > 0,
-  );
-  if (named.length === 0) return [];
-  const patches = await findPatches(
-    named.map(({ file }) => file.path),
-    locations.filter((location) => location !== "-"),
-  );
-  return named.flatMap(({ file, modules }) =>
+const STEP_PATH =
+  /^\/spec(?:\/operationTemplate\/spec)?\/pipeline\/(?<step>[^/]+)(?<field>.*)$/u;
+const REF_FIELD = "/input/module/oci/ref";
+const DIGEST_FIELD = "/input/module/oci/expectedDigest";
+const PIPELINE_PATHS = [
+  "/spec/pipeline/",
+  "/spec/operationTemplate/spec/pipeline/",
+];
+
+/** @param builds the builds that include each file, by real path */
+export function checkOverlays(
+  files: readonly CompositionFile[],
+  builds: ReadonlyMap<string, readonly Build[]>,
+  isExcluded: IsExcluded,
+  options: PinOptions,
+): Finding[] {
+  const findings = files.flatMap(({ file, modules }) =>
     modules.flatMap((module) =>
-      (patches.get(file.path) ?? []).flatMap((patch) =>
-        refOperations(patch, module).map(({ value }) => ({
-          module,
-          patch: patch.file,
-          value: textOrEmpty(value),
-        })),
-      ),
+      (builds.get(file.path) ?? [])
+        .flatMap((build) => refChanges(build, module))
+        .filter(({ edit }) => ![edit.file, edit.kustomization].some(isExcluded))
+        .flatMap((change) => describe(module, change, options)),
     ),
   );
+  // An edit can be part of several builds, and be a certain conflict in only some of them.
+  const conflicts = findings.filter(({ isCertain }) => isCertain);
+  return findings.filter(
+    ({ file, isCertain, module }) =>
+      isCertain ||
+      !conflicts.some((one) => one.module === module && one.file === file),
+  );
 }
 
-/**
- * Whether the runtime would refuse the overlay's output once the module is pinned.
- * @param inRef whether a new digest goes into `ref`
- */
-export function isConflict(
-  { module, value }: PatchedModule,
-  inRef: boolean,
-): boolean {
-  const { hasExpectedDigest, ref } = module;
-  // A patch may point the same tag at another registry, and intentionally keep the base's digest.
-  if (hasExpectedDigest)
-    return ref.tag === null || !value.endsWith(`:${ref.tag}`);
-  return ref.digest === null && !inRef;
+/** Returns no change if the build also takes care of `expectedDigest`, or replaces the whole step. */
+function refChanges(build: Build, module: NamedModule): RefChange[] {
+  const { position } = module;
+  if (position === null) return [];
+  const ownSteps = [String(position.index), "*", `[step=${position.name}]`];
+  const changes: RefChange[] = [];
+  let repository = module.ref.location;
+  let isRenumbered = false;
+  let mayReplaceDigest = false;
+  for (const edit of build) {
+    if (edit.kind === "image") {
+      if (edit.image["name"] !== repository || !listsRef(edit, module))
+        continue;
+      repository = textOrEmpty(edit.image["newName"]) || repository;
+      const version = versionOf(edit);
+      // `newName` alone keeps the tag and the digest.
+      if (version !== "")
+        changes.push({ edit, value: repository + version, doubt: null });
+      continue;
+    }
+    const match = matchTarget(edit, module.container);
+    if (match === "no") continue;
+    for (const operation of edit.operations) {
+      const op = textOrEmpty(operation["op"]);
+      const path = textOrEmpty(operation["path"]);
+      const { step = "", field = "" } = STEP_PATH.exec(path)?.groups ?? {};
+      const isOwnStep = ownSteps.includes(step);
+      if (op === "test") continue;
+      if (step !== "" && field === "" && op !== "replace") {
+        isRenumbered ||= op === "move" || Number(step) <= position.index;
+      } else if (isOwnStep && field === REF_FIELD) {
+        let doubt: string | null = null;
+        if (match === "maybe")
+          doubt = "its target could not be matched against this step";
+        else if (isRenumbered && step === String(position.index))
+          doubt = "an earlier patch renumbers the steps";
+        else if (edit.isPartial) doubt = "it changes only a part of ref";
+        const value = textOrEmpty(operation["value"]);
+        changes.push({ edit, value, doubt });
+        if (doubt === null) repository = value.replace(/[:@][^/]{1,256}$/u, "");
+      } else if (
+        (isOwnStep && `${DIGEST_FIELD}/`.startsWith(`${field}/`)) ||
+        PIPELINE_PATHS.some((pipeline) => pipeline.startsWith(`${path}/`))
+      ) {
+        if (match === "yes") return [];
+        mayReplaceDigest = true;
+      }
+    }
+  }
+  return changes.map((change, index) => {
+    if (change.doubt !== null) return change;
+    if (index < changes.length - 1)
+      return { ...change, doubt: "a later patch changes ref again" };
+    return mayReplaceDigest
+      ? { ...change, doubt: "another patch may replace expectedDigest" }
+      : change;
+  });
 }
 
-/** @param digest the digest that the module's tag resolves to */
-export function conflictText(
-  { module, patch }: PatchedModule,
-  digest: string,
-): string {
+/** Kustomize looks for an image in `ref` only if a field specification lists that field. */
+function listsRef({ fieldSpecs }: ImageEdit, module: NamedModule): boolean {
+  return fieldSpecs.some(
+    (spec) =>
+      textOrEmpty(spec["path"])
+        .replaceAll("[]", "")
+        .endsWith(`spec/pipeline${REF_FIELD}`) &&
+      matchType(spec, module.container),
+  );
+}
+
+/** Formats the entry's new version as `[:tag][@digest]`. */
+function versionOf({ image }: ImageEdit): string {
+  const tag = textOrEmpty(image["newTag"]);
+  const digest = textOrEmpty(image["digest"]);
+  return (tag && `:${tag}`) + (digest && `@${digest}`);
+}
+
+function describe(
+  module: NamedModule,
+  { edit, value, doubt }: RefChange,
+  { digestOf, inRef }: PinOptions,
+): Finding[] {
+  const { file } = edit;
   const { hasExpectedDigest, location, ref } = module;
-  const pinned = `${ref.location}${ref.tag === null ? "" : `:${ref.tag}`}@${digest}`;
-  const [problem, remedy] = hasExpectedDigest
+  const [taggedValue = "", valueDigest] = value.split("@");
+  const isImage = edit.kind === "image";
+  const subject = `${locationText(location)}: the Kustomize ${isImage ? "images entry in" : "patch"} ${pathText(file)}`;
+  const finding = (
+    problem: string,
+    remedy: string,
+    reason: string | null,
+  ): Finding[] => {
+    const text =
+      reason === null
+        ? `${subject} replaces module.oci.ref; the overlay ${problem}: ${remedy}; or ignore the overlay with ${excludeFlag(file)}`
+        : `${subject} may replace module.oci.ref and leave a wrong or missing digest (not certain, because ${reason}): if it does, ${remedy}; otherwise silence this warning with ${excludeFlag(file)}`;
+    return [{ module, file, isCertain: reason === null, text }];
+  };
+  const needsDigest = isImage && valueDigest === undefined;
+  const addDigest = "add the new tag's digest to that entry";
+
+  if (!usesExpectedDigest(module, inRef)) {
+    if (needsDigest) return finding("drops the digest", addDigest, doubt);
+    if (isImage) return [];
+    const text = `${pathText(file)}: the ref in this patch was not checked: pipe the output of kustomize build to pin --check -, and silence this warning with ${excludeFlag(file)}`;
+    return [{ module, file, isCertain: false, text }];
+  }
+
+  // An overlay may point to the same module in another registry, and keep the base's digest.
+  const digest = digestOf(module);
+  const keepsTag = ref.tag !== null && taggedValue.endsWith(`:${ref.tag}`);
+  if (valueDigest === undefined ? keepsTag : valueDigest === digest) return [];
+  const mayBeSameModule =
+    digest === null && (keepsTag || !/:[^/]*$/u.test(taggedValue));
+  const reason =
+    mayBeSameModule && valueDigest !== undefined
+      ? "the module's digest is not known before the push"
+      : null;
+
+  const pinned = `${ref.location}${ref.tag === null ? "" : `:${ref.tag}`}@${digest ?? "<digest>"}`;
+  const [problem, action] = hasExpectedDigest
     ? [
         "keeps this expectedDigest, so it is refused",
         "remove expectedDigest and write",
@@ -78,41 +197,63 @@ export function conflictText(
         "would keep a new expectedDigest and be refused",
         "run pin --in-ref, or write",
       ];
-  return `${locationText(location)}: the Kustomize patch ${patch} replaces module.oci.ref; the overlay ${problem}: ${remedy} the tag@digest form, ref: ${pinned}`;
+  const remedy = `${action} the tag@digest form, ref: ${pinned}`;
+  return finding(
+    problem,
+    needsDigest ? `${addDigest}, then ${remedy}` : remedy,
+    doubt ?? reason,
+  );
 }
 
-function refOperations(
-  { operations, target }: Patch,
-  { position }: NamedModule,
-): JsonObject[] {
-  if (position === null) return [];
-  if (
-    !selects(target["kind"], position.kind) ||
-    !selects(target["name"], position.composition)
-  )
-    return [];
-  const paths = new Set(operations.map(({ path }) => path));
-  const { index, name } = position;
-  return operations.filter(({ op, path }) => {
-    const text = textOrEmpty(path);
-    const step = REF_PATH.exec(text)?.groups?.["step"] ?? "";
-    return (
-      op !== "test" &&
-      [String(index), "*", `[step=${name}]`].includes(step) &&
-      !paths.has(text.replace(/ref$/u, "expectedDigest"))
-    );
+/** Whether a patch selects the object. Kustomize can add labels and annotations during a build. */
+function matchTarget({ target, rejects }: Patch, object: JsonObject): Match {
+  if (target === null) return "maybe";
+  const metadata = objectOrEmpty(object["metadata"]);
+  if (!matchType(target, object) || !selects(target["name"], metadata["name"]))
+    return "no";
+  const mayBeRejected = rejects.some(
+    (reject) =>
+      matchType(reject, object) && selects(reject["name"], metadata["name"]),
+  );
+  const isCertain =
+    !mayBeRejected &&
+    selects(target["namespace"], metadata["namespace"]) &&
+    hasAll(target["labelSelector"], metadata["labels"]) &&
+    hasAll(target["annotationSelector"], metadata["annotations"]);
+  return isCertain ? "yes" : "maybe";
+}
+
+function matchType(selector: JsonObject, object: JsonObject): boolean {
+  const [group, version] = textOrEmpty(object["apiVersion"]).split("/");
+  return (
+    selects(selector["group"], group) &&
+    selects(selector["version"], version) &&
+    selects(selector["kind"], object["kind"])
+  );
+}
+
+/** Whether a selector consists of `key=value` terms that all match. */
+function hasAll(
+  selector: JsonValue | undefined,
+  labels: JsonValue | undefined,
+): boolean {
+  const terms = textOrEmpty(selector).split(",").filter(Boolean);
+  return terms.every((term) => {
+    const [key = "", value] = term.split(/==?/u).map((part) => part.trim());
+    return value !== undefined && objectOrEmpty(labels)[key] === value;
   });
 }
 
 /** Kustomize matches a target's fields as anchored regular expressions. */
 function selects(
-  pattern: JsonObject[string] | undefined,
-  value: string,
+  pattern: JsonValue | undefined,
+  value: JsonValue | undefined,
 ): boolean {
   if (typeof pattern !== "string" || pattern === "") return true;
   try {
-    return RE2JS.matches(pattern, value);
+    return RE2JS.matches(pattern, textOrEmpty(value));
   } catch {
-    return true;
+    // An overlay with an invalid pattern does not build, so `pin` cannot break it.
+    return false;
   }
 }

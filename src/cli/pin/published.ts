@@ -10,14 +10,10 @@ import {
   readCompositions,
   writeDigests,
 } from "./compositions.js";
+import { findConflicts } from "./conflicts.js";
+import { messagesOf, printWarning } from "./findings.js";
 import { type NamedModule, locationText } from "./named-modules.js";
-import {
-  conflictText,
-  findPatchedModules,
-  isConflict,
-} from "./overlay-conflicts.js";
 import { requireReplaceable } from "./text-file.js";
-import { findUpdates } from "./updater-conflicts.js";
 
 type Parsers = Pick<SourceParsers, "parseReference">;
 
@@ -25,7 +21,7 @@ const FLAG = "--pin";
 
 /**
  * Checks that the files of `module push --pin` reference the module and are writable. Runs before
- * the push, so that a failure publishes nothing.
+ * the push, so that a failure publishes nothing. Prints suspected conflicts as warnings.
  * @param ref without a digest
  * @throws FileError file-unreadable, file-invalid
  */
@@ -35,26 +31,25 @@ export async function requirePinnable(
   parsers: Parsers,
   exclude: readonly string[] = [],
 ): Promise<void> {
-  const found = await readAll(locations, parsers, exclude);
+  const found = await readAll(locations, parsers, exclude, printWarning);
   const files = found.files.filter(({ modules }) =>
     modules.some((module) => references(module, ref)),
   );
   if (files.length === 0) throw notReferencedError(found, ref);
-  const patched = await findPatchedModules(found, locations);
-  const updated = await findUpdates(found, locations, {
+  const findings = await findConflicts(found, locations, {
     exclude,
     inRef: false,
+    digestOf: () => null,
   });
-  const conflict = [
-    ...patched
-      .filter((one) => isConflict(one, false))
-      .map((one) => ({ ...one, text: conflictText(one, "<digest>") })),
-    ...updated.filter((one) => one.isConflict),
-  ].find(({ module }) => references(module, ref));
+  const { conflicts, warnings } = messagesOf(
+    findings.filter(({ module }) => references(module, ref)),
+  );
+  for (const warning of warnings) printWarning(warning);
+  const [conflict] = conflicts;
   if (conflict !== undefined)
     throw new FileError(
       "file-invalid",
-      `${FLAG}: ${conflict.text}; nothing was published`,
+      `${FLAG}: ${conflict}; nothing was published`,
     );
   await requireReplaceable(
     files.map(({ file }) => file),
@@ -75,7 +70,8 @@ export async function pinPublished(
   parsers: Parsers,
   exclude: readonly string[] = [],
 ): Promise<readonly string[]> {
-  const found = await readAll(locations, parsers, exclude);
+  // `requirePinnable` has printed the warnings.
+  const found = await readAll(locations, parsers, exclude, () => undefined);
   const digestOf = (module: NamedModule) =>
     references(module, ref) ? digest : null;
   await writeDigests(found, digestOf, parsers, FLAG);
@@ -87,9 +83,16 @@ export async function pinPublished(
 async function readAll(
   locations: readonly string[],
   parsers: Parsers,
-  exclude: readonly string[] = [],
+  exclude: readonly string[],
+  warn: (text: string) => void,
 ): Promise<Compositions> {
-  const found = await readCompositions(locations, parsers, undefined, exclude);
+  const found = await readCompositions(
+    locations,
+    parsers,
+    undefined,
+    exclude,
+    warn,
+  );
   const [problem] = found.problems;
   if (problem === undefined) return found;
   const { cause, code, message } = problem;

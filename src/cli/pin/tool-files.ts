@@ -1,24 +1,21 @@
 /** Finds the files in a repository that may configure a tool to change image references. */
 import { existsSync } from "node:fs";
 import { readdir } from "node:fs/promises";
-import { dirname, join, relative } from "node:path";
+import { dirname, join } from "node:path";
 
-import { escaped } from "../../common/errors.js";
 import {
   isJsonObject,
   type JsonObject,
   type JsonValue,
 } from "../../util/formats/json.js";
 import { FileError } from "../files/error.js";
-import { excluder, type IsExcluded } from "../files/input-files.js";
+import type { IsExcluded } from "../files/input-files.js";
 import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
-import { searchRootOf } from "./kustomizations.js";
-import { realPathOf } from "./text-file.js";
 
 export interface ToolFile {
-  /** For messages. */
-  readonly name: string;
+  readonly path: string;
+  /** The whole text, including comments. */
   readonly text: string;
   /** Every object in the file, at any depth. Empty if it is not valid YAML. */
   readonly objects: readonly JsonObject[];
@@ -30,24 +27,11 @@ const KEYWORDS =
   /newTag|images:|imageTag|ImagePolicy|image-?updater|matchStrings|oci[./]ref/iu;
 const MAX_DEPTH = 12;
 
-/**
- * Searches the command's directories, and the Git repositories or kustomizations of the files.
- * @param files real paths
- */
+/** @param dirs the real paths of the directories to search */
 export async function findToolFiles(
-  files: readonly string[],
-  locations: readonly string[],
-  exclude: readonly string[],
+  dirs: readonly string[],
+  isExcluded: IsExcluded,
 ): Promise<ToolFile[]> {
-  const roots = new Set([
-    ...(await Promise.all(locations.map(realPathOf))),
-    ...files.flatMap(repositoryOf),
-    ...files.flatMap(searchRootOf),
-  ]);
-  const dirs = [...roots].filter((root) => !files.includes(root));
-  const excluders = dirs.map((dir) => excluder(dir, exclude));
-  const isExcluded: IsExcluded = (path) =>
-    excluders.some((matches) => matches(path));
   const paths = new Set<string>();
   for (const root of dirs)
     for await (const path of candidates(root, isExcluded, MAX_DEPTH))
@@ -58,16 +42,13 @@ export async function findToolFiles(
     // A tool cannot use an unreadable file either.
     const text = await readFileText(path).catch(() => "");
     if (!KEYWORDS.test(text)) continue;
-    found.push({
-      name: escaped(relative(".", path), 4096),
-      text,
-      objects: objectsOf(text),
-    });
+    found.push({ path, text, objects: objectsOf(text) });
   }
   return found;
 }
 
-function repositoryOf(path: string): string[] {
+/** The root of the Git repository that contains the path, if any. */
+export function repositoryOf(path: string): string[] {
   const dir = dirname(path);
   if (existsSync(join(dir, ".git"))) return [dir];
   return dir === path ? [] : repositoryOf(dir);

@@ -1,4 +1,4 @@
-/** Recognizes the tools that change a module's `ref`. `overlay-conflicts.ts` has Kustomize's patches. */
+/** Recognizes the tools that may change a module's `ref`. `overlay-conflicts.ts` evaluates Kustomize builds. */
 import { basename } from "node:path";
 
 import { RE2JS } from "re2js";
@@ -7,14 +7,15 @@ import { isJsonObject, type JsonObject } from "../../util/formats/json.js";
 import type { NamedModule } from "./named-modules.js";
 import type { ToolFile } from "./tool-files.js";
 
-/** A tool that changes `ref`, but not `expectedDigest`. */
+/** A tool that may change `ref`, but not `expectedDigest`. */
 export interface Updater {
-  /** The tool, and the file that configures it. */
   readonly name: string;
-  /** How to make it write a digest to `ref`, if it does not. */
-  readonly fix?: string;
-  /** How the user can check what `pin` cannot see. */
-  readonly unchecked?: string;
+  /** The path of the file that configures the tool, or null for a comment in the step. */
+  readonly file: string | null;
+  /** Why the tool is suspected: a predicate whose subject is the file or the step. */
+  readonly evidence: string;
+  /** How to make the tool write a digest to `ref`. Undefined if nothing suggests that it does not. */
+  readonly fix?: string | undefined;
 }
 
 /** A module, with the line of its `ref` and the lines around that one. */
@@ -29,7 +30,6 @@ interface Reference {
 type Lookup = (at: Reference) => Updater[];
 
 const CONTEXT_LINES = 3;
-const CHECK_OUTPUT = "pipe the rendered output to pin --check -";
 
 /** Returns a function that finds the updaters of a module, given the lines of its file. */
 export function createDetector(
@@ -65,7 +65,6 @@ function kustomizeImages(files: readonly ToolFile[]): Lookup {
   if (!isConfigured) return () => [];
   const byRepository = new Map<unknown, Updater[]>();
   for (const file of files) {
-    const name = `the Kustomize images entry in ${file.name}`;
     for (const entry of file.objects.flatMap(({ images, imageTag }) =>
       [images ?? imageTag ?? []].flat(),
     )) {
@@ -73,7 +72,12 @@ function kustomizeImages(files: readonly ToolFile[]): Lookup {
       // `newName` alone keeps the tag and the digest.
       if (!isJsonObject(image) || !(image["newTag"] ?? image["digest"]))
         continue;
-      const updater = { name, ...adviceForImage(image, file.text) };
+      const updater = {
+        name: "Kustomize",
+        file: file.path,
+        evidence: "has an images entry for this repository",
+        fix: fixForImage(image, file.text),
+      };
       byRepository.set(image["name"], [
         ...(byRepository.get(image["name"]) ?? []),
         updater,
@@ -83,12 +87,9 @@ function kustomizeImages(files: readonly ToolFile[]): Lookup {
   return ({ module }) => byRepository.get(module.ref.location) ?? [];
 }
 
-function adviceForImage(
-  image: JsonObject,
-  fileText: string,
-): Omit<Updater, "name"> {
+function fixForImage(image: JsonObject, fileText: string): string | undefined {
   if (!JSON.stringify(image).includes("sha256:"))
-    return { fix: "add the new tag's digest to that entry" };
+    return "add the new tag's digest to that entry";
   const hasMarker = (field: string) => {
     const value = image[field];
     if (typeof value !== "string") return false;
@@ -98,8 +99,8 @@ function adviceForImage(
   };
   // The runtime would keep running the old digest under each new tag.
   return hasMarker("newTag") && !hasMarker("digest")
-    ? { fix: "give that entry a digest field with Flux's :digest marker" }
-    : { unchecked: CHECK_OUTPUT };
+    ? "give that entry a digest field with Flux's :digest marker"
+    : undefined;
 }
 
 /** Parses `[name=]image[:tag][@digest]`. */
@@ -114,8 +115,7 @@ function parseArgoImage(text: string): Record<string, string> {
 
 /** Flux's image automation replaces the value before a marker comment. */
 function flux(files: readonly ToolFile[]): Lookup {
-  const policies = new Map<unknown, Omit<Updater, "name">>();
-  const setting = "set digestReflectionPolicy: IfNotPresent in its ImagePolicy";
+  const filesWithoutDigest = new Map<unknown, string>();
   for (const file of files)
     for (const { kind, metadata = null, spec = null } of file.objects) {
       if (
@@ -124,42 +124,77 @@ function flux(files: readonly ToolFile[]): Lookup {
         !isJsonObject(spec)
       )
         continue;
-      const hasDigest = (spec["digestReflectionPolicy"] ?? "Never") !== "Never";
-      policies.set(
-        metadata["name"],
-        hasDigest ? {} : { fix: `${setting} in ${file.name}` },
-      );
+      if ((spec["digestReflectionPolicy"] ?? "Never") === "Never")
+        filesWithoutDigest.set(metadata["name"], file.path);
     }
   return ({ after, before, line }) => {
     const policy = /"\$imagepolicy": *"[^":]*:([^":]*)/u.exec(line)?.[1];
     if (policy === undefined) return [];
-    const advice = policies.get(policy) ?? { unchecked: setting };
+    const file = filesWithoutDigest.get(policy);
+    if (file !== undefined)
+      return [
+        {
+          name: "Flux",
+          file,
+          evidence: "has the ImagePolicy that the step's marker names",
+          fix: "set digestReflectionPolicy: IfNotPresent in that ImagePolicy",
+        },
+      ];
     const updatesBoth = /expectedDigest.*:digest"/u.test(`${before}\n${after}`);
-    return updatesBoth && advice.fix === undefined
+    return updatesBoth
       ? []
-      : [{ name: "Flux's $imagepolicy marker", ...advice }];
+      : [{ name: "Flux", file: null, evidence: "has an $imagepolicy marker" }];
   };
 }
 
 /** Argo CD Image Updater writes a digest only with its `digest` strategy. */
 function argoImageUpdater(files: readonly ToolFile[]): Lookup {
-  const prefix = "argocd-image-updater.argoproj.io/";
-  const configs = files.filter(({ text }) => text.includes(prefix));
+  const images = files.flatMap(({ objects, path }) =>
+    objects.flatMap(argoImages).map((image) => ({ ...image, path })),
+  );
   return ({ module }) =>
-    configs
-      .filter(({ text }) => mentions(text, module.ref.location))
-      .map(({ name, text }) => ({
-        name: `Argo CD Image Updater (${name})`,
-        ...(/update-?strategy\W+digest/iu.test(text)
-          ? { unchecked: "this image needs the update strategy digest" }
-          : { fix: "set its update strategy to digest" }),
+    images
+      .filter(
+        ({ image }) => parseArgoImage(image)["name"] === module.ref.location,
+      )
+      .map(({ path, strategy }) => ({
+        name: "Argo CD Image Updater",
+        file: path,
+        evidence: "lists this repository as an image to update",
+        fix:
+          strategy === "digest"
+            ? undefined
+            : "set its update strategy to digest",
       }));
+}
+
+/** The images in an Application's annotations, or in an entry of an ImageUpdater resource. */
+function argoImages(
+  object: JsonObject,
+): { image: string; strategy: unknown }[] {
+  const { commonUpdateSettings = null, imageName } = object;
+  if (typeof imageName === "string" && "alias" in object) {
+    const settings = isJsonObject(commonUpdateSettings)
+      ? commonUpdateSettings
+      : {};
+    return [{ image: imageName, strategy: settings["updateStrategy"] }];
+  }
+  const prefix = "argocd-image-updater.argoproj.io/";
+  const list = object[`${prefix}image-list`];
+  if (typeof list !== "string") return [];
+  return list.split(",").map((entry) => {
+    const [alias = "", image = alias] = entry.trim().split("=");
+    const strategy =
+      object[`${prefix}${alias}.update-strategy`] ??
+      object[`${prefix}update-strategy`];
+    return { image, strategy };
+  });
 }
 
 /** Renovate changes what the regular expression of a custom manager captures. */
 function renovate(files: readonly ToolFile[]): Lookup {
-  const managers = files.flatMap(({ name, text }) =>
-    renovatePatterns(text).map((pattern) => ({ name, pattern })),
+  const managers = files.flatMap((file) =>
+    renovatePatterns(file).map((pattern) => ({ path: file.path, pattern })),
   );
   const setting = "capture the digest in ref as currentDigest in matchStrings";
   return ({ after, before, line }) => {
@@ -173,32 +208,48 @@ function renovate(files: readonly ToolFile[]): Lookup {
       return false;
     });
     // The manager may be in a shared preset.
-    if (matching.length === 0 && /# *renovate:/u.test(`${before}\n${line}`))
-      return [{ name: "the renovate comment", unchecked: setting }];
+    const previousLine = before.slice(before.lastIndexOf("\n") + 1);
+    const hasDirective = /# *renovate: *datasource=/u.test(
+      `${previousLine}\n${line}`,
+    );
+    if (matching.length === 0 && hasDirective)
+      return [
+        { name: "Renovate", file: null, evidence: "has a renovate: directive" },
+      ];
     return matching
       .filter(
         ({ pattern }) =>
           !/expectedDigest.*currentDigest/u.test(pattern.pattern()),
       )
-      .map(({ name, pattern }) => ({
-        name: `Renovate (${name})`,
-        ...(!pattern.pattern().includes("<currentDigest>") && { fix: setting }),
+      .map(({ path, pattern }) => ({
+        name: "Renovate",
+        file: path,
+        evidence: "has a matchStrings pattern that matches this ref",
+        fix: pattern.pattern().includes("<currentDigest>")
+          ? undefined
+          : setting,
       }));
   };
 }
 
 /** Takes the patterns from string literals, because the configuration may be JSON5. */
-function renovatePatterns(text: string): RE2JS[] {
+function renovatePatterns(file: ToolFile): RE2JS[] {
+  const text = /\.ya?ml$/u.test(file.path) ? valuesOf(file) : file.text;
   if (!text.includes("matchStrings")) return [];
-  const literals =
-    text.match(/"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'/gu) ?? [];
-  return literals
-    .filter((literal) => literal.includes("(?<currentValue>"))
+  const commentsAndLiterals =
+    text.match(
+      /\/\/.*|\/\*[^]*?\*\/|"(?:[^"\\\n]|\\.)*"|'(?:[^'\\\n]|\\.)*'/gu,
+    ) ?? [];
+  return commentsAndLiterals
+    .filter(
+      (token) => !token.startsWith("/") && token.includes("(?<currentValue>"),
+    )
     .flatMap((literal) => {
       try {
-        return [
-          RE2JS.compile(literal.slice(1, -1).replaceAll(/\\([\\"'])/gu, "$1")),
-        ];
+        const pattern = RE2JS.compile(
+          literal.slice(1, -1).replaceAll(/\\([\\"'])/gu, "$1"),
+        );
+        return "currentValue" in pattern.namedGroups() ? [pattern] : [];
       } catch {
         // Renovate also uses RE2, and refuses the configuration.
         return [];
@@ -206,16 +257,16 @@ function renovatePatterns(text: string): RE2JS[] {
     });
 }
 
-/** Patches in Flux and Argo CD objects or Kustomize transformers, Updatecli targets, and `yq` in CI jobs. */
+/** Patches in Flux and Argo CD objects, Updatecli targets, and `yq` in CI jobs. */
 function fieldEdits(files: readonly ToolFile[]): Lookup {
-  const editors = files.filter(
-    ({ text }) =>
-      /[\d\]][./]input[./]module[./]oci[./]ref/u.test(text) &&
-      /toolkit\.fluxcd\.io|argoproj\.io|PatchTransformer|kind: yaml|\byq /u.test(
-        text,
-      ) &&
-      !text.includes("expectedDigest"),
-  );
+  const editors = files
+    .map((file) => ({ path: file.path, text: valuesOf(file) }))
+    .filter(
+      ({ text }) =>
+        /[\d\]][./]input[./]module[./]oci[./]ref/u.test(text) &&
+        /toolkit\.fluxcd\.io|argoproj\.io|^yaml$|\byq /mu.test(text) &&
+        !text.includes("expectedDigest"),
+    );
   return ({ module: { location, ref } }) =>
     editors
       .filter(
@@ -223,7 +274,20 @@ function fieldEdits(files: readonly ToolFile[]): Lookup {
           mentions(text, ref.location) ||
           mentions(text, basename(location.file)),
       )
-      .map(({ name }) => ({ name, unchecked: "it must write tag@digest" }));
+      .map(({ path }) => ({
+        name: "a patch or script",
+        file: path,
+        evidence: "names that field, and this repository or file",
+      }));
+}
+
+/** The string values of a YAML file, without its comments or those of embedded scripts. */
+function valuesOf({ objects }: ToolFile): string {
+  return objects
+    .flatMap((object) => Object.values(object).flat())
+    .filter((value) => typeof value === "string")
+    .join("\n")
+    .replaceAll(/(?:^|[ \t])#.*/gmu, "");
 }
 
 /** Whether the text has this repository or file name, and not only a longer one. */

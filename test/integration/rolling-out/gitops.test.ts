@@ -46,6 +46,10 @@ describe("pin with Kustomize and Helm", () => {
     path: REF,
     value: `example.org/m/g:v2@${OTHER}`,
   };
+  const removeDigest = {
+    op: "remove",
+    path: REF.replace("ref", "expectedDigest"),
+  };
   const target = { kind: "Composition", name: "buck.*" };
   const inline = (...operations: object[]) => [
     { target, patch: stringify(operations) },
@@ -72,6 +76,7 @@ describe("pin with Kustomize and Helm", () => {
       expect(stderr).toContain(
         `run pin --in-ref, or write the tag@digest form, ref: ${ref}@${digest}`,
       );
+      expect(stderr).toContain("--exclude repo/prod/module.yaml");
     },
   );
 
@@ -99,6 +104,57 @@ describe("pin with Kustomize and Helm", () => {
             },
           ],
         }),
+    ],
+    [
+      "a patch that selects the group and version",
+      () =>
+        writeOverlay({
+          patches: [
+            {
+              target: { group: "apiextensions.crossplane.io", version: "v1" },
+              path: "module.yaml",
+            },
+          ],
+        }),
+    ],
+    [
+      "a patch whose label selector matches",
+      () => {
+        write(
+          "repo/base/composition.yaml",
+          base().replace("metadata:", "metadata:\n  labels: {tier: db}"),
+        );
+        writeOverlay({
+          patches: [
+            { target: { labelSelector: "tier=db" }, path: "module.yaml" },
+          ],
+        });
+      },
+    ],
+    [
+      "a patch that also appends a step",
+      () =>
+        writeOverlay({
+          patches: inline(
+            { op: "add", path: "/spec/pipeline/-", value: {} },
+            replace,
+          ),
+        }),
+    ],
+    [
+      "a PatchTransformer",
+      () => {
+        write("repo/prod/patch.yaml", {
+          kind: "PatchTransformer",
+          target,
+          path: "module.yaml",
+        });
+        writeOverlay({ transformers: ["patch.yaml"] });
+      },
+    ],
+    [
+      "one overlay, although another one removes expectedDigest",
+      () => writeOverlay({ patches: inline(removeDigest) }, "staging"),
     ],
     [
       "a component",
@@ -144,12 +200,168 @@ describe("pin with Kustomize and Helm", () => {
       "is for another Composition",
       { patches: [{ target: { name: "other" }, path: "module.yaml" }] },
     ],
+    [
+      "is followed by one that removes expectedDigest",
+      { patches: [...inline(replace), ...inline(removeDigest)] },
+    ],
+    [
+      "keeps the tag in another registry",
+      { patches: inline({ ...replace, value: "example.org/m/g:v1" }) },
+    ],
+    [
+      "is for another API group",
+      { patches: [{ target: { group: "example.org" }, path: "module.yaml" }] },
+    ],
+    [
+      "has an invalid target",
+      { patches: [{ target: { name: "(" }, path: "module.yaml" }] },
+    ],
+    [
+      "applies to steps that a strategic merge patch has replaced",
+      {
+        patches: [
+          { patch: stringify(composition({ other: null })) },
+          ...inline(replace),
+        ],
+      },
+    ],
     ["is for another base", { resources: [], patches: inline(replace) }],
   ])("pins the module when the overlay's patch %s", async (_, fields) => {
     writeOverlay(fields);
 
-    expect((await run("pin repo")).code).toBe(0);
+    expect(await run("pin repo")).toMatchObject({
+      code: 0,
+      stderr: expect.not.stringContaining("warning"),
+    });
     expect(base()).toContain(`expectedDigest: ${digest}`);
+  });
+
+  it("pins the module when the overlay's patch has the same digest", async () => {
+    writeOverlay({
+      patches: inline({ ...replace, value: `example.org/m/g@${digest}` }),
+    });
+
+    expect((await run("pin repo")).code).toBe(0);
+  });
+
+  const replacement = (fields: object) => ({
+    replacements: [
+      {
+        targets: [
+          {
+            select: target,
+            fieldPaths: ["spec.pipeline.0.input.module.oci.ref"],
+            ...fields,
+          },
+        ],
+      },
+    ],
+  });
+  it.each([
+    [
+      "has a label selector that may not match",
+      {
+        patches: [
+          { target: { labelSelector: "tier=db" }, path: "module.yaml" },
+        ],
+      },
+    ],
+    ["has no target", { patches: [{ path: "module.yaml" }] }],
+    [
+      "inserts a step first",
+      {
+        patches: inline(
+          { op: "add", path: "/spec/pipeline/0", value: {} },
+          replace,
+        ),
+      },
+    ],
+    [
+      "is overridden by a later patch",
+      { patches: inline(replace, { ...replace, value: "example.org/m/g:v1" }) },
+    ],
+    ["rejects the Composition", replacement({ reject: [{ name: "buckets" }] })],
+    ["replaces a part of ref", replacement({ options: { delimiter: "/" } })],
+  ])(
+    "warns and pins the module when the overlay's patch %s",
+    async (_, fields) => {
+      writeOverlay(fields);
+
+      for (const command of ["pin repo", "pin --check repo"])
+        expect(await run(command)).toMatchObject({
+          code: 0,
+          stderr: expect.stringMatching(
+            /warning: .*not certain, because .*--exclude repo\/prod\//u,
+          ),
+        });
+      expect(base()).toContain(`expectedDigest: ${digest}`);
+    },
+  );
+
+  it.each(["repo/prod/module.yaml", "prod", "prod/kustomization.yaml"])(
+    "ignores a certain conflict with --exclude %s",
+    async (pattern) => {
+      expect((await run(`pin repo/base --exclude ${pattern}`)).code).toBe(0);
+      expect((await run("pin --check repo/base")).code).toBe(1);
+    },
+  );
+
+  describe.each(["images", "an ImageTagTransformer"])("with %s", (form) => {
+    const fieldSpecs = [
+      { kind: "Composition", path: "spec/pipeline[]/input/module/oci/ref" },
+    ];
+    function writeImage(fields: object, resources = ["../base"]): void {
+      const image = { name: `${registry.authority}/m/g`, ...fields };
+      if (form === "images") {
+        write("repo/prod/fields.yaml", { images: fieldSpecs });
+        writeOverlay({
+          resources,
+          configurations: ["fields.yaml"],
+          images: [image],
+        });
+      } else {
+        write("repo/prod/image.yaml", {
+          kind: "ImageTagTransformer",
+          imageTag: image,
+          fieldSpecs,
+        });
+        writeOverlay({ resources, transformers: ["image.yaml"] });
+      }
+    }
+
+    it("refuses a new tag without a digest, and accepts it with a digest and --in-ref", async () => {
+      writeImage({ newTag: "v2" });
+      for (const command of [
+        "pin repo",
+        "pin --in-ref repo",
+        `module push m.wasm ${ref} --pin repo`,
+      ]) {
+        const { code, stderr } = await run(command);
+
+        expect(code).toBe(2);
+        expect(stderr).toMatch(
+          /add the new tag's digest.*--exclude repo\/prod/u,
+        );
+        expect(stderr).not.toContain("warning");
+      }
+
+      writeImage({ newTag: "v2", digest: OTHER });
+      expect((await run("pin repo")).code).toBe(2);
+      expect((await run("pin --in-ref repo")).code).toBe(0);
+      expect((await run("pin --check repo")).code).toBe(0);
+
+      writeImage({ newTag: "v2" });
+      expect((await run("pin --check repo")).code).toBe(1);
+    });
+
+    it("only warns if the overlay does not include the file", async () => {
+      writeImage({ newTag: "v2" }, ["https://example.org/other"]);
+
+      expect(await run("pin repo")).toMatchObject({
+        code: 0,
+        stderr: expect.stringContaining("warning"),
+      });
+    });
   });
 
   it.each([

@@ -8,6 +8,11 @@ import { codeBlock } from "../../cluster/code-blocks.js";
 import { guest } from "../../support/guests.js";
 import { utf16 } from "../../support/project.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
+import {
+  PushRegistry,
+  REPOSITORY,
+  Store,
+} from "../../unit/loader/oci/push-registry.js";
 import { useInProcessWorkspace } from "./in-process.js";
 import { composition } from "./workspace.js";
 
@@ -17,6 +22,11 @@ const FIELD = {
   "fields.yaml":
     "images: [{kind: Composition, path: 'spec/pipeline[]/input/module/oci/ref'}]",
 };
+const WARNS = { code: 0, stderr: expect.stringContaining("pin: warning: ") };
+const DOES_NOT_WARN = {
+  code: 0,
+  stderr: expect.not.stringContaining("warning"),
+};
 const MARKER = '# {"$imagepolicy": "flux-system:fn"}';
 const renovate = (rest) => String.raw`{ // JSON5
   customManagers: [{ matchStrings: ['ref: (?<depName>[^\\s@]+):(?<currentValue>v\\d+)${rest}'] }] }`;
@@ -24,12 +34,16 @@ const renovate = (rest) => String.raw`{ // JSON5
 describe("a GitOps repository with other tools", () => {
   const { at, run, write } = useInProcessWorkspace();
   let registry;
-  const repository = () => `${registry.authority}/fn`;
+  let pushRegistry;
+  let host;
+  const repository = () => `${host}/${REPOSITORY}`;
   beforeAll(async () => {
     registry = await startScriptedRegistry();
+    pushRegistry = await new PushRegistry(new Store(), null).listen();
     const wasm = await guest("v1/hello");
-    registry.addModule("fn", { wasm, tag: "v1" });
+    registry.addModule(REPOSITORY, { wasm, tag: "v1" });
     write("m.wasm", wasm);
+    await run(`module push m.wasm ${pushRegistry.host}/${REPOSITORY}:v1`);
     write(
       "key.pub",
       generateKeyPairSync("ed25519").publicKey.export({
@@ -38,7 +52,7 @@ describe("a GitOps repository with other tools", () => {
       }),
     );
   });
-  afterAll(() => registry.stop());
+  afterAll(() => Promise.all([registry.stop(), pushRegistry.close()]));
 
   const base = () => readFileSync(at(BASE), "utf8");
   function add(files) {
@@ -56,6 +70,7 @@ describe("a GitOps repository with other tools", () => {
   }
   beforeEach(() => {
     rmSync(at("repo"), { recursive: true, force: true });
+    host = pushRegistry.host;
     add({ ".git/HEAD": "" });
     writeBase("REPO:v1");
   });
@@ -105,6 +120,13 @@ describe("a GitOps repository with other tools", () => {
       fix: "strategy to digest",
     },
     {
+      tool: "an ImageUpdater resource",
+      file: "updater.yaml",
+      text: "kind: ImageUpdater\nimages:\n- alias: fn\n  imageName: REPO:v1\n",
+      more: "  commonUpdateSettings: {updateStrategy: digest}",
+      fix: "strategy to digest",
+    },
+    {
       tool: "Renovate",
       file: ".github/renovate.json5",
       text: renovate(""),
@@ -119,33 +141,37 @@ describe("a GitOps repository with other tools", () => {
         add({ ...FIELD, [file]: text });
       });
 
-      it("stops pin, which names the file and the fix", async () => {
-        const before = base();
-
+      it("causes a warning that names the file, the fix and --exclude", async () => {
         for (const command of [
           "pin repo",
           `pin --in-ref ${BASE}`,
           `module push m.wasm ${repository()}:v1 --pin ${BASE}`,
         ]) {
+          writeBase(`REPO:v1 ${comment}`);
+
           const { code, stderr } = await run(command);
 
-          expect([code, base()]).toEqual([2, before]);
-          expect(stderr).toContain(`repo/${file}`);
+          expect(code).toBe(0);
+          expect(base()).toContain("sha256:");
+          expect(stderr).toContain("pin: warning: ");
+          expect(stderr).toContain(`because repo/${file}`);
+          expect(stderr).toContain(`--exclude repo/${file}`);
           expect(stderr).toContain(fix);
         }
+        expect(await run("pin --check repo")).toMatchObject(WARNS);
       });
 
-      it("works with --in-ref after the fix, and fails --check without it", async () => {
+      it("causes no warning if its file is excluded", async () => {
+        expect(
+          await run(`pin --in-ref repo --exclude repo/${file}`),
+        ).toMatchObject(DOES_NOT_WARN);
+      });
+
+      it("causes no warning with --in-ref after the fix", async () => {
         add({ [file]: fixed });
 
-        expect(await run("pin repo")).toMatchObject({
-          code: 2,
-          stderr: expect.stringContaining("run pin --in-ref"),
-        });
-        expect((await run("pin --in-ref repo")).code).toBe(0);
-        expect((await run("pin --check repo")).code).toBe(0);
-        add({ [file]: text });
-        expect((await run("pin --check repo")).code).toBe(1);
+        expect(await run("pin --in-ref repo")).toMatchObject(DOES_NOT_WARN);
+        expect(await run("pin --check repo")).toMatchObject(DOES_NOT_WARN);
       });
     },
   );
@@ -169,17 +195,17 @@ describe("a GitOps repository with other tools", () => {
       },
     ],
   ])(
-    "refuses an existing expectedDigest beside %s",
+    "warns about an existing expectedDigest beside %s",
     async (_, comment, files) => {
       await run("pin repo");
       write(
         BASE,
-        base().replace("fn:v1", () => `fn:v1 ${comment}`),
+        base().replace(":v1", () => `:v1 ${comment}`),
       );
       add(files);
 
       expect(await run("pin --check repo")).toMatchObject({
-        code: 1,
+        code: 0,
         stderr: expect.stringContaining("remove expectedDigest"),
       });
     },
@@ -203,10 +229,79 @@ describe("a GitOps repository with other tools", () => {
         "renovate.json": renovate("").replace("ref:", "image:"),
       },
     ],
+    [
+      "an Argo CD Application that names the module outside its image list",
+      {
+        "app.yaml":
+          "# Uses REPO\nnote: REPO\nargocd-image-updater.argoproj.io/image-list: web=example.org/web",
+      },
+    ],
+    [
+      "an Argo CD annotation in a comment",
+      {
+        "app.yaml":
+          "a: b\n# argocd-image-updater.argoproj.io/image-list: fn=REPO",
+      },
+    ],
+    [
+      "a Renovate manager in a comment",
+      {
+        "renovate.json5": renovate("").replace(
+          "customManagers",
+          "// customManagers",
+        ),
+      },
+    ],
+    [
+      "a yq command in a script's comment",
+      {
+        ".github/workflows/a.yml":
+          "run: |\n  # yq -i '.spec.pipeline[0].input.module.oci.ref = 1' base/composition.yaml\n  make",
+      },
+    ],
   ])("ignores %s", async (_, files) => {
     add(files);
 
-    expect((await run("pin repo")).code).toBe(0);
+    expect(await run("pin repo")).toMatchObject(DOES_NOT_WARN);
+  });
+
+  it.each([
+    [
+      "a template for another function",
+      "kind: Composition\n{{- if .Values.a }}\nspec: {}\n{{- end }}",
+    ],
+    [
+      "a broken file that names the API in a comment",
+      "# wasm.fn.crossplane.io/v1\na: [",
+    ],
+    [
+      "a Composition with a malformed pipeline",
+      "apiVersion: apiextensions.crossplane.io/v1\nkind: Composition\nspec: {pipeline: a}",
+    ],
+  ])("skips %s with a warning, unless it is named", async (_, text) => {
+    add({ "other.yaml": text });
+
+    for (const command of [
+      "pin repo",
+      "pin --check repo",
+      `module push m.wasm ${repository()}:v1 --pin repo`,
+    ])
+      expect(await run(command)).toMatchObject({
+        code: 0,
+        stderr: expect.stringMatching(
+          /warning: .*--exclude repo\/other\.yaml/u,
+        ),
+      });
+    expect((await run("pin repo repo/other.yaml")).code).toBe(2);
+  });
+
+  it("suggests --exclude for an invalid file that has an Input", async () => {
+    add({ "broken.yaml": "apiVersion: wasm.fn.crossplane.io/v1\nmodule: [" });
+
+    expect(await run("pin --check repo")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("--exclude repo/broken.yaml"),
+    });
   });
 
   it("accepts the manual's Renovate recipe, which captures what pin --in-ref writes", async () => {
@@ -244,6 +339,12 @@ describe("a GitOps repository with other tools", () => {
     ["validate --allow-unpinned-tags", 0],
     ["module compile --check --compiled-code-public-key key.pub", 1],
   ])("%s", (command, code) => {
+    // `module compile` downloads the module, which the push registry does not support.
+    beforeEach(() => {
+      host = registry.authority;
+      writeBase("REPO:v1");
+    });
+
     it("skips and counts files that cannot hold an Input, unless one is named", async () => {
       add({
         "mkdocs.yml": "index: !!python/name:material.emoji",
@@ -261,7 +362,11 @@ describe("a GitOps repository with other tools", () => {
     });
 
     it("refuses a broken file that may hold an Input, unless it is excluded", async () => {
-      add({ "old/a/broken.yaml": utf16("kind: Composition\nspec: [") });
+      add({
+        "old/a/broken.yaml": utf16(
+          "apiVersion: wasm.fn.crossplane.io/v1\nmodule: [",
+        ),
+      });
 
       expect(await run(`${command} repo`)).toMatchObject({
         code: 2,

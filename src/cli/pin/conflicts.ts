@@ -1,0 +1,50 @@
+/** Checks pins against the other tools of a repository that change `module.oci.ref`. */
+import { excluder, type IsExcluded } from "../files/input-files.js";
+import type { Compositions } from "./compositions.js";
+import type { Finding } from "./findings.js";
+import { findBuilds, searchRootOf } from "./kustomizations.js";
+import { checkOverlays, type PinOptions } from "./overlay-conflicts.js";
+import { realPathOf } from "./text-file.js";
+import { findToolFiles, repositoryOf } from "./tool-files.js";
+import { checkUpdaters } from "./updater-conflicts.js";
+
+interface Options extends PinOptions {
+  readonly exclude: readonly string[];
+}
+
+/**
+ * Searches the command's directories, and the Git repositories or kustomizations of the files.
+ * @param locations the command's arguments
+ */
+export async function findConflicts(
+  compositions: Compositions,
+  locations: readonly string[],
+  options: Options,
+): Promise<Finding[]> {
+  const files = compositions.files.filter(
+    ({ file, modules }) => !file.isStdin && modules.length > 0,
+  );
+  if (files.length === 0) return [];
+  const paths = files.map(({ file }) => file.path);
+  const roots = new Set([
+    ...(await Promise.all(locations.map(realPathOf))),
+    ...paths.flatMap(repositoryOf),
+    ...paths.flatMap(searchRootOf),
+  ]);
+  const dirs = [...roots].filter(
+    (root) => root !== "-" && !paths.includes(root),
+  );
+  const excluders = dirs.map((dir) => excluder(dir, options.exclude));
+  const isExcluded: IsExcluded = (path) =>
+    excluders.some((matches) => matches(path));
+
+  const builds = await findBuilds(paths, dirs);
+  const overlays = checkOverlays(files, builds, isExcluded, options);
+  const toolFiles = await findToolFiles(dirs, isExcluded);
+  // Both checks read the `images` of a kustomization, and the first is more precise.
+  const updaters = checkUpdaters(files, toolFiles, options.inRef).filter(
+    ({ file, module }) =>
+      !overlays.some((other) => other.module === module && other.file === file),
+  );
+  return [...overlays, ...updaters];
+}
