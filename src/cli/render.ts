@@ -20,22 +20,33 @@ import {
   formatResults,
   formatStream,
   type OutputOptions,
+  sentResources,
+  withComment,
 } from "./render/output.js";
-import { runPipeline } from "./pipeline/pipeline.js";
+import { type PipelineOutcome, runPipeline } from "./pipeline/pipeline.js";
 import {
   readRender,
   type RenderArguments,
   type RenderFileOptions,
+  type RenderFiles,
 } from "./render/read-render.js";
+import { warnAboutComposite } from "./render/composite-warnings.js";
+import { reportPlan } from "./render/plan.js";
+import { warnAboutResources } from "./render/resource-warnings.js";
+import { warnAboutResponses } from "./render/response-warnings.js";
+import { requestOutput, saveStepRequest } from "./pipeline/save-request.js";
 import {
   addRequestOptions,
+  failOnDeleteOption,
   functionModuleOption,
+  hasObserved,
+  requestFiles,
 } from "./pipeline/request-options.js";
 import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
 import { idleXr } from "./pipeline/xr/stored-xr.js";
 import { declare } from "./outline.js";
 import type { Print } from "./common/exit-code.js";
-import { appendPair, type Pair } from "./common/options.js";
+import { append, appendPair, type Pair } from "./common/options.js";
 
 /** The process dependencies of `render`. */
 export interface RenderHost {
@@ -67,6 +78,21 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
     .option(
       "-w, --watched-resource <file>",
       "YAML file of the resource that triggered a WatchOperation",
+    )
+    .option(
+      "--crds <path>",
+      "YAML file or directory of the CRDs and XRDs to check the desired resources against; repeatable",
+      append,
+    )
+    .addOption(failOnDeleteOption())
+    .option(
+      "--save-request <file>",
+      "write the request of the failing step, or else of the last step, as JSON with its secrets redacted, for module run --request",
+    )
+    .option(
+      "--skip-function <name>",
+      "skip a function's steps, which makes the output partial; repeatable",
+      append,
     )
     .addOption(functionModuleOption())
     .option(
@@ -138,7 +164,8 @@ const IGNORED_FLAGS = [
 const HELP = `
 function-wasm steps run in this process with the serve flags above, unless the Functions file or
 --target sets a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
-Any other function needs --function-module, or must already be running with --insecure.
+Any other function needs --skip-function or --function-module, or must be running with --insecure.
+With --observed-resources, stderr has a plan: what Crossplane would create, keep, delete or leave behind.
 crossplane render's --verbose, --max-concurrency and --crossplane-* flags are accepted and ignored.
 
 Examples:
@@ -148,12 +175,16 @@ Examples:
   # Apply XRD defaults, supply observed resources and print function results
   function-wasm render xr.yaml composition.yaml --xrd xrd.yaml -o observed/ -r
 
+  # In CI: check the resources against their CRDs, and fail if an existing one would be deleted
+  function-wasm render xr.yaml composition.yaml -o observed/ --crds crds/ --fail-on-delete \\
+    --skip-function function-auto-ready
+
   # Render an Operation
   function-wasm render operation.yaml --module-dir out
 
 Exit codes:
   0  success
-  1  the pipeline failed, or its output cannot be applied
+  1  the pipeline failed, its output cannot be applied, or --fail-on-delete found a deletion
   2  invalid file or flag, or a function is unreachable or returned an invalid response`;
 
 function printError(line: string): void {
@@ -168,7 +199,17 @@ async function render(
   host: RenderHost,
 ): Promise<void> {
   const print: Print = options.quiet ? () => undefined : printError;
-  const { inputs, functions } = await readRender(files, options, print);
+  const saved =
+    options.saveRequest === undefined
+      ? null
+      : await requestOutput(options.saveRequest, [
+          ...files,
+          ...requestFiles(options),
+          options.watchedResource,
+          ...(options.crds ?? []),
+        ]);
+  const read = await readRender(files, options, print);
+  const { functions, inputs } = read;
   checkFunctionModules(inputs.steps, options.functionModule);
   const routes = findRoutes(inputs.steps, { ...options, functions }, print);
   for (const route of routes.values())
@@ -185,14 +226,36 @@ async function render(
   try {
     const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
     const outcome = await runPipeline({ ...inputs, steps }, client);
+    if (saved !== null && outcome.last !== null)
+      await saveStepRequest(outcome.last, saved, print);
+    if (read.partialNotice !== null) print(`warning: ${read.partialNotice}`);
     if (outcome.failure !== null) {
       process.stdout.write(formatResults(inputs, outcome.results, options));
       throw outcome.failure;
     }
-    process.stdout.write(formatOutput(inputs, outcome, options));
+    report(read, outcome, options);
   } finally {
     await client.close();
   }
+}
+
+/** Prints a completed pipeline's output, its warnings and its plan. */
+function report(
+  { inputs, kinds, partialNotice }: RenderFiles,
+  outcome: PipelineOutcome,
+  options: Options,
+): void {
+  const { desired } = outcome;
+  const sent = sentResources(inputs, desired);
+  const stream = formatOutput(inputs, outcome, sent, options);
+  warnAboutResponses(outcome, inputs);
+  warnAboutComposite(desired.composite, inputs);
+  warnAboutResources(desired, sent, inputs, kinds);
+  kinds.printUnchecked(inputs.pool.print);
+  process.stdout.write(
+    partialNotice === null ? stream : withComment(stream, partialNotice),
+  );
+  if (hasObserved(options)) reportPlan(inputs, outcome, sent, options);
 }
 
 /**
@@ -218,10 +281,11 @@ const EXIT = {
   "function-failed": 2,
   "pipeline-fatal": 1,
   "pipeline-unstable": 1,
+  "resource-deleted": 1,
 } as const satisfies Record<RenderErrorCode, 1 | 2>;
 
 interface Options extends RenderFileOptions, OutputOptions {
-  readonly functionModule?: readonly Pair[];
+  readonly saveRequest?: string;
   readonly target?: string;
   readonly quiet?: true;
   readonly timeout: Timeout;

@@ -18,6 +18,8 @@ export interface Options {
   readonly seed: number;
   /** The generated cases to run. */
   readonly caseNumbers: readonly number[];
+  /** The generated responses to compare `render` on. */
+  readonly responseNumbers: readonly number[];
 }
 
 /** Parses the command line. The cluster and the registry have no defaults. */
@@ -31,7 +33,7 @@ export function parseOptions(args: string[], cwd: string): Options {
       "insecure-registry": { type: "boolean" },
       package: { type: "string" },
       seed: { type: "string", default: "1" },
-      cases: { type: "string", default: "40" },
+      cases: { type: "string" },
       case: { type: "string", multiple: true },
     },
   });
@@ -51,6 +53,12 @@ export function parseOptions(args: string[], cwd: string): Options {
     throw new Error(
       `--registry: expected host[:port][/path] with a dot or a port in the host, got "${registry}"`,
     );
+  const numbers = (defaultCount: string) =>
+    values.case?.map((text) => positiveInteger("--case", text)) ??
+    Array.from(
+      { length: positiveInteger("--cases", values.cases ?? defaultCount) },
+      (_, index) => index + 1,
+    );
   return {
     kubeconfig: file,
     registry,
@@ -58,12 +66,8 @@ export function parseOptions(args: string[], cwd: string): Options {
     packageRef: values.package,
     tests: positionals.length > 0 ? positionals.map(testName) : allTests(),
     seed: positiveInteger("--seed", values.seed),
-    caseNumbers:
-      values.case?.map((text) => positiveInteger("--case", text)) ??
-      Array.from(
-        { length: positiveInteger("--cases", values.cases) },
-        (_, index) => index + 1,
-      ),
+    caseNumbers: numbers("40"),
+    responseNumbers: numbers("240"),
   };
 }
 

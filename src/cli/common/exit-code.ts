@@ -1,6 +1,7 @@
 import { AdmissionError } from "../../admission/index.js";
 import { EngineError } from "../../engine/index.js";
 import { LoaderError } from "../../loader/index.js";
+import { RenderError } from "../pipeline/error.js";
 import { failureText } from "./error-text.js";
 
 /** 0 = success, 1 = the module or its manifest is refused, 2 = any other error. */
@@ -44,7 +45,9 @@ export async function runCommandWithExitCode(
 }
 
 export function exitCodeOf(thrown: unknown): ExitCode {
-  return isRefusal(thrown) ? 1 : 2;
+  const isDeletion =
+    thrown instanceof RenderError && thrown.code === "resource-deleted";
+  return isDeletion || isRefusal(thrown) ? 1 : 2;
 }
 
 /** Whether a runtime with the same flags would always refuse the module. */

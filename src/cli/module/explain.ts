@@ -31,7 +31,7 @@ import {
   type Print,
 } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";
-import { requestIn } from "./run/request.js";
+import { plainRequest, requestIn } from "../files/request-file.js";
 
 /** Adds `module explain`, which prints the trace of one request through the runtime. */
 export function addExplainCommand(group: Command, host: RuntimeHost): void {
@@ -43,7 +43,7 @@ export function addExplainCommand(group: Command, host: RuntimeHost): void {
     )
     .argument(
       "<request>",
-      "file or directory of recorded requests, or a YAML or JSON file of a complete RunFunctionRequest",
+      "file or directory of recorded requests, or a YAML or JSON file of a RunFunctionRequest or a Pipeline Inspector line",
     )
     .option(
       "--only <kind/namespace/name>",
@@ -140,7 +140,8 @@ async function findRequest(location: string, options: Options, print: Print) {
         .then((text) => requestIn(text, location))
         .catch(() => null);
       if (bare === null || isRecordedRequest(bare)) throw thrown;
-      if (Object.hasOwn(bare, "input")) return requestOf(bare, where);
+      if ("input" in bare || "payload" in bare)
+        return plainRequest(bare, where, print);
       throw new FileError(
         "file-invalid",
         `${where}: expected recorded requests or a RunFunctionRequest, got an object without input`,

@@ -18,7 +18,9 @@ import type { RuntimeHost } from "../../runtime/create.js";
 import { callUntilStable } from "../pipeline/requirements.js";
 import {
   addRequestOptions,
+  failOnDeleteOption,
   REQUEST_CONTENT_OPTIONS,
+  requestFiles,
 } from "../pipeline/request-options.js";
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
@@ -47,7 +49,8 @@ import {
   readRequest,
   type RunRequestOptions,
 } from "./run/request.js";
-import { requestOutput, saveRequest } from "./run/save-request.js";
+import { requestOutput, saveWarmUpRequest } from "../pipeline/save-request.js";
+import { reportPlan } from "./run/plan.js";
 import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
@@ -72,7 +75,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     .addOption(
       new Option(
         "--request <file>",
-        "YAML or JSON file of a complete RunFunctionRequest or a recorded request; <wasm> replaces the module in its Input",
+        "YAML or JSON file of a RunFunctionRequest, a recorded request or a Pipeline Inspector line; <wasm> replaces the module in its Input",
       ).conflicts(["xr", "config", ...REQUEST_CONTENT_OPTIONS]),
     )
     .option(
@@ -98,6 +101,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
       "--save-request <file>",
       "after a successful run, write the request as JSON without credentials and Secrets, such as for a Go module's warmup.json",
     )
+    .addOption(failOnDeleteOption())
     .option("--watch", "rerun when the module or an input file changes")
     .addOption(
       outputOption(
@@ -115,7 +119,8 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
 const HELP = `
 The request is built as for render. Each Secret in --function-credentials becomes the step
 credential of the same name.
-Module logs go to stderr. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
+Module logs go to stderr, and so does a plan if the request has observed resources.
+Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 
 Examples:
   function-wasm module run out/greeter.wasm --xr xr.yaml --config '{greeting: hello}'
@@ -124,12 +129,13 @@ Examples:
 
 Exit codes:
   0  success
-  1  the module was refused, or the response has a fatal result
+  1  the module was refused, the response has a fatal result, or --fail-on-delete found a deletion
   2  any other error`;
 
 interface Options extends RunRequestOptions {
   readonly manifest?: ManifestOption;
   readonly saveRequest?: string;
+  readonly failOnDelete?: true;
   readonly watch?: true;
   readonly output: "text" | "json";
 }
@@ -175,11 +181,19 @@ async function runCommand(
           ? jsonReport(response, log)
           : textReport(response),
       );
-      if (fatal !== null) print(escapeForTerminal(fatal));
-      else if (saved !== null) await saveRequest(request, saved, print);
-      if (fatal?.includes("declare it on the pipeline step"))
+      if (fatal === null) {
+        if (saved !== null) await saveWarmUpRequest(request, saved, print);
+        reportPlan(request, response, options, print);
+        return;
+      }
+      print(escapeForTerminal(fatal));
+      if (fatal.includes("declare it on the pipeline step"))
         print(
           "pass a Secret with the credential's name in --function-credentials",
+        );
+      if (saved !== null)
+        print(
+          "--save-request: nothing was saved, because the run failed; render --save-request saves a failing step's request",
         );
     };
     try {
@@ -233,7 +247,8 @@ async function findFiles(
   return {
     moduleDir,
     module: {
-      ...{ type: "Path", path: relative(moduleDir, module) },
+      type: "Path",
+      path: relative(moduleDir, module),
       ...(manifest !== null && { manifestPath: relative(moduleDir, manifest) }),
     },
   };
@@ -242,14 +257,14 @@ async function findFiles(
 function inputFiles(wasmFile: string, options: Options): readonly string[] {
   const { manifest = join(dirname(wasmFile), MANIFEST_NAME) } = options;
   return [
-    ...[wasmFile, options.xr, options.xrd, options.config, options.request],
-    ...[options.observed, options.observedResources, options.requiredSchemas],
-    ...[options.requiredResources, options.extraResources],
-    ...[options.functionCredentials, options.compositionPolicy],
-    options.contextFiles?.map(([, file]) => file),
+    wasmFile,
+    options.xr,
+    options.config,
+    options.request,
+    options.compositionPolicy,
+    ...requestFiles(options),
+    manifest === false ? undefined : manifest,
   ]
-    .flat()
-    .concat(manifest === false ? [] : manifest)
     .filter((file) => file !== undefined)
     .filter((file) => !isInline(file));
 }

@@ -14,7 +14,9 @@ export type RenderErrorCode =
   /** A function returned a fatal result. */
   | "pipeline-fatal"
   /** Crossplane could not apply the desired state. */
-  | "desired-invalid";
+  | "desired-invalid"
+  /** Crossplane would delete a resource, and `--fail-on-delete` is set. */
+  | "resource-deleted";
 
 /** Thrown when a pipeline fails or its output cannot be applied. */
 export class RenderError extends WasmFunctionError<RenderErrorCode> {

@@ -123,10 +123,8 @@ function routeOf(
   const unavailable = (problem: string): Route => {
     const hints = steps.map(({ input }) => guestfnHint(input ?? {}));
     const hint = hints.find((one) => one !== null);
-    return {
-      kind: "unavailable",
-      reason: `${problem}; ${hint ?? `or ${functionModuleHint(name)}`}`,
-    };
+    const others = `or skip it with --skip-function ${quoted(name, 1_000)}, or ${functionModuleHint(name)}`;
+    return { kind: "unavailable", reason: `${problem}; ${hint ?? others}` };
   };
   if (functions === null) {
     if (target !== undefined) return { kind: "remote", target };
@@ -162,7 +160,7 @@ function hasWasmInput({ input }: Step): boolean {
 /**
  * Whether a name from the command line matches a step's function. A package matches in any version.
  */
-function matchesFunction(given: string, functionName: string): boolean {
+export function matchesFunction(given: string, functionName: string): boolean {
   return given === functionName || given === packageName(functionName);
 }
 

@@ -3,6 +3,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
 import { byResourceName, composedOnly, observedBy } from "./observed.js";
+import { storedReferences } from "./xr/identity.js";
 import type { FoundXr } from "./xr/read-xr.js";
 import type { RequestFiles } from "./request-files.js";
 import type { Pool } from "./requirements.js";
@@ -51,7 +52,7 @@ export function inputsOf(
     xr,
     isLegacy,
     composition,
-    observed: byResourceName(composed),
+    observed: byResourceName(composed, storedReferences(xr, isLegacy) ?? []),
   };
   const object = observedXr(state);
   return {

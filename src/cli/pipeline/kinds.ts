@@ -1,4 +1,29 @@
-/** The scopes of well-known kinds. `render` has no cluster to look them up in. */
+/** Kinds, and the scopes of the well-known ones. `render` has no cluster to look them up in. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { textOrEmpty } from "../files/fields.js";
+
+type Scope = "namespaced" | "cluster" | "unknown";
+
+/** One version of a kind. */
+export interface SchemaSelector {
+  readonly apiVersion: string;
+  readonly kind: string;
+}
+
+/** What the API server knows about one version of a kind. */
+export interface KindDefinition {
+  readonly schema: JsonObject;
+  readonly scope: Scope;
+  /** If false, `status` is an ordinary field. */
+  readonly hasStatusSubresource: boolean;
+}
+
+/**
+ * Returns the definition of a kind, or null if the files have none.
+ * @throws FileError file-invalid
+ */
+export type FindKind = (selector: SchemaSelector) => KindDefinition | null;
 
 type KindsByGroup = ReadonlyMap<string, readonly string[]>;
 
@@ -47,10 +72,24 @@ export function groupOf(apiVersion: string): string {
   return apiVersion.replace(/\/?[^/]*$/u, "");
 }
 
-export function scopeOfKind(
-  apiVersion: string,
-  kind: string,
-): "namespaced" | "cluster" | "unknown" {
+/** Whether two resources have the same API group and kind. The version does not identify an object. */
+export function isSameKind(a: JsonObject, b: JsonObject): boolean {
+  return (
+    a["kind"] === b["kind"] &&
+    groupOf(textOrEmpty(a["apiVersion"])) ===
+      groupOf(textOrEmpty(b["apiVersion"]))
+  );
+}
+
+/** The groups that the API server implements itself, without CRDs. */
+const BUILT_IN_GROUP =
+  /^[^.]*$|^(?:admissionregistration|apiextensions|apiregistration|certificates|coordination|discovery|events|flowcontrol\.apiserver|networking|node|rbac\.authorization|resource|scheduling|storage)\.k8s\.io$/u;
+
+export function isBuiltInGroup(apiVersion: string): boolean {
+  return BUILT_IN_GROUP.test(groupOf(apiVersion));
+}
+
+export function scopeOfKind(apiVersion: string, kind: string): Scope {
   const group = groupOf(apiVersion);
   if (NAMESPACED_GROUP.test(group))
     return kind === "ClusterProviderConfig" ? "cluster" : "namespaced";

@@ -1,3 +1,5 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+
 import { escaped, quoted } from "../../common/errors.js";
 import type { Print } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
@@ -10,6 +12,7 @@ import {
 } from "../files/kubernetes-object.js";
 import { identityOf } from "./object-store.js";
 import { connectionSecretOf, isSecret } from "./secrets.js";
+import { isReferenceTo } from "./xr/identity.js";
 
 /** The annotation that holds a composed resource's name in the pipeline. */
 export const RESOURCE_NAME_ANNOTATION =
@@ -85,12 +88,16 @@ function ignoreReason(
 }
 
 /**
- * Indexes composed resources by their names in the pipeline.
+ * Indexes composed resources by their names in the pipeline. A resource that was left behind still
+ * has its name, so of two with one name, the one that the XR references is used.
  * @throws FileError file-invalid
  */
 export function byResourceName(
   manifests: readonly KubernetesObject[],
+  references: readonly JsonObject[],
 ): Map<string, KubernetesObject> {
+  const isReferenced = ({ object }: KubernetesObject): boolean =>
+    references.some((reference) => isReferenceTo(reference, object));
   const observed = new Map<string, KubernetesObject>();
   for (const manifest of manifests) {
     const field = path(
@@ -100,13 +107,15 @@ export function byResourceName(
       RESOURCE_NAME_ANNOTATION,
     );
     const name = text(field);
-    if (observed.has(name)) {
+    const other = observed.get(name);
+    if (other !== undefined && isReferenced(other) === isReferenced(manifest)) {
       throw new FileError(
         "file-invalid",
         `${field.where}: two observed resources are named ${quoted(name)}`,
       );
     }
-    observed.set(name, manifest);
+    if (other === undefined || isReferenced(manifest))
+      observed.set(name, manifest);
   }
   return observed;
 }

@@ -10,6 +10,7 @@ import {
   type Result,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
+  type RunFunctionResponse,
   Severity,
   type State,
   StateSchema,
@@ -35,8 +36,10 @@ export interface PipelineOutcome {
   /** Excludes the fatal result, which becomes `failure`. */
   readonly results: readonly StepResult[];
   readonly conditions: readonly Condition[];
-  /** The step outputs that go into an Operation's status. */
-  readonly outputs: readonly StepOutput[];
+  /** The final response of each step that returned one. */
+  readonly responses: readonly StepResponse[];
+  /** The final request of the last step that ran. Null if the pipeline is empty. */
+  readonly last: StepRequest | null;
   /** Why the pipeline stopped early, or null if it completed. */
   readonly failure: RenderError | null;
 }
@@ -47,10 +50,16 @@ export interface StepResult {
   readonly result: Result;
 }
 
-/** An output and the step that returned it. */
-export interface StepOutput {
+/** A response and the step that returned it. */
+export interface StepResponse {
   readonly step: string;
-  readonly output: JsonObject;
+  readonly response: RunFunctionResponse;
+}
+
+/** A request and the step that received it. */
+export interface StepRequest {
+  readonly step: string;
+  readonly request: RunFunctionRequest;
 }
 
 const CAPABILITIES = [
@@ -73,13 +82,15 @@ export async function runPipeline(
   const observed = observedState(inputs);
   const results: StepResult[] = [];
   const conditions: Condition[] = [];
-  const outputs: StepOutput[] = [];
+  const responses: StepResponse[] = [];
+  let last: StepRequest | null = null;
   let desired: State | undefined = create(StateSchema);
   let context: JsonObject | undefined = inputs.context;
   let failure: RenderError | null = null;
 
   for (const step of inputs.steps) {
     const request = stepRequest(inputs, step, { observed, desired, context });
+    last = { step: step.name, request };
     try {
       const response = await callUntilStable(
         (next) => client.call(step.functionName, encode(next)),
@@ -91,8 +102,7 @@ export async function runPipeline(
       desired = response.desired;
       context = response.context;
       conditions.push(...response.conditions);
-      const { output } = response;
-      if (output !== undefined) outputs.push({ step: step.name, output });
+      responses.push({ step: step.name, response });
       failure = collectResults(step.name, response.results, results);
     } catch (thrown) {
       failure = failedStep(step.name, thrown);
@@ -100,7 +110,12 @@ export async function runPipeline(
     if (failure !== null) break;
   }
   return {
-    ...{ context, results, conditions, outputs, failure },
+    context,
+    results,
+    conditions,
+    responses,
+    last,
+    failure,
     desired: desired ?? create(StateSchema),
   };
 }

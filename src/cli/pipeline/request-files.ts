@@ -12,6 +12,7 @@ import {
 import { withFlagPrefix } from "../files/flag-prefix.js";
 import { readFileText, yamlFiles } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
+import type { FindKind } from "./kinds.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
 import type { RequestOptions, XrOptions } from "./request-options.js";
 import type { Pool } from "./requirements.js";
@@ -25,6 +26,8 @@ export interface RequestFiles {
   readonly observed: readonly KubernetesObject[];
   /** The objects of all files. */
   readonly pool: Pool;
+  /** Looks up a kind in `--required-schemas`. */
+  readonly findOpenApiKind: FindKind;
   readonly context: JsonObject;
   /** The Secrets from `--function-credentials`. */
   readonly credentials: readonly KubernetesObject[];
@@ -56,7 +59,9 @@ export async function readRequestFiles(
     ...(await read("--required-resources", options.requiredResources)),
     ...(await read("--extra-resources", options.extraResources)),
   ];
-  const findSchema = await readSchemas(options.requiredSchemas ?? null);
+  const { findKind, findSchema } = await readSchemas(
+    options.requiredSchemas ?? null,
+  );
   const context = await readContext(options, printNew);
   const credentials = requireSecrets(
     await read("--function-credentials", options.functionCredentials),
@@ -67,7 +72,11 @@ export async function readRequestFiles(
     printNew,
   );
   return {
-    ...{ definition, observed, context, credentials },
+    definition,
+    observed,
+    context,
+    credentials,
+    findOpenApiKind: findKind,
     pool: { resources, findSchema, print: printNew },
     secrets: secretsByName(resources),
   };

@@ -31,6 +31,26 @@ export const REQUEST_CONTENT_OPTIONS = [
   "contextFiles",
 ] as const satisfies readonly (keyof RequestOptions)[];
 
+export function hasObserved(options: RequestOptions): boolean {
+  return (options.observedResources ?? options.observed) !== undefined;
+}
+
+/** The files and directories that the options name. */
+export function requestFiles(options: RequestOptions): string[] {
+  return [
+    options.xrd,
+    options.observed,
+    options.observedResources,
+    options.requiredResources,
+    options.extraResources,
+    options.requiredSchemas,
+    options.functionCredentials,
+    options.contextFiles?.map(([, file]) => file),
+  ]
+    .flat()
+    .filter((file) => file !== undefined);
+}
+
 export function addXrOptions(command: Command): Command {
   return command
     .option(
@@ -84,4 +104,11 @@ export function functionModuleOption(): Option {
     "--function-module <name=module>",
     "run another function's steps with its converted module, a file or an OCI reference; repeatable",
   ).argParser(appendPair);
+}
+
+export function failOnDeleteOption(): Option {
+  return new Option(
+    "--fail-on-delete",
+    "exit with 1 if Crossplane would delete an observed resource",
+  );
 }

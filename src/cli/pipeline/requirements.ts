@@ -20,9 +20,9 @@ import { RenderError } from "./error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { withExactIntegers } from "../files/rounded.js";
 import type { Print } from "../common/exit-code.js";
-import { groupOf } from "./kinds.js";
+import { groupOf, type SchemaSelector } from "./kinds.js";
 import { upsert } from "./object-store.js";
-import type { FindSchema, SchemaSelector } from "./schemas.js";
+import type { FindSchema } from "./schemas.js";
 
 /** Calls a function once. */
 export type Call = (

@@ -2,18 +2,19 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import { objectOrEmpty } from "../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { jsonFilesBelow, readFileText } from "../files/text.js";
 import { isJsonObject } from "../../util/formats/json.js";
-
-/** The kind whose schema a function requires. */
-export interface SchemaSelector {
-  readonly apiVersion: string;
-  readonly kind: string;
-}
+import type { FindKind, KindDefinition, SchemaSelector } from "./kinds.js";
 
 /** Returns the OpenAPI schema of a kind with all references inlined, or null if there is none. */
 export type FindSchema = (selector: SchemaSelector) => JsonObject | null;
+
+/** The lookups in a set of OpenAPI documents. */
+export interface Schemas {
+  readonly findSchema: FindSchema;
+  readonly findKind: FindKind;
+}
 
 /**
  * Reads the output of `kubectl get --raw /openapi/v3/…` from a file, or recursively from a
@@ -21,23 +22,46 @@ export type FindSchema = (selector: SchemaSelector) => JsonObject | null;
  * @param location null for no schemas
  * @throws FileError file-unreadable, file-invalid
  */
-export async function readSchemas(
-  location: string | null,
-): Promise<FindSchema> {
+export async function readSchemas(location: string | null): Promise<Schemas> {
   const documents: JsonObject[] = [];
-  for (const file of location === null ? [] : await jsonFilesBelow(location)) {
-    const { components } = parse(await readFileText(file), file);
-    documents.push(objectOrEmpty(objectOrEmpty(components)["schemas"]));
-  }
-  return (selector) => {
-    for (const schemas of documents) {
+  for (const file of location === null ? [] : await jsonFilesBelow(location))
+    documents.push(parse(await readFileText(file), file));
+  const findKind: FindKind = (selector) => {
+    for (const { components, paths } of documents) {
+      const schemas = objectOrEmpty(objectOrEmpty(components)["schemas"]);
       const found = Object.keys(schemas).find((name) =>
         isOfKind(schemas[name], selector),
       );
-      if (found !== undefined)
-        return inlineReferences({ $ref: REFERENCE + found }, schemas, []);
+      if (found === undefined) continue;
+      const schema = inlineReferences({ $ref: REFERENCE + found }, schemas, []);
+      return { schema, ...endpointsOf(objectOrEmpty(paths), selector, schema) };
     }
     return null;
+  };
+  return {
+    findSchema: (selector) => findKind(selector)?.schema ?? null,
+    findKind,
+  };
+}
+
+/** Reads a kind's scope and status subresource from the API paths that can patch it. */
+function endpointsOf(
+  paths: JsonObject,
+  selector: SchemaSelector,
+  schema: JsonObject,
+): Omit<KindDefinition, "schema"> {
+  const own = Object.keys(paths).filter((path) => {
+    const patch = objectOrEmpty(objectOrEmpty(paths[path])["patch"]);
+    return isSelected(objectOrEmpty(patch[GROUP_VERSION_KIND]), selector);
+  });
+  if (own.length === 0) {
+    const hasStatus = "status" in objectOrEmpty(schema["properties"]);
+    return { scope: "unknown", hasStatusSubresource: hasStatus };
+  }
+  const isNamespaced = own.some((path) => path.includes("/{namespace}/"));
+  return {
+    scope: isNamespaced ? "namespaced" : "cluster",
+    hasStatusSubresource: own.some((path) => path.endsWith("/status")),
   };
 }
 
@@ -55,19 +79,27 @@ function parse(text: string, file: string): JsonObject {
   );
 }
 
+const GROUP_VERSION_KIND = "x-kubernetes-group-version-kind";
+
 function isOfKind(
   schema: JsonValue | undefined,
-  { apiVersion, kind }: SchemaSelector,
+  selector: SchemaSelector,
 ): boolean {
-  const kinds = objectOrEmpty(schema)["x-kubernetes-group-version-kind"];
+  const kinds = objectOrEmpty(schema)[GROUP_VERSION_KIND];
   // Skip shared types such as DeleteOptions, which list every API group.
   if (!Array.isArray(kinds) || kinds.length !== 1) return false;
-  const only = objectOrEmpty(kinds[0]);
-  const { group, version } = only;
+  return isSelected(objectOrEmpty(kinds[0]), selector);
+}
+
+function isSelected(
+  { group, kind, version }: JsonObject,
+  selector: SchemaSelector,
+): boolean {
   // The core group's apiVersion has no group name and no slash.
-  const [wantedVersion, wantedGroup = ""] = apiVersion.split("/").toReversed();
+  const prefix = group === "" ? "" : `${textOrEmpty(group)}/`;
   return (
-    only["kind"] === kind && version === wantedVersion && group === wantedGroup
+    kind === selector.kind &&
+    prefix + textOrEmpty(version) === selector.apiVersion
   );
 }
 

@@ -1,38 +1,31 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
-import { COMPOSITE_LABEL, generatedName } from "../../function/index.js";
+import { generatedName } from "../../function/index.js";
 import { RenderError } from "../pipeline/error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { isJsonObject } from "../../util/formats/json.js";
 import {
-  isName,
+  isResourceName,
   NAME_RULE,
   rootNameOf,
   uidOf,
 } from "../pipeline/xr/identity.js";
 import { nonStringKeys } from "./metadata.js";
 import { RESOURCE_NAME_ANNOTATION } from "../pipeline/observed.js";
-
-const CLAIM_LABELS = [
-  "crossplane.io/claim-namespace",
-  "crossplane.io/claim-name",
-];
-
-/** Objects in the RBAC group may have colons in their names. */
-const RBAC = /^rbac\.authorization\.k8s\.io\//u;
+import type { RenderInputs } from "../pipeline/inputs.js";
+import { composedLabels } from "../pipeline/overrides.js";
 
 /**
- * Returns a desired composed resource as Crossplane applies it: with its name, labels and owner.
- * @param observed the existing resource, whose name and namespace are kept
+ * Returns a desired composed resource as Crossplane sends it to the API server: with its name,
+ * labels and owner.
  * @throws RenderError desired-invalid
  */
 export function composedResource(
   name: string,
   desired: JsonObject = {},
-  xr: KubernetesObject,
-  observed: KubernetesObject | undefined,
+  { observed, observedXr, xr }: RenderInputs,
 ): JsonObject {
   for (const field of ["apiVersion", "kind"]) {
     const value = desired[field];
@@ -42,20 +35,20 @@ export function composedResource(
       `the pipeline desires a composed resource ${quoted(name)} without ${field}`,
     );
   }
-  const metadata = without(objectOrEmpty(desired["metadata"]), "managedFields");
-  if (observed !== undefined) keepNames(metadata, observed);
+  const metadata = { ...objectOrEmpty(desired["metadata"]) };
+  const existing = observed.get(name);
+  if (existing !== undefined) keepNames(metadata, existing);
 
-  const root = rootNameOf(xr);
   if (textOrEmpty(metadata["name"]) === "") {
-    const prefix = textOrEmpty(metadata["generateName"]) || `${root}-`;
+    const prefix =
+      textOrEmpty(metadata["generateName"]) || `${rootNameOf(xr)}-`;
     metadata["generateName"] = prefix;
     metadata["name"] = generatedName(prefix, uidOf(xr), name);
   }
   checkName(name, textOrEmpty(metadata["name"]), desired["apiVersion"]);
   if (xr.namespace !== "") metadata["namespace"] = xr.namespace;
   return {
-    // Crossplane does not apply a composed resource's status.
-    ...without(desired, "status"),
+    ...desired,
     metadata: {
       ...metadata,
       annotations: {
@@ -64,11 +57,18 @@ export function composedResource(
       },
       labels: {
         ...stringMap(metadata["labels"]),
-        [COMPOSITE_LABEL]: root,
-        ...claimLabels(xr),
+        ...composedLabels(observedXr),
       },
       ownerReferences: ownerReferences(name, metadata, xr),
     },
+  };
+}
+
+/** Removes the fields of a composed resource that are never stored as they were sent. */
+export function printedResource(sent: JsonObject): JsonObject {
+  return {
+    ...without(sent, "status"),
+    metadata: without(objectOrEmpty(sent["metadata"]), "managedFields"),
   };
 }
 
@@ -82,8 +82,7 @@ function checkName(
   name: string,
   apiVersion: JsonValue | undefined,
 ): void {
-  const mayHaveColons = RBAC.test(textOrEmpty(apiVersion));
-  if (isName(mayHaveColons ? name.replaceAll(":", "") : name)) return;
+  if (isResourceName(name, textOrEmpty(apiVersion))) return;
   throw new RenderError(
     "desired-invalid",
     `the composed resource ${quoted(resourceName)} is named ${quoted(name, 260)}, expected ${NAME_RULE}`,
@@ -98,15 +97,6 @@ function keepNames(metadata: JsonObject, { root }: KubernetesObject): void {
     if (value === undefined) Reflect.deleteProperty(metadata, field);
     else metadata[field] = value;
   }
-}
-
-/** Copies the XR's claim name and claim namespace labels, if it has both. */
-function claimLabels({ labels }: KubernetesObject): JsonObject {
-  const found = CLAIM_LABELS.map((label) => labels.get(label) ?? "");
-  if (found.includes("")) return {};
-  return Object.fromEntries(
-    CLAIM_LABELS.map((label, i) => [label, found[i] ?? ""]),
-  );
 }
 
 function ownerReferences(

@@ -31,7 +31,8 @@ export function compositeResource(
   const written = full ? withExactIntegers(xr) : {};
   return {
     ...written,
-    ...{ apiVersion, kind },
+    apiVersion,
+    kind,
     metadata: full
       ? without(objectOrEmpty(written["metadata"]), "managedFields")
       : { name, ...(namespace !== "" && { namespace }) },
@@ -66,7 +67,8 @@ function newStatus(
       withConditions(status["conditions"], [
         ...before,
         ...returned,
-        ...[RECONCILED, readyCondition(desired)],
+        RECONCILED,
+        readyCondition(desired),
       ]),
     ),
   };
@@ -80,7 +82,7 @@ function readyCondition({ composite, resources }: State): JsonObject {
   const waiting = Object.keys(resources)
     .filter((name) => resources[name]?.ready !== Ready.TRUE)
     .toSorted(compare);
-  return ready === Ready.UNSPECIFIED && waiting.length > 0
+  return ready !== Ready.TRUE && waiting.length > 0
     ? creating(`Unready resources: ${firstThree(waiting)}`)
     : condition("Ready", "True", "Available");
 }

@@ -12,10 +12,9 @@ import {
 } from "../files/fields.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { metadataErrors } from "./metadata.js";
+import { MAX_XR_NAME_CHARS } from "../pipeline/xr/definition.js";
 import { ownFieldsOf } from "../pipeline/xr/own-fields.js";
 
-/** Crossplane stores the XR's name in a label value, which has this length limit. */
-const MAX_XR_NAME_CHARS = 63;
 const STEP_FIELDS = [
   "step",
   "functionRef",

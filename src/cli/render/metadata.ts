@@ -1,23 +1,132 @@
-/** The API server's rules for every object's namespace, labels and annotations. */
+/** The API server's rules for every object's metadata. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import { fieldList, objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { isName } from "../pipeline/xr/identity.js";
+import { check, withDefaults } from "../pipeline/xr/structural-schema.js";
 
 const LABEL = /^(?=.{1,63}$)[a-z0-9](?:[\w.-]*[a-z0-9])?$/iu;
 const LABEL_RULE =
   'at most 63 letters, digits, "-", "_" and ".", starting and ending with a letter or digit';
-const NAMESPACE = /^(?=.{1,63}$)[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/u;
+const DNS_LABEL = /^(?=.{1,63}$)[a-z0-9](?:[a-z0-9-]*[a-z0-9])?$/u;
 const MAX_ANNOTATION_BYTES = 256 * 1024;
 
-/** Returns one error for each invalid field. Values are omitted, because they may be secret. */
+const STANDARD_FINALIZERS = ["kubernetes", "orphan", "foregroundDeletion"];
+
+const STRING = { type: "string" };
+const IDENTIFIER = { type: "string", minLength: 1 };
+const STRING_MAP = { type: "object", additionalProperties: true };
+const OBJECT_META = {
+  properties: {
+    annotations: STRING_MAP,
+    creationTimestamp: STRING,
+    deletionGracePeriodSeconds: { type: "integer" },
+    deletionTimestamp: STRING,
+    finalizers: { type: "array", items: STRING, uniqueItems: true },
+    generateName: STRING,
+    generation: { type: "integer", minimum: 0 },
+    labels: STRING_MAP,
+    managedFields: { additionalProperties: true },
+    name: STRING,
+    namespace: STRING,
+    ownerReferences: {
+      type: "array",
+      "x-kubernetes-list-map-keys": ["uid"],
+      items: {
+        type: "object",
+        required: ["apiVersion", "kind", "name", "uid"],
+        properties: {
+          apiVersion: IDENTIFIER,
+          blockOwnerDeletion: { type: "boolean" },
+          controller: { type: "boolean" },
+          kind: IDENTIFIER,
+          name: IDENTIFIER,
+          uid: IDENTIFIER,
+        },
+      },
+    },
+    resourceVersion: STRING,
+    selfLink: STRING,
+    uid: STRING,
+  },
+};
+
+/** Returns the errors for unknown fields and for values of the wrong type. */
+export function metadataFieldErrors(metadata: JsonObject): string[] {
+  const filled = withDefaults(metadata, OBJECT_META);
+  const { errors, unknown } = check(filled, OBJECT_META, "metadata");
+  return unknown.length === 0
+    ? [...errors]
+    : [`${fieldList(unknown)}: unknown field`, ...errors];
+}
+
+/**
+ * Returns the errors for fields that the API server owns, which an applied object must omit or
+ * leave unchanged.
+ * @param stored the metadata of the object in the cluster; empty if there is none
+ */
+export function preconditionErrors(
+  metadata: JsonObject,
+  stored: JsonObject,
+): string[] {
+  const changed = [
+    "deletionGracePeriodSeconds",
+    "deletionTimestamp",
+    "resourceVersion",
+    "uid",
+  ].filter((field) => {
+    const value = metadata[field] ?? "";
+    return value !== "" && value !== stored[field];
+  });
+  if ((metadata["managedFields"] ?? null) !== null)
+    changed.push("managedFields");
+  return changed.map(
+    (field) =>
+      `metadata.${field}: only the API server sets it; do not copy it from an observed resource`,
+  );
+}
+
+/** @param needsPrefix built-in kinds accept only the standard finalizers without a DNS prefix */
+export function finalizerErrors(
+  { finalizers }: JsonObject,
+  needsPrefix: boolean,
+): string[] {
+  const names = Array.isArray(finalizers) ? finalizers.map(textOrEmpty) : [];
+  const errors = names
+    .filter(
+      (name) =>
+        !isKey(name) ||
+        (needsPrefix &&
+          !name.includes("/") &&
+          !STANDARD_FINALIZERS.includes(name)),
+    )
+    .map(
+      (name) =>
+        `metadata.finalizers: expected a name such as example.org/cleanup, got ${quoted(name)}`,
+    );
+  if (names.includes("orphan") && names.includes("foregroundDeletion"))
+    errors.push(
+      "metadata.finalizers: expected orphan or foregroundDeletion, got both",
+    );
+  return errors;
+}
+
+/**
+ * Returns one error for each invalid namespace, name prefix, label and annotation. The values of the
+ * last two are omitted, because they may be secret.
+ */
 export function metadataErrors(metadata: JsonObject): string[] {
   const errors: string[] = [];
   const namespace = textOrEmpty(metadata["namespace"]);
-  if (namespace !== "" && !NAMESPACE.test(namespace))
+  if (namespace !== "" && !isDnsLabel(namespace))
     errors.push(
       `metadata.namespace: expected at most 63 lowercase letters, digits and hyphens, got ${quoted(namespace)}`,
+    );
+  const prefix = textOrEmpty(metadata["generateName"]);
+  if (prefix !== "" && !isName(prefix.replace(/-$/u, "a").replaceAll(":", "")))
+    errors.push(
+      `metadata.generateName: expected the start of a valid name, got ${quoted(prefix)}`,
     );
   let annotationBytes = 0;
   for (const field of ["labels", "annotations"]) {
@@ -40,6 +149,10 @@ export function metadataErrors(metadata: JsonObject): string[] {
       `metadata.annotations: expected at most ${MAX_ANNOTATION_BYTES} bytes, got ${annotationBytes}`,
     );
   return errors;
+}
+
+export function isDnsLabel(text: string): boolean {
+  return DNS_LABEL.test(text);
 }
 
 /** Returns the keys whose values are not strings. */

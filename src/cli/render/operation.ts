@@ -16,32 +16,22 @@ import { RenderError } from "../pipeline/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";
-import { warnAboutResources } from "./warnings.js";
 
 /**
- * Returns the Operation with its step outputs, followed by the resources that Crossplane would
- * apply, sorted by their names in the pipeline.
+ * Returns the Operation with its step outputs, and references to the resources that it applies.
  * @param full include the Operation's spec and metadata, not just its name, labels and annotations
- * @throws RenderError desired-invalid
  */
-export function operationResources(
-  inputs: RenderInputs,
-  { desired, outputs }: PipelineOutcome,
+export function completedOperation(
+  { xr: operation }: RenderInputs,
+  { responses }: PipelineOutcome,
+  resources: readonly JsonObject[],
   full: boolean,
-): JsonObject[] {
-  const { xr: operation } = inputs;
-  const applied = Object.keys(desired.resources)
-    .toSorted(compare)
-    .map((name) => ({
-      name,
-      ...appliedResource(name, desired.resources[name]?.resource),
-    }));
-  warnAboutResources(
-    new Map(applied.map((one) => [one.name, one.resource])),
-    inputs,
-  );
+): JsonObject {
   const references = new Map(
-    applied.map(({ reference }) => [sortKey(reference), reference]),
+    resources.map(referenceTo).map((one) => [sortKey(one), one]),
+  );
+  const outputs = responses.flatMap(({ response: { output }, step }) =>
+    output === undefined ? [] : [{ step, output }],
   );
   const status: JsonObject = {
     appliedResourceRefs: [...references]
@@ -52,26 +42,21 @@ export function operationResources(
       condition("ValidPipeline", "True", "ValidPipeline"),
       RECONCILED,
     ],
-    ...(outputs.length > 0 && {
-      pipeline: outputs.map(({ step, output }) => ({ step, output })),
-    }),
+    ...(outputs.length > 0 && { pipeline: outputs }),
   };
   const written = {
     where: operation.root.where,
     value: withExactIntegers(operation),
   };
   const spec = findPipeline(written, operation)?.spec.value;
-  return [
-    {
-      apiVersion: operation.apiVersion,
-      // A CronOperation or WatchOperation also creates an Operation.
-      kind: "Operation",
-      metadata: operationMetadata(operation, full),
-      ...(full && { spec: objectOrEmpty(spec) }),
-      status,
-    },
-    ...applied.map(({ resource }) => resource),
-  ];
+  return {
+    apiVersion: operation.apiVersion,
+    // A CronOperation or WatchOperation also creates an Operation.
+    kind: "Operation",
+    metadata: operationMetadata(operation, full),
+    ...(full && { spec: objectOrEmpty(spec) }),
+    status,
+  };
 }
 
 /** A CronOperation or WatchOperation gives its Operations the metadata of its template. */
@@ -94,11 +79,14 @@ function sortKey(reference: JsonObject): string {
     .join("");
 }
 
-/** Validates a resource of an Operation. Crossplane applies it unchanged and generates no name. */
-function appliedResource(
+/**
+ * Validates a resource of an Operation. Crossplane applies it unchanged and generates no name.
+ * @throws RenderError desired-invalid
+ */
+export function appliedResource(
   name: string,
   resource: JsonObject = {},
-): { resource: JsonObject; reference: JsonObject } {
+): JsonObject {
   const { apiVersion, kind } = resource;
   const metadata = objectOrEmpty(resource["metadata"]);
   const needed = { apiVersion, kind, "metadata.name": metadata["name"] };
@@ -109,14 +97,15 @@ function appliedResource(
       `the pipeline desires a resource ${quoted(name)} without ${field}`,
     );
   }
-  const { namespace } = metadata;
+  return resource;
+}
+
+function referenceTo({ apiVersion, kind, metadata }: JsonObject): JsonObject {
+  const { name, namespace } = objectOrEmpty(metadata);
   return {
-    resource,
-    reference: {
-      apiVersion: apiVersion ?? null,
-      kind: kind ?? null,
-      ...(namespace !== undefined && { namespace }),
-      name: metadata["name"] ?? null,
-    },
+    apiVersion: apiVersion ?? null,
+    kind: kind ?? null,
+    ...(namespace !== undefined && { namespace }),
+    name: name ?? null,
   };
 }

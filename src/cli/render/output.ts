@@ -1,15 +1,15 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { Severity } from "../../gen/run_function_pb.js";
-import { composedResource } from "./composed-resource.js";
+import { Severity, type State } from "../../gen/run_function_pb.js";
+import { composedResource, printedResource } from "./composed-resource.js";
 import { compositeResource } from "./composite-resource.js";
 import { RenderError } from "../pipeline/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { RENDER_API } from "../pipeline/observed.js";
-import { operationResources } from "./operation.js";
+import { appliedResource, completedOperation } from "./operation.js";
 import type { PipelineOutcome, StepResult } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";
-import { warnAboutComposite, warnAboutResources } from "./warnings.js";
+import type { ResourcesByName } from "../pipeline/plan.js";
 import { writeYaml } from "../files/write-yaml.js";
 
 /** Flags that print more than the composite and composed resources. */
@@ -20,61 +20,59 @@ export interface OutputOptions {
 }
 
 /**
- * Formats a completed pipeline as a YAML stream: the XR or Operation, its resources sorted by name,
- * then results and context if requested.
+ * Returns the desired resources as Crossplane sends them to the API server, sorted by their names in
+ * the pipeline.
+ * @throws RenderError desired-invalid
+ */
+export function sentResources(
+  inputs: RenderInputs,
+  { resources }: State,
+): ResourcesByName {
+  const prepare = inputs.isOperation ? appliedResource : composedResource;
+  return new Map(
+    Object.keys(resources)
+      .toSorted(compare)
+      .map((name) => [name, prepare(name, resources[name]?.resource, inputs)]),
+  );
+}
+
+/**
+ * Formats a completed pipeline as a YAML stream: the XR or Operation, its resources, then results
+ * and context if requested.
  * @throws RenderError desired-invalid
  */
 export function formatOutput(
   inputs: RenderInputs,
   outcome: PipelineOutcome,
+  sent: ResourcesByName,
   options: OutputOptions,
 ): string {
   const { context } = outcome;
-  const resources = inputs.isOperation
-    ? operationResources(inputs, outcome, options.includeFullXr ?? false)
-    : compositeResources(inputs, outcome, options);
+  const resources = [...sent.values()];
+  const full = options.includeFullXr ?? false;
+  const documents = inputs.isOperation
+    ? [completedOperation(inputs, outcome, resources, full), ...resources]
+    : [
+        compositeResource(inputs, outcome, resources, full),
+        ...resources.map(printedResource),
+      ];
   const contexts =
     options.includeContext && context !== undefined
       ? [{ apiVersion: RENDER_API, kind: "Context", fields: context }]
       : [];
   return (
-    formatStream(resources) +
+    formatStream(documents) +
     formatResults(inputs, outcome.results, options) +
     formatStream(contexts)
   );
 }
 
-function compositeResources(
-  inputs: RenderInputs,
-  outcome: PipelineOutcome,
-  options: OutputOptions,
-): JsonObject[] {
-  const { xr, observed } = inputs;
-  const { resources } = outcome.desired;
-  const composed = new Map(
-    Object.keys(resources)
-      .toSorted(compare)
-      .map((name) => [
-        name,
-        composedResource(
-          name,
-          resources[name]?.resource,
-          xr,
-          observed.get(name),
-        ),
-      ]),
-  );
-  warnAboutComposite(outcome.desired, inputs);
-  warnAboutResources(composed, inputs);
-  return [
-    compositeResource(
-      inputs,
-      outcome,
-      [...composed.values()],
-      options.includeFullXr ?? false,
-    ),
-    ...composed.values(),
-  ];
+/**
+ * Adds a comment to the first document of a YAML stream. Before the document, some parsers would
+ * read it as an empty one.
+ */
+export function withComment(stream: string, comment: string): string {
+  return stream.replace("---\n", () => `---\n# ${comment}\n`);
 }
 
 /** The events that Crossplane would record for the results, if they were requested. */

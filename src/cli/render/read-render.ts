@@ -23,8 +23,14 @@ import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
 import { asStored } from "../pipeline/object-store.js";
 import { readXr } from "../pipeline/xr/read-xr.js";
 import { readRequestFiles } from "../pipeline/request-files.js";
-import type { RequestOptions } from "../pipeline/request-options.js";
+import {
+  hasObserved,
+  type RequestOptions,
+} from "../pipeline/request-options.js";
 import { requireCredentials } from "../pipeline/secrets.js";
+import { nothingObservedError } from "../pipeline/plan.js";
+import { type KindOptions, type Kinds, readKinds } from "./kinds.js";
+import { selectSteps, type SkipOptions } from "./skipped-functions.js";
 
 /** The files on the command line: XR, Composition and Functions; or Operation and Functions. */
 export type RenderArguments = readonly [
@@ -33,9 +39,20 @@ export type RenderArguments = readonly [
   third: string | undefined,
 ];
 
-export interface RenderFileOptions extends RequestOptions {
+export interface RenderFileOptions
+  extends RequestOptions, KindOptions, SkipOptions {
+  readonly failOnDelete?: true;
   readonly watchedResource?: string;
   readonly functionAnnotations?: readonly (readonly [string, string])[];
+}
+
+/** The content of the files. */
+export interface RenderFiles {
+  readonly inputs: RenderInputs;
+  readonly functions: FunctionsFile | null;
+  readonly kinds: Kinds;
+  /** Says that the output is partial, and why. Null if every step runs. */
+  readonly partialNotice: string | null;
 }
 
 /**
@@ -46,7 +63,7 @@ export async function readRender(
   [first, second, third]: RenderArguments,
   options: RenderFileOptions,
   print: Print,
-): Promise<{ inputs: RenderInputs; functions: FunctionsFile | null }> {
+): Promise<RenderFiles> {
   // Read it only once, because it may be a pipe.
   const objects = second === undefined ? [] : await readObjects(second);
   const files = await readRequestFiles(options, print);
@@ -61,6 +78,9 @@ export async function readRender(
   const pipeline = third === undefined ? findPipeline(xr.root, xr) : null;
   const isOperation = pipeline?.isOperation ?? false;
   const watched = await readWatched(options, isOperation);
+  // An Operation deletes nothing.
+  if (options.failOnDelete && !isOperation && !hasObserved(options))
+    throw nothingObservedError();
 
   let inputs: RenderInputs;
   if (pipeline?.isOperation) {
@@ -83,6 +103,8 @@ export async function readRender(
     warnAboutXr(inputs);
     warnAboutSteps(path(composition.root, "spec"), print);
   }
+  const { partialNotice, steps } = selectSteps(inputs.steps, options);
+  inputs = { ...inputs, steps };
   requireCredentials(inputs.steps, inputs.credentialData);
   for (const { input, name } of inputs.steps) {
     const warning = guestfnConfigWarning(input?.["config"]);
@@ -90,14 +112,14 @@ export async function readRender(
       print(`warning: step ${quoted(name)}: ${warning}`);
   }
 
+  const kinds = await readKinds(options, files);
   const location = isOperation ? second : third;
-  if (location === undefined) return { inputs, functions: null };
+  if (location === undefined)
+    return { inputs, functions: null, kinds, partialNotice };
   const manifests = isOperation ? objects : await readObjects(location);
   const { functionAnnotations } = options;
-  return {
-    inputs,
-    functions: functionsFile(manifests, location, functionAnnotations),
-  };
+  const functions = functionsFile(manifests, location, functionAnnotations);
+  return { inputs, functions, kinds, partialNotice };
 }
 
 function requireName(xr: KubernetesObject): void {

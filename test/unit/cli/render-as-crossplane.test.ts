@@ -175,7 +175,7 @@ describe("cli/render parity with Crossplane", () => {
     ];
     expect(inCluster.stderr).toBe("");
     expect(inNamespace.stderr).toContain(
-      'render: the composed resource "a" is desired in the namespace "other", but is created in the namespace of the composite resource, "team-a"\n',
+      'render: warning: Crossplane ignores metadata.namespace "other" of the resource "a": a namespaced XR composes only in its own namespace, "team-a"\n',
     );
     expect(inNamespace.documents[0]).toHaveProperty("spec", {
       crossplane: { resourceRefs: references },
@@ -313,8 +313,8 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
     expect(code).toBe(0);
     expect(documents[1]).not.toHaveProperty("status");
     expect(documents[1]).not.toHaveProperty("metadata.managedFields");
-    expect(stderr).toBe(
-      'render: the composed resource "a" has metadata.managedFields, which the API server rejects: do not copy them from the observed resource\n',
+    expect(stderr).toContain(
+      'render: warning: the API server rejects the resource "a": metadata.managedFields: ',
     );
   });
 

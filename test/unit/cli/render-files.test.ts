@@ -10,6 +10,7 @@ import {
   run,
   serve,
   useRig,
+  withoutPlan,
   write,
   xrdJson,
   xrYaml,
@@ -288,7 +289,7 @@ spec:
 
       const { stderr } = await run("-o", observed, "-e", required);
 
-      const locations = stderr
+      const locations = withoutPlan(stderr)
         .split("\n")
         .map((line) => /^render: \S*\/(.*): functions see/u.exec(line)?.[1]);
       expect(locations).toEqual([

@@ -166,6 +166,45 @@ export async function runWith(
   return { code, ...written, documents };
 }
 
+export function withoutPlan(stderr: string): string {
+  return stderr.replace(/^render: plan: .*\n/gmu, "");
+}
+
+/** The warnings on stderr, without their prefix. */
+export function warningsIn(stderr: string): string[] {
+  return [...stderr.matchAll(/^render: warning: (.*)$/gmu)].map(
+    ([, text]) => text,
+  );
+}
+
+/** Writes objects as a List, in JSON. */
+export function writeList(name: string, ...items: object[]): Promise<string> {
+  return write(name, JSON.stringify({ apiVersion: "v1", kind: "List", items }));
+}
+
+/** An existing composed resource of the XR in `xrYaml`. */
+export function observedAs(name: string, resource, metadata = {}) {
+  const annotations = { "crossplane.io/composition-resource-name": name };
+  return {
+    ...resource,
+    metadata: {
+      name: `${name}-1`,
+      namespace: "team-a",
+      annotations,
+      ...metadata,
+    },
+  };
+}
+
+/** The desired state of a response with these resources. */
+export function desiring(resources: Record<string, object>) {
+  const entries = Object.entries(resources).map(([name, resource]) => [
+    name,
+    { resource },
+  ]);
+  return { desired: { resources: Object.fromEntries(entries) } };
+}
+
 export const configMap = { apiVersion: "v1", kind: "ConfigMap" };
 export const identity: Script = ({ desired, context }) => ({
   ...(desired && { desired }),

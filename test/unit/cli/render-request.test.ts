@@ -7,6 +7,7 @@ import {
   run,
   serve,
   useRig,
+  withoutPlan,
   write,
   xrdJson,
   xrYaml,
@@ -44,7 +45,8 @@ async function rendered(...flags) {
   expect(code, stderr).toBe(0);
   const [request] = requests;
   return {
-    ...{ request, stderr },
+    request,
+    stderr: withoutPlan(stderr),
     xr: request.observed.composite.resource,
     required: request.requiredResources.r?.items.map((one) => one.resource),
   };

@@ -31,6 +31,7 @@ import {
   runWith,
   serve,
   useRig,
+  withoutPlan,
   write,
   xrYaml,
 } from "./render-fixtures.js";
@@ -65,7 +66,11 @@ describe("cli/render", () => {
 
     const { code, stdout, stderr } = await run();
 
-    expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+    expect({ code, stderr }).toEqual({
+      code: 0,
+      stderr:
+        "render: warning: Crossplane ignores the desired XR's spec.ignored: a function can set only the XR's status\n",
+    });
     expect(stdout).toBe(`---
 apiVersion: example.org/v1
 kind: XThing
@@ -349,7 +354,8 @@ metadata:
 
     const again = await run("-r", "-c", "-x", "-o", output);
 
-    expect(again).toMatchObject({ code: 0, stderr: "", stdout });
+    expect(again).toMatchObject({ code: 0, stdout });
+    expect(withoutPlan(again.stderr)).toBe("");
     expect(requests[1]?.observed?.resources).toEqual({
       a: expect.objectContaining({}) as unknown,
       b: expect.objectContaining({}) as unknown,
@@ -1710,7 +1716,7 @@ metadata:
         name: "a function with the Docker runtime",
         file: "functions.yaml",
         content: functionsYaml.replace("Development", "Docker"),
-        want: 'functions.yaml, line 2: the function "fn" has the render runtime "Docker", but render starts no containers: start the function and set the annotation render.crossplane.io/runtime to Development, or use --target; or run its converted module with --function-module "fn=<file or OCI reference>"',
+        want: 'functions.yaml, line 2: the function "fn" has the render runtime "Docker", but render starts no containers: start the function and set the annotation render.crossplane.io/runtime to Development, or use --target; or skip it with --skip-function "fn", or run its converted module with --function-module "fn=<file or OCI reference>"',
       },
       {
         name: "an invalid development target",
@@ -1827,7 +1833,7 @@ metadata:
         expect.stringContaining(`render: ${broken}, line 2: `),
         `render: ${others}, line 1: apiVersion: expected text, got nothing\n`,
         expect.stringContaining(
-          `"fn", and "${functions}" holds none of that name, but Function other: add it; or run its converted module`,
+          `"fn", and "${functions}" holds none of that name, but Function other: add it; or skip it with --skip-function`,
         ),
       ]);
     });

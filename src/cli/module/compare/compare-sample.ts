@@ -322,12 +322,11 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const redactedPaths = hasFailure(round)
     ? secretsIn(leftOut)
     : redactedSettings(leftOut);
-  const notes =
-    redactedPaths.length === 0
-      ? []
-      : [
-          `compared without ${pathsText(redactedPaths)}, which is redacted or missing`,
-        ];
+  const notes = [...round.notes];
+  if (redactedPaths.length > 0)
+    notes.push(
+      `compared without ${pathsText(redactedPaths)}, which is redacted or missing`,
+    );
   const resources = Object.keys({
     ...old.response.desired?.resources,
     ...next.response.desired?.resources,

@@ -68,11 +68,11 @@ export type ComparedResponse = Partial<
  * Pseudo-fields for a resource's readiness and connection details. No real field path has this
  * form.
  */
-const READY = "(ready)";
-const CONNECTION_DETAILS = "(connection details)";
+export const READY = "(ready)";
+export const CONNECTION_DETAILS = "(connection details)";
 
 /**
- * Lists every difference that Crossplane would see: composed resources sorted by name, then the
+ * Lists every difference: composed resources sorted by name, then the
  * rest of the response.
  */
 export function differencesOf(

@@ -24,6 +24,7 @@ import {
   differencesOf,
   except,
 } from "./differences.js";
+import { type EffectiveChanges, effectiveChanges } from "./ignored-changes.js";
 import type { Sample } from "./samples.js";
 import type { Both, Side, Version } from "./versions.js";
 
@@ -48,10 +49,9 @@ export interface Run {
 }
 
 /** The results of both modules, run with the same clock and random numbers. */
-export interface Round extends Both<Run> {
+export interface Round extends Both<Run>, EffectiveChanges {
   /** The desired state and context that the request already contained. */
   readonly given: ComparedResponse;
-  readonly differences: readonly Difference[];
 }
 
 /**
@@ -99,14 +99,17 @@ export function createRoundRunner(
         compareContext,
       );
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
-    const { context, desired } = encoded.request;
+    const { context, desired, observed } = encoded.request;
     const isAlike = (old.failure === null) === (next.failure === null);
+    const differences = differencesOf(
+      isAlike ? old.response : failureOf(old.failure),
+      isAlike ? next.response : failureOf(next.failure),
+    );
     return {
-      ...{ old, new: next, given: { context, desired } },
-      differences: differencesOf(
-        isAlike ? old.response : failureOf(old.failure),
-        isAlike ? next.response : failureOf(next.failure),
-      ),
+      old,
+      new: next,
+      given: { context, desired },
+      ...effectiveChanges(differences, observed, next.response),
     };
   };
 }
@@ -156,7 +159,9 @@ async function run(
     );
   const failure = fatalMessage(response);
   return {
-    ...{ failure, explanation, calls },
+    failure,
+    explanation,
+    calls,
     response: failure === null ? response : failureOf(failure),
     unmet:
       failure === null

@@ -1,8 +1,11 @@
 import { type JsonObject, toJson } from "@bufbuild/protobuf";
 
 import {
+  ConditionSchema,
+  ReadySchema,
   RequirementsSchema,
   type Resource,
+  ResultSchema,
   type RunFunctionResponse,
   Severity,
 } from "../../../gen/run_function_pb.js";
@@ -13,6 +16,7 @@ import {
   RESOURCE_NAME_ANNOTATION,
 } from "../../pipeline/observed.js";
 import { severityName } from "../../pipeline/pipeline.js";
+import { compare } from "../../pipeline/requirements.js";
 import { writeYaml } from "../../files/write-yaml.js";
 import type { LoggedLine } from "../../common/guest-log.js";
 
@@ -22,14 +26,17 @@ export function fatalMessage({ results }: RunFunctionResponse): string | null {
   return fatal?.message ?? null;
 }
 
-/** Formats a response as a YAML stream: results, desired state, requirements and context. */
+/** Formats a response as a YAML stream: results, desired state, requirements, context and the rest. */
 export function textReport(response: RunFunctionResponse): string {
   const { results, resources, composite, requirements, context } =
     partsOf(response);
   const details = connectionDetailKeys(response);
+  const rest = restOf(response);
   const documents: JsonObject[] = [
     ...results.map((result) => ({
-      ...{ apiVersion: RENDER_API, kind: "Result", ...result },
+      apiVersion: RENDER_API,
+      kind: "Result",
+      ...result,
     })),
     ...(composite === null || Object.keys(composite).length === 0
       ? []
@@ -46,6 +53,9 @@ export function textReport(response: RunFunctionResponse): string {
     ...(context === null || Object.keys(context).length === 0
       ? []
       : [{ apiVersion: RENDER_API, kind: "Context", fields: context }]),
+    ...(Object.keys(rest).length === 0
+      ? []
+      : [{ apiVersion: RENDER_API, kind: "Response", ...rest }]),
   ];
   return documents.map((one) => `---\n${writeYaml(one)}`).join("");
 }
@@ -56,10 +66,14 @@ export function jsonReport(
   log: readonly LoggedLine[],
 ): string {
   return jsonLine({
-    ...{ fatal: fatalMessage(response), ...partsOf(response) },
+    fatal: fatalMessage(response),
+    ...partsOf(response),
+    ...restOf(response),
     connectionDetails: connectionDetailKeys(response) ?? undefined,
     log: log.map(({ fields, level, message }) => ({
-      ...{ level, message, fields: { ...fields } as JsonObject },
+      level,
+      message,
+      fields: { ...fields } as JsonObject,
     })),
   });
 }
@@ -68,13 +82,15 @@ function partsOf(response: RunFunctionResponse) {
   const { context, desired, requirements, results } = response;
   const resources = Object.entries(desired?.resources ?? {});
   return {
-    results: results.map(({ message, severity }) => ({
-      ...{ severity: severityName(severity), message },
+    results: results.map((result) => ({
+      ...objectOrEmpty(toJson(ResultSchema, result)),
+      severity: severityName(result.severity),
+      message: result.message,
     })),
     composite: desired?.composite?.resource ?? null,
     resources: Object.fromEntries(
       resources
-        .toSorted(([a], [b]) => (a < b ? -1 : 1))
+        .toSorted(([a], [b]) => compare(a, b))
         .map(([name, { resource }]) => [name, resource ?? {}]),
     ),
     requirements:
@@ -83,6 +99,35 @@ function partsOf(response: RunFunctionResponse) {
         : (toJson(RequirementsSchema, requirements) as JsonObject),
     context: context ?? null,
   };
+}
+
+/** The conditions, readiness, output and TTL, each only if the response has any. */
+function restOf({
+  conditions,
+  desired,
+  meta,
+  output,
+}: RunFunctionResponse): JsonObject {
+  const rest: JsonObject = {};
+  if (conditions.length > 0)
+    rest["conditions"] = conditions.map((one) => toJson(ConditionSchema, one));
+  const readiness = (one: Resource | undefined): string =>
+    ReadySchema.values.find(({ number }) => number === (one?.ready ?? 0))
+      ?.name ?? String(one?.ready);
+  const resources = Object.entries(desired?.resources ?? {});
+  if (resources.length > 0 || desired?.composite?.ready)
+    rest["ready"] = {
+      composite: readiness(desired?.composite),
+      resources: Object.fromEntries(
+        resources
+          .toSorted(([a], [b]) => compare(a, b))
+          .map(([name, one]) => [name, readiness(one)]),
+      ),
+    };
+  if (output !== undefined) rest["output"] = output;
+  if (meta?.ttl !== undefined)
+    rest["ttl"] = `${Number(meta.ttl.seconds) + meta.ttl.nanos / 1e9}s`;
+  return rest;
 }
 
 /** The keys of the desired connection details, never their values; null = there are none. */

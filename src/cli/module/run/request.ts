@@ -1,25 +1,20 @@
-import { create, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
+import { create, type JsonObject } from "@bufbuild/protobuf";
 
 import type { ProfileName } from "../../../admission/index.js";
-import { escaped, quoted } from "../../../common/errors.js";
+import { quoted } from "../../../common/errors.js";
 import {
   CredentialsSchema,
   type RunFunctionRequest,
 } from "../../../gen/run_function_pb.js";
-import {
-  isRecordedRequest,
-  REDACTED_MARKER,
-  parseRecordedRequest,
-} from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import {
   type KubernetesObject,
   parseManifest,
 } from "../../files/kubernetes-object.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
-import { requestOf } from "../../files/recorded-requests.js";
+import { onlyObject, readRequestFile } from "../../files/request-file.js";
+import { isWasmInput } from "../../files/steps.js";
 import { readFileText } from "../../files/text.js";
-import { readYaml } from "../../files/yaml.js";
 import type { Step } from "../../pipeline/composition.js";
 import { inputsOf } from "../../pipeline/inputs.js";
 import { firstRequest } from "../../pipeline/pipeline.js";
@@ -33,7 +28,6 @@ import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
 import { idleXr } from "../../pipeline/xr/stored-xr.js";
 import type { Print } from "../../common/exit-code.js";
-import { isJsonObject } from "../../../util/formats/json.js";
 
 /** The options that describe the module's request. */
 export interface RunRequestOptions extends RequestOptions {
@@ -82,7 +76,7 @@ export async function readRequest(
   const request = await (options.request === undefined
     ? buildRequest(input, options, files)
     : readRequestFile(options.request, print));
-  request.input = { ...request.input, ...input };
+  request.input = { ...asWasmInput(request.input), ...input };
   if (profile !== undefined && !("compositionPolicy" in request.input)) {
     request.input["compositionPolicy"] = ADD_ONLY_POLICY;
     print(
@@ -91,6 +85,12 @@ export async function readRequest(
   }
   addCredentials(request, files.credentials);
   return { request, pool: { ...files.pool, keepsGiven: true } };
+}
+
+/** The input of another function becomes the `config` of its converted module, as in a migration. */
+function asWasmInput(input: JsonObject = {}): JsonObject {
+  const isOther = "apiVersion" in input && !isWasmInput(input);
+  return isOther ? { config: input } : input;
 }
 
 /** Builds the request as `render` does for a one-step pipeline. */
@@ -108,7 +108,9 @@ async function buildRequest(
       : await withFlagPrefix("--xr", () => readXr(file, xrName, files));
   const config = await readConfig(configText);
   const step: Step = {
-    ...{ name: "run", functionName: "", credentials: [] },
+    name: "run",
+    functionName: "",
+    credentials: [],
     input: { ...input, ...(config !== null && { config }) },
     requiredResources: new Map(),
     requiredSchemas: new Map(),
@@ -150,7 +152,8 @@ function placeholderXr(isNamespaced: boolean): KubernetesObject {
   return parseManifest({
     where: "the composite resource",
     value: {
-      ...{ apiVersion: "example.org/v1", kind: "XExample" },
+      apiVersion: "example.org/v1",
+      kind: "XExample",
       metadata: {
         name: "example",
         ...(isNamespaced && { namespace: "default" }),
@@ -173,63 +176,4 @@ async function readConfig(
 /** Whether `--config` is inline YAML instead of a file path. */
 export function isInline(text: string): boolean {
   return text.trimStart().startsWith("{");
-}
-
-/** Reads a recorded request, or a plain RunFunctionRequest in protojson. */
-async function readRequestFile(
-  file: string,
-  print: Print,
-): Promise<RunFunctionRequest> {
-  const text = await withFlagPrefix("--request", () => readFileText(file));
-  const value = requestIn(text, file);
-  const where = escaped(file, 1_000);
-  if (!isRecordedRequest(value)) return requestOf(value, where);
-  const parsed = parseRecordedRequest(value);
-  if (parsed.kind === "error")
-    throw new FileError(
-      "file-invalid",
-      `--request: ${where}: ${parsed.message}`,
-    );
-  const { leftOut, request } = parsed.value;
-  if (leftOut.length > 0) {
-    const some = leftOut.slice(0, MAX_NAMES).map((path) => escaped(path));
-    const more = leftOut.length > MAX_NAMES ? ", …" : "";
-    print(
-      `the recording has ${REDACTED_MARKER} in place of the redacted secrets in ${some.join(", ")}${more}`,
-    );
-  }
-  return requestOf(request, where);
-}
-
-const MAX_NAMES = 10;
-
-/**
- * Parses a request file, which must hold exactly one object.
- * @throws FileError file-invalid
- */
-export function requestIn(text: string, file: string): JsonObject {
-  return asJson(text) ?? onlyObject(text, file);
-}
-
-/**
- * Fast path for JSON: a recorded request can have megabytes, which takes seconds to parse as YAML.
- * Returns null if the text is not a JSON object.
- */
-function asJson(text: string): JsonObject | null {
-  try {
-    const value = JSON.parse(text) as JsonValue;
-    return isJsonObject(value) ? value : null;
-  } catch {
-    return null;
-  }
-}
-
-function onlyObject(yaml: string, source: string): JsonObject {
-  const documents = readYaml(yaml, source);
-  const [only] = documents;
-  if (documents.length === 1 && isJsonObject(only?.value)) return only.value;
-  throw new FileError(
-    "file-invalid",
-    `${escaped(source, 1_000)}: expected one YAML object`,
-  );
 }

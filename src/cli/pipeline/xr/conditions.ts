@@ -11,13 +11,13 @@ import { isJsonObject } from "../../../util/formats/json.js";
 const FIXED_TIME = "2024-01-01T00:00:00Z";
 
 /** Conditions that only Crossplane sets. */
-const SYSTEM_CONDITIONS = new Set([
+export const SYSTEM_CONDITIONS: readonly string[] = [
   "Ready",
   "Synced",
   "Healthy",
   "Responsive",
   "UpToDate",
-]);
+];
 
 /** Reports that Crossplane's watch circuit breaker is not throttling the XR. */
 const CLOSED_CIRCUIT = condition("Responsive", "True", "WatchCircuitClosed");
@@ -46,7 +46,7 @@ export function functionConditions(
   conditions: readonly Condition[],
 ): JsonObject[] {
   return conditions
-    .filter(({ type }) => !SYSTEM_CONDITIONS.has(type))
+    .filter(({ type }) => !SYSTEM_CONDITIONS.includes(type))
     .map(({ type, status, reason, message }) =>
       condition(type, statusText(status), reason, message),
     );

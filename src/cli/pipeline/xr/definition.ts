@@ -5,6 +5,7 @@ import { printable, quoted } from "../../../common/errors.js";
 import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import {
+  type Field,
   fieldList,
   list,
   member,
@@ -26,8 +27,15 @@ import {
   ownFieldsOf,
   withOwnFields,
 } from "./own-fields.js";
-import { check, type Checked, withDefaults } from "./structural-schema.js";
+import {
+  check,
+  checkApplied,
+  type Checked,
+  withDefaults,
+} from "./structural-schema.js";
 
+/** Crossplane stores the XR's name in a label value, which has this length limit. */
+export const MAX_XR_NAME_CHARS = 63;
 const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
 /**
  * The XR fields that Crossplane manages. They are in `spec` in a legacy XR, and in
@@ -55,7 +63,10 @@ export function applyDefinition(
   namespace: string,
   print: Print,
 ): KubernetesObject {
-  const { spec: schema, status: statusSchema } = schemasOf(given, definition);
+  const { spec: schema, status: statusSchema } = schemasOf(
+    versionOf(given, definition),
+    definition,
+  );
   const xr = inScope(given, definition, namespace, print);
   const { spec: givenSpec = null, status } = xr.object;
   const { where } = xr.root;
@@ -80,21 +91,34 @@ export function isLegacyDefinition(definition: KubernetesObject): boolean {
   return scopeOf(definition) === "LegacyCluster";
 }
 
-/** Validates the XR's desired status, excluding the fields that Crossplane sets. */
+/**
+ * Validates the XR's desired status, excluding the fields that Crossplane sets.
+ * @param stored the XR's status in the cluster
+ */
 export function checkStatus(
   status: JsonObject,
+  stored: JsonObject,
   xr: KubernetesObject,
   definition: KubernetesObject,
 ): Checked {
   const own = isLegacyDefinition(definition)
     ? ["conditions", "connectionDetails", "claimConditionTypes"]
     : ["conditions"];
-  const schema = schemasOf(xr, definition).status;
-  const filled = withDefaults(own.reduce(without, status), schema);
-  return check(filled, schema, "status");
+  const schema = schemasOf(versionOf(xr, definition), definition).status;
+  return checkApplied(own.reduce(without, status), stored, schema, "status");
 }
 
-function scopeOf({ apiVersion, root }: KubernetesObject): string {
+/** The schema of the CRD that Crossplane generates for one version of an XRD. */
+export function compositeSchema(
+  version: Field,
+  definition: KubernetesObject,
+): JsonObject {
+  const { spec } = schemasOf(version, definition);
+  const metadata = { properties: { name: { maxLength: MAX_XR_NAME_CHARS } } };
+  return { required: ["spec"], properties: { metadata, spec, status: OPEN } };
+}
+
+export function scopeOf({ apiVersion, root }: KubernetesObject): string {
   const implied = apiVersion.endsWith("/v1") ? "LegacyCluster" : "Namespaced";
   return optionalText(path(root, "spec", "scope")) || implied;
 }
@@ -147,13 +171,10 @@ function withSelection(
  * of the XRD's schema.
  */
 function schemasOf(
-  xr: KubernetesObject,
+  version: Field,
   definition: KubernetesObject,
 ): { spec: JsonObject; status: JsonObject } {
-  const written = path(
-    versionOf(xr, definition),
-    ...["schema", "openAPIV3Schema", "properties"],
-  );
+  const written = path(version, "schema", "openAPIV3Schema", "properties");
   const kept = (name: string, keywords: readonly string[]): JsonObject =>
     Object.fromEntries(
       Object.entries(objectOrEmpty(member(written, name).value)).filter(
@@ -162,14 +183,15 @@ function schemasOf(
     );
   const open = (names: readonly string[]) =>
     Object.fromEntries(names.map((name) => [name, OPEN]));
-  const spec = kept("spec", ["required", "oneOf", ...Object.keys(OPEN)]);
+  const keywords = ["required", "oneOf", "x-kubernetes-validations"];
+  const spec = kept("spec", [...keywords, ...Object.keys(OPEN)]);
   const properties = {
     ...objectOrEmpty(spec["properties"]),
     ...(isLegacyDefinition(definition)
       ? open([...OWN_FIELDS, ...LEGACY_FIELDS])
       : { crossplane: { properties: open(OWN_FIELDS) } }),
   };
-  return { spec: { ...spec, properties }, status: kept("status", []) };
+  return { spec: { ...spec, properties }, status: kept("status", keywords) };
 }
 
 function versionOf(xr: KubernetesObject, definition: KubernetesObject) {

@@ -5,7 +5,9 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { COMPOSITE_LABEL } from "../../../function/index.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { groupOf, isSameKind } from "../kinds.js";
 import { compare } from "../requirements.js";
+import { ownFieldsOf } from "./own-fields.js";
 
 const NAME =
   /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u;
@@ -16,6 +18,12 @@ export const NAME_RULE =
 /** Whether a string is a valid Kubernetes object name (a DNS subdomain). */
 export function isName(text: string): boolean {
   return NAME.test(text);
+}
+
+/** Like {@link isName}, but objects in the RBAC group may have colons in their names. */
+export function isResourceName(name: string, apiVersion: string): boolean {
+  const isRbac = groupOf(apiVersion) === "rbac.authorization.k8s.io";
+  return isName(isRbac ? name.replaceAll(":", "") : name);
 }
 
 /**
@@ -58,6 +66,30 @@ export function referencesTo(
       return needsNamespace ? { ...reference, namespace } : reference;
     })
     .toSorted((a, b) => compare(sortKey(a), sortKey(b)));
+}
+
+/** The `resourceRefs` in an XR's file. Null if it has none, as an XR from Git. */
+export function storedReferences(
+  { object }: KubernetesObject,
+  isLegacy: boolean,
+): JsonObject[] | null {
+  const { resourceRefs } = ownFieldsOf(object["spec"], isLegacy);
+  if (!Array.isArray(resourceRefs)) return null;
+  // Crossplane skips references without a name, which its former Resources mode wrote.
+  return resourceRefs.map(objectOrEmpty).filter(({ name }) => Boolean(name));
+}
+
+export function isReferenceTo(
+  reference: JsonObject,
+  resource: JsonObject,
+): boolean {
+  const { name, namespace } = objectOrEmpty(resource["metadata"]);
+  const namespaces = [reference["namespace"], namespace].map(textOrEmpty);
+  return (
+    isSameKind(reference, resource) &&
+    reference["name"] === name &&
+    (namespaces.includes("") || namespaces[0] === namespaces[1])
+  );
 }
 
 function sortKey(reference: JsonObject): string {

@@ -7,18 +7,23 @@ import {
 } from "../../../admission/index.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import { objectOrEmpty, without } from "../../files/fields.js";
+import { objectOrEmpty, textOrEmpty, without } from "../../files/fields.js";
 
 /**
  * Applies defaults to parents before their children, so that a default value gets nested defaults
  * too.
+ * @param keepsNull keep a null that has no default, as server-side apply does
  */
-export function withDefaults(value: JsonValue, schema: JsonObject): JsonValue {
+export function withDefaults(
+  value: JsonValue,
+  schema: JsonObject,
+  keepsNull = false,
+): JsonValue {
   if (Array.isArray(value)) {
     const { items } = schema;
     if (!isJsonObject(items)) return value;
     return value.map((item) =>
-      withDefaults(valueOrDefault(item, items) ?? null, items),
+      withDefaults(valueOrDefault(item, items) ?? null, items, keepsNull),
     );
   }
   if (!isJsonObject(value)) return value;
@@ -29,9 +34,9 @@ export function withDefaults(value: JsonValue, schema: JsonObject): JsonValue {
       const given = Object.hasOwn(value, name) ? value[name] : undefined;
       const inner = fieldSchema(schema, name);
       const found = inner === null ? given : valueOrDefault(given, inner);
-      return found === undefined
-        ? []
-        : [[name, withDefaults(found, inner ?? {})]];
+      if (found !== undefined)
+        return [[name, withDefaults(found, inner ?? {}, keepsNull)]];
+      return keepsNull && given === null ? [[name, null]] : [];
     }),
   );
 }
@@ -66,9 +71,13 @@ export function check(
 
   function visit(value: JsonValue, schema: JsonObject, at: string): JsonValue {
     const pruned = visitChildren(value, schema, at);
-    const error = value === null ? null : validatorOf(schema)(pruned);
+    const isAllowedNull = value === null && schema["nullable"] === true;
+    const error = isAllowedNull ? null : validatorOf(schema)(pruned);
     // The error starts with a JSON pointer, which is "/" for the value itself.
-    if (error !== null) errors.add(`${at}${error.replace(/^\/:/u, ":")}`);
+    if (error !== null)
+      errors.add(`${at || "the object"}${error.replace(/^\/:/u, ":")}`);
+    if (hasDuplicateKeys(pruned, schema))
+      errors.add(`${at}: two items have the same key`);
     return pruned;
   }
 
@@ -96,6 +105,77 @@ export function check(
 
   const pruned = visit(value, schema, at);
   return { pruned, unknown: [...unknown], errors: [...errors] };
+}
+
+/**
+ * Checks a custom resource, or a part of it, that is written with server-side apply.
+ * @param stored the value in the cluster, if there is one
+ */
+export function checkApplied(
+  value: JsonObject,
+  stored: JsonValue | undefined,
+  schema: JsonObject,
+  at: string,
+): Checked {
+  const filled = withDefaults(value, schema, true);
+  const checked = check(filled, schema, at);
+  const emptied = emptiedObjects(filled, stored, schema, at).map(
+    (path) =>
+      `${path}: removing the last field of an object makes it null; omit the object`,
+  );
+  return { ...checked, errors: [...checked.errors, ...emptied] };
+}
+
+/** Server-side apply turns an object into null when it removes all its fields. */
+function emptiedObjects(
+  value: JsonValue,
+  stored: JsonValue | undefined,
+  schema: JsonObject,
+  at: string,
+): string[] {
+  if (!isJsonObject(value) || !isJsonObject(stored)) return [];
+  return Object.entries(value).flatMap(([name, field]) => {
+    const inner = fieldSchema(schema, name);
+    if (inner === null || !Object.hasOwn(stored, name)) return [];
+    const path = appendFieldPath(at, name);
+    const isEmptied =
+      isJsonObject(field) &&
+      Object.keys(field).length === 0 &&
+      Object.keys(objectOrEmpty(stored[name])).length > 0;
+    const canBeNull = inner["nullable"] === true || "default" in inner;
+    return isEmptied && !canBeNull
+      ? [path]
+      : emptiedObjects(field, stored[name], inner, path);
+  });
+}
+
+/** Transforms a schema and the schemas of all its fields and items. */
+export function mapSchema(
+  schema: JsonObject,
+  transform: (part: JsonObject) => JsonObject,
+): JsonObject {
+  const { additionalProperties, items, properties } = schema;
+  const mapped = { ...schema };
+  if (isJsonObject(items)) mapped["items"] = mapSchema(items, transform);
+  if (isJsonObject(additionalProperties))
+    mapped["additionalProperties"] = mapSchema(additionalProperties, transform);
+  if (isJsonObject(properties))
+    mapped["properties"] = Object.fromEntries(
+      Object.entries(properties).map(([name, part]) => [
+        name,
+        mapSchema(objectOrEmpty(part), transform),
+      ]),
+    );
+  return transform(mapped);
+}
+
+function hasDuplicateKeys(value: JsonValue, schema: JsonObject): boolean {
+  const names = schema["x-kubernetes-list-map-keys"];
+  if (!Array.isArray(value) || !Array.isArray(names)) return false;
+  const keys = value.map((item) =>
+    JSON.stringify(names.map((name) => objectOrEmpty(item)[textOrEmpty(name)])),
+  );
+  return new Set(keys).size < keys.length;
 }
 
 function fieldSchema(schema: JsonObject, name: string): JsonObject | null {

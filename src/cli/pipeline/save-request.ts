@@ -1,22 +1,24 @@
+/** `--save-request` writes a request that `module run --request` replays. */
 import { realpath } from "node:fs/promises";
 
 import { type JsonObject, type JsonValue, toJson } from "@bufbuild/protobuf";
 
-import { errorText, escaped, quoted } from "../../../common/errors.js";
-import { isSecretKind, redactSecrets } from "../../../function/index.js";
+import { errorText, escaped, quoted } from "../../common/errors.js";
+import { isSecretKind, redactSecrets } from "../../function/index.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
-} from "../../../gen/run_function_pb.js";
-import type { Print } from "../../common/exit-code.js";
-import { FileError } from "../../files/error.js";
-import { objectOrEmpty } from "../../files/fields.js";
+} from "../../gen/run_function_pb.js";
+import type { Print } from "../common/exit-code.js";
+import { FileError } from "../files/error.js";
+import { objectOrEmpty } from "../files/fields.js";
 import {
   isSameOutputFile,
   type OutputFile,
   requireWritable,
   writeOutputFiles,
-} from "../../files/output-file.js";
+} from "../files/output-file.js";
+import type { StepRequest } from "./pipeline.js";
 
 const FLAG = "--save-request";
 const KEPT_INPUT_FIELDS = new Set([
@@ -32,11 +34,11 @@ const KEPT_INPUT_FIELDS = new Set([
  */
 export async function requestOutput(
   path: string,
-  inputs: readonly string[],
+  inputs: readonly (string | undefined)[],
 ): Promise<OutputFile> {
   const file = { path, flag: FLAG, replaces: true, advice: "" };
   await requireWritable(file);
-  for (const input of inputs)
+  for (const input of inputs.filter((one) => one !== undefined))
     if (await isSameOutputFile(path, await realpath(input).catch(() => input)))
       throw new FileError(
         "file-invalid",
@@ -46,20 +48,49 @@ export async function requestOutput(
 }
 
 /**
- * Writes a request that serves as a Go module's warm-up request, and for `--request`.
+ * Writes a step's whole request, with its secrets redacted as in a recording.
  * @throws FileError file-unreadable, file-invalid
  */
-export async function saveRequest(
+export async function saveStepRequest(
+  { request, step }: StepRequest,
+  file: OutputFile,
+  print: Print,
+): Promise<void> {
+  const json = toJson(RunFunctionRequestSchema, request) as JsonObject;
+  redact(json);
+  await write(json, file);
+  print(
+    `saved the request of the step ${quoted(step)} to ${escaped(file.path, 1_000)}, with its secrets redacted: replay it with module run --request`,
+  );
+}
+
+/**
+ * Writes a request that also serves as a Go module's warm-up request.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function saveWarmUpRequest(
   request: RunFunctionRequest,
   file: OutputFile,
   print: Print,
 ): Promise<void> {
-  const text = `${JSON.stringify(publishable(request), null, 2)}\n`;
-  await writeOutputFiles([{ file, chunks: [Buffer.from(text)] }], (path) =>
-    print(
-      `saved the request to ${escaped(path, 1_000)}, without credentials and Secrets`,
-    ),
+  await write(publishable(request), file);
+  print(
+    `saved the request to ${escaped(file.path, 1_000)}, without credentials and Secrets`,
   );
+}
+
+async function write(request: JsonObject, file: OutputFile): Promise<void> {
+  const chunks = [Buffer.from(`${JSON.stringify(request, null, 2)}\n`)];
+  await writeOutputFiles([{ file, chunks }], () => undefined);
+}
+
+function redact(request: JsonObject): void {
+  try {
+    redactSecrets(request);
+  } catch (cause) {
+    const message = `${FLAG}: cannot redact the request: ${errorText(cause)}`;
+    throw new FileError("file-invalid", message);
+  }
 }
 
 /** A warm-up request is published with the module, so it keeps only what the function needs. */
@@ -69,13 +100,8 @@ function publishable(request: RunFunctionRequest): JsonObject {
   json["input"] = Object.fromEntries(
     input.filter(([name]) => KEPT_INPUT_FIELDS.has(name)),
   );
-  try {
-    // This must come first, to find the copies of the values that are removed below.
-    redactSecrets(json);
-  } catch (cause) {
-    const message = `${FLAG}: cannot redact the request: ${errorText(cause)}`;
-    throw new FileError("file-invalid", message);
-  }
+  // This must come first, to find the copies of the values that are removed below.
+  redact(json);
   delete json["credentials"];
   // Older SDKs cannot parse its capabilities.
   delete json["meta"];

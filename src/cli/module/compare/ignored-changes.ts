@@ -1,0 +1,112 @@
+/** Separates the differences between two responses that have no effect in a cluster. */
+import { isDeepStrictEqual } from "node:util";
+
+import { listed, printable, quoted } from "../../../common/errors.js";
+import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
+import { isSameKind } from "../../pipeline/kinds.js";
+import {
+  crossplaneOverrides,
+  pathText,
+  serverOverrides,
+  valueAt,
+} from "../../pipeline/overrides.js";
+import { describeResource } from "../../pipeline/plan.js";
+import { SYSTEM_CONDITIONS } from "../../pipeline/xr/conditions.js";
+import {
+  type ComparedResponse,
+  CONNECTION_DETAILS,
+  type Difference,
+  READY,
+  subjectLabel,
+} from "./differences.js";
+
+type Observed = RunFunctionRequest["observed"];
+
+export interface EffectiveChanges {
+  readonly differences: readonly Difference[];
+  /** About the differences that were removed, and about resources that would be left behind. */
+  readonly notes: readonly string[];
+}
+
+/**
+ * Removes the differences that Crossplane or the API server ignores. A later step may still read
+ * those fields, so they become a note.
+ * @param next the new module's response
+ */
+export function effectiveChanges(
+  all: readonly Difference[],
+  observed: Observed,
+  next: ComparedResponse,
+): EffectiveChanges {
+  const differences: Difference[] = [];
+  const ignored: string[] = [];
+  for (const one of all) {
+    if (isIgnored(one, observed))
+      ignored.push(printable(`${subjectLabel(one)} ${one.field}`.trim(), 200));
+    else if (!isEmptyMetadata(one)) differences.push(one);
+  }
+  const notes = leftBehindNotes(differences, observed, next);
+  if (ignored.length > 0)
+    notes.push(`Crossplane ignores the change of ${listed(ignored, 5)}`);
+  return { differences, notes };
+}
+
+function isIgnored(
+  { field, name, part }: Difference,
+  observed: Observed,
+): boolean {
+  const xr = observed?.composite?.resource;
+  const isBelow = (parent: string): boolean =>
+    field === parent ||
+    field.startsWith(`${parent}.`) ||
+    field.startsWith(`${parent}[`);
+  if (part === "resource" && name !== null) {
+    const existing = observed?.resources[name]?.resource;
+    const overrides = [
+      ...serverOverrides(existing),
+      ...(xr === undefined ? [] : crossplaneOverrides(name, xr, existing)),
+    ];
+    return (
+      isBelow(CONNECTION_DETAILS) ||
+      (xr === undefined && field === READY) ||
+      overrides.some(({ path }) => isBelow(pathText(path)))
+    );
+  }
+  // Only an Operation's request has no XR.
+  if (xr === undefined) return part === "composite" || part === "conditions";
+  if (part === "output") return true;
+  if (part === "conditions") return SYSTEM_CONDITIONS.some(isBelow);
+  if (part !== "composite") return false;
+  if (!isBelow(CONNECTION_DETAILS))
+    return !isBelow("status") && field !== READY;
+  // An XR from Git that is cluster-scoped may be a legacy one, which has connection details.
+  return [
+    ["metadata", "namespace"],
+    ["spec", "crossplane", "compositionRevisionRef"],
+  ].some((path) => valueAt(xr, path) !== undefined);
+}
+
+/** Crossplane adds labels and annotations to every resource, so empty ones equal absent ones. */
+function isEmptyMetadata({ field, new: next, old, part }: Difference): boolean {
+  return (
+    part === "resource" &&
+    ["metadata", "metadata.labels", "metadata.annotations"].includes(field) &&
+    isDeepStrictEqual(old ?? {}, next ?? {})
+  );
+}
+
+function leftBehindNotes(
+  differences: readonly Difference[],
+  observed: Observed,
+  { desired }: ComparedResponse,
+): string[] {
+  const names = new Set(differences.flatMap(({ name }) => name ?? []));
+  return [...names].flatMap((name) => {
+    const existing = observed?.resources[name]?.resource;
+    const wanted = desired?.resources[name]?.resource;
+    if (!existing || !wanted || isSameKind(existing, wanted)) return [];
+    return [
+      `${quoted(name)} changes its kind, so Crossplane leaves ${describeResource(existing)} behind without a reference`,
+    ];
+  });
+}

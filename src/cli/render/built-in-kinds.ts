@@ -1,0 +1,152 @@
+/** The API server's rules for the most often composed built-in kinds, where no schema states them. */
+import { isDeepStrictEqual } from "node:util";
+
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { quoted } from "../../common/errors.js";
+import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import {
+  groupOf,
+  type KindDefinition,
+  type SchemaSelector,
+} from "../pipeline/kinds.js";
+import { pathText, unmetPaths, valueAt } from "../pipeline/overrides.js";
+import { isDnsLabel, nonStringKeys } from "./metadata.js";
+
+const MAX_DATA_BYTES = 1024 * 1024;
+const DATA_KEY = /^(?!\.$|\.\.)[\w.-]{1,253}$/u;
+const BASE64 = /^[A-Za-z0-9+/]*={0,2}$/u;
+
+/** The encoding of each field that holds data. For a Secret, the later field takes precedence. */
+const DATA_FIELDS = new Map<string, Record<string, "base64" | "utf8">>([
+  ["ConfigMap", { data: "utf8", binaryData: "base64" }],
+  ["Secret", { data: "base64", stringData: "utf8" }],
+]);
+
+/** The keys that a Secret of each type must have. */
+const REQUIRED_KEYS = new Map([
+  ["kubernetes.io/dockercfg", [".dockercfg"]],
+  ["kubernetes.io/dockerconfigjson", [".dockerconfigjson"]],
+  ["kubernetes.io/ssh-auth", ["ssh-privatekey"]],
+  ["kubernetes.io/tls", ["tls.crt", "tls.key"]],
+]);
+
+/** By API group and kind. */
+const IMMUTABLE_FIELDS = new Map([
+  ["/PersistentVolumeClaim", ["spec", "storageClassName"]],
+  ["/Secret", ["type"]],
+  ["apps/DaemonSet", ["spec", "selector"]],
+  ["apps/Deployment", ["spec", "selector"]],
+  ["apps/StatefulSet", ["spec", "selector"]],
+  ["rbac.authorization.k8s.io/ClusterRoleBinding", ["roleRef"]],
+  ["rbac.authorization.k8s.io/RoleBinding", ["roleRef"]],
+]);
+
+/** The definition of a ConfigMap or Secret, which are checked without a schema file. */
+export function builtInDefinition({
+  apiVersion,
+  kind,
+}: SchemaSelector): KindDefinition | null {
+  const dataFields = apiVersion === "v1" ? DATA_FIELDS.get(kind) : undefined;
+  if (dataFields === undefined) return null;
+  const properties: JsonObject = { immutable: { type: "boolean" } };
+  if (kind === "Secret") properties["type"] = { type: "string" };
+  for (const field of Object.keys(dataFields))
+    properties[field] = { type: "object", additionalProperties: true };
+  return {
+    schema: { properties },
+    scope: "namespaced",
+    hasStatusSubresource: false,
+  };
+}
+
+/**
+ * Returns one error for each invalid field. Errors never include the values of data.
+ * @param existing the object in the cluster, if there is one
+ * @param isPatch whether the object may have fields from other writers that it needs
+ */
+export function builtInErrors(
+  resource: JsonObject,
+  existing: JsonObject | undefined,
+  isPatch: boolean,
+): string[] {
+  const group = groupOf(textOrEmpty(resource["apiVersion"]));
+  const kind = textOrEmpty(resource["kind"]);
+  const errors = group === "" ? dataErrors(resource, existing, isPatch) : [];
+  const name = textOrEmpty(valueAt(resource, ["metadata", "name"]));
+  if (group === "" && ["Namespace", "Service"].includes(kind))
+    if (!isDnsLabel(name))
+      errors.push(
+        `metadata.name: expected at most 63 lowercase letters, digits and hyphens, got ${quoted(name)}`,
+      );
+  const path = IMMUTABLE_FIELDS.get(`${group}/${kind}`);
+  const stored = path && valueAt(existing, path);
+  if (path && stored !== undefined)
+    if (unmetPaths(valueAt(resource, path), stored, "").length > 0)
+      errors.push(`${pathText(path)}: the field is immutable`);
+  return errors;
+}
+
+export function dataKeyErrors(key: string): string[] {
+  return DATA_KEY.test(key)
+    ? []
+    : ['expected a key of at most 253 letters, digits, "-", "_" and "."'];
+}
+
+function dataErrors(
+  resource: JsonObject,
+  existing: JsonObject | undefined,
+  isPatch: boolean,
+): string[] {
+  const fields = DATA_FIELDS.get(textOrEmpty(resource["kind"]));
+  if (fields === undefined) return [];
+  const errors: string[] = [];
+  for (const [field, encoding] of Object.entries(fields)) {
+    const at = (key: string): string => `${field}[${quoted(key)}]`;
+    for (const key of nonStringKeys(resource[field]))
+      errors.push(`${at(key)}: expected a string`);
+    for (const [key, value] of Object.entries(objectOrEmpty(resource[field]))) {
+      errors.push(...dataKeyErrors(key).map((one) => `${at(key)}: ${one}`));
+      if (encoding === "base64" && !isBase64(textOrEmpty(value)))
+        errors.push(`${at(key)}: expected base64`);
+      if (field === "binaryData" && valueAt(resource, ["data", key]))
+        errors.push(`${at(key)}: the key is in data too`);
+    }
+  }
+
+  const stored = decodedData(existing ?? {}, fields);
+  const data = new Map([
+    ...(isPatch ? stored : []),
+    ...decodedData(resource, fields),
+  ]);
+  const bytes = [...data.values()].reduce((sum, one) => sum + one.length, 0);
+  if (bytes > MAX_DATA_BYTES)
+    errors.push(`data: expected at most ${MAX_DATA_BYTES} bytes, got ${bytes}`);
+  const type = textOrEmpty(resource["type"]);
+  for (const key of REQUIRED_KEYS.get(type) ?? [])
+    if (!data.has(key))
+      errors.push(`data: expected the key ${quoted(key)} for the type ${type}`);
+  if (existing?.["immutable"] === true) {
+    const staysImmutable = resource["immutable"] ?? isPatch;
+    if (staysImmutable !== true || !isDeepStrictEqual(data, stored))
+      errors.push("data: the existing object is immutable");
+  }
+  return errors;
+}
+
+function decodedData(
+  resource: JsonObject,
+  fields: Record<string, "base64" | "utf8">,
+): Map<string, Buffer> {
+  const data = new Map<string, Buffer>();
+  for (const [field, encoding] of Object.entries(fields))
+    for (const [key, value] of Object.entries(objectOrEmpty(resource[field])))
+      data.set(key, Buffer.from(textOrEmpty(value), encoding));
+  return data;
+}
+
+/** Go's decoder needs padding, and ignores line breaks. */
+function isBase64(text: string): boolean {
+  const joined = text.replace(/[\r\n]/gu, "");
+  return joined.length % 4 === 0 && BASE64.test(joined);
+}

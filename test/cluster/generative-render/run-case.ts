@@ -1,0 +1,262 @@
+/** Gives one response to both `render` and Crossplane, and compares what they make of it. */
+import { execFile } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+
+import { parseAllDocuments } from "yaml";
+
+import { root } from "../../repo/committed-files.js";
+import type { Api } from "../api.js";
+import { API_VERSION } from "../definitions.js";
+import { type Hook, hookScript } from "../generative/hook.js";
+import {
+  bystanders,
+  CONFIG_MAP,
+  PLATFORM,
+  SECRET_KIND,
+  TENANT,
+  WIDGET,
+} from "../generative/platform.js";
+import { labelled } from "../kubectl.js";
+import { runOptions } from "../options.js";
+import { inWorkspace } from "../workspace.js";
+import { type Case, MARKER } from "./cases.js";
+import { definitionFile, GADGET, KINDS, pipeline } from "./kinds.js";
+import {
+  composedOf,
+  type Rendered,
+  type State,
+  unmetPlan,
+  unmetRequests,
+} from "./oracle.js";
+
+export interface CaseResult {
+  rendered: Rendered;
+  /** Whether `render` printed a warning or failed. */
+  hasWarned: boolean;
+  /** Where the cluster differs from the response. */
+  unmet: string[];
+  /** Where the cluster differs from the response or the plan, without a warning. */
+  violations: string[];
+}
+
+const LISTED_KINDS = [
+  CONFIG_MAP,
+  SECRET_KIND,
+  WIDGET,
+  GADGET,
+  { apiVersion: "v1", kind: "Service" },
+  { apiVersion: "v1", kind: "ServiceAccount" },
+];
+/** A violation is reported only if it persists this long, because the garbage collector is asynchronous. */
+const SETTLE_MS = 30_000;
+const RECONCILE_MS = 180_000;
+
+/** Two namespaces, which hold the objects of one case at a time. */
+export class Site {
+  static #count = 0;
+  readonly #api: Api;
+  readonly #namespaces: Record<string, string>;
+  readonly #owners: object[] = [];
+
+  private constructor(api: Api) {
+    const prefix = `function-wasm-test-planned-${++Site.#count}`;
+    this.#api = api;
+    this.#namespaces = {
+      [TENANT]: `${prefix}-tenant`,
+      [PLATFORM]: `${prefix}-platform`,
+    };
+  }
+
+  static async open(api: Api): Promise<Site> {
+    const site = new Site(api);
+    for (const name of Object.values(site.#namespaces))
+      await api.create(
+        labelled({ apiVersion: "v1", kind: "Namespace", metadata: { name } }),
+      );
+    return site;
+  }
+
+  async run(testCase: Case): Promise<CaseResult> {
+    for (const namespace of Object.values(this.#namespaces))
+      for (const object of bystanders(namespace))
+        await this.#api.create(object);
+    const first = await this.#create(testCase, "before", testCase.before);
+    const before = await this.#reconciled(first, "Before");
+    const { message, status } = conditionOf(before.owner, "Synced");
+    if (status !== "True") throw new Error(`setup failed: ${message}`);
+
+    const { after: hook, scope } = testCase;
+    let owner = first;
+    let rendered: Rendered;
+    if (scope === "Operation") {
+      const operation = this.#owner(testCase, "after", hook);
+      rendered = await render(testCase, operation, before);
+      owner = await this.#create(testCase, "after", hook);
+    } else {
+      const { script } = this.#owner(testCase, "before", hook).spec;
+      const spec = { ...before.owner.spec, script };
+      rendered = await render(testCase, { ...before.owner, spec }, before);
+      await this.#api.patch(first, { spec: { script } });
+    }
+
+    const { code, stderr } = rendered;
+    const hasWarned = code !== 0 || stderr.includes("render: warning: ");
+    const { response } = this.#resolve(hook);
+    const settled = AbortSignal.timeout(SETTLE_MS);
+    // A result must be seen twice, because the second reconcile can fail where the first did not.
+    for (let passes = 0; ; await delay(1_000)) {
+      const after = await this.#reconciled(owner, "After");
+      const unmet = unmetRequests(response, before, after);
+      const violations = hasWarned
+        ? []
+        : [...unmet, ...unmetPlan(rendered, before, after)];
+      passes = violations.length === 0 ? passes + 1 : 0;
+      if (passes === 2 || (passes === 0 && settled.aborted))
+        return { rendered, hasWarned, unmet, violations };
+    }
+  }
+
+  /** Deletes the case's objects, including those that were left behind or have finalizers. */
+  async clear(): Promise<void> {
+    for (const owner of this.#owners) await this.#api.delete(owner);
+    for (const owner of this.#owners.splice(0))
+      while (await this.#api.get(owner)) await delay(300);
+    for (let left; (left = await this.#objects()).length > 0; await delay(300))
+      for (const object of left) {
+        if (object.metadata.finalizers)
+          await this.#api
+            .patch(object, { metadata: { finalizers: null } })
+            // The garbage collector may have been faster.
+            .catch(() => undefined);
+        await this.#api.delete(object);
+      }
+  }
+
+  #owner({ number, scope }: Case, phase: string, hook: Hook) {
+    const options = { copyDesired: false, copyContext: false };
+    const script = { hook: hookScript({ ...this.#resolve(hook), ...options }) };
+    const kind = KINDS[scope];
+    if (scope !== "Operation") {
+      const namespace =
+        scope === "namespaced XR" ? this.#namespaces[TENANT] : undefined;
+      const metadata = { name: `case-${number}`, namespace };
+      return { apiVersion: API_VERSION, kind, metadata, spec: { script } };
+    }
+    const [step] = pipeline();
+    step.input.config = script;
+    return {
+      apiVersion: "ops.crossplane.io/v1alpha1",
+      kind,
+      metadata: { name: `function-wasm-test-case-${number}-${phase}` },
+      spec: { mode: "Pipeline", retryLimit: 1, pipeline: [step] },
+    };
+  }
+
+  async #create(testCase: Case, phase: string, hook: Hook) {
+    const owner = this.#owner(testCase, phase, hook);
+    await this.#api.create(owner);
+    this.#owners.push(owner);
+    return owner;
+  }
+
+  /** Waits until Crossplane has applied or failed the response whose marker has this reason. */
+  async #reconciled(address, reason: string): Promise<State> {
+    const timeout = AbortSignal.timeout(RECONCILE_MS);
+    for (; ; await delay(400)) {
+      const owner = await this.#api.get(address);
+      const synced = conditionOf(owner, "Synced");
+      const isApplied =
+        owner.kind === KINDS.Operation
+          ? conditionOf(owner, "Succeeded")?.status === "True"
+          : conditionOf(owner, MARKER)?.reason === reason;
+      // The first XRs of a kind fail until Crossplane has its RBAC rules, and the module is compiled.
+      const hasFailed =
+        (reason === "After" || owner.kind === KINDS.Operation) &&
+        (synced?.status === "False" ||
+          conditionOf(owner, "Succeeded")?.status === "False");
+      if (hasFailed || (isApplied && synced)) return await this.#state(owner);
+      if (timeout.aborted)
+        throw new Error(`not reconciled: ${JSON.stringify(owner.status)}`);
+    }
+  }
+
+  async #state(owner): Promise<State> {
+    const { namespace = "default", uid } = owner.metadata;
+    const secret = owner.spec.writeConnectionSecretToRef;
+    const [objects, connection, events] = await Promise.all([
+      this.#objects(),
+      secret && this.#api.get({ ...SECRET_KIND, metadata: secret }),
+      this.#api.getPath(
+        `/api/v1/namespaces/${namespace}/events?fieldSelector=involvedObject.uid=${uid}`,
+      ),
+    ]);
+    return { owner, objects, connection, events: events.items };
+  }
+
+  async #objects() {
+    const lists = Object.values(this.#namespaces).flatMap((namespace) =>
+      LISTED_KINDS.map(({ apiVersion, kind }) =>
+        this.#api.list(apiVersion, kind, namespace),
+      ),
+    );
+    // Kubernetes adds these to each namespace.
+    return (await Promise.all(lists))
+      .flat()
+      .filter(
+        ({ metadata }) =>
+          !["kube-root-ca.crt", "default"].includes(metadata.name),
+      );
+  }
+
+  /** Replaces the namespace placeholders. */
+  #resolve(hook: Hook): Hook {
+    let text = JSON.stringify(hook);
+    for (const [placeholder, name] of Object.entries(this.#namespaces))
+      text = text.replaceAll(placeholder, name);
+    return JSON.parse(text);
+  }
+}
+
+function conditionOf(owner, type: string) {
+  return owner.status?.conditions?.find((one) => one.type === type);
+}
+
+/** Runs the built `render` on the exported state. */
+function render(
+  { number, scope, usesCrds }: Case,
+  owner: object,
+  before: State,
+): Promise<Rendered> {
+  const dir = inWorkspace("planned", `case-${number}`);
+  mkdirSync(dir, { recursive: true });
+  const save = (name: string, content: object) => {
+    writeFileSync(join(dir, name), JSON.stringify(content));
+    return join(dir, name);
+  };
+  const saveList = (name: string, items: Iterable<object>) =>
+    save(name, { apiVersion: "v1", kind: "List", items: [...items] });
+  const args = ["dist/main.js", "render", save("owner.yaml", owner)];
+  if (scope !== "Operation")
+    args.push(
+      definitionFile(`${KINDS[scope]}-composition.yaml`),
+      `--xrd=${definitionFile(`${KINDS[scope]}-xrd.yaml`)}`,
+      `--observed-resources=${saveList("observed.yaml", composedOf(before).values())}`,
+    );
+  args.push(
+    `--required-resources=${saveList("existing.yaml", before.objects)}`,
+    `--required-schemas=${definitionFile(usesCrds ? "core" : "all")}`,
+  );
+  if (usesCrds) args.push(`--crds=${definitionFile("crds.yaml")}`);
+  const { insecureHost } = runOptions();
+  if (insecureHost) args.push(`--insecure-registry=${insecureHost}`);
+  const env = { ...process.env, XDG_CACHE_HOME: inWorkspace("cache") };
+  return new Promise((resolve) => {
+    const options = { cwd: root, env, maxBuffer: 2 ** 26 };
+    execFile(process.execPath, args, options, (error, stdout, stderr) => {
+      const documents = parseAllDocuments(stdout).map((one) => one.toJS());
+      resolve({ code: Number(error?.code ?? 0), stderr, documents });
+    });
+  });
+}
