@@ -248,7 +248,7 @@ function report(
   const { desired } = outcome;
   const sent = sentResources(inputs, desired);
   const stream = formatOutput(inputs, outcome, sent, options);
-  warnAboutResponses(outcome, inputs);
+  warnAboutResponses(outcome, inputs, kinds);
   warnAboutComposite(desired.composite, inputs);
   warnAboutResources(desired, sent, inputs, kinds);
   kinds.printUnchecked(inputs.pool.print);

@@ -4,7 +4,7 @@ import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../gen/run_function_pb.js";
-import { fromBinary } from "../util/formats/protobuf-decode.js";
+import { DEEP_NESTING, fromBinary } from "../util/formats/protobuf-decode.js";
 
 /**
  * Calls a function in this process, without a deadline.
@@ -17,7 +17,7 @@ export async function callFunction(
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const outcome = await run(request, scope);
   if (outcome.kind === "response")
-    return fromBinary(RunFunctionResponseSchema, outcome.bytes);
+    return fromBinary(RunFunctionResponseSchema, outcome.bytes, DEEP_NESTING);
   throw new Error(
     outcome.kind === "malformed"
       ? outcome.message

@@ -24,6 +24,7 @@ import {
   type RecordingGap,
 } from "../../function/recording/index.js";
 import { isJsonObject } from "../../util/formats/json.js";
+import { DEEP_NESTING } from "../../util/formats/protobuf-decode.js";
 import { FileError } from "./error.js";
 import { fieldList, objectOrEmpty } from "./fields.js";
 import { byNameAndAge, type Gap, gapText, nameOf } from "./current-requests.js";
@@ -272,7 +273,7 @@ export function requestOf(
     return fromJson(
       RunFunctionRequestSchema,
       isConfigTwice ? { ...request, input } : request,
-      { ignoreUnknownFields: true },
+      { ...DEEP_NESTING, ignoreUnknownFields: true },
     );
   } catch (thrown) {
     throw new FileError(

@@ -13,6 +13,7 @@ import {
   RunFunctionRequestSchema,
 } from "../../gen/run_function_pb.js";
 import { isJsonObject } from "../../util/formats/json.js";
+import { DEEP_NESTING } from "../../util/formats/protobuf-decode.js";
 import type { Print } from "../common/exit-code.js";
 import { FileError } from "./error.js";
 import { textOrEmpty } from "./fields.js";
@@ -104,7 +105,7 @@ export function plainRequest(
 /** @param json a request that is valid, apart from unknown fields */
 function unknownFieldError(json: JsonObject): string | null {
   try {
-    fromJson(RunFunctionRequestSchema, json);
+    fromJson(RunFunctionRequestSchema, json, DEEP_NESTING);
     return null;
   } catch (thrown) {
     return escaped(errorText(thrown).replaceAll('"', ""), 500);

@@ -7,7 +7,10 @@ import {
 } from "../../gen/run_function_pb.js";
 import { RenderError } from "./error.js";
 import { functionModuleHint } from "./functions.js";
-import { fromBinary } from "../../util/formats/protobuf-decode.js";
+import {
+  DEEP_NESTING,
+  fromBinary,
+} from "../../util/formats/protobuf-decode.js";
 
 /** Calls the functions of a pipeline. */
 export interface FunctionClient {
@@ -68,7 +71,11 @@ export function createFunctionClient(
         throw failure(functionName, functionText, outcome, timeoutText);
       }
       try {
-        return fromBinary(RunFunctionResponseSchema, outcome.response);
+        return fromBinary(
+          RunFunctionResponseSchema,
+          outcome.response,
+          DEEP_NESTING,
+        );
       } catch (thrown) {
         throw new RenderError(
           "answer-invalid",

@@ -89,7 +89,14 @@ export function isBuiltInGroup(apiVersion: string): boolean {
   return BUILT_IN_GROUP.test(groupOf(apiVersion));
 }
 
-export function scopeOfKind(apiVersion: string, kind: string): Scope {
+/** @param definition takes precedence over the well-known kinds */
+export function scopeOfKind(
+  apiVersion: string,
+  kind: string,
+  definition: KindDefinition | null,
+): Scope {
+  if (definition !== null && definition.scope !== "unknown")
+    return definition.scope;
   const group = groupOf(apiVersion);
   if (NAMESPACED_GROUP.test(group))
     return kind === "ClusterProviderConfig" ? "cluster" : "namespaced";

@@ -6,7 +6,12 @@ import type { Print } from "../common/exit-code.js";
 import { textOrEmpty } from "../files/fields.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
 import { findDefinition, isDefinition, readCrds } from "../pipeline/crds.js";
-import { isBuiltInGroup, type KindDefinition } from "../pipeline/kinds.js";
+import {
+  isBuiltInGroup,
+  type KindDefinition,
+  type SchemaSelector,
+  scopeOfKind,
+} from "../pipeline/kinds.js";
 import type { RequestFiles } from "../pipeline/request-files.js";
 import { mapSchema } from "../pipeline/xr/structural-schema.js";
 import { builtInDefinition } from "./built-in-kinds.js";
@@ -22,6 +27,11 @@ export interface Kinds {
    * @throws FileError file-invalid
    */
   find(resource: JsonObject): KindDefinition | null;
+  /**
+   * Returns the scope of a kind that a function requires.
+   * @throws FileError file-invalid
+   */
+  scopeOfRequired(selector: SchemaSelector): KindDefinition["scope"];
   /** Reports what could not be checked, of the kinds that were looked up. */
   printUnchecked(print: Print): void;
 }
@@ -33,38 +43,54 @@ export async function readKinds(
 ): Promise<Kinds> {
   const findCrd = await withFlagPrefix("--crds", () => readCrds(crds ?? []));
   const stored = pool.resources.filter(({ object }) => isDefinition(object));
+  const lookUp = (selector: SchemaSelector): KindDefinition | null =>
+    builtInDefinition(selector) ??
+    findCrd(selector) ??
+    findDefinition(stored, selector) ??
+    fromOpenApi(findOpenApiKind(selector), selector.apiVersion);
   const found = new Map<string, KindDefinition | null>();
-  const namesWhere = (test: (one: KindDefinition | null) => boolean): string =>
-    listed([...found].flatMap(([name, one]) => (test(one) ? [name] : [])));
+  const undefinedKinds = new Set<string>();
   return {
     find(resource) {
-      const apiVersion = textOrEmpty(resource["apiVersion"]);
-      const kind = textOrEmpty(resource["kind"]);
-      const selector = { apiVersion, kind };
-      const name = escaped(`${apiVersion} ${kind}`, 600);
-      if (!found.has(name))
-        found.set(
-          name,
-          builtInDefinition(selector) ??
-            findCrd(selector) ??
-            findDefinition(stored, selector) ??
-            fromOpenApi(findOpenApiKind(selector), apiVersion),
-        );
-      return found.get(name) ?? null;
+      const selector = {
+        apiVersion: textOrEmpty(resource["apiVersion"]),
+        kind: textOrEmpty(resource["kind"]),
+      };
+      const name = nameOf(selector);
+      if (!found.has(name)) found.set(name, lookUp(selector));
+      const definition = found.get(name) ?? null;
+      if (definition === null) undefinedKinds.add(name);
+      return definition;
+    },
+    scopeOfRequired(selector) {
+      const { apiVersion, kind } = selector;
+      const definition = lookUp(selector);
+      // An object in the files shows that its kind exists.
+      const hasObject = pool.resources.some(
+        (one) => one.apiVersion === apiVersion && one.kind === kind,
+      );
+      if (definition === null && !hasObject)
+        undefinedKinds.add(nameOf(selector));
+      return scopeOfKind(apiVersion, kind, definition);
     },
     printUnchecked(print) {
-      const unknown = namesWhere((one) => one === null);
-      if (unknown !== "" && (crds ?? requiredSchemas) !== undefined)
+      if (undefinedKinds.size > 0 && (crds ?? requiredSchemas) !== undefined)
         print(
-          `warning: the given schemas do not define ${unknown}: check the spelling, or add the schema`,
+          `warning: the given schemas do not define ${listed(undefinedKinds)}: check the spelling, or add the schema`,
         );
-      const withRules = namesWhere((one) => hasCelRules(one?.schema));
-      if (withRules !== "")
+      const withRules = [...found]
+        .filter(([, definition]) => hasCelRules(definition?.schema))
+        .map(([name]) => name);
+      if (withRules.length > 0)
         print(
-          `the CEL rules of ${withRules} were not evaluated: pipe the output into crossplane resource validate`,
+          `the CEL rules of ${listed(withRules)} were not evaluated: pipe the output into crossplane resource validate`,
         );
     },
   };
+}
+
+function nameOf({ apiVersion, kind }: SchemaSelector): string {
+  return escaped(`${apiVersion} ${kind}`, 600);
 }
 
 function fromOpenApi(

@@ -182,10 +182,7 @@ function scopeWarnings(
   { definition: xrd, isOperation, xr }: RenderInputs,
 ): string[] {
   const kind = textOrEmpty(sent["kind"]);
-  const scope =
-    definition === null || definition.scope === "unknown"
-      ? scopeOfKind(textOrEmpty(sent["apiVersion"]), kind)
-      : definition.scope;
+  const scope = scopeOfKind(textOrEmpty(sent["apiVersion"]), kind, definition);
   const namespace = textOrEmpty(valueAt(sent, ["metadata", "namespace"]));
   const subject = `the resource ${quoted(name)}`;
   if (scope === "namespaced" && namespace === "") {

@@ -1,12 +1,14 @@
 /** Warns about the parts of each step's response that Crossplane ignores, apart from the desired state. */
 import type { DescEnum } from "@bufbuild/protobuf";
 
-import { listed, quoted } from "../../common/errors.js";
+import { escaped, listed, quoted } from "../../common/errors.js";
 import {
   type Condition,
   ReadySchema,
   type Requirements,
+  type ResourceSelector,
   type RunFunctionResponse,
+  type SchemaSelector,
   SeveritySchema,
   Status,
   StatusSchema,
@@ -15,6 +17,7 @@ import {
 import type { RenderInputs } from "../pipeline/inputs.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { SYSTEM_CONDITIONS } from "../pipeline/xr/conditions.js";
+import type { Kinds } from "./kinds.js";
 
 /** The event recorder of Kubernetes clients allows a burst of this many events for one object. */
 const MAX_EVENTS = 25;
@@ -22,13 +25,14 @@ const MAX_EVENTS = 25;
 export function warnAboutResponses(
   { responses, results }: PipelineOutcome,
   { isOperation, pool }: RenderInputs,
+  kinds: Kinds,
 ): void {
   for (const { response, step } of responses) {
     const warnings = [
       ...(isOperation
         ? operationWarnings(response)
         : compositionWarnings(response)),
-      ...selectorWarnings(response.requirements),
+      ...selectorWarnings(response.requirements, kinds),
       ...protocolWarnings(response),
     ];
     for (const warning of warnings)
@@ -89,7 +93,10 @@ function operationWarnings({
   return warnings;
 }
 
-function selectorWarnings(requirements: Requirements | undefined): string[] {
+function selectorWarnings(
+  requirements: Requirements | undefined,
+  kinds: Kinds,
+): string[] {
   const selectors = [
     ...Object.entries(requirements?.resources ?? {}),
     // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still use extraResources
@@ -97,20 +104,27 @@ function selectorWarnings(requirements: Requirements | undefined): string[] {
     ...Object.entries(requirements?.schemas ?? {}),
   ];
   return selectors.flatMap(([name, selector]) => {
-    const isNameEmpty =
-      "match" in selector &&
-      selector.match.case === "matchName" &&
-      selector.match.value === "";
-    const emptyFields = [
-      ...(selector.apiVersion === "" ? ["apiVersion"] : []),
-      ...(selector.kind === "" ? ["kind"] : []),
-      ...(isNameEmpty ? ["matchName"] : []),
-    ];
-    return emptyFields.map(
-      (field) =>
-        `Crossplane cannot fetch the requirement ${quoted(name)}, whose ${field} is empty`,
-    );
+    const problem = selectorProblem(selector, kinds);
+    return problem === null
+      ? []
+      : [`Crossplane cannot fetch the requirement ${quoted(name)}, ${problem}`];
   });
+}
+
+function selectorProblem(
+  selector: ResourceSelector | SchemaSelector,
+  kinds: Kinds,
+): string | null {
+  if (selector.apiVersion === "") return "whose apiVersion is empty";
+  if (selector.kind === "") return "whose kind is empty";
+  if (!("match" in selector)) return null;
+  const { kind, match, namespace = "" } = selector;
+  const scope = kinds.scopeOfRequired(selector);
+  if (match.case !== "matchName") return null;
+  if (match.value === "") return "whose matchName is empty";
+  return scope === "namespaced" && namespace === ""
+    ? `which names a ${escaped(kind)} without its namespace`
+    : null;
 }
 
 /** Warns about fields and enum values from a newer protocol, or from a faulty encoder. */

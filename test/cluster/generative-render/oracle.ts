@@ -12,6 +12,8 @@ export interface State {
   /** A legacy XR's connection Secret. */
   connection?: object;
   events: object[];
+  /** Crossplane has neither applied nor failed the response, as after a conflict. */
+  isStuck?: boolean;
 }
 
 export interface Rendered {
@@ -84,8 +86,12 @@ const EVENT_TYPES = { SEVERITY_NORMAL: "Normal", SEVERITY_WARNING: "Warning" };
 /** Lists where the cluster differs from what a response, in protobuf JSON, asked for. */
 export function unmetRequests(response, before: State, after: State): string[] {
   const { owner } = after;
-  const synced = conditionOf(owner, "Synced");
-  if (synced.status !== "True") return [`not synced: ${synced.message}`];
+  if (after.isStuck) return ["Crossplane retries without a status"];
+  const result = conditionOf(
+    owner,
+    isOperation(after) ? "Succeeded" : "Synced",
+  );
+  if (result.status !== "True") return [`failed: ${result.message}`];
   const { composite = {}, resources = {} } = response.desired;
   const unmet: string[] = [];
 

@@ -51,7 +51,8 @@ const LISTED_KINDS = [
 ];
 /** A violation is reported only if it persists this long, because the garbage collector is asynchronous. */
 const SETTLE_MS = 30_000;
-const RECONCILE_MS = 180_000;
+/** The first XRs also wait for Crossplane's controllers and for the module to compile. */
+const START_MS = 180_000;
 
 /** Two namespaces, which hold the objects of one case at a time. */
 export class Site {
@@ -84,8 +85,12 @@ export class Site {
         await this.#api.create(object);
     const first = await this.#create(testCase, "before", testCase.before);
     const before = await this.#reconciled(first, "Before");
-    const { message, status } = conditionOf(before.owner, "Synced");
-    if (status !== "True") throw new Error(`setup failed: ${message}`);
+    const unmetBefore = unmetRequests(
+      this.#resolve(testCase.before).response,
+      before,
+      before,
+    );
+    if (unmetBefore.length > 0) throw new Error(`setup failed: ${unmetBefore}`);
 
     const { after: hook, scope } = testCase;
     let owner = first;
@@ -113,7 +118,7 @@ export class Site {
         ? []
         : [...unmet, ...unmetPlan(rendered, before, after)];
       passes = violations.length === 0 ? passes + 1 : 0;
-      if (passes === 2 || (passes === 0 && settled.aborted))
+      if (passes === 2 || after.isStuck || (passes === 0 && settled.aborted))
         return { rendered, hasWarned, unmet, violations };
     }
   }
@@ -163,7 +168,9 @@ export class Site {
 
   /** Waits until Crossplane has applied or failed the response whose marker has this reason. */
   async #reconciled(address, reason: string): Promise<State> {
-    const timeout = AbortSignal.timeout(RECONCILE_MS);
+    const timeout = AbortSignal.timeout(
+      reason === "Before" ? START_MS : SETTLE_MS,
+    );
     for (; ; await delay(400)) {
       const owner = await this.#api.get(address);
       const synced = conditionOf(owner, "Synced");
@@ -178,7 +185,7 @@ export class Site {
           conditionOf(owner, "Succeeded")?.status === "False");
       if (hasFailed || (isApplied && synced)) return await this.#state(owner);
       if (timeout.aborted)
-        throw new Error(`not reconciled: ${JSON.stringify(owner.status)}`);
+        return { ...(await this.#state(owner)), isStuck: true };
     }
   }
 

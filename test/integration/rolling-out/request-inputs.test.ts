@@ -188,7 +188,7 @@ describe("render, module run and module compare", () => {
       composite: ["password", "user"],
       resources: {},
     });
-    expect(rendered.stderr).toContain("their keys are password, user");
+    expect(rendered.stderr).toContain("connection details password, user");
   });
 
   it.each(["defaultCompositionRef", "enforcedCompositionRef"])(

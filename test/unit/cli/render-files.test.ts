@@ -10,7 +10,6 @@ import {
   run,
   serve,
   useRig,
-  withoutPlan,
   write,
   xrdJson,
   xrYaml,
@@ -289,14 +288,14 @@ spec:
 
       const { stderr } = await run("-o", observed, "-e", required);
 
-      const locations = withoutPlan(stderr)
+      const locations = stderr
         .split("\n")
+        .filter((line) => line.includes("functions see"))
         .map((line) => /^render: \S*\/(.*): functions see/u.exec(line)?.[1]);
       expect(locations).toEqual([
         "composition.yaml, line 2: spec.pipeline[0].input.size",
         "observed.yaml, line 1: size",
         "required.yaml, line 6: size",
-        undefined,
       ]);
     });
 

@@ -72,6 +72,17 @@ describe("cli/render warns about an XR's response with", () => {
       'cannot fetch the requirement "a", whose kind is empty',
     ],
     [
+      "a requirement that names a Secret without its namespace",
+      {
+        requirements: {
+          resources: {
+            a: { ...secret, match: { case: "matchName", value: "a" } },
+          },
+        },
+      },
+      "which names a Secret without its namespace",
+    ],
+    [
       "the XR's labels and spec",
       ofXr({
         resource: { metadata: { labels: { a: "b" } }, spec: { size: 0 } },
@@ -321,6 +332,13 @@ describe("cli/render does not warn about", () => {
     };
 
     expect(await warningsOf(response)).toEqual([]);
+  });
+
+  it("a resource that is nested 100 deep", async () => {
+    let spec = {};
+    for (let depth = 0; depth < 100; depth++) spec = { spec };
+
+    expect(await warningsOf(desiring({ a: { ...bucket, spec } }))).toEqual([]);
   });
 
   it("a copy of the observed state", async () => {

@@ -1067,7 +1067,7 @@ metadata: {name: top}
       const { code, stderr } = await run("--required-resources", file);
 
       expect(code).toBe(0);
-      expect(stderr).toBe(
+      expect(stderr).toContain(
         `render: ${file}, line 2: the pipeline requires this ConfigMap in no namespace, and it is in the namespace "b": a cluster would not find it either\n`,
       );
       expect(requests).toHaveLength(2);

@@ -7,7 +7,10 @@ import {
 } from "../../../gen/run_function_pb.js";
 import type { Runtime } from "../../../runtime/create.js";
 import { replay } from "../../../runtime/replay.js";
-import { fromBinary } from "../../../util/formats/protobuf-decode.js";
+import {
+  DEEP_NESTING,
+  fromBinary,
+} from "../../../util/formats/protobuf-decode.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import type { FunctionClient } from "../../pipeline/function-client.js";
 import {
@@ -42,7 +45,11 @@ export async function lastRequest(
   const local: FunctionClient = {
     async call(functionName, bytes) {
       if (functionName === COMPARED) {
-        const message = fromBinary(RunFunctionRequestSchema, bytes);
+        const message = fromBinary(
+          RunFunctionRequestSchema,
+          bytes,
+          DEEP_NESTING,
+        );
         request = objectOrEmpty(toJson(RunFunctionRequestSchema, message));
         return create(RunFunctionResponseSchema);
       }
