@@ -81,7 +81,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     ]);
 
     expect(tests).toMatchObject({ code: 0 });
-    expect(tests.stdout).toMatch(/pass 4\b/);
+    expect(tests.stdout).toMatch(/pass 6\b/);
     expect(types).toMatchObject({ code: 0 });
   });
 

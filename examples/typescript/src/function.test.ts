@@ -4,12 +4,14 @@ import { test } from "node:test";
 import {
   fromCompose,
   FunctionRunner,
+  Ready,
   RunFunctionRequest,
   type RunFunctionResponse,
   Severity,
 } from "@crossplane-org/function-sdk-typescript";
 
 import { compose } from "./function.ts";
+import { readiness } from "./helpers.ts";
 
 /** Runs the function as the module does, without WebAssembly. */
 function respond(request: object): Promise<RunFunctionResponse> {
@@ -38,6 +40,34 @@ test("greets the composite resource", async () => {
     },
     data: { greeting: "good morning, world" },
   });
+});
+
+test("marks the ConfigMap ready once it is observed", async () => {
+  const resources = { greeting: { resource: { kind: "ConfigMap" } } };
+
+  const before = await respond({ observed });
+  const after = await respond({ observed: { ...observed, resources } });
+
+  assert.equal(before.desired?.resources["greeting"]?.ready, Ready.READY_FALSE);
+  assert.equal(after.desired?.resources["greeting"]?.ready, Ready.READY_TRUE);
+});
+
+test("readiness requires the condition Ready=True", () => {
+  const withCondition = (type: string, status: string) => ({
+    resource: { status: { conditions: [{ type, status }] } },
+  });
+  const resources = {
+    available: withCondition("Ready", "True"),
+    creating: withCondition("Ready", "False"),
+    synced: withCondition("Synced", "True"),
+    new: { resource: {} },
+  };
+  const request = RunFunctionRequest.fromJSON({ observed: { resources } });
+
+  assert.equal(readiness(request, "available"), Ready.READY_TRUE);
+  for (const name of ["creating", "synced", "new", "missing"]) {
+    assert.equal(readiness(request, name), Ready.READY_FALSE, name);
+  }
 });
 
 test("uses the namespace of the XR, else of its claim", async () => {

@@ -2,10 +2,14 @@
 import {
   type ComposeFunction,
   fromObject,
-  Ready,
 } from "@crossplane-org/function-sdk-typescript";
 
-import { getComposite, getConfig, getNamespace } from "./helpers.ts";
+import {
+  getComposite,
+  getConfig,
+  getNamespace,
+  readyIfObserved,
+} from "./helpers.ts";
 
 /** `response` starts with what earlier steps desire. A thrown error becomes a fatal result. */
 export const compose: ComposeFunction = (request, response, logger) => {
@@ -27,7 +31,9 @@ export const compose: ComposeFunction = (request, response, logger) => {
     data: { greeting: `${greeting}, ${name}` },
   };
   const { resources } = response.desired;
-  resources["greeting"] = fromObject(configMap, {}, Ready.READY_TRUE);
+  // A ConfigMap has no conditions. For a managed resource or an XR, use `readiness` instead.
+  const ready = readyIfObserved(request, "greeting");
+  resources["greeting"] = fromObject(configMap, {}, ready);
 
   for (const desired of Object.values(resources)) {
     const object: Labelled = (desired.resource ??= {});

@@ -1,7 +1,9 @@
-/** Optional additions to the SDK: type-checked field access, namespaces and names. */
+/** Optional additions to the SDK: type-checked field access, readiness, namespaces and names. */
 import {
+  getCondition,
   getInput,
   getObservedCompositeResource,
+  Ready,
   type RunFunctionRequest,
 } from "@crossplane-org/function-sdk-typescript";
 
@@ -15,6 +17,33 @@ export function getConfig(request: RunFunctionRequest): Fields {
 /** The observed composite resource. */
 export function getComposite(request: RunFunctionRequest): Fields {
   return new Fields(getObservedCompositeResource(request)?.resource ?? {});
+}
+
+/**
+ * Ready once the composed resource is observed with the condition `Ready=True`. The XR waits until then.
+ * @param resourceName its key in the desired state
+ */
+export function readiness(
+  request: RunFunctionRequest,
+  resourceName: string,
+): Ready {
+  const observed = request.observed?.resources[resourceName]?.resource;
+  return getCondition(observed, "Ready").status === "True"
+    ? Ready.READY_TRUE
+    : Ready.READY_FALSE;
+}
+
+/**
+ * Ready once the composed resource is observed. Use it for kinds without conditions, such as ConfigMap and Secret.
+ * @param resourceName its key in the desired state
+ */
+export function readyIfObserved(
+  request: RunFunctionRequest,
+  resourceName: string,
+): Ready {
+  return Object.hasOwn(request.observed?.resources ?? {}, resourceName)
+    ? Ready.READY_TRUE
+    : Ready.READY_FALSE;
 }
 
 /**
