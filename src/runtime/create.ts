@@ -174,8 +174,8 @@ export async function createRuntime(
       createFunction: (overrides) =>
         createRunFunction({
           admission,
-          engine: engine(),
-          loader: loader(),
+          engine: overrides?.engine ?? engine(),
+          loader: overrides?.loader ?? loader(),
           egress: (started.egress ??= host.createEgress({
             ...egressSettings,
             clock,

@@ -189,11 +189,16 @@ async function findFile(
     async readModuleManifest(): Promise<ModuleManifestBytes | null> {
       if (manifestFile === undefined && !(await exists(defaultManifest)))
         return null;
-      const bytes = Buffer.from(
-        await readFileText(manifestFile ?? defaultManifest),
-      );
-      const hex = createHash("sha256").update(bytes).digest("hex");
-      return { form: "file", bytes, digest: `sha256:${hex}` };
+      return await readManifestBytes(manifestFile ?? defaultManifest);
     },
   };
+}
+
+/** @throws FileError file-unreadable, file-invalid */
+export async function readManifestBytes(
+  file: string,
+): Promise<ModuleManifestBytes> {
+  const bytes = Buffer.from(await readFileText(file));
+  const hex = createHash("sha256").update(bytes).digest("hex");
+  return { form: "file", bytes, digest: `sha256:${hex}` };
 }

@@ -51,7 +51,7 @@ const PROGRESS_INTERVAL_S = 5;
 export async function withProgress<T>(
   print: Print,
   work: Promise<T>,
-  describe = () => "a new module is compiled first",
+  describe = () => "a module that is not in the cache is compiled first",
 ): Promise<T> {
   let seconds = 0;
   const timer = setInterval(() => {

@@ -1,18 +1,15 @@
-import { unwatchFile, watchFile } from "node:fs";
 import { dirname, join, relative, resolve } from "node:path";
 
 import { type JsonObject, toBinary } from "@bufbuild/protobuf";
 import { type Command, Option } from "commander";
 
-import { addFlags } from "../../config/config.js";
-import { escaped } from "../../common/errors.js";
+import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
   type RunFunctionResponse,
 } from "../../gen/run_function_pb.js";
-import type { RunFunction } from "../../function/index.js";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { callUntilStable } from "../pipeline/requirements.js";
@@ -22,6 +19,7 @@ import {
   REQUEST_CONTENT_OPTIONS,
   requestFiles,
 } from "../pipeline/request-options.js";
+import type { OutputFile } from "../files/output-file.js";
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
@@ -51,6 +49,7 @@ import {
 } from "./run/request.js";
 import { requestOutput, saveWarmUpRequest } from "../pipeline/save-request.js";
 import { reportPlan } from "./run/plan.js";
+import { runOnChange } from "./run/watch.js";
 import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
@@ -62,7 +61,13 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     .description(
       "Run a module once, as the server would, and print its response. Needs no server or cluster.",
     )
-    .argument("<wasm>", "module file")
+    .argument("[wasm]", "module file; omit it with --native")
+    .addOption(
+      new Option(
+        "--native <command>",
+        "run the function's own gRPC server instead of a module, outside the sandbox; the shell command gets --insecure and --address",
+      ).conflicts("watch"),
+    )
     .option(
       "--xr <file>",
       "YAML file of the composite resource (default: a placeholder XR with no spec)",
@@ -80,7 +85,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--manifest <file>",
-      "module manifest (default: wasmfn.yaml next to the module, if present)",
+      "module manifest (default: wasmfn.yaml next to the module, or in the working directory with --native, if present)",
     )
     .option("--no-manifest", "run without a module manifest")
     .addOption(
@@ -111,7 +116,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
   refuseOptionWithNegation(command, "manifest");
   addFlags(command, commandFlags["module run"])
     .addHelpText("after", HELP)
-    .action(async (wasmFile: string, options: Options) => {
+    .action(async (wasmFile: string | undefined, options: Options) => {
       process.exitCode = await runCommand(wasmFile, options, command, host);
     });
 }
@@ -125,6 +130,7 @@ Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 Examples:
   function-wasm module run out/greeter.wasm --xr xr.yaml --config '{greeting: hello}'
   function-wasm module run out/greeter.wasm --request request.json --watch
+  function-wasm module run --native 'go run .' --xr xr.yaml
   function-wasm module run out/hook.wasm --xr xr.yaml --profile restricted
 
 Exit codes:
@@ -133,6 +139,7 @@ Exit codes:
   2  any other error`;
 
 interface Options extends RunRequestOptions {
+  readonly native?: string;
   readonly manifest?: ManifestOption;
   readonly saveRequest?: string;
   readonly failOnDelete?: true;
@@ -140,14 +147,19 @@ interface Options extends RunRequestOptions {
   readonly output: "text" | "json";
 }
 
+/** Sends RunFunctionRequest bytes to the module or the native function. */
+type Call = (request: Uint8Array) => Promise<RunFunctionResponse>;
+
 async function runCommand(
-  wasmFile: string,
+  wasmArgument: string | undefined,
   options: Options,
   command: Command,
   host: RuntimeHost,
 ): Promise<ExitCode> {
   const last = { hasEndedPipeline: false };
   const code = await withExitCode("module run", async (print) => {
+    const { native } = options;
+    const wasmFile = chooseModuleFile(wasmArgument, native);
     const settings = readSettings(command, host.env);
     const log: LoggedLine[] = [];
     const printLog = logPrinter(print, settings);
@@ -156,7 +168,8 @@ async function runCommand(
       if (options.output === "text") printLog(line);
     });
     const found = await findFiles(wasmFile, options.manifest);
-    await requireModuleFile(wasmFile, settings.maxModuleBytes);
+    if (native === undefined)
+      await requireModuleFile(wasmFile, settings.maxModuleBytes);
     const inputs = inputFiles(wasmFile, options);
     const saved =
       options.saveRequest === undefined
@@ -168,39 +181,41 @@ async function runCommand(
       print,
       { logger },
     );
-    const once = async (local: RunFunction): Promise<void> => {
+    const once = async (call: Call): Promise<void> => {
       log.length = 0;
-      const { request, response } = await withProgress(
+      const round = await withProgress(
         print,
-        run(found.module, options, local, print),
+        run(found.module, options, call, print),
+        native === undefined
+          ? undefined
+          : () => "waiting for --native's server",
       );
-      const fatal = fatalMessage(response);
-      last.hasEndedPipeline = fatal !== null;
-      process.stdout.write(
-        options.output === "json"
-          ? jsonReport(response, log)
-          : textReport(response),
-      );
-      if (fatal === null) {
-        if (saved !== null) await saveWarmUpRequest(request, saved, print);
-        reportPlan(request, response, options, print);
-        return;
-      }
-      print(escapeForTerminal(fatal));
-      if (fatal.includes("declare it on the pipeline step"))
-        print(
-          "pass a Secret with the credential's name in --function-credentials",
-        );
-      if (saved !== null)
-        print(
-          "--save-request: nothing was saved, because the run failed; render --save-request saves a failing step's request",
-        );
+      last.hasEndedPipeline = fatalMessage(round.response) !== null;
+      await report(round, { log, options, saved }, print);
     };
     try {
+      if (native !== undefined) {
+        print(NATIVE_NOTICE);
+        // gRPC is slow to import.
+        const { openNativeFunction } = await import("./run/native.js");
+        const server = await openNativeFunction(
+          native,
+          found.manifest,
+          runtime,
+          host.env,
+        );
+        await once((request) => server.call(request)).finally(() =>
+          server.close(),
+        );
+        return;
+      }
       const engine = withSnapshotNote(runtime.engine(), print);
       // Create a new function instance for each run, because an instance logs each warning only
       // once.
-      const next = () => once(runtime.createFunction({ engine }));
+      const next = (): Promise<void> => {
+        const local = runtime.createFunction({ engine });
+        return once((request) => callFunction(local, request));
+      };
       await (options.watch ? runOnChange(inputs, next, print) : next());
     } finally {
       await runtime.close();
@@ -209,16 +224,75 @@ async function runCommand(
   return code === 0 && last.hasEndedPipeline ? 1 : code;
 }
 
+const NATIVE_NOTICE =
+  "--native is not the sandbox: the function has your files and network, and no limits. Run the module before you publish it";
+
+/**
+ * With `--native`, returns a placeholder in the working directory, which is never read.
+ * @throws ConfigError flag-invalid
+ */
+function chooseModuleFile(
+  wasmFile: string | undefined,
+  native: string | undefined,
+): string {
+  if (native === undefined && wasmFile !== undefined) return wasmFile;
+  if (native !== undefined && native.trim() !== "" && wasmFile === undefined)
+    return "native.wasm";
+  throw new ConfigError(
+    "flag-invalid",
+    `expected either a module file or --native with a command, got ${wasmFile === undefined ? "neither" : "both"}`,
+  );
+}
+
+/** A request, and the response to it. */
+interface Round {
+  readonly request: RunFunctionRequest;
+  readonly response: RunFunctionResponse;
+}
+
+interface ReportContext {
+  readonly log: readonly LoggedLine[];
+  readonly options: Options;
+  /** The file of `--save-request`. */
+  readonly saved: OutputFile | null;
+}
+
+/** Prints the response, and then either its fatal result or its plan. */
+async function report(
+  { request, response }: Round,
+  { log, options, saved }: ReportContext,
+  print: Print,
+): Promise<void> {
+  process.stdout.write(
+    options.output === "json"
+      ? jsonReport(response, log)
+      : textReport(response),
+  );
+  const fatal = fatalMessage(response);
+  if (fatal === null) {
+    if (saved !== null) await saveWarmUpRequest(request, saved, print);
+    reportPlan(request, response, options, print);
+    return;
+  }
+  print(escapeForTerminal(fatal));
+  if (fatal.includes("declare it on the pipeline step"))
+    print("pass a Secret with the credential's name in --function-credentials");
+  if (saved !== null)
+    print(
+      "--save-request: nothing was saved, because the run failed; render --save-request saves a failing step's request",
+    );
+}
+
 /** Returns the last round, whose request has the resources that the module requires. */
 async function run(
   module: JsonObject,
   options: Options,
-  local: RunFunction,
+  call: Call,
   print: Print,
-): Promise<{ request: RunFunctionRequest; response: RunFunctionResponse }> {
+): Promise<Round> {
   const { request, pool } = await readRequest(module, options, print);
   const response = await callUntilStable(
-    (next) => callFunction(local, toBinary(RunFunctionRequestSchema, next)),
+    (next) => call(toBinary(RunFunctionRequestSchema, next)),
     request,
     pool,
   );
@@ -226,13 +300,13 @@ async function run(
 }
 
 /**
- * Returns the Input's `module` field for the module file, and a directory that contains both the
- * module and its manifest.
+ * Returns the module's manifest file, a directory that contains both files, and the Input's `module`
+ * field for them.
  */
 async function findFiles(
   wasmFile: string,
   option: ManifestOption,
-): Promise<{ moduleDir: string; module: JsonObject }> {
+): Promise<{ manifest: string | null; moduleDir: string; module: JsonObject }> {
   const module = resolve(wasmFile);
   const beside = join(dirname(module), MANIFEST_NAME);
   const manifest =
@@ -245,6 +319,7 @@ async function findFiles(
   while (manifest !== null && relative(moduleDir, manifest).startsWith(".."))
     moduleDir = dirname(moduleDir);
   return {
+    manifest,
     moduleDir,
     module: {
       type: "Path",
@@ -267,27 +342,4 @@ function inputFiles(wasmFile: string, options: Options): readonly string[] {
   ]
     .filter((file) => file !== undefined)
     .filter((file) => !isInline(file));
-}
-
-const POLL_INTERVAL_MS = 300;
-
-/** Runs `work` now and whenever a file changes, until the process is terminated. */
-async function runOnChange(
-  files: readonly string[],
-  work: () => Promise<void>,
-  print: Print,
-): Promise<void> {
-  for (;;) {
-    const changed = new Promise<string>((resolve) => {
-      for (const file of files)
-        watchFile(file, { interval: POLL_INTERVAL_MS }, (now, before) => {
-          // Ignore an empty or missing file, because a build removes its output first.
-          if (now.size > 0 && now.mtimeMs !== before.mtimeMs) resolve(file);
-        });
-    });
-    await withExitCode("module run", work);
-    const file = await changed;
-    for (const one of files) unwatchFile(one);
-    print(`${escaped(file, 1_000)} changed`);
-  }
 }

@@ -1,4 +1,10 @@
-import { Client, credentials, Metadata, status } from "@grpc/grpc-js";
+import {
+  Client,
+  credentials,
+  type Deadline,
+  Metadata,
+  status,
+} from "@grpc/grpc-js";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
 import {
@@ -44,16 +50,7 @@ export function createFunctionClient(
 ): FunctionClient {
   const clients = new Map<string, Client>();
   const clientFor = (target: string): Client => {
-    const client =
-      clients.get(target) ??
-      new Client(target, credentials.createInsecure(), {
-        "grpc.enable_http_proxy": 0,
-        "grpc.max_receive_message_length": MAX_RESPONSE_BYTES,
-        "grpc.service_config_disable_resolution": 1,
-        // Do not inherit another client's connection state: a different server may listen on the
-        // port now.
-        "grpc.use_local_subchannel_pool": 1,
-      });
+    const client = clients.get(target) ?? createGrpcClient(target);
     clients.set(target, client);
     return client;
   };
@@ -91,6 +88,18 @@ export function createFunctionClient(
   };
 }
 
+/** Creates a plaintext gRPC client with Crossplane's limit on the size of a response. */
+export function createGrpcClient(target: string): Client {
+  return new Client(target, credentials.createInsecure(), {
+    "grpc.enable_http_proxy": 0,
+    "grpc.max_receive_message_length": MAX_RESPONSE_BYTES,
+    "grpc.service_config_disable_resolution": 1,
+    // Do not inherit another client's connection state: a different server may listen on the port
+    // now.
+    "grpc.use_local_subchannel_pool": 1,
+  });
+}
+
 type Outcome =
   | { readonly kind: "ok"; readonly response: Uint8Array }
   | {
@@ -99,10 +108,11 @@ type Outcome =
       readonly details: string;
     };
 
-async function callWithFallback(
+/** Calls RunFunction of v1, or else of v1beta1. Never rejects. */
+export async function callWithFallback(
   client: Client,
   request: Uint8Array,
-  deadline: Date,
+  deadline: Deadline,
 ): Promise<Outcome> {
   const [v1, v1beta1] = PACKAGES;
   const outcome = await callOne(client, v1, request, deadline);
@@ -115,7 +125,7 @@ function callOne(
   client: Client,
   packageName: string,
   request: Uint8Array,
-  deadline: Date,
+  deadline: Deadline,
 ): Promise<Outcome> {
   return new Promise((resolve) => {
     client.makeUnaryRequest(
