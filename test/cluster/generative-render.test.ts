@@ -52,15 +52,6 @@ describe(`render warns, or the cluster follows the response and the plan (seed $
           const result = await site.run(testCase);
 
           results.push(result);
-          if (process.env["DETAILS"])
-            console.log(
-              `DETAIL ${number} ${scope} [${after.mutations}] code=${result.rendered.code} warned=${result.hasWarned}\n  UNMET ${result.unmet.join("; ").slice(0, 300)}\n${result.rendered.stderr
-                .split("\n")
-                .filter((l) => !l.includes("plan:"))
-                .slice(0, 3)
-                .map((l) => "  " + l.slice(0, 260))
-                .join("\n")}`,
-            );
           expect(result.violations, report(testCase, result)).toEqual([]);
           // Exit code 2 would count as a warning, but usually means that the test's files are invalid.
           expect(result.rendered.stderr).not.toMatch(/planned\/.*expected/u);

@@ -71,6 +71,7 @@ export function warnAboutResources(
     const warnings = [
       ...ignoredFieldWarnings(subject, inputs),
       ...(isOperation ? [] : discardedMetadataWarnings(subject)),
+      ...(isOperation ? [] : connectionSecretWarnings(subject)),
       ...scopeWarnings(subject, inputs),
       ...ownerWarnings(subject, uids),
       ...apiServerErrors(subject, isOperation).map(
@@ -175,6 +176,21 @@ function discardedMetadataWarnings({ name, returned }: Subject): string[] {
   if (!Array.isArray(owners) || !owners.every(isJsonObject))
     discards("metadata.ownerReferences", "it is not a list of objects");
   return warnings;
+}
+
+/** Crossplane reads the connection Secret of every composed resource that refers to one. */
+function connectionSecretWarnings({ name, sent }: Subject): string[] {
+  const reference = valueAt(sent, ["spec", "writeConnectionSecretToRef"]);
+  if (reference !== null && !isJsonObject(reference)) return [];
+  const needed = valueAt(sent, ["metadata", "namespace"])
+    ? ["name"]
+    : ["name", "namespace"];
+  const missing = needed.filter((field) => !valueAt(reference, [field]));
+  return missing.length === 0
+    ? []
+    : [
+        `spec.writeConnectionSecretToRef of the resource ${quoted(name)} has no ${missing.join(" or ")}, so every reconcile after its creation fails: complete or omit it`,
+      ];
 }
 
 function scopeWarnings(

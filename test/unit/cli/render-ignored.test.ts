@@ -113,6 +113,11 @@ describe("cli/render warns about an XR's response with", () => {
       desiring({ a: { ...bucket, status: { phase: "Ready" } } }),
       'ignores status of the resource "a"',
     ],
+    [
+      "a connection Secret reference without a name",
+      desiring({ a: { ...bucket, spec: { writeConnectionSecretToRef: {} } } }),
+      'writeConnectionSecretToRef of the resource "a" has no name,',
+    ],
     ["an empty pipeline name", desiring({ "": bucket }), "has an empty name"],
     [
       "one of Crossplane's labels",
