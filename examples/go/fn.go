@@ -65,7 +65,8 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 		response.Fatal(rsp, errors.Wrap(err, "cannot set the greeting"))
 		return rsp, nil
 	}
-	greeting.Ready = resource.ReadyTrue
+	// A ConfigMap has no conditions. Use wasmfn.Readiness for kinds that report Ready, such as managed resources.
+	greeting.Ready = wasmfn.ReadyIfObserved(req, "greeting")
 	desired["greeting"] = greeting
 
 	for _, composed := range desired {

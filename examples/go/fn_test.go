@@ -15,24 +15,25 @@ import (
 )
 
 func TestRunFunction(t *testing.T) {
-	xr := &fnv1.State{Composite: &fnv1.Resource{
+	xr := &fnv1.Resource{
 		Resource: resource.MustStructJSON(`{
 			"apiVersion": "example.crossplane.io/v1",
 			"kind": "Greeting",
 			"metadata": {"name": "world"}
 		}`),
-	}}
+	}
 	meta := &fnv1.ResponseMeta{Tag: "a", Ttl: durationpb.New(response.DefaultTTL)}
 
 	cases := map[string]struct {
 		reason string
 		// What the step in the Composition has in config.
-		config  string
-		desired *fnv1.State
-		want    *fnv1.RunFunctionResponse
+		config   string
+		observed map[string]*fnv1.Resource
+		desired  *fnv1.State
+		want     *fnv1.RunFunctionResponse
 	}{
 		"Greets": {
-			reason: "Without config the function greets with its default.",
+			reason: "Without config the function greets with its default. The ConfigMap is not ready before it exists.",
 			config: `{}`,
 			want: &fnv1.RunFunctionResponse{
 				Meta: meta,
@@ -44,14 +45,17 @@ func TestRunFunction(t *testing.T) {
 							"metadata": {"namespace": "default", "labels": {"app.kubernetes.io/managed-by": "function-wasm"}},
 							"data": {"greeting": "hello, world"}
 						}`),
-						Ready: fnv1.Ready_READY_TRUE,
+						Ready: fnv1.Ready_READY_FALSE,
 					},
 				}},
 			},
 		},
 		"Labels": {
-			reason: "What earlier steps desire stays, and gets the labels too.",
+			reason: "What earlier steps desire stays, and gets the labels too. The observed ConfigMap is ready.",
 			config: `{"greeting": "good morning", "labels": {"team": "platform"}}`,
+			observed: map[string]*fnv1.Resource{
+				"greeting": {Resource: resource.MustStructJSON(`{"apiVersion": "v1", "kind": "ConfigMap"}`)},
+			},
 			desired: &fnv1.State{Resources: map[string]*fnv1.Resource{
 				"bucket": {
 					Resource: resource.MustStructJSON(`{
@@ -114,7 +118,7 @@ func TestRunFunction(t *testing.T) {
 			rsp, err := f.RunFunction(context.Background(), &fnv1.RunFunctionRequest{
 				Meta:     &fnv1.RequestMeta{Tag: "a"},
 				Input:    resource.MustStructJSON(tc.config),
-				Observed: xr,
+				Observed: &fnv1.State{Composite: xr, Resources: tc.observed},
 				Desired:  tc.desired,
 			})
 			if err != nil {

@@ -18,3 +18,5 @@ var warmUp []byte
 func init() {
 	wasmfn.Run(&Function{log: wasmfn.Logger()}, wasmfn.WarmUp(warmUp), wasmfn.SnapshotWithGrants())
 }
+
+func main() {}

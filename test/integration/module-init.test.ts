@@ -227,6 +227,14 @@ describe("integration/module init", () => {
       expect(readFileSync(join(folder, "module.go"), "utf8")).toBe(earlier);
     });
 
+    it("does not warn about the template, whose main is only for native builds", () => {
+      expect(init("served", "--lang", "go").code).toBe(0);
+
+      expect(init("served").stderr).toBe(
+        "module init: all files already exist\n",
+      );
+    });
+
     it.each([
       {
         name: "the SDK is older than v0.3.0",

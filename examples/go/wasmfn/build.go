@@ -77,6 +77,7 @@ func build(mainPackage, output string) error {
 	if err != nil {
 		return err
 	}
+	noteUnrequestedVariables(packages, manifest)
 	return os.WriteFile(filepath.Join(filepath.Dir(output), "wasmfn.yaml"), manifest, 0o666)
 }
 
@@ -259,6 +260,39 @@ func (b *builder) warn(packages []goPackage, output string) error {
 	return nil
 }
 
+// noteUnrequestedVariables lists the environment variables that the project's code reads by a literal name, and that the
+// manifest does not request.
+func noteUnrequestedVariables(packages []goPackage, manifest []byte) {
+	requested := regexp.MustCompile(`(?m)^[^#\n]*\bname["']?:\s*["']?(\w+)`)
+	read := regexp.MustCompile(`\bos\.(?:Getenv|LookupEnv)\("(\w+)"\)`)
+	// Only a native server needs certificates.
+	known := map[string]bool{"TLS_SERVER_CERTS_DIR": true}
+	for _, match := range requested.FindAllSubmatch(manifest, -1) {
+		known[string(match[1])] = true
+	}
+	for _, pkg := range packages {
+		if !pkg.Module.Main {
+			continue
+		}
+		for _, file := range pkg.GoFiles {
+			path := filepath.Join(pkg.Dir, file)
+			source, _ := os.ReadFile(path) // A file that only an overlay has is skipped.
+			for index, line := range strings.Split(string(source), "\n") {
+				if strings.HasPrefix(strings.TrimSpace(line), "//") {
+					continue
+				}
+				for _, match := range read.FindAllStringSubmatch(line, -1) {
+					if name := match[1]; !known[name] {
+						known[name] = true
+						fmt.Fprintf(os.Stderr, "note: %s:%d reads %s, which is unset in a module unless requires.env in wasmfn.yaml lists it\n",
+							path, index+1, name)
+					}
+				}
+			}
+		}
+	}
+}
+
 const portingRemedy = "Upgrade or replace the dependency, or move your import to a file that begins with //go:build !wasip1."
 
 // loadErrors explains each package that cannot be loaded.
@@ -275,7 +309,7 @@ func loadErrors(packages []goPackage) error {
 		case strings.Contains(reason, "build constraints exclude"):
 			remedy = portingRemedy
 		case strings.Contains(reason, "replacement directory"):
-			remedy = "If it holds generated models, generate them first, for example with `up project build`."
+			remedy = "If it holds generated models, generate them first, for example with `crossplane project build`."
 		case strings.Contains(reason, "NUL"):
 			remedy = "If the file is UTF-16, save it as UTF-8."
 		default:

@@ -45,6 +45,25 @@ describe.skipIf(missingTool("go"))("Go build", () => {
     );
   });
 
+  it("names the environment variables that the code reads and the manifest does not request", async () => {
+    const { run } = goProject({
+      "main.go": `package main
+import "os"
+// os.Getenv("IN_A_COMMENT")
+func main() { println(os.Getenv("TOKEN"), os.Getenv("BASE_URL"), os.Getenv("BASE_URL")) }
+var region, _ = os.LookupEnv("REGION")`,
+      "wasmfn.yaml":
+        "abi: 1\nrequires:\n  env:\n    - name: TOKEN\n      fromCredential: {name: api, key: token}\n    # - name: REGION\n",
+    });
+
+    const output = await run("bash build");
+
+    expect(output.match(/main\.go:\d+ reads \w+/gu)).toEqual([
+      "main.go:4 reads BASE_URL",
+      "main.go:5 reads REGION",
+    ]);
+  });
+
   it("edits net/http of a toolchain in the module cache", async () => {
     const { run } = goProject({
       "main.go":

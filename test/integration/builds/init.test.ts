@@ -37,8 +37,9 @@ describe("module init without --lang", () => {
     [
       ["functions/.gitkeep", "functions/a/go.mod", "functions/b/main.k"],
       ".",
-      "one of functions/a (go), functions/b (not convertible)",
+      "run the command in functions/a (go)\n",
     ],
+    [["functions/b/main.k"], ".", "for a new project, name a directory"],
     [[], "new", "--lang is required for a new project"],
   ])("says what it expected in a folder with %j", async (files, args, want) => {
     const { run } = project(

@@ -66,12 +66,12 @@ async function whyNotConvertible(
   const embedded: string[] = [];
   for (const name of await entriesOf(join(folder, "functions"))) {
     const path = join(folder, "functions", name);
-    if ((await entriesOf(path)).length === 0) continue;
-    const languages = (await languagesIn(path)).join(", ") || "not convertible";
-    embedded.push(`functions/${escaped(name)} (${languages})`);
+    const languages = await languagesIn(path);
+    if (languages.length > 0)
+      embedded.push(`functions/${escaped(name)} (${languages.join(", ")})`);
   }
   return embedded.length > 0
-    ? `${reason}; run the command in one of ${embedded.join(", ")}`
+    ? `${reason}; run the command in ${embedded.join(" or ")}`
     : `${reason}; for a new project, name a directory that does not exist yet`;
 }
 

@@ -55,13 +55,15 @@ async function entryForMain(
   const older = [MODULE_FILE, file.path].find((path) =>
     sources.get(path)?.includes("wasmfn.Run("),
   );
-  if (older !== undefined)
+  if (older !== undefined) {
+    // As in the template, the project's other `main` is then only for native builds.
+    const hasOwnMain = /^func main\(/mu.test(sources.get(older) ?? "");
+    const warning = `warning: ${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older}, build and wasmfn/, and repeat this command`;
     return {
       file: { ...file, path: older },
-      notes: [
-        `warning: ${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older}, build and wasmfn/, and repeat this command`,
-      ],
+      notes: hasOwnMain ? [] : [warning],
     };
+  }
   const conflict = await findConflict(folder, sources, file.path);
   if (conflict === null) return { file, notes: [] };
   throw new FileError(
