@@ -45,6 +45,7 @@ async function measure(bench: Bench, port: number): Promise<Row> {
   const client = createEgress({
     clock,
     metrics: noMetrics,
+    maxRequests: 100,
     ratePerMinute: 0,
     rateBurst: 0,
   });
@@ -62,6 +63,7 @@ async function measure(bench: Bench, port: number): Promise<Row> {
     dial: DIAL,
     digest: `sha256:${"0".repeat(64)}` as const,
     family: "bench",
+    isTenant: false,
     logger: silentLogger,
   };
   const direct = async (): Promise<void> => {

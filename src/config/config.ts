@@ -118,6 +118,7 @@ export interface Config {
   readonly fastFirstCompile: boolean;
   /** Whether a new version of a module reuses compiled code of earlier ones. */
   readonly incrementalCompile: boolean;
+  readonly egressMaxRequests: number;
   /** 0 = unbounded. */
   readonly egressRatePerMinute: number;
   /** 0 = `egressRatePerMinute`. */
@@ -337,6 +338,7 @@ export function configFrom(command: Command, env: Environment): Config {
       "module-stack-limit",
       parseSize("KB", { minBytes: 64 * kib, maxBytes: 64 * mib }),
     ).bytes,
+    egressMaxRequests: required("egress-max-requests", parseInteger(1)),
     egressRatePerMinute: required(
       "egress-rate-limit-per-minute",
       parseInteger(0),

@@ -34,7 +34,12 @@ const SIZE = "max-module-size";
 const COMPILE = [SIZE, "module-memory-limit", "module-stack-limit"] as const;
 const LIMITS = [...COMPILE, "module-timeout"] as const;
 const CACHE = ["cache-dir", "artifact-key-file", "trust-cache-dir"] as const;
-const EGRESS = ["egress-proxy", "egress-proxy-dns", "egress-ca"] as const;
+const EGRESS = [
+  "egress-max-requests",
+  "egress-proxy",
+  "egress-proxy-dns",
+  "egress-ca",
+] as const;
 const PULL = [...REGISTRY, ...MIRROR] as const;
 
 /** Every flag that affects whether `serve` admits an Input or its module. */

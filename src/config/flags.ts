@@ -73,6 +73,7 @@ export const flags = [
   { name: "incremental-compile", env: "INCREMENTAL_COMPILE", default: "on", unit: "on|off", group: "Limits", help: "reuse compiled code across versions of a large module from the same repository" },
   { name: "snapshots", env: "SNAPSHOTS", default: "on", unit: "on|off", group: "Limits", help: "start runs of Go modules from a snapshot taken after initialization" },
   { name: "engine-workers", env: "ENGINE_WORKERS", default: null, unit: "n", group: "Limits", help: "number of threads that run modules. Defaults to the number of cores minus one, from 1 to 4" },
+  { name: "egress-max-requests", env: "EGRESS_MAX_REQUESTS", default: "100", unit: "n", group: "Egress", help: "maximum HTTP requests per run, including redirects; a module chosen by module.from may make at most 16" },
   { name: "egress-proxy", env: "EGRESS_PROXY", default: null, unit: "url", group: "Egress", help: "proxy for the HTTP requests of modules, as http[s]://[user:password@]host:port; hosts in NO_PROXY bypass it" },
   { name: "egress-proxy-dns", env: "EGRESS_PROXY_DNS", default: "false", unit: null, group: "Egress", help: "let the proxy resolve hostnames that do not resolve locally; their addresses are not checked" },
   { name: "egress-ca", env: "EGRESS_CA", default: null, unit: "file", group: "Egress", help: "additional CA certificates in PEM for the HTTPS requests of modules and for --egress-proxy" },

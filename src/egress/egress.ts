@@ -15,6 +15,8 @@ import { createInFlightRequests } from "./timeouts.js";
 export interface EgressOptions {
   readonly clock: Clock;
   readonly metrics: Pick<Metrics, "egressEnded">;
+  /** The maximum number of requests per run. A tenant's run may make at most 16. */
+  readonly maxRequests: number;
   /** The rate limit per module, across all its runs; 0 = no limit. */
   readonly ratePerMinute: number;
   /** The burst size; 0 = `ratePerMinute`. */
@@ -64,6 +66,7 @@ export function createEgress(options: EgressOptions): Egress {
       proxy: options.proxy ?? null,
     },
     takeToken: createRateLimit(ratePerMinute, rateBurst, clock),
+    maxRequests: options.maxRequests,
   };
   const filters = new WeakMap<DialRules, AddressFilter>();
 

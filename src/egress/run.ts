@@ -1,3 +1,5 @@
+import pLimit from "p-limit";
+
 import { escaped } from "../common/errors.js";
 import type {
   ChargeMemory,
@@ -40,6 +42,8 @@ export interface EgressRun {
   readonly digest: Digest;
   /** The family of the run's group, which has one share of the DNS lookups. */
   readonly family: string;
+  /** Whether a tenant chose the module. */
+  readonly isTenant: boolean;
   /** Receives an audit line for each request. */
   readonly logger: Logger;
 }
@@ -52,6 +56,8 @@ export interface SharedEgress {
   readonly dialler: Dialler;
   readonly connections: ConnectionPool;
   readonly takeToken: RateLimit;
+  /** The maximum number of requests per run, including redirects that are followed. */
+  readonly maxRequests: number;
 }
 
 /** The audit log data of a request, filled in as the request progresses. */
@@ -62,8 +68,13 @@ interface Trace {
   dialled: Dialled | null;
 }
 
-/** The maximum number of requests per run, including redirects that are followed. */
-const MAX_REQUESTS = 16;
+/** `--egress-max-requests` can lower a tenant's limit, but not raise it. */
+const MAX_TENANT_REQUESTS = 16;
+/**
+ * Further requests of a run are queued. Sockets and TLS handshakes are shared by all runs, so a
+ * higher request limit must not give a run more of them.
+ */
+const MAX_CONCURRENT_REQUESTS = 16;
 const MAX_REDIRECTS = 5;
 const MAX_LOGGED_CHARS = 512;
 /**
@@ -71,12 +82,15 @@ const MAX_LOGGED_CHARS = 512;
  * directions.
  */
 const REQUEST_OVERHEAD_BYTES = 256 * 1024;
+/** The estimated memory of a queued request, and of each of its headers, apart from their text. */
+const QUEUED_REQUEST_BYTES = 4 * 1024;
+const QUEUED_HEADER_BYTES = 128;
 const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 
 /** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
   shared: SharedEgress,
-  { digest, family, logger, rules }: EgressRun,
+  { digest, family, isTenant, logger, rules }: EgressRun,
   addressFilter: AddressFilter,
 ): RunEgress {
   const { calls, clock, connections, metrics, takeToken } = shared;
@@ -84,27 +98,35 @@ export function openRun(
     ...shared.dialler,
     findAddresses: (host) => shared.dialler.findAddresses(host, family),
   };
+  const maxRequests = isTenant
+    ? Math.min(shared.maxRequests, MAX_TENANT_REQUESTS)
+    : shared.maxRequests;
+  const enqueue = pLimit(MAX_CONCURRENT_REQUESTS);
   let requests = 0;
 
   function spendRequest(): void {
     requests += 1;
-    if (requests > MAX_REQUESTS)
-      throw overBudget(`a run may make ${MAX_REQUESTS} requests`);
+    if (requests <= maxRequests) return;
+    const hint = isTenant
+      ? ""
+      : ": the operator can raise the limit with --egress-max-requests";
+    throw overBudget(`a run may make ${maxRequests} requests${hint}`);
   }
 
   /** Checks the request budget and the rules before it reads the body. */
   async function admit(
-    { body, headers, timeouts, url }: EgressRequest,
+    request: EgressRequest,
     trace: Trace,
     charge: ChargeMemory,
   ): Promise<Hop> {
+    const { body, headers, timeouts, url } = request;
     spendRequest();
     const { method } = trace;
     const target = parseTarget(url);
     trace.target = target;
     checkHeaderLimits(headers, "the request");
     admitByRules(rules, method, target);
-    if (charge(REQUEST_OVERHEAD_BYTES) === false) throw outOfMemory();
+    if (charge(queuedBytes(request)) === false) throw outOfMemory();
     return { target, method, headers, timeouts, body: await readBody(body) };
   }
 
@@ -207,9 +229,11 @@ export function openRun(
         redirectedTo: null,
         dialled: null,
       };
+      // Only the first request over the limit is logged, so that a looping module cannot flood the
+      // log. This is decided now, because later requests must not hide one that is in flight.
+      const isLogged = requests <= maxRequests;
       const log = (fields: LogFields): void => {
-        // Stop logging once the budget is exhausted, so that a looping module cannot flood the log.
-        if (requests > MAX_REQUESTS + 1) return;
+        if (!isLogged) return;
         const durationMs = Math.round(clock.monotonicMs() - startedAtMs);
         logger.info(
           { ...fieldsOf(trace), ...fields, durationMs },
@@ -221,10 +245,15 @@ export function openRun(
         const hop = await admit(request, trace, charge);
         const perform =
           request.followRedirects === false ? send : sendAndFollow;
-        const response = await calls.run(
-          signal,
-          (signal) => perform(hop, body, trace, signal),
-          request.timeoutMs,
+        const start = async (signal: AbortSignal): Promise<HttpResponse> => {
+          if (charge(REQUEST_OVERHEAD_BYTES - queuedBytes(request)) === false)
+            throw outOfMemory();
+          return await perform(hop, body, trace, signal);
+        };
+        // A request is queued with its body, so it never waits for one that the module has not
+        // finished. Its timeout starts when it leaves the queue.
+        const response = await enqueue(() =>
+          calls.run(signal, start, request.timeoutMs),
         );
         metrics.egressEnded("ok");
         log({ status: response.status, bytes: response.body.length });
@@ -245,6 +274,16 @@ export function openRun(
       }
     },
   };
+}
+
+/** The part of {@link REQUEST_OVERHEAD_BYTES} that a request holds before it is sent. */
+function queuedBytes({ headers, url }: EgressRequest): number {
+  const bytes = headers.reduce(
+    (sum, [name, value]) =>
+      sum + QUEUED_HEADER_BYTES + name.length + value.length,
+    QUEUED_REQUEST_BYTES + url.length,
+  );
+  return Math.min(bytes, REQUEST_OVERHEAD_BYTES);
 }
 
 async function readBody(source: EgressRequest["body"]): Promise<Uint8Array> {

@@ -255,7 +255,12 @@ async function runInSandbox(
     env,
     egress: openEgress(
       grants,
-      { digest, family: group.family, logger },
+      {
+        digest,
+        family: group.family,
+        isTenant: isTenantStep(step.input),
+        logger,
+      },
       options,
     ),
     privateTmp: grants.privateTmp,
@@ -417,6 +422,7 @@ function openEgress(
   run: {
     readonly digest: Digest;
     readonly family: string;
+    readonly isTenant: boolean;
     readonly logger: Logger;
   },
   options: RunModuleOptions,

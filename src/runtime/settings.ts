@@ -220,6 +220,7 @@ export function egressOptions(
     );
   return {
     env,
+    maxRequests: config.egressMaxRequests,
     ratePerMinute: config.egressRatePerMinute,
     rateBurst: config.egressRateBurst,
     ...(egressProxy !== null && {

@@ -147,7 +147,7 @@ describe("integration/egress failures", () => {
       "trap",
     );
 
-    const { fatal, log } = await report(module, 1);
+    const { fatal, log } = await report(module, 1, "--egress-max-requests=16");
 
     expect(fatal).toContain(`; ${FAILED} the response is larger than 4194304`);
     expect(log).toHaveLength(1);
@@ -155,7 +155,7 @@ describe("integration/egress failures", () => {
       `${FAILED} no rule for an IP address admits PATCH /echo`,
       `${FAILED} it took longer than the module's timeout`,
       expect.stringContaining(`${FAILED} expected JSON with method, url`),
-      `${FAILED} a run may make 16 requests`,
+      `${FAILED} a run may make 16 requests: the operator can raise the limit with --egress-max-requests`,
     ]);
   });
 

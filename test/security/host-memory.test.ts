@@ -48,6 +48,7 @@ beforeAll(async () => {
   client = createEgress({
     clock,
     metrics: noMetrics,
+    maxRequests: 16,
     ratePerMinute: 0,
     rateBurst: 0,
   });

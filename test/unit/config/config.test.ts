@@ -71,6 +71,7 @@ describe("config", () => {
       enableMemoryCache: true,
       maxCachedModules: 0,
       egressCaFile: null,
+      egressMaxRequests: 100,
       egressProxy: null,
       egressProxyDns: false,
       egressRateBurst: 0,
@@ -436,6 +437,12 @@ describe("config", () => {
       text: "/cache/a",
       key: "recordDir",
       want: "/cache/a",
+    },
+    {
+      flag: "egress-max-requests",
+      text: "500",
+      key: "egressMaxRequests",
+      want: 500,
     },
     { flag: "egress-ca", text: "/ca", key: "egressCaFile", want: "/ca" },
     {

@@ -24,6 +24,22 @@ describe("egress/connections", () => {
     expect(rig.lines[1]?.fields["address"]).toBe("93.184.215.14");
   });
 
+  it("reuses a connection after other modules have filled the pool", async () => {
+    const rig = await rigs.http((_, response) => response.end("reached"));
+    for (let index = 1; index <= 100; index++) {
+      const digest: Digest = `sha256:${String(index).padStart(64, "0")}`;
+      await rig.open({ digest }).send(buildRequest({ url }), never);
+    }
+
+    await rig.send({ url });
+    await rig.send({ url });
+
+    expect(rigs.servers.connections).toBe(101);
+    await expect
+      .poll(() => rigs.servers.openConnections)
+      .toBeLessThanOrEqual(64);
+  });
+
   it.each([
     ["another module", { digest: otherModule }],
     ["different address rules", { dial: { permit: [], forbid: [] } }],

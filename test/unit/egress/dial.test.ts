@@ -167,6 +167,7 @@ describe("egress/dial", () => {
     const egress = createEgress({
       clock: { nowMs: () => 0, monotonicMs: () => performance.now() },
       metrics: { egressEnded: () => undefined },
+      maxRequests: 100,
       ratePerMinute: 0,
       rateBurst: 0,
     });

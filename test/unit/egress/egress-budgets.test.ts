@@ -190,14 +190,14 @@ describe("egress/egress: budgets", () => {
     await expect.poll(() => rigs.servers.openConnections).toBe(0);
   });
 
-  it("limits a run to 16 requests, including redirects and refused requests", async () => {
+  it("limits a tenant's run to 16 requests, including redirects and refused requests", async () => {
     let seen = 0;
     const rig = await rigs.http(({ url }, response) => {
       seen += 1;
       if (url === "/") response.writeHead(302, { location: "/next" });
       response.end("end");
     });
-    const run = rig.open();
+    const run = rig.open({ isTenant: true });
     await run.send(buildRequest({ url: "http://evil.test/" }), never);
     await run.send(buildRequest({ url: `${URL_}next` }), never);
 
@@ -219,24 +219,79 @@ describe("egress/egress: budgets", () => {
     const rig = await rigs.http((_, response) => response.end());
     const run = rig.open();
 
-    for (let turn = 0; turn < 100; turn += 1)
+    for (let turn = 0; turn < 200; turn += 1)
       await run.send(buildRequest({ url: "hunter2" }), never);
 
-    expect(rig.outcomes).toHaveLength(100);
-    expect(rig.lines).toHaveLength(17);
+    expect(rig.outcomes).toHaveLength(200);
+    expect(rig.lines).toHaveLength(101);
   });
 
-  it("allows 16 concurrent requests in a run", async () => {
+  it("sends 100 concurrent requests over 16 connections, and logs each of them", async () => {
     const rig = await rigs.http((_, response) => response.end("end"));
     const run = rig.open();
 
     const results = await Promise.all(
-      Array.from({ length: 17 }, () =>
+      Array.from({ length: 120 }, () =>
         run.send(buildRequest({ url: URL_ }), never),
       ),
     );
 
-    expect(results.filter(({ kind }) => kind === "response")).toHaveLength(16);
+    expect(results.filter(({ kind }) => kind === "response")).toHaveLength(100);
+    expect(rigs.servers.connections).toBe(16);
+    expect(rig.lines.filter(({ fields }) => "status" in fields)).toHaveLength(
+      100,
+    );
+    expect(rig.lines).toHaveLength(101);
+  });
+
+  it("starts the timeout of a queued request when it is sent", async () => {
+    const rig = await rigs.http(
+      ({ url }, response) => {
+        if (url === "/queued") response.end("end");
+      },
+      { maxCallMs: 2_000 },
+    );
+    const run = rig.open();
+
+    for (let turn = 0; turn < 16; turn += 1)
+      void run.send(buildRequest({ url: URL_ }), never);
+    const result = await run.send(
+      buildRequest({ url: `${URL_}queued` }),
+      never,
+    );
+
+    expect(textOf(result)).toBe("end");
+  });
+
+  it("does not queue a request behind those whose bodies are unfinished", async () => {
+    const rig = await rigs.http((_, response) => response.end("end"));
+    const run = rig.open();
+    const body = () => new Promise<null>(() => undefined);
+
+    for (let turn = 0; turn < 20; turn += 1)
+      void run.send(buildRequest({ method: "POST", url: URL_, body }), never);
+
+    expect(textOf(await run.send(buildRequest({ url: URL_ }), never))).toBe(
+      "end",
+    );
+  });
+
+  it("does not send queued requests after the run has ended", async () => {
+    let seen = 0;
+    const rig = await rigs.http(() => (seen += 1));
+    const run = rig.open();
+    const end = new AbortController();
+    const results = Array.from({ length: 40 }, () =>
+      run.send(buildRequest({ url: URL_ }), end.signal),
+    );
+    await expect.poll(() => seen).toBe(16);
+
+    end.abort();
+
+    expect(new Set((await Promise.all(results)).map(textOf))).toEqual(
+      new Set(["sandbox.egress: the run has ended"]),
+    );
+    expect(rig.dialled).toHaveLength(16);
   });
 
   it("applies the rate limit per module, across runs", async () => {

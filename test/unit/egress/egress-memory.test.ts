@@ -1,3 +1,5 @@
+import type { ServerResponse } from "node:http";
+
 import { describe, expect, it, vi } from "vitest";
 
 import { buildRequest, echo, textOf, useRigs } from "./rig.js";
@@ -18,7 +20,7 @@ function budget(limitBytes = Infinity) {
 
 describe("egress memory", () => {
   it("reads a request body only after the request is admitted", async () => {
-    const run = (await rigs.http(echo)).open();
+    const run = (await rigs.http(echo, { maxRequests: 16 })).open();
     const body = vi.fn(() => Promise.resolve(Buffer.from("hello")));
     const post = (url: string) =>
       run.send(buildRequest({ method: "POST", url, body }), never);
@@ -29,6 +31,22 @@ describe("egress memory", () => {
     expect(textOf(await post(url))).toContain("a run may make 16 requests");
 
     expect(body).toHaveBeenCalledOnce();
+  });
+
+  it("charges queued requests by their size, and the rest when they are sent", async () => {
+    const held: ServerResponse[] = [];
+    const rig = await rigs.http((_, response) => held.push(response));
+    const run = rig.open();
+    const account = budget();
+    const headers = [["x-large", "x".repeat(10 * KiB)]] as const;
+
+    for (let request = 0; request < 100; request++)
+      void run.send(buildRequest({ url, headers }), never, account.charge);
+    await expect.poll(() => held.length).toBe(16);
+
+    const queuedBytes = account.bytes - 16 * 256 * KiB;
+    expect(queuedBytes).toBeGreaterThan(84 * 10 * KiB);
+    expect(queuedBytes).toBeLessThan(84 * 16 * KiB);
   });
 
   it("sends nothing when the run ends before the module finishes the request body", async () => {

@@ -26,6 +26,7 @@ export interface Rig {
     rules?: readonly EgressRule[];
     dial?: DialRules;
     digest?: Digest;
+    isTenant?: boolean;
   }): {
     send(
       request: EgressRequest,
@@ -53,6 +54,7 @@ export interface RigOptions extends Partial<
     EgressOptions,
     | "clock"
     | "maxCallMs"
+    | "maxRequests"
     | "proxy"
     | "rateBurst"
     | "ratePerMinute"
@@ -121,6 +123,7 @@ function createRig(options: RigOptions): Rig {
   const egress = createEgress({
     clock: { nowMs: () => 0, monotonicMs: () => performance.now() },
     metrics: { egressEnded: (outcome) => outcomes.push(outcome) },
+    maxRequests: 100,
     ratePerMinute: 0,
     rateBurst: 0,
     ...options,
@@ -144,6 +147,7 @@ function createRig(options: RigOptions): Rig {
       rules: run?.rules ?? options.rules ?? [rule()],
       dial: run?.dial ?? dial,
       digest: run?.digest ?? DIGEST,
+      isTenant: run?.isTenant ?? false,
       logger,
     });
     return {

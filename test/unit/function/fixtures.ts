@@ -174,6 +174,7 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
 const testEgress = createEgress({
   clock: realClock,
   metrics: recordingMetrics(),
+  maxRequests: 100,
   ratePerMinute: 0,
   rateBurst: 0,
 });
