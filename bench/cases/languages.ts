@@ -15,7 +15,7 @@ interface Template {
   readonly language: string;
   /** See {@link buildTemplate}. */
   readonly overlay?: string;
-  /** The language of the native server. Rust has no official SDK. */
+  /** The language of the native server. The Rust template has none, so it is compared with Go. */
   readonly native: string;
   /** The largest acceptable ratio to native CPU, by number of resources. */
   readonly limits: Readonly<Record<number, number>>;

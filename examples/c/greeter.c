@@ -10,7 +10,7 @@ enum { REQUEST_META = 1, REQUEST_OBSERVED, REQUEST_DESIRED, REQUEST_INPUT, REQUE
 enum { RESPONSE_META = 1, RESPONSE_DESIRED, RESPONSE_RESULTS, RESPONSE_CONTEXT };
 enum { META_TAG = 1, META_TTL = 2, DURATION_SECONDS = 1 };
 enum { STATE_COMPOSITE = 1, STATE_RESOURCES = 2, ENTRY_KEY = 1, ENTRY_VALUE = 2 };
-enum { RESOURCE_OBJECT = 1, RESOURCE_READY = 3, READY_TRUE = 1 };
+enum { RESOURCE_OBJECT = 1, RESOURCE_READY = 3, READY_TRUE = 1, READY_FALSE = 2 };
 enum { RESULT_SEVERITY = 1, RESULT_MESSAGE = 2, SEVERITY_FATAL = 1 };
 
 // How long Crossplane may reuse the answer to an identical request.
@@ -89,8 +89,20 @@ static struct bytes labelled(struct bytes object, struct bytes labels) {
     return with_member(object, text("metadata"), object_value(metadata));
 }
 
-// The ConfigMap, ready as soon as it exists.
-static struct bytes greet(struct config config, struct bytes name, struct bytes namespace) {
+// Whether the observed state has a composed resource with this name.
+static bool is_observed(struct bytes observed, struct bytes name) {
+    struct field field;
+    while (next_field(&observed, &field)) {
+        if (field.number != STATE_RESOURCES) continue;
+        if (equal(last_field(field.payload, ENTRY_KEY), name)) return true;
+    }
+    return false;
+}
+
+// The ConfigMap. It has no conditions, so it is ready once it is observed. For a kind that has
+// them, look for Ready=True in the observed resource's status.conditions.
+static struct bytes greet(struct config config, struct bytes name, struct bytes namespace,
+                          struct bytes observed) {
     struct writer greeting = {0};
     write_raw(&greeting, config.greeting);
     write_raw(&greeting, text(", "));
@@ -105,7 +117,8 @@ static struct bytes greet(struct config config, struct bytes name, struct bytes 
 
     struct writer resource = {0};
     write_bytes(&resource, RESOURCE_OBJECT, labelled(object, config.labels));
-    write_number(&resource, RESOURCE_READY, READY_TRUE);
+    write_number(&resource, RESOURCE_READY,
+                 is_observed(observed, text("greeting")) ? READY_TRUE : READY_FALSE);
     return written(&resource);
 }
 
@@ -194,7 +207,8 @@ __attribute__((export_name("wasmfn_run"))) uint64_t wasmfn_run(const uint8_t *da
 
     problem problem = {0};
     struct config config = parse_config(merged_field(request, REQUEST_INPUT), &problem);
-    struct bytes composite = merged_field(merged_field(request, REQUEST_OBSERVED), STATE_COMPOSITE);
+    struct bytes observed = merged_field(request, REQUEST_OBSERVED);
+    struct bytes composite = merged_field(observed, STATE_COMPOSITE);
     struct bytes xr = merged_field(composite, RESOURCE_OBJECT);
     struct bytes name = composite_name(xr, &problem);
 
@@ -216,7 +230,8 @@ __attribute__((export_name("wasmfn_run"))) uint64_t wasmfn_run(const uint8_t *da
     } else {
         struct writer state = {0};
         write_labelled_state(&state, desired, config.labels);
-        write_entry(&state, STATE_RESOURCES, text("greeting"), greet(config, name, namespace_of(xr)));
+        struct bytes greeting = greet(config, name, namespace_of(xr), observed);
+        write_entry(&state, STATE_RESOURCES, text("greeting"), greeting);
         write_bytes(&response, RESPONSE_DESIRED, written(&state));
         log_greeted(name);
     }

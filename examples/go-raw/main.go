@@ -38,6 +38,7 @@ const (
 	resourceObject = 1
 	resourceReady  = 3
 	readyTrue      = 1
+	readyFalse     = 2
 
 	resultSeverity = 1
 	resultMessage  = 2
@@ -127,7 +128,13 @@ func compose(req message) ([]byte, error) {
 		}
 		out.entry(stateResources, entry.key, labelled)
 	}
-	greeting, err := label(greet(cfg.greeting, name, namespace), cfg.labels)
+	// A ConfigMap has no conditions. For a kind that has them, look for Ready=True in the observed
+	// resource's status.conditions.
+	ready, err := readyIfObserved(req.bytes(requestObserved), "greeting")
+	if err != nil {
+		return nil, err
+	}
+	greeting, err := label(greet(cfg.greeting, name, namespace, ready), cfg.labels)
 	if err != nil {
 		return nil, err
 	}
@@ -151,6 +158,24 @@ func observedComposite(observed []byte) (*structpb.Struct, error) {
 	return object, proto.Unmarshal(composite.bytes(resourceObject), object)
 }
 
+// readyIfObserved returns readyTrue if the observed state has a composed resource with this name.
+func readyIfObserved(observed []byte, name string) (uint64, error) {
+	state, err := parse(observed)
+	if err != nil {
+		return 0, err
+	}
+	resources, err := state.entries(stateResources)
+	if err != nil {
+		return 0, err
+	}
+	for _, entry := range resources {
+		if entry.key == name {
+			return readyTrue, nil
+		}
+	}
+	return readyFalse, nil
+}
+
 // stringAt returns the string at a field path, or "" when there is none.
 func stringAt(object *structpb.Struct, path ...string) string {
 	value := structpb.NewStructValue(object)
@@ -160,8 +185,8 @@ func stringAt(object *structpb.Struct, path ...string) string {
 	return value.GetStringValue()
 }
 
-// greet returns the Resource message of the ConfigMap, ready as soon as it exists.
-func greet(greeting, name, namespace string) []byte {
+// greet returns the Resource message of the ConfigMap.
+func greet(greeting, name, namespace string, ready uint64) []byte {
 	object := &structpb.Struct{Fields: map[string]*structpb.Value{
 		"apiVersion": structpb.NewStringValue("v1"),
 		"kind":       structpb.NewStringValue("ConfigMap"),
@@ -174,7 +199,7 @@ func greet(greeting, name, namespace string) []byte {
 	}}
 	var out writer
 	out.bytes(resourceObject, encode(object))
-	out.varint(resourceReady, readyTrue)
+	out.varint(resourceReady, ready)
 	return out.buffer
 }
 

@@ -49,7 +49,7 @@ describe("the Crossplane 1 example", () => {
     shell(codeBlock(PAGE, "sh", "module init"), clone);
     edit("src/lib.rs", (source) =>
       source.replace(
-        /let config_map = .*?Ready::True\);/su,
+        /let config_map = .*?config_map, ready\);/su,
         codeBlock(PAGE, "rust", "EnvironmentConfig"),
       ),
     );

@@ -159,10 +159,10 @@ describe("integration/examples-http", () => {
     sha256: string,
   ) {
     it("runs a module of the template's previous version", async () => {
-      const abi = await readFile(at(language, abiFile));
+      const abi = await readFile(join(root, "test/guests/examples", abiFile));
       expect(
         createHash("sha256").update(abi).digest("hex"),
-        `${abiFile} changed: keep its previous version in test/guests/examples, and build with that`,
+        `${abiFile} must stay as it was released`,
       ).toBe(sha256);
       const module = join(dir, "modules", `${language}-previous.wasm`);
 
@@ -351,7 +351,7 @@ describe("integration/examples-http", () => {
 
     itRunsEarlierProjects(
       "go",
-      "wasmfn/host_wasip1.go",
+      "go/host_wasip1.go",
       "fe8d4bba29fddf7ba92fd78e916a8ff37a755f3bf3191eac694fab7d1da289dd",
     );
 
@@ -483,7 +483,10 @@ describe("integration/examples-http", () => {
       const file = at("rust", "src/wasmfn.rs");
       const current = await readFile(file, "utf8");
       await writeFile(file, current.replace("pub mod http;\n", ""));
+      const abiFile = at("rust", "src/wasmfn/abi.rs");
+      await copyGuest("rust/abi.rs", abiFile);
       await build("rust", "rust-previous");
+      await copyFile(join(root, "examples/rust/src/wasmfn/abi.rs"), abiFile);
       await writeFile(file, current);
       await copyGuest("rust/http_lib.rs", at("rust", "src/lib.rs"));
       await build("rust", "rust");
@@ -491,7 +494,7 @@ describe("integration/examples-http", () => {
 
     itRunsEarlierProjects(
       "rust",
-      "src/wasmfn/abi.rs",
+      "rust/abi.rs",
       "9f85a04beebe7c8c35430cf9960feef0dc73f03d5881d6ad9dc668514b6ec65c",
     );
 

@@ -37,6 +37,7 @@ import {
   skipBytecodePass,
 } from "../support/python-project.js";
 import { missingTool } from "../support/tools.js";
+import { describeNestingLimit } from "./rust-nesting.js";
 
 const TIMEOUT_MS = 900_000;
 const program = join(root, "dist/main.js");
@@ -176,7 +177,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
                     metadata: { namespace: "default", labels },
                     data: { greeting: "hello, world" },
                   },
-                  ready: Ready.TRUE,
+                  ready: Ready.FALSE,
                 },
               },
               $unknown,
@@ -193,6 +194,9 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
           await engine.close();
         }
       });
+
+      if (language === "rust")
+        describeNestingLimit(() => at(`out/${NAME}.wasm`));
     });
 
   it.each([

@@ -13,6 +13,7 @@ import {
   buildExample,
   documents,
   expectedDocuments,
+  expectGreeting,
   renderExample,
   type RenderOptions,
   run,
@@ -49,10 +50,7 @@ describe("integration/examples", () => {
       async () => {
         await build(example);
 
-        const { code, output } = await render(example);
-
-        expect(code, output).toBe(0);
-        expect(documents(output)).toEqual(expectedDocuments);
+        await expectGreeting(example, dir, server.address);
       },
       600_000,
     );

@@ -30,6 +30,8 @@ export async function buildExample(
 export interface RenderOptions {
   readonly greeting?: unknown;
   readonly thenStep?: string;
+  /** A file with the observed composed resources. */
+  readonly observed?: string;
 }
 
 /** Renders a built example with the server at `target`. */
@@ -79,13 +81,48 @@ export async function renderExample(
     "render",
     ...[xrFile, composition, "--timeout", "3m"],
     ...["--target", target],
+    ...(options.observed === undefined
+      ? []
+      : ["--observed-resources", options.observed]),
   ]);
 }
 
+/** Renders a greeter twice, and checks that its XR is ready only once the ConfigMap is observed. */
+export async function expectGreeting(
+  example: string,
+  dir: string,
+  target: string,
+): Promise<void> {
+  const first = await renderExample(example, dir, target);
+  expect(first.code, first.output).toBe(0);
+  const rendered = documents(first.output);
+  expect(rendered).toEqual(expectedDocuments);
+
+  const observed = join(dir, "observed.json");
+  await writeFile(observed, JSON.stringify(rendered[1]));
+  const second = await renderExample(example, dir, target, { observed });
+  expect(second.code, second.output).toBe(0);
+  expect(documents(second.output)[0]).toHaveProperty(
+    "status",
+    readyCondition("True"),
+  );
+}
+
+/** The XR's readiness condition. */
+function readyCondition(status: "False" | "True"): unknown {
+  return expect.objectContaining({
+    conditions: expect.arrayContaining([
+      expect.objectContaining({ type: "Ready", status }),
+    ]) as unknown,
+  });
+}
+
+/** The output of the first reconcile, in which the ConfigMap does not exist yet. */
 export const expectedDocuments = [
   expect.objectContaining({
     apiVersion: "example.crossplane.io/v1",
     kind: "Greeting",
+    status: readyCondition("False"),
   }) as unknown,
   {
     apiVersion: "v1",

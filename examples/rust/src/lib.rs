@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use serde::Deserialize;
 use serde_json::json;
 
-use crate::fnv1::{Ready, RunFunctionRequest, RunFunctionResponse};
+use crate::fnv1::{RunFunctionRequest, RunFunctionResponse};
 
 /// What a Composition may set in the step's config. `wasmfn.yaml` has its schema.
 #[derive(Deserialize)]
@@ -45,7 +45,9 @@ pub fn compose(
         "metadata": { "namespace": request.namespace() },
         "data": { "greeting": format!("{}, {name}", config.greeting) },
     });
-    response.set_desired("greeting", config_map, Ready::True);
+    // A ConfigMap has no conditions. For a kind that has them, use request.readiness("greeting").
+    let ready = request.ready_if_observed("greeting");
+    response.set_desired("greeting", config_map, ready);
 
     for resource in response.desired_resources().values_mut() {
         let mut object = resource.to_json();

@@ -1,6 +1,6 @@
 use serde_json::{Value, json};
 
-use crate::fnv1::{Resource, RunFunctionRequest, RunFunctionResponse, Severity, State};
+use crate::fnv1::{Ready, Resource, RunFunctionRequest, RunFunctionResponse, Severity, State};
 use crate::wasmfn::{self, to_struct};
 
 #[test]
@@ -24,6 +24,34 @@ fn greets_the_composite_resource() {
             "data": { "greeting": "good morning, world" },
         }),
     );
+}
+
+#[test]
+fn the_config_map_is_ready_once_it_is_observed() {
+    for (name, want) in [("other", Ready::False), ("greeting", Ready::True)] {
+        let request = observing(name, json!({ "kind": "ConfigMap" }));
+
+        let mut response = wasmfn::respond(&request);
+
+        assert_eq!(response.desired_resources()["greeting"].ready(), want);
+    }
+}
+
+#[test]
+fn readiness_follows_the_ready_condition() {
+    let condition = |kind, status| json!({ "type": kind, "status": status });
+    let synced = condition("Synced", "True");
+    for (conditions, want) in [
+        (json!(null), Ready::False),
+        (json!([synced]), Ready::False),
+        (json!([synced, condition("Ready", "False")]), Ready::False),
+        (json!([synced, condition("Ready", "True")]), Ready::True),
+    ] {
+        let request = observing("bucket", json!({ "status": { "conditions": conditions } }));
+
+        assert_eq!(request.readiness("bucket"), want);
+        assert_eq!(request.readiness("missing"), Ready::False);
+    }
 }
 
 #[test]
@@ -92,6 +120,17 @@ fn respond(config: Value, desired: State) -> RunFunctionResponse {
         input: Some(to_struct(json!({ "config": config }))),
         ..Default::default()
     })
+}
+
+/// Returns a request in which one composed resource is observed.
+fn observing(name: &str, object: Value) -> RunFunctionRequest {
+    RunFunctionRequest {
+        observed: Some(State {
+            composite: Some(resource(json!({ "metadata": { "name": "world" } }))),
+            resources: [(name.into(), resource(object))].into(),
+        }),
+        ..Default::default()
+    }
 }
 
 fn resource(object: Value) -> Resource {

@@ -1,6 +1,7 @@
 //! What every function needs: short ways to read a request and to write a response.
 
 mod abi;
+mod depth;
 pub mod http;
 mod json;
 mod unknown;
@@ -80,6 +81,27 @@ impl RunFunctionRequest {
         let observed = self.observed.as_ref();
         let resource = observed.and_then(|state| state.resources.get(name));
         resource.map(Resource::to_json).unwrap_or_default()
+    }
+
+    /// Returns `Ready::True` if a composed resource is observed with the condition `Ready=True`.
+    /// Otherwise it returns `Ready::False`, and the composite resource waits.
+    pub fn readiness(&self, name: &str) -> Ready {
+        let resource = self.observed_resource(name);
+        let conditions = resource["status"]["conditions"].as_array();
+        let is_ready = conditions
+            .into_iter()
+            .flatten()
+            .any(|condition| condition["type"] == "Ready" && condition["status"] == "True");
+        if is_ready { Ready::True } else { Ready::False }
+    }
+
+    /// Returns `Ready::True` once a composed resource is observed. Use it instead of
+    /// [`Self::readiness`] for kinds without conditions, such as ConfigMap and Secret.
+    pub fn ready_if_observed(&self, name: &str) -> Ready {
+        match &self.observed {
+            Some(state) if state.resources.contains_key(name) => Ready::True,
+            _ => Ready::False,
+        }
     }
 
     /// Returns the `metadata.name` of a composed resource that sets no name, even before it exists.

@@ -5,12 +5,7 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { snapshotTaken, startFunction } from "../../../bench/server-process.js";
-import {
-  buildExample,
-  documents,
-  expectedDocuments,
-  renderExample,
-} from "../../support/examples.js";
+import { buildExample, expectGreeting } from "../../support/examples.js";
 import { missingTool } from "../../support/tools.js";
 
 describe.skipIf(missingTool("go"))("integration/examples-go", () => {
@@ -27,15 +22,7 @@ describe.skipIf(missingTool("go"))("integration/examples-go", () => {
         flags: ["--fast-first-compile"],
       });
       onTestFinished(async () => void (await server.stop()));
-      const greet = async () => {
-        const { code, output } = await renderExample(
-          example,
-          dir,
-          server.address,
-        );
-        expect(code, output).toBe(0);
-        expect(documents(output)).toEqual(expectedDocuments);
-      };
+      const greet = () => expectGreeting(example, dir, server.address);
 
       await greet();
       expect(await snapshotTaken(server)).not.toHaveProperty("warmUpSkipped");

@@ -4,10 +4,14 @@ import {
   fromObject,
   getCondition,
   getObservedComposedResources,
-  Ready,
 } from "@crossplane-org/function-sdk-typescript";
 
-import { getComposite, getConfig, getNamespace } from "./helpers.ts";
+import {
+  getComposite,
+  getConfig,
+  getNamespace,
+  readyIfObserved,
+} from "./helpers.ts";
 
 /** `response` starts with what earlier steps desire. A thrown error becomes a fatal result. */
 export const compose: ComposeFunction = (request, response, logger) => {
@@ -29,7 +33,11 @@ export const compose: ComposeFunction = (request, response, logger) => {
     data: { greeting: `${greeting}, ${name}` },
   };
   const { resources } = response.desired;
-  resources["greeting"] = fromObject(configMap, {}, Ready.READY_TRUE);
+  resources["greeting"] = fromObject(
+    configMap,
+    {},
+    readyIfObserved(request, "greeting"),
+  );
 
   for (const desired of Object.values(resources)) {
     const object: Labelled = (desired.resource ??= {});

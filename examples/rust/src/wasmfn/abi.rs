@@ -1,10 +1,10 @@
 //! Guest ABI v1: what the runtime calls, and what it offers.
 
-use prost::{DecodeError, Message};
+use prost::Message;
 use serde_json::Value;
 
-use super::{respond, unknown};
-use crate::fnv1::RunFunctionRequest;
+use super::{Result, depth, respond, unknown};
+use crate::fnv1::{RunFunctionRequest, RunFunctionResponse, Severity};
 
 /// Makes room for a request. Each run has an instance of its own, so nothing is ever given back.
 #[unsafe(no_mangle)]
@@ -17,13 +17,23 @@ extern "C" fn wasmfn_alloc(size: usize) -> *mut u8 {
 unsafe extern "C" fn wasmfn_run(request: *const u8, size: usize) -> u64 {
     // SAFETY: the runtime has written the request to where wasmfn_alloc made room.
     let request = unsafe { std::slice::from_raw_parts(request, size) };
-    let response = answer(request).expect("the request can be read").leak();
+    let response = answer(request).unwrap_or_else(|error| fatal(&error.to_string()));
+    let response = response.leak();
     (response.as_ptr() as u64) << 32 | response.len() as u64
 }
 
-fn answer(request: &[u8]) -> Result<Vec<u8>, DecodeError> {
+fn answer(request: &[u8]) -> Result<Vec<u8>> {
+    depth::check(request)?;
     let response = respond(&RunFunctionRequest::decode(request)?);
-    unknown::encode(response, request)
+    Ok(unknown::encode(response, request)?)
+}
+
+/// Encodes the response to a request that cannot be decoded.
+fn fatal(reason: &str) -> Vec<u8> {
+    let mut response = RunFunctionResponse::default();
+    let message = format!("cannot decode the request: {reason}");
+    response.add_result(Severity::Fatal, &message);
+    response.encode_to_vec()
 }
 
 /// Writes a line to the runtime's log, with fields such as `json!({ "composite": name })`.

@@ -29,12 +29,26 @@ fn from_value(value: &prost_types::Value) -> Value {
     match &value.kind {
         None | Some(Kind::NullValue(_)) => Value::Null,
         Some(Kind::BoolValue(value)) => json!(value),
-        // All numbers are floating-point here, but as_i64 and the integers of a config want others.
-        Some(Kind::NumberValue(value)) if *value as i64 as f64 == *value => json!(*value as i64),
-        Some(Kind::NumberValue(value)) => json!(value),
+        Some(Kind::NumberValue(value)) => from_number(*value),
         Some(Kind::StringValue(value)) => json!(value),
         Some(Kind::StructValue(object)) => from_struct(object),
         Some(Kind::ListValue(list)) => list.values.iter().map(from_value).collect(),
+    }
+}
+
+/// Protobuf has only floating-point numbers, but `as_i64` and integer fields need integers.
+fn from_number(value: f64) -> Value {
+    let integer = value as i64;
+    // The cast saturates at 2⁶³, and loses the sign of -0.
+    if integer != i64::MAX && (integer as f64).to_bits() == value.to_bits() {
+        return json!(integer);
+    }
+    // JSON has no such numbers. Go's SDK returns the same strings.
+    match value {
+        f64::INFINITY => json!("Infinity"),
+        f64::NEG_INFINITY => json!("-Infinity"),
+        _ if value.is_nan() => json!("NaN"),
+        _ => json!(value),
     }
 }
 

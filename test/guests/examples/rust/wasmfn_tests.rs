@@ -145,6 +145,25 @@ fn objects_survive() {
 }
 
 #[test]
+fn reads_numbers_as_the_go_sdk_does() {
+    for (number, want) in [
+        (0.0, "0"),
+        (-0.0, "-0.0"),
+        (-(2f64.powi(63)), "-9223372036854775808"),
+        (2f64.powi(63), "9.223372036854776e+18"),
+        (f64::NAN, r#""NaN""#),
+        (f64::INFINITY, r#""Infinity""#),
+        (f64::NEG_INFINITY, r#""-Infinity""#),
+    ] {
+        let fields = [("number".into(), number.into())].into();
+
+        let object = from_struct(&prost_types::Struct { fields });
+
+        assert_eq!(object["number"].to_string(), want);
+    }
+}
+
+#[test]
 fn reads_and_writes_resources_by_name() {
     let mut response = RunFunctionResponse::default();
     response.set_desired(
