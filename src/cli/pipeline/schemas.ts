@@ -26,7 +26,7 @@ export async function readSchemas(location: string | null): Promise<Schemas> {
   const documents: JsonObject[] = [];
   for (const file of location === null ? [] : await jsonFilesBelow(location))
     documents.push(parse(await readFileText(file), file));
-  const findKind: FindKind = (selector) => {
+  const find = (selector: SchemaSelector) => {
     for (const { components, paths } of documents) {
       const schemas = objectOrEmpty(objectOrEmpty(components)["schemas"]);
       const found = Object.keys(schemas).find((name) =>
@@ -34,32 +34,40 @@ export async function readSchemas(location: string | null): Promise<Schemas> {
       );
       if (found === undefined) continue;
       const schema = inlineReferences({ $ref: REFERENCE + found }, schemas, []);
-      return { schema, ...endpointsOf(objectOrEmpty(paths), selector, schema) };
+      return { schema, paths: objectOrEmpty(paths) };
     }
     return null;
   };
   return {
-    findSchema: (selector) => findKind(selector)?.schema ?? null,
-    findKind,
+    findSchema: (selector) => find(selector)?.schema ?? null,
+    findKind(selector) {
+      const found = find(selector);
+      return found && definitionOf(selector, found.schema, found.paths);
+    },
   };
 }
 
-/** Reads a kind's scope and status subresource from the API paths that can patch it. */
-function endpointsOf(
-  paths: JsonObject,
+/**
+ * Reads a kind's scope and status subresource from the API paths that can patch it. Returns null for
+ * a kind that is not stored, such as a list.
+ */
+function definitionOf(
   selector: SchemaSelector,
   schema: JsonObject,
-): Omit<KindDefinition, "schema"> {
+  paths: JsonObject,
+): KindDefinition | null {
+  if (Object.keys(paths).length === 0) {
+    const hasStatus = "status" in objectOrEmpty(schema["properties"]);
+    return { schema, scope: "unknown", hasStatusSubresource: hasStatus };
+  }
   const own = Object.keys(paths).filter((path) => {
     const patch = objectOrEmpty(objectOrEmpty(paths[path])["patch"]);
     return isSelected(objectOrEmpty(patch[GROUP_VERSION_KIND]), selector);
   });
-  if (own.length === 0) {
-    const hasStatus = "status" in objectOrEmpty(schema["properties"]);
-    return { scope: "unknown", hasStatusSubresource: hasStatus };
-  }
+  if (own.length === 0) return null;
   const isNamespaced = own.some((path) => path.includes("/{namespace}/"));
   return {
+    schema,
     scope: isNamespaced ? "namespaced" : "cluster",
     hasStatusSubresource: own.some((path) => path.endsWith("/status")),
   };

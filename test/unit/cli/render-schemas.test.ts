@@ -278,3 +278,36 @@ describe("cli/render with the schema of a built-in kind", () => {
     expect(await stderrOf(resource, "-s", file)).toBe("");
   });
 });
+
+describe("cli/render with the API paths of an OpenAPI document", () => {
+  useRig();
+
+  const withPath = (path: string, kind: string) => {
+    const type = { group: "s3.example.org", version: "v1", kind };
+    const paths = {
+      [path]: { patch: { "x-kubernetes-group-version-kind": type } },
+    };
+    const document = JSON.parse(openApi("s3.example.org", "Bucket", schema));
+    return write("v1.json", JSON.stringify({ ...document, paths }));
+  };
+
+  it("takes the scope from them", async () => {
+    const file = await withPath(
+      "/apis/s3.example.org/v1/buckets/{name}",
+      "Bucket",
+    );
+
+    expect(await stderrOf(bucket({}), "-s", file)).toContain(
+      "is a cluster-scoped Bucket",
+    );
+  });
+
+  it("does not know a kind that has none, such as a list", async () => {
+    const file = await withPath(
+      "/apis/s3.example.org/v1/others/{name}",
+      "Other",
+    );
+
+    expect(await stderrOf(bucket({}), "-s", file)).toContain("do not define");
+  });
+});
