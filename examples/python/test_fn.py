@@ -2,11 +2,13 @@ import asyncio
 from typing import Any
 from unittest import mock
 
+import pytest
 from crossplane.function import resource
 from crossplane.function.proto.v1 import run_function_pb2 as fnv1
 from google.protobuf.json_format import ParseDict
 
 from function import fn
+from function.readiness import readiness, ready_if_observed
 
 
 def test_greets_the_composite_resource() -> None:
@@ -55,6 +57,45 @@ def test_keeps_and_labels_the_resources_of_earlier_steps() -> None:
             }
         },
     }
+
+
+def test_marks_the_config_map_ready_once_it_is_observed() -> None:
+    composite = {"resource": {"metadata": {"name": "world"}}}
+    resources = {"greeting": {"resource": {"kind": "ConfigMap"}}}
+
+    before = respond({})
+    after = respond({"observed": {"composite": composite, "resources": resources}})
+
+    assert before.desired.resources["greeting"].ready == fnv1.READY_FALSE
+    assert after.desired.resources["greeting"].ready == fnv1.READY_TRUE
+
+
+@pytest.mark.parametrize(
+    ("conditions", "want"),
+    [
+        ({}, fnv1.READY_FALSE),
+        ({"Synced": "True"}, fnv1.READY_FALSE),
+        ({"Synced": "True", "Ready": "False"}, fnv1.READY_FALSE),
+        ({"Ready": "Unknown"}, fnv1.READY_FALSE),
+        ({"Synced": "False", "Ready": "True"}, fnv1.READY_TRUE),
+    ],
+)
+def test_readiness_follows_the_ready_condition(
+    conditions: dict[str, str], want: fnv1.Ready
+) -> None:
+    status = {"conditions": [{"type": k, "status": v} for k, v in conditions.items()]}
+    observed = {"resources": {"bucket": {"resource": {"status": status}}}}
+    req = ParseDict({"observed": observed}, fnv1.RunFunctionRequest())
+
+    assert readiness(req, "bucket") == want
+    assert ready_if_observed(req, "bucket") == fnv1.READY_TRUE
+
+
+def test_a_resource_that_is_not_observed_is_not_ready() -> None:
+    req = fnv1.RunFunctionRequest()
+
+    assert readiness(req, "bucket") == fnv1.READY_FALSE
+    assert ready_if_observed(req, "bucket") == fnv1.READY_FALSE
 
 
 def test_reports_an_invalid_config() -> None:

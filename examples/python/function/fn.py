@@ -9,6 +9,8 @@ from crossplane.function import logging, resource, response
 from crossplane.function.proto.v1 import run_function_pb2 as fnv1
 from crossplane.function.proto.v1 import run_function_pb2_grpc as grpcv1
 
+from function.readiness import ready_if_observed
+
 
 class Config(pydantic.BaseModel):
     """The step's `config` in a Composition. wasmfn.yaml has its schema."""
@@ -52,7 +54,9 @@ class FunctionRunner(grpcv1.FunctionRunnerServiceServicer):
                 "data": {"greeting": f"{config.greeting}, {name}"},
             },
         )
-        greeting.ready = fnv1.READY_TRUE
+        # A ConfigMap has no conditions. For a kind with a Ready condition, such as a
+        # managed resource, use `readiness` instead.
+        greeting.ready = ready_if_observed(req, "greeting")
 
         labels = config.labels | {"app.kubernetes.io/managed-by": "function-wasm"}
         for desired in rsp.desired.resources.values():
