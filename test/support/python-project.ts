@@ -21,8 +21,7 @@ export function missingPythonTools(): boolean {
 
 /**
  * Installs a project's dependencies, and marks their bytecode as compiled. The first `./build` then
- * runs componentize-py once instead of twice. This saves half a minute, and the only side effect is
- * a larger module.
+ * imports the function once instead of twice, and the only side effect is a larger module.
  */
 export async function skipBytecodePass(
   dir: string,

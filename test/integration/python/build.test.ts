@@ -221,20 +221,12 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
     });
 
     it("reruns pip only after the requirements change, and refuses an incompatible protobuf version", async () => {
-      // The rest of the build is slow, and not under test.
-      await writeFile(
-        join(dir, ".venv-module/bin/componentize-py"),
-        "#!/bin/sh\nexit 1\n",
-      );
-
       const unchanged = await shell("./build", dir);
       await appendFile(join(dir, "base.txt"), "protobuf<7\n");
       const changed = await shell("./build", dir);
 
       expect(first.output).toContain("installing dependencies");
-      expect(unchanged.output).toMatch(
-        /^(?:note: .*\n)*componentize-py failed\n$/u,
-      );
+      expect(unchanged.output).toMatch(/^(?:note: .*\n)*function\/fn\.py:1: /u);
       expect(changed).toEqual({
         code: 1,
         output: expect.stringContaining(

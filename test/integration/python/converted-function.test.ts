@@ -208,6 +208,11 @@ describe.skipIf(missingPythonTools())(
       ["event_loop", [2, 4, "timeout"], "an event loop"],
       ["protobuf", ["upb", [2, 1], 0], "protobuf"],
       ["optional_extension", { a: [1, "ü"] }, "an optional extension"],
+      [
+        "addresses",
+        ["::1.2.3.4", "::ffff:1.2.3.4", "::1", "::304", "1::102:304"],
+        "IPv6 addresses",
+      ],
       ["missing_file", "FileNotFoundError", "a missing file"],
       [
         "time_zones",
@@ -272,7 +277,34 @@ describe.skipIf(missingPythonTools())(
         await probe("randomness"),
       ].flat();
 
-      expect(new Set(values).size).toBe(4);
+      expect(new Set(values).size).toBe(22);
+    });
+
+    it("starts each run with the sequence of a constant seed", async () => {
+      const { context } = await callNative({ probe: "constant_seeds" });
+
+      expect(context?.["result"]).toHaveLength(3);
+      expect(await probe("constant_seeds")).toEqual(context?.["result"]);
+      expect(await probe("constant_seeds")).toEqual(context?.["result"]);
+    });
+
+    it("formats times with glibc's directives, flags and widths", async () => {
+      const formatted = await probe("strftime");
+
+      expect(formatted).toMatchObject({
+        "<%k>": expect.arrayContaining(["< 0>", "<21>"]),
+        "<%P>": expect.arrayContaining(["<am>", "<pm>"]),
+        "<%^b>": expect.arrayContaining(["<JAN>"]),
+      });
+      // The C library of macOS has other extensions.
+      if (process.platform === "linux")
+        expect(formatted).toEqual(
+          (await callNative({ probe: "strftime" })).context?.["result"],
+        );
+    });
+
+    it("prints after top-level code has printed, and has neither the build's folders nor the native server", async () => {
+      expect(await probe("output")).toEqual([false, null]);
     });
 
     it("forwards the function's log, without the debug lines of libraries", async () => {

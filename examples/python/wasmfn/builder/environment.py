@@ -11,8 +11,9 @@ from pathlib import Path
 from . import dependencies, extensions, installers
 from .errors import run
 
-# The recipes build for the CPython in this componentize-py.
-TOOLS = ("componentize-py==0.25.1", "packaging==26.4")
+# The recipes build for the CPython in this componentize-py, and
+# interpreter/snapshot.wat repeats the last steps of its initialization.
+TOOLS = ("componentize-py==0.25.1", "packaging==26.4", "wasmtime==48.0.0")
 # The release that requires the pydantic-core of recipes/sources.txt.
 PYDANTIC = "2.14.4"
 

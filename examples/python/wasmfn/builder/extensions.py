@@ -59,7 +59,8 @@ def provide() -> dict[str, Path]:
     return {each.name: folder or _build(each) for each, folder in found.items()}
 
 
-def _cache() -> Path:
+def cache() -> Path:
+    """Returns the folder for build results that all projects share."""
     if folder := os.environ.get("FUNCTION_WASM_PYTHON_EXTENSIONS"):
         return Path(folder).absolute()
     base = os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache"
@@ -73,7 +74,7 @@ def _find(extension: Extension) -> Path | None:
 
 def _stores() -> Iterator[Path]:
     """Yields the cache, then each place where the release package may be installed."""
-    yield _cache()
+    yield cache()
     if command := shutil.which("function-wasm"):
         yield Path(command).resolve().parent / "python-extensions"
     in_package = "function-wasm/dist/python-extensions"
@@ -127,7 +128,7 @@ def _require_tools(extensions: list[Extension]) -> None:
 
 def _build(extension: Extension) -> Path:
     """Builds an extension once, however many builds run. It appears atomically."""
-    folder = _cache() / extension.key
+    folder = cache() / extension.key
     folder.parent.mkdir(parents=True, exist_ok=True)
     with open(f"{folder}.lock", "w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)

@@ -9,6 +9,7 @@ import grpc
 import wasmfn_asyncio
 import wasmfn_load
 import wasmfn_log
+import wasmfn_random
 import wasmfn_warm_up
 from componentize_py_types import Err
 
@@ -16,16 +17,15 @@ _runner, _fnv1 = wasmfn_load.load()
 _loop = wasmfn_asyncio.EventLoop()
 
 
-class WitWorld:
-    """The exports of wit/world.wit. componentize-py looks for this name."""
-
-    def run(self, data: bytes) -> bytes:
-        wasmfn_log.connect()
-        try:
-            return _call(_runner, data)
-        except BaseException as error:
-            traceback.print_exc()
-            raise Err(f"{type(error).__name__}: {error}") from error
+def run(data: bytes) -> bytes:
+    """The export of wit/world.wit."""
+    wasmfn_log.connect()
+    try:
+        wasmfn_random.reseed()
+        return _call(_runner, data)
+    except BaseException as error:
+        traceback.print_exc()
+        raise Err(f"{type(error).__name__}: {error}") from error
 
 
 def _call(runner: Any, data: bytes) -> bytes:

@@ -38,7 +38,7 @@ _CONDITIONS = re.compile(
 )
 _IMPORT_ERRORS = re.compile(r"\b(ImportError|ModuleNotFoundError)\b")
 
-# Where componentize-py mounts the project's folder and its src folder, if any.
+# Where the builder mounts the project's folder and its src folder, if any.
 _roots: dict[str, str] = {}
 
 

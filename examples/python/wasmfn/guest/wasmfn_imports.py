@@ -16,6 +16,8 @@ _NOT_EMBEDDED = frozenset(
     "_pyrepl antigravity ctypes curses dbm ensurepip idlelib multiprocessing "
     "pydoc_data test this tkinter turtle turtledemo venv".split()
 )
+# In Crossplane's templates and in ours, this module starts the gRPC server.
+_NATIVE_SERVER = "function.main"
 
 
 class _PydanticExtension:
@@ -88,7 +90,7 @@ class _EmbeddedSources:
     def add(self, name: str, path: str) -> None:
         """Stores a source file, or a package's folder."""
         if not os.path.isdir(path):
-            if name not in sys.modules:
+            if name not in sys.modules and name != _NATIVE_SERVER:
                 with open(path, "rb") as file:
                     self._files[name] = path, zlib.compress(file.read(), 1)
             return

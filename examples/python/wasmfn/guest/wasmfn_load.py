@@ -13,12 +13,14 @@ import wasmfn_asyncio
 import wasmfn_build
 import wasmfn_compatibility
 import wasmfn_files
+import wasmfn_glibc
 import wasmfn_http
 import wasmfn_httpx
 import wasmfn_import_check
 import wasmfn_imports
 import wasmfn_lazy_imports
 import wasmfn_log
+import wasmfn_random
 import wasmfn_ssl
 
 # Libraries import these on first use. Importing them now takes that cost out of runs.
@@ -53,6 +55,8 @@ def load() -> tuple[Any, ModuleType]:
 def _load() -> tuple[Any, ModuleType]:
     wasmfn_files.install()
     wasmfn_imports.install()
+    wasmfn_glibc.install()
+    wasmfn_random.install()
     wasmfn_asyncio.install()
     wasmfn_http.install()
     wasmfn_httpx.install()
@@ -117,6 +121,7 @@ def _report(warnings: list[str], unused: Collection[str]) -> None:
         "warnings": warnings,
         "imported": list(sys.modules),
         "attempted": [*wasmfn_imports.attempted_extensions(), *unused],
+        "generators": wasmfn_random.classify(wasmfn_build.GENERATORS),
         "data_files": list(
             filter(None, map(wasmfn_import_check.project_path, wasmfn_files.paths()))
         ),

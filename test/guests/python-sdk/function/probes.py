@@ -1,13 +1,21 @@
 """Ordinary Python. Each function returns JSON."""
 
+import argparse
 import asyncio
+import copy
 import datetime
 import importlib
 import importlib.resources
+import importlib.util
 import logging
+import os
 import pathlib
 import pkgutil
 import random
+import secrets
+import string
+import tempfile
+import time
 import urllib.error
 import urllib.request
 import uuid
@@ -135,8 +143,88 @@ def unavailable_files():
     return errors
 
 
+class Dice(random.Random):
+    def __init__(self, sides):
+        super().__init__()
+        self.sides = sides
+
+
+class Counter(random.Random):
+    def seed(self, a=None):
+        self.count = secrets.randbits(50) if a is None else a
+
+    def random(self):
+        self.count += 1
+        return self.count / 2**50
+
+
+UNPREDICTABLE = [
+    random,
+    random.Random(),
+    random.Random(42),
+    random.Random(int(time.time())),
+    random.Random(os.urandom(16)),
+    random.SystemRandom(),
+    copy.deepcopy(random.Random()),
+    Dice(6),
+    Counter(),
+]
+UNPREDICTABLE[2].seed()
+CONSTANT = [random.Random(42), random.Random("name"), Counter(7)]
+CONSTANT[0].random()
+# A library's generator.
+TEMPORARY_NAMES = tempfile._get_candidate_names()
+next(TEMPORARY_NAMES)
+
+
 def randomness():
-    return [random.random(), str(uuid.uuid4())]
+    values = [generator.random() for generator in UNPREDICTABLE]
+    return [*values, next(TEMPORARY_NAMES), str(uuid.uuid4())]
+
+
+def constant_seeds():
+    return [generator.random() for generator in CONSTANT]
+
+
+def strftime():
+    """Formats every letter, with flags, widths and modifiers."""
+    if hasattr(time, "tzset"):
+        os.environ["TZ"] = "UTC"
+        time.tzset()
+    zone = datetime.timezone(-datetime.timedelta(hours=3, minutes=30), "NST")
+    morning = datetime.datetime(2027, 1, 3, 0, 4, 5, 60)
+    evening = datetime.datetime(1999, 12, 31, 21, 59, 0, tzinfo=zone)
+    formatters = [
+        morning.strftime,
+        evening.strftime,
+        morning.date().strftime,
+        evening.timetz().strftime,
+        lambda template: format(evening, template),
+        lambda template: time.strftime(template, time.localtime(1e9)),
+        lambda template: time.strftime(template, (2024, 2, 29, 12, 0, 0, 3, 60, 0)),
+    ]
+    options = ["", *"- _ 0 ^ # ^# 0_ 1 7 -7 _7 07 ^30 E O _5O".split()]
+    templates = [
+        *(f"<%{each}{letter}>" for each in options for letter in string.ascii_letters),
+        "%%k %5% ü%l時 %-d.%-m. 100%",
+    ]
+    return {each: [call(each) for call in formatters] for each in templates}
+
+
+def addresses():
+    return [
+        socket.inet_ntop(socket.AF_INET6, socket.inet_pton(socket.AF_INET6, address))
+        for address in ("::102:304", "::ffff:102:304", "::1", "::304", "1::102:304")
+    ]
+
+
+print("top-level output")
+PROGRAM = argparse.ArgumentParser().prog
+
+
+def output():
+    print("output of a call")
+    return [pathlib.Path("/0").exists(), importlib.util.find_spec("function.main")]
 
 
 def log():
