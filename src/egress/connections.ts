@@ -95,7 +95,10 @@ export function createConnectionPool(): ConnectionPool {
       if (connection.client.destroyed) return;
       // A request body that is still buffered would stay in memory after it stops counting against
       // the run's memory limit.
-      if (isClosed || connection.isWriting()) return connection.close();
+      if (isClosed || connection.isWriting()) {
+        connection.close();
+        return;
+      }
       // Evict the oldest, so that a module that contacts many servers cannot disable reuse for others.
       if (idle.size >= MAX_IDLE) idle.values().next().value?.close();
       idle.add(connection);
