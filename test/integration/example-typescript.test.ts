@@ -102,6 +102,20 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     );
   });
 
+  it("rebuilds from its cache with the edited code", async () => {
+    const source = await readFile(join(folder, "module.mjs"), "utf8");
+    await writeFile(
+      join(folder, "edited.mjs"),
+      source.replace("(compose)", '(() => { throw new Error("edited"); })'),
+    );
+    const build = ["wasmfn/build.js", "edited.mjs", "out/edited.wasm"];
+
+    expect(await run("node", ...build)).toMatchObject({ code: 0, stderr: "" });
+
+    const { stderr } = await run(program, "module", "run", "out/edited.wasm");
+    expect(stderr).toContain("run returned an error: edited");
+  });
+
   it("renders with its Composition", async () => {
     const { code, stdout } = await run(
       program,

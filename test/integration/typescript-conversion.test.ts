@@ -54,10 +54,10 @@ let dir = "";
 
 beforeAll(async () => {
   dir = await mkdtemp(join(tmpdir(), "typescript-conversion-"));
-  // A package that has only a `main` field.
   await mkdir(join(dir, "node_modules"));
-  const ipaddr = "node_modules/ipaddr.js";
-  await symlink(join(root, ipaddr), join(dir, ipaddr));
+  // ipaddr.js has only a `main` field. A dependency of ajv has Unicode properties in a literal.
+  for (const name of ["node_modules/ipaddr.js", "node_modules/ajv"])
+    await symlink(join(root, name), join(dir, name));
 });
 afterAll(async () => {
   await rm(dir, { recursive: true });
@@ -190,17 +190,35 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     });
   });
 
+  it("fails the run when a desired resource contains a Map", async () => {
+    await expect(probe("map")).rejects.toThrow(
+      'cannot encode desired resource "probe": value.items[0]: expected a JSON value, got Map',
+    );
+  });
+
   it.each([
-    ["map", "value.items[0]: expected a JSON value, got Map", "a Map"],
-    ["loneSurrogate", "value", "a lone surrogate"],
-  ])(
-    "fails the run when a desired resource contains $2",
-    async (name, message) => {
-      await expect(probe(name)).rejects.toThrow(
-        `cannot encode desired resource "probe": ${message}`,
-      );
-    },
-  );
+    "sort",
+    "sortEdgeCases",
+    "localeCompare",
+    "propertyLiterals",
+    "propertyConstructor",
+    "ajv",
+    "dates",
+    "text",
+    "globals",
+  ])("returns the same result as Node.js for the probe %s", async (name) => {
+    const { desired } = await callNative({ input: { probe: name } });
+
+    expect(await probe(name)).toEqual(desired.resources.probe.resource.value);
+  });
+
+  it("names a Unicode property that the module does not include", async () => {
+    const input = { probe: "unknownProperty", pattern: "^\\p{Script=Thai}" };
+
+    await expect(callModule({ input })).rejects.toThrow(
+      /unsupported Unicode property .*Script=Thai.*source code mentions/u,
+    );
+  });
 
   it("passes credentials and connection details as Buffers", async () => {
     const observed = { composite: { connectionDetails: { password: SECRET } } };
@@ -348,6 +366,44 @@ export const compose: ComposeFunction = () => [execSync, net, addon];`,
       'function.ts:3: unsupported import "hash.node": a module cannot load native addons',
       'lib/index.js:1: Could not resolve "unbuilt": its file ./dist/index.js is missing; if it is a workspace package, build it first',
     ]);
+  });
+
+  it("collapses similar errors, and still names each missing package", async () => {
+    const imports = (prefix: string) =>
+      Array.from({ length: 101 }, (_, n) => `import "${prefix}/${n}.js";\n`);
+    const project = await writeProject({
+      "function.ts": `import "./lib/index.js";
+export const compose: ComposeFunction = () => {};`,
+      "lib/index.js": [
+        'import "models";',
+        ...imports("@a/b"),
+        'import "c";',
+      ].join(""),
+      "lib/node_modules/models/index.js": imports("./schemas").join(""),
+    });
+
+    const { stderr } = await convertAndBuild(project);
+
+    expect(stderr.trim().split("\n")).toHaveLength(13);
+    expect(stderr.match(/and 96 more like this/gu)).toHaveLength(2);
+    expect(stderr).toContain("node_modules/models/index.js:1: Could not");
+    expect(stderr).toContain('Could not resolve "c"');
+  });
+
+  it("names the package and file of a syntax error that only the engine finds", async () => {
+    const project = await writeProject({
+      "function.ts": `import "./lib/index.js";
+export const compose: ComposeFunction = () => {};`,
+      "lib/index.js": 'import "@a/b";',
+      "lib/node_modules/@a/b/index.js": String.raw`console.log(/\p{L}/u);
+
+        console.log(/(?<a>.)\k<b>/);`,
+    });
+
+    const { code, stderr } = await convertAndBuild(project);
+
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/^node_modules\/@a\/b\/index\.js:3 SyntaxError/mu);
   });
 
   it("names an unsupported import inside try", async () => {

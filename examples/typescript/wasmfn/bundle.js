@@ -5,7 +5,9 @@ import path from "node:path";
 import * as esbuild from "esbuild";
 
 import { appendLineTable } from "./line-table.js";
+import { addUnicodeProperties } from "./unicode-properties.js";
 
+const MAX_SIMILAR_ERRORS = 5;
 const SDK = "@crossplane-org/function-sdk-typescript";
 /** The adapter uses these dependencies of the SDK. With pnpm and Yarn, only the SDK can resolve them. */
 const SDK_DEPENDENCY = /^(@bufbuild\/protobuf|ts-deepmerge)(\/|$)/;
@@ -37,14 +39,22 @@ export async function bundle(entry, outfile) {
     .catch(async (/** @type {esbuild.BuildFailure} */ failure) => {
       if (!failure.errors) throw failure;
       const chains = await importChains(entry, outfile);
-      const problems = failure.errors.map(
-        (error) =>
-          explain(error) + advice(chains.get(error.location?.file ?? "")),
-      );
+      const problems = groupSimilar(failure.errors).flatMap((errors) => {
+        const lines = errors
+          .slice(0, MAX_SIMILAR_ERRORS)
+          .map(
+            (error) =>
+              explain(error) + advice(chains.get(error.location?.file ?? "")),
+          );
+        const omitted = errors.length - lines.length;
+        if (omitted > 0) lines.push(`  and ${omitted} more like this`);
+        return lines;
+      });
       throw new Error(problems.join("\n"));
     });
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
   refuseOptionalBuiltins(metafile);
+  await addUnicodeProperties(outfile);
   return await appendLineTable(outfile);
 }
 
@@ -107,9 +117,7 @@ async function importChains(entry, outfile) {
  * @returns {string} empty for the project's own files
  */
 function advice(chain = []) {
-  const packages = chain.map(
-    (file) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(file)?.[1],
-  );
+  const packages = chain.map(packageOf);
   const dependency = packages.find((name) => name !== undefined);
   if (dependency === undefined) return "";
   const steps = new Set(chain.map((file, index) => packages[index] ?? file));
@@ -120,13 +128,38 @@ function advice(chain = []) {
 }
 
 /**
+ * @param {string} file
+ * @returns {string | undefined} undefined for the project's own files
+ */
+function packageOf(file) {
+  return /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(file)?.[1];
+}
+
+/**
+ * @param {esbuild.Message[]} errors
+ * @returns {esbuild.Message[][]} grouped by package and by their text without file names
+ */
+function groupSimilar(errors) {
+  /** @type {Map<string, esbuild.Message[]>} */
+  const groups = new Map();
+  for (const error of errors) {
+    // A missing package keeps its name, so that each is reported.
+    const text = error.text.replaceAll(/"((?:@[^/"]+\/)?[^/".]*)[^"]*"/g, "$1");
+    const key = `${packageOf(error.location?.file ?? "")} ${text}`;
+    groups.set(key, [...(groups.get(key) ?? []), error]);
+  }
+  return [...groups.values()];
+}
+
+/**
  * @param {esbuild.PluginBuild} build
  * @returns {void}
  */
 function setup(build) {
   const kind = "import-statement";
   const require = createRequire(import.meta.url);
-  build.onResolve({ filter: /./ }, async ({ path: name, importer }) => {
+  // Each match costs a message to this process, so relative imports are left to esbuild.
+  build.onResolve({ filter: /^[^.]/ }, async ({ path: name, importer }) => {
     if (importer === own("host.js")) return { path: name, external: true };
     if (name === "buffer" || name === "node:buffer")
       return { path: require.resolve("buffer/index.js") };
@@ -151,7 +184,7 @@ function setup(build) {
     contents:
       name === "server"
         ? SERVER_STUB
-        : "export default process; export const { env } = process;",
+        : "export default process; export const { env, nextTick } = process;",
   }));
 }
 

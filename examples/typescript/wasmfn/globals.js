@@ -18,7 +18,20 @@ const env = new Proxy(/** @type {Record<string, string>} */ ({}), {
   },
 });
 
-Object.assign(globalThis, { Buffer, process: { env, argv: [] } });
+/** @typedef {(callback: (...args: unknown[]) => void, ...args: unknown[]) => unknown} Schedule */
+/** @type {Schedule} */
+const nextTick = (callback, ...args) => queueMicrotask(() => callback(...args));
+/** @type {Schedule} */
+const setImmediate = (callback, ...args) =>
+  setTimeout(() => callback(...args), 0);
+
+Object.assign(globalThis, {
+  Buffer,
+  global: globalThis,
+  process: { env, argv: [], nextTick },
+  setImmediate,
+  clearImmediate: clearTimeout,
+});
 
 refuseDuringBuild(Math, "random", "Math.random()");
 refuseDuringBuild(crypto, "getRandomValues", "crypto.getRandomValues()");

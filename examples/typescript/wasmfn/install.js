@@ -3,8 +3,14 @@
  * lock file. Exits with 69 if the package manager is missing.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, statSync } from "node:fs";
+import { existsSync, readFileSync, rmSync, statSync } from "node:fs";
 import path from "node:path";
+
+import {
+  findChangedTarball,
+  findLocalPackages,
+  trackLocalPackages,
+} from "./local-packages.js";
 
 /** In order of precedence, unless package.json has `packageManager`. */
 const LOCK_FILES = {
@@ -22,11 +28,18 @@ const NPM_FLAGS = [
   "--loglevel=error",
   "--include=dev",
 ];
+/** @type {Record<string, string[]>} */
+const MANAGER_FLAGS = {
+  // An optimistic installation would not copy local packages again.
+  pnpm: ["--loglevel=error", "--config.optimistic-repeat-install=false"],
+  // A module does not run on this Node.js.
+  yarn: ["--ignore-engines", "--silent"],
+};
 
 const project = process.cwd();
 const manager = findManager();
 // For a member of a workspace, this is the workspace's root, which has the lock file and .npmrc.
-const npmRoot = outputOf("npm", "prefix") ?? project;
+const npmRoot = (mayBeInWorkspace() && outputOf("npm", "prefix")) || project;
 if (manager === "npm") installWithNpm(npmRoot, () => []);
 else installWith(manager);
 installWithNpm(path.join(project, "wasmfn"), registryFlags);
@@ -37,7 +50,7 @@ installWithNpm(path.join(project, "wasmfn"), registryFlags);
  * @returns {string}
  */
 function findManager() {
-  for (let folder = project; ; folder = path.dirname(folder)) {
+  for (const folder of projectAndParents()) {
     const has = (/** @type {string} */ file) =>
       existsSync(path.join(folder, file));
     const locks = Object.entries(LOCK_FILES).filter(([file]) => has(file));
@@ -50,8 +63,31 @@ function findManager() {
         `note: using ${found}, and ignoring ${file}; "packageManager" in package.json selects the package manager`,
       );
     if (found !== undefined) return found;
-    if (has(".git") || folder === path.dirname(folder)) return "npm";
+    if (has(".git")) break;
   }
+  return "npm";
+}
+
+/** @returns {string[]} from the project to the root of the file system */
+function projectAndParents() {
+  /** @type {string[]} */
+  const folders = [];
+  for (let folder = project; folder !== folders.at(-1);) {
+    folders.push(folder);
+    folder = path.dirname(folder);
+  }
+  return folders;
+}
+
+/**
+ * Starting npm takes longer than the rest of this file, so it is only asked about workspaces if there may be one.
+ *
+ * @returns {boolean}
+ */
+function mayBeInWorkspace() {
+  return projectAndParents()
+    .slice(1)
+    .some((folder) => existsSync(path.join(folder, "package.json")));
 }
 
 /**
@@ -72,27 +108,63 @@ function declaredManager(folder) {
  * @returns {void}
  */
 function installWithNpm(folder, flags) {
+  const inFolder = (/** @type {string} */ file) => path.join(folder, file);
   const modifiedAt = (/** @type {string} */ file) =>
-    statSync(path.join(folder, file), { throwIfNoEntry: false })?.mtimeMs;
-  const lockedAt =
-    modifiedAt("npm-shrinkwrap.json") ?? modifiedAt("package-lock.json");
-  if (lockedAt !== undefined) {
-    const installedAt = modifiedAt("node_modules/.package-lock.json") ?? 0;
-    if (installedAt < lockedAt)
-      run(folder, "npm", "ci", ...NPM_FLAGS, ...flags());
-  } else if (modifiedAt("node_modules") === undefined) {
+    statSync(file, { throwIfNoEntry: false })?.mtimeMs ?? 0;
+  const installRecord = inFolder("node_modules/.package-lock.json");
+  const lockFile = findLockFile("npm", [folder]);
+  if (lockFile !== undefined) {
+    installLocked(lockFile, (isStale) => {
+      if (isStale || modifiedAt(installRecord) < modifiedAt(lockFile))
+        run(folder, "npm", "ci", ...NPM_FLAGS, ...flags());
+    });
+    return;
+  }
+  const localPackages = () => findLocalPackages(installRecord);
+  trackLocalPackages(folder, localPackages, (isStale) => {
+    if (!isStale && existsSync(inFolder("node_modules"))) return;
     console.error(
       `note: ${folder} has no lock file, so npm installs the newest allowed versions`,
     );
-    run(
-      folder,
-      "npm",
-      "install",
-      "--no-package-lock",
-      ...NPM_FLAGS,
-      ...flags(),
+    // `npm install` keeps a copy that has the same version.
+    for (const { installedAt } of localPackages())
+      if (installedAt?.includes("node_modules/"))
+        rmSync(inFolder(installedAt), { recursive: true, force: true });
+    const args = ["--no-package-lock", ...NPM_FLAGS, ...flags()];
+    run(folder, "npm", "install", ...args);
+  });
+}
+
+/**
+ * @param {string} name a package manager
+ * @param {string[]} folders
+ * @returns {string | undefined} its lock file in the first folder that has one
+ */
+function findLockFile(name, folders) {
+  const files = Object.entries(LOCK_FILES).filter(
+    ([, owner]) => owner === name,
+  );
+  return folders
+    .flatMap((folder) => files.map(([file]) => path.join(folder, file)))
+    .find((file) => existsSync(file));
+}
+
+/**
+ * @param {string | undefined} lockFile
+ * @param {(isStale: boolean) => void} install `isStale` is true if a local package has changed
+ * @returns {void}
+ */
+function installLocked(lockFile, install) {
+  if (lockFile === undefined) return install(false);
+  const root = path.dirname(lockFile);
+  const packages = findLocalPackages(lockFile);
+  const tarball = findChangedTarball(root, packages);
+  if (tarball !== undefined)
+    fail(
+      1,
+      `${tarball} does not match its checksum in ${lockFile}. To use the changed file, remove that dependency with ${manager}${manager === "yarn" ? ", run `yarn cache clean`," : ""} and add it again`,
     );
-  }
+  trackLocalPackages(root, () => packages, install);
 }
 
 /**
@@ -110,26 +182,14 @@ function installWith(name) {
     console.error(
       `note: ${name} is missing, so the installed packages are not checked against its lock file`,
     );
-  } else if (name !== "yarn") {
-    run(
-      project,
-      name,
-      "install",
-      "--frozen-lockfile",
-      ...(name === "pnpm" ? ["--loglevel=error"] : []),
-    );
-  } else if (version.startsWith("1.")) {
-    // A module does not run on this Node.js.
-    run(
-      project,
-      name,
-      "install",
-      "--frozen-lockfile",
-      "--ignore-engines",
-      "--silent",
-    );
-  } else {
+  } else if (name === "yarn" && !version.startsWith("1.")) {
     run(project, name, "install", "--immutable");
+  } else {
+    installLocked(findLockFile(name, projectAndParents()), (isStale) => {
+      const flags = ["--frozen-lockfile", ...(MANAGER_FLAGS[name] ?? [])];
+      if (isStale && name !== "pnpm") flags.push("--force");
+      run(project, name, "install", ...flags);
+    });
   }
 }
 

@@ -1,6 +1,12 @@
 /** Where the engine would silently differ from Node.js, this file adds what is missing, or throws. */
 import { Buffer } from "buffer/index.js";
 
+import { collate } from "./parity/collation.js";
+import "./parity/date.js";
+import "./parity/regexp.js";
+import "./parity/sort.js";
+import { wrap } from "./parity/wrap.js";
+
 // Without Unicode data, these ignore their locale and time zone, and their default format differs too.
 for (const method of [
   "toLocaleString",
@@ -12,7 +18,20 @@ refuseLocale(Number.prototype, "toLocaleString", 0);
 refuseLocale(BigInt.prototype, "toLocaleString", 0);
 refuseLocale(String.prototype, "toLocaleLowerCase", 1);
 refuseLocale(String.prototype, "toLocaleUpperCase", 1);
-refuseLocale(String.prototype, "localeCompare", 2);
+
+/**
+ * Comparators call this often, so it does not use `wrap`.
+ *
+ * @param {unknown} other
+ * @param {unknown} [locales]
+ * @param {unknown} [options]
+ * @returns {number}
+ */
+String.prototype.localeCompare = function (other, locales, options) {
+  if (locales !== undefined || options !== undefined)
+    throw localeError("String.localeCompare() with a locale or options");
+  return collate(`${this}`, `${other}`);
+};
 
 // The `buffer` package has no base64url, but its base64 decoder accepts both alphabets.
 for (const method of ["from", "byteLength", "alloc"])
@@ -29,6 +48,23 @@ wrap(Buffer.prototype, "toString", (call, args) =>
     : call(args),
 );
 
+// The `buffer` package replaces each byte of a truncated character with U+FFFD, and Node.js all of them with one.
+const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
+wrap(Buffer.prototype, "toString", (call, args, buffer) => {
+  const [encoding = "utf8", start = 0, end = buffer.length] = args;
+  if (!/^utf-?8$/i.test(String(encoding))) return call(args);
+  const range = [start, end].map((index) => Math.max(0, Number(index)));
+  return decoder.decode(buffer.subarray(...range));
+});
+
+URL.canParse ??= (url, base) => {
+  try {
+    return Boolean(base === undefined ? new URL(url) : new URL(url, base));
+  } catch {
+    return false;
+  }
+};
+
 /**
  * @param {object} prototype
  * @param {string} method
@@ -39,10 +75,20 @@ function refuseLocale(prototype, method, position) {
   wrap(prototype, method, (call, args) => {
     const hasLocale = args.slice(position - 1).some((arg) => arg !== undefined);
     if (position > 0 && !hasLocale) return call(args);
-    throw new Error(
-      `${prototype.constructor.name}.${method}() ${position > 0 ? "with a locale or options " : ""}is not supported: a module has no locale or time zone data`,
+    throw localeError(
+      `${prototype.constructor.name}.${method}()${position > 0 ? " with a locale or options" : ""}`,
     );
   });
+}
+
+/**
+ * @param {string} call
+ * @returns {Error}
+ */
+function localeError(call) {
+  return new Error(
+    `${call} is not supported: a module has no locale or time zone data`,
+  );
 }
 
 /**
@@ -67,23 +113,4 @@ function decodeBase64Url(owner, method) {
  */
 function isBase64Url(encoding) {
   return typeof encoding === "string" && encoding.toLowerCase() === "base64url";
-}
-
-/**
- * @param {object} owner
- * @param {string} method
- * @param {(call: (args: unknown[]) => unknown, args: unknown[]) => unknown} wrapper
- * @returns {void}
- */
-function wrap(owner, method, wrapper) {
-  const original = Reflect.get(owner, method);
-  /**
-   * @this {unknown}
-   * @param {unknown[]} args
-   * @returns {unknown}
-   */
-  function wrapped(...args) {
-    return wrapper((passed) => original.apply(this, passed), args);
-  }
-  Reflect.set(owner, method, wrapped);
 }

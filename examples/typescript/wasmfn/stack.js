@@ -15,7 +15,8 @@
 export function mapStack(stack, { files, lines }) {
   const rows = lines.split("\n");
   return stack.replace(
-    /(?<=@)[^@\n]*function\.js:(\d+):(\d+)/g,
+    // A frame has its position after "@", and a syntax error at the start of a line.
+    /(?:(?<=@)[^@\n]*|^[^@\s]*)function\.js:(\d+):(\d+)/gm,
     (position, line, column) => {
       const entries = (rows[line - 1] ?? "")
         .split(" ")

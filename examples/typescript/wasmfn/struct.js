@@ -28,10 +28,23 @@ export function encodeStruct(object, name) {
   try {
     const problem = findProblem(object, 0);
     if (problem !== undefined) throw new TypeError(describe(problem));
-    return structFromJson(JSON.stringify(object));
+    return structFromJson(replaceLoneSurrogates(JSON.stringify(object)));
   } catch (error) {
     throw conversionError(`cannot encode ${name}`, error);
   }
+}
+
+/**
+ * Node.js encodes half of a surrogate pair as U+FFFD. `JSON.stringify` escapes such halves, and no complete pair.
+ *
+ * @param {string} json
+ * @returns {string}
+ */
+function replaceLoneSurrogates(json) {
+  if (!json?.includes("\\ud")) return json;
+  return json.replace(/\\(?:\\|ud[\da-f]{3})/g, (escape) =>
+    escape === "\\\\" ? escape : "\ufffd",
+  );
 }
 
 /** @typedef {{ path: (string | number)[], found: string }} Problem */

@@ -6,6 +6,8 @@ import type {
   RunFunctionRequest,
 } from "@crossplane-org/function-sdk-typescript";
 
+import { parity } from "./parity.js";
+
 type Probe = (
   input: Record<string, string>,
   req: RunFunctionRequest,
@@ -22,6 +24,8 @@ for (const call of [Math.random, () => crypto.randomUUID()]) {
 }
 
 export const probes: Record<string, Probe> = {
+  ...parity,
+  unknownProperty: ({ pattern }) => new RegExp(pattern, "u").test("a"),
   topLevel: () => topLevel,
   random: () => [Math.random(), crypto.randomUUID()],
   async webGlobals() {
@@ -58,7 +62,6 @@ export const probes: Record<string, Probe> = {
   env: () => ({ ...process.env }),
   optionalValues: () => ({ a: undefined, at: new Date(0), none: null }),
   map: () => ({ items: [new Map([["a", 1]])] }),
-  loneSurrogate: () => "\ud800",
   bytes(_, req) {
     const token = req.credentials.api.credentialData?.data.token;
     const detail = req.observed?.composite?.connectionDetails.password;

@@ -1,0 +1,108 @@
+/**
+ * Runs componentize-js, and caches the steps that do not depend on the function. Those take most of its time.
+ *
+ * It (1) adds the WIT world's bindings to the JavaScript engine, (2) runs the top-level code and takes a snapshot,
+ * and (3) wraps the snapshot in a component. Snapshots differ only in their memory and globals, so a rebuild runs
+ * step 2 and puts that state into the cached component.
+ */
+import { createHash, randomUUID } from "node:crypto";
+import * as fs from "node:fs";
+import path from "node:path";
+import { deserialize, serialize } from "node:v8";
+
+import * as componentizeJs from "@bytecodealliance/componentize-js";
+
+// componentize-js has no options for this, and does not export its splicer. package.json pins its version.
+import { splicer } from "./node_modules/@bytecodealliance/componentize-js/lib/spidermonkey-embedding-splicer.js";
+import { withoutState, withStateOf } from "./sections.js";
+
+const CACHE = path.join(import.meta.dirname, "node_modules/.cache/wasmfn");
+const WIT = path.join(import.meta.dirname, "wit");
+const OPTIONS = {
+  worldName: "function",
+  // `http` stays on for `fetch`. The module still runs without an egress grant.
+  disableFeatures: /** @type {"fetch-event"[]} */ (["fetch-event"]),
+};
+
+/**
+ * @param {string} sourcePath a bundle
+ * @returns {Promise<Uint8Array>} the component
+ */
+export async function componentize(sourcePath) {
+  const { spliceBindings, stubWasi } = splicer;
+  splicer.spliceBindings = (engine, ...options) => {
+    const file = cacheFile(engine);
+    return read(file) ?? write(file, spliceBindings(engine, ...options));
+  };
+
+  let componentFile = "";
+  /** @type {Uint8Array | undefined} */
+  let rebuilt;
+  // This is the start of step 3.
+  splicer.stubWasi = (snapshot, ...options) => {
+    componentFile = cacheFile(withoutState(snapshot));
+    const cached = read(componentFile);
+    if (cached === undefined) return stubWasi(snapshot, ...options);
+    rebuilt = withStateOf(cached, snapshot);
+    throw new Error(
+      "the cached component makes the remaining steps unnecessary",
+    );
+  };
+
+  try {
+    const options = { ...OPTIONS, sourcePath, witPath: WIT };
+    const { component } = await componentizeJs.componentize(options);
+    return write(componentFile, component);
+  } catch (error) {
+    if (rebuilt === undefined) throw error;
+    return rebuilt;
+  } finally {
+    Object.assign(splicer, { spliceBindings, stubWasi });
+  }
+}
+
+/**
+ * @param {Uint8Array} input of a step
+ * @returns {string} the file for the step's result. It changes with the tools, the options and the WIT files.
+ */
+function cacheFile(input) {
+  const hash = createHash("sha256").update(JSON.stringify(OPTIONS));
+  const witFiles = fs
+    .readdirSync(WIT, { recursive: true, encoding: "utf8" })
+    .filter((file) => file.endsWith(".wit"))
+    .map((file) => path.join(WIT, file));
+  const lockFile = path.join(import.meta.dirname, "package-lock.json");
+  for (const file of [lockFile, ...witFiles.sort()])
+    if (fs.existsSync(file)) hash.update(fs.readFileSync(file));
+  return path.join(CACHE, hash.update(input).digest("hex"));
+}
+
+/**
+ * @param {string} file
+ * @returns {any} undefined if the file is missing or truncated
+ */
+function read(file) {
+  try {
+    return deserialize(fs.readFileSync(file));
+  } catch {
+    return undefined;
+  }
+}
+
+/**
+ * @template Value
+ * @param {string} file
+ * @param {Value} value
+ * @returns {Value}
+ */
+function write(file, value) {
+  try {
+    const temporary = `${file}.${randomUUID()}`;
+    fs.mkdirSync(CACHE, { recursive: true });
+    fs.writeFileSync(temporary, serialize(value), { flush: true });
+    fs.renameSync(temporary, file);
+  } catch (error) {
+    console.error(`note: cannot write the build cache: ${String(error)}`);
+  }
+  return value;
+}

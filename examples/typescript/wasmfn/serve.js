@@ -1,0 +1,46 @@
+/**
+ * Usage: node wasmfn/serve.js [main file] [flags of the server]
+ *
+ * Bundles and starts the function's native gRPC server, for `function-wasm module run --native`. The main file is
+ * src/main.ts by default.
+ */
+import { mkdirSync, writeFileSync } from "node:fs";
+import path from "node:path";
+import { pathToFileURL } from "node:url";
+
+import "./install.js";
+
+// A static import would be resolved before install.js has installed the package.
+const esbuild = await import("esbuild");
+
+const hasMain = process.argv[2]?.startsWith("-") === false;
+const entryPoints = hasMain ? process.argv.splice(2, 1) : ["src/main.ts"];
+const outfile = path.resolve("out/native.mjs");
+if (mkdirSync("out", { recursive: true }) !== undefined)
+  writeFileSync("out/.gitignore", "*\n");
+
+await esbuild
+  .build({
+    entryPoints,
+    outfile,
+    // With the packages, so that imports resolve as they do for the module.
+    bundle: true,
+    format: "esm",
+    platform: "node",
+    // CommonJS packages need `require` for Node.js built-in modules.
+    banner: {
+      js: 'import { createRequire as wasmfnCreateRequire } from "node:module"; const require = wasmfnCreateRequire(import.meta.url);',
+    },
+    sourcemap: true,
+    sourcesContent: false,
+    logLevel: "warning",
+  })
+  // esbuild has printed the errors.
+  .catch(() => process.exit(1));
+await esbuild.stop();
+
+process.setSourceMapsEnabled(true);
+await import(pathToFileURL(outfile).href);
+
+// The SDK's graceful shutdown would wait forever for a function that hangs.
+process.removeAllListeners("SIGINT").removeAllListeners("SIGTERM");

@@ -1,0 +1,136 @@
+/**
+ * The engine has no Unicode data for `\p{…}` in regular expressions. This file adds the properties that a bundle
+ * mentions, with the data of the Node.js that runs the build. parity/regexp.js uses them.
+ */
+import { readFile, writeFile } from "node:fs/promises";
+
+import { parseSync } from "oxc-parser";
+
+const PROPERTY = /\\[pP]\{([\w=]+)\}/g;
+const LAST_CODE_POINT = 0x10ffff;
+const FIRST_LOW_SURROGATE = 0xdc00;
+
+/**
+ * Rewrites the bundle, and keeps every line and column.
+ *
+ * @param {string} bundleFile
+ * @returns {Promise<void>}
+ */
+export async function addUnicodeProperties(bundleFile) {
+  let code = await readFile(bundleFile, "utf8");
+  const names = new Set(
+    Array.from(code.matchAll(PROPERTY), ([, name = ""]) => name),
+  );
+  let properties = "[]";
+  if (names.size > 0) {
+    code = replaceLiterals(code);
+    properties = JSON.stringify(describeProperties(names));
+  }
+  await writeFile(
+    bundleFile,
+    `${code}function wasmfnUnicodeProperties() { return ${properties}; }\n`,
+  );
+}
+
+/**
+ * The engine refuses to parse a literal with a property. This replaces each with a call of a hoisted function, which
+ * uses the constructor.
+ *
+ * @param {string} code
+ * @returns {string}
+ */
+function replaceLiterals(code) {
+  const literals = findLiterals(parseSync("bundle.js", code).program, []);
+  let rewritten = code;
+  let count = 0;
+  for (const { start, end, regex } of literals) {
+    // The shortest literal has 8 characters.
+    let name;
+    do name = `$u${(count++).toString(36)}`;
+    while (code.includes(name));
+    const args = JSON.stringify([regex.pattern, regex.flags]).slice(1, -1);
+    rewritten =
+      rewritten.slice(0, start) +
+      `${name}()`.padEnd(end - start) +
+      rewritten.slice(end) +
+      `function ${name}() { return new globalThis.RegExp(${args}); }\n`;
+  }
+  return rewritten;
+}
+
+/** @typedef {{ start: number, end: number, regex: { pattern: string, flags: string } }} Literal */
+
+/**
+ * @param {any} node a part of an ESTree syntax tree
+ * @param {Literal[]} found
+ * @returns {Literal[]} `found`, with the regular expression literals that have a property
+ */
+function findLiterals(node, found) {
+  if (typeof node !== "object" || node === null) return found;
+  const { pattern = "", flags = "" } = node.regex ?? {};
+  if (/[uv]/.test(flags) && pattern.search(PROPERTY) >= 0) found.push(node);
+  for (const key in node) findLiterals(node[key], found);
+  return found;
+}
+
+/**
+ * @param {Set<string>} names may include text that only looks like a property
+ * @returns {[string, { ranges: string, complement: string }][]}
+ */
+function describeProperties(names) {
+  // In one string, the last high surrogate and the first low one would form a pair.
+  const texts = [
+    allCharacters(0, FIRST_LOW_SURROGATE - 1),
+    allCharacters(FIRST_LOW_SURROGATE, LAST_CODE_POINT),
+  ];
+  return [...names].filter(isCharacterProperty).map((name) => [
+    name,
+    {
+      ranges: texts.map((text) => rangesOf(`\\p{${name}}`, text)).join(""),
+      complement: texts.map((text) => rangesOf(`\\P{${name}}`, text)).join(""),
+    },
+  ]);
+}
+
+/**
+ * @param {string} name
+ * @returns {boolean} false for an unknown name, and for a property of strings, such as RGI_Emoji
+ */
+function isCharacterProperty(name) {
+  try {
+    return new RegExp(`\\p{${name}}`, "u").unicode;
+  } catch {
+    return false;
+  }
+}
+
+/**
+ * @param {number} first
+ * @param {number} last
+ * @returns {string}
+ */
+function allCharacters(first, last) {
+  const chunks = [];
+  for (let start = first; start <= last; start += 0x1000) {
+    const codePoints = [];
+    for (let code = start; code < start + 0x1000 && code <= last; code++)
+      codePoints.push(code);
+    chunks.push(String.fromCodePoint(...codePoints));
+  }
+  return chunks.join("");
+}
+
+/**
+ * @param {string} escape matches one character
+ * @param {string} text consecutive code points
+ * @returns {string} the content of an equivalent character class
+ */
+function rangesOf(escape, text) {
+  let ranges = "";
+  for (const [match] of text.matchAll(new RegExp(`${escape}+`, "gu"))) {
+    const first = match.codePointAt(0);
+    const last = [...match.slice(-2)].at(-1)?.codePointAt(0);
+    ranges += `\\u{${first?.toString(16)}}-\\u{${last?.toString(16)}}`;
+  }
+  return ranges;
+}

@@ -1,0 +1,87 @@
+/** Code whose results must be the same in a module and in Node.js. */
+import { Ajv } from "ajv";
+
+const TOP_LEVEL_LITERAL = /^[\p{Lu}\d]\P{Lu}+$/u;
+const TEXTS = ["Émile", "émile", "Ωμέγα", "7 😀", "中文", "a/b", "\ud800", ""];
+
+const matches = (pattern: RegExp) => TEXTS.map((text) => text.match(pattern));
+
+export const parity: Record<string, () => unknown> = {
+  sort: () =>
+    [4, 33, 65, 700].map((length) => {
+      const indexes = Array.from({ length }, (_, index) => index);
+      const byKey = (a: number, b: number) =>
+        a ** 2 % 7 > b ** 2 % 7 ? 1 : -1;
+      return [indexes.toSorted(byKey).join(), indexes.sort(byKey).join()];
+    }),
+  sortEdgeCases() {
+    const sparse = Object.assign([3, undefined, 1], { 5: 2 });
+    const descending = (a = 0, b = 0) => b - a;
+    const arrayLike = { 0: 1, 1: 2, length: 2 };
+    return [
+      Object.keys(sparse.toSorted(descending)),
+      Object.entries(sparse.sort(descending)).map(String),
+      Array.prototype.sort.call(arrayLike, descending),
+      [3, 1, 2].sort((a, b) => Number(a > b)),
+      [10, 9, 1].sort(),
+    ];
+  },
+  localeCompare: () =>
+    ["b", "B", "a_b", "a-b", "A", "a1"].sort((a, b) => a.localeCompare(b)),
+  propertyLiterals: () =>
+    [
+      TOP_LEVEL_LITERAL,
+      /\p{Script=Greek}+|\p{Emoji_Presentation}/gu,
+      /[^\P{L}a-z]/u,
+      /\p{Lu}+/iu,
+      /\\p{2}|\p{Cs}/u,
+      new RegExp("\\p{L}"),
+    ].map(matches),
+  propertyConstructor() {
+    const letters = new RegExp("\\p{L}+/?", "u");
+    class Subclass extends RegExp {}
+    return [
+      matches(letters),
+      matches(new RegExp(letters, "gu")),
+      matches(new RegExp("[\\p{L}--\\p{Lu}]+", "v")),
+      "a1é2".split(letters),
+      [String(letters), "/\\p{L}/u"],
+      [/a/.constructor === RegExp, letters instanceof RegExp],
+      new Subclass("\\p{L}", "u") instanceof Subclass,
+    ];
+  },
+  ajv() {
+    const validate = new Ajv().compile({
+      $id: "https://example.org/name",
+      type: "string",
+      pattern: "^\\p{L}+$",
+    });
+    return TEXTS.map((text) => [validate(text), validate.errors]);
+  },
+  dates: () => [
+    new Date("2024-02-29t01:02:03z").toISOString(),
+    Date.parse("2024-02-29t01:02:03+01:00"),
+    new Date("January 2024").toDateString(),
+    String(new Date("2024-13-01")),
+    [new Date(0).constructor === Date, typeof Date(), Date.UTC(2024, 1)],
+    structuredClone(new Date(new Date(5))).getTime(),
+  ],
+  text: () => [
+    Buffer.from([0x61, 0xf0, 0x9f, 0x98, 0x62]).toString(),
+    Buffer.from("\ufeffabc").toString("utf-8", -1, 5),
+    { ["ab😀".slice(0, 3)]: ["\udc00😀", "\\ud800", "\\\ud800"] },
+  ],
+  async globals() {
+    const calls: string[] = [];
+    const record = (name: string) => calls.push(name);
+    clearImmediate(setImmediate(record, "cleared"));
+    setImmediate(record, "immediate");
+    process.nextTick(record, "tick");
+    await new Promise((resolve) => setImmediate(resolve));
+    return [
+      calls,
+      global === globalThis,
+      [URL.canParse("a"), URL.canParse("a", "https://example.org")],
+    ];
+  },
+};
