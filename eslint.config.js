@@ -80,6 +80,7 @@ export default defineConfig(
     "dist/",
     "dist.*/",
     "examples/*/{out,target,build,.venv}/",
+    "examples/database/{gen/,wasmfn/,module.mjs}",
     "test/guests/typescript/legacy/",
     "native/",
     "src/gen/",
@@ -226,7 +227,10 @@ export default defineConfig(
   },
   {
     // Their dependencies are not installed here. The template's own `npm run check` checks types and globals.
-    files: ["examples/typescript/**", "bench/guests/typescript-*/**"],
+    files: [
+      "examples/{typescript,database}/**",
+      "bench/guests/typescript-*/**",
+    ],
     extends: [tseslint.configs.disableTypeChecked],
     languageOptions: { parserOptions: { projectService: false } },
     rules: { "no-undef": "off" },

@@ -1,7 +1,7 @@
 version: 2
 updates:
   - package-ecosystem: npm
-    directories: [/, /examples/typescript]
+    directories: [/, /examples/typescript, /examples/database]
     schedule: { interval: weekly }
     groups:
       npm: { update-types: [minor, patch] }

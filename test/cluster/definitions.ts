@@ -20,7 +20,8 @@ export function define(
   xrd.spec.names = { kind, plural: `${name}s` };
   const { properties } = xrd.spec.versions[0].schema.openAPIV3Schema;
   const open = { type: "object", "x-kubernetes-preserve-unknown-fields": true };
-  properties.spec.properties = { hook: open, script: open };
+  const subnetIds = { type: "array", items: { type: "string" } };
+  properties.spec.properties = { hook: open, script: open, subnetIds };
   properties.status = {
     type: "object",
     properties: { step: { type: "integer" }, report: open },

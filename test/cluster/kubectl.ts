@@ -79,6 +79,21 @@ export function waitFor(condition: string, object: KubeObject): void {
 export function cleanUp(): void {
   const remove = (...args: string[]) =>
     kubectl(["delete", ...args, "--all-namespaces", "--timeout", "5m"]);
+  // The tests' own kinds have no controller any more that would remove a finalizer.
+  for (const crd of list("crd", "--selector", LABEL))
+    for (const object of list(crd.metadata.name, "--all-namespaces"))
+      if ("finalizers" in object.metadata)
+        kubectl(
+          [
+            "patch",
+            "-f",
+            "-",
+            "--type=merge",
+            "--patch",
+            '{"metadata": {"finalizers": null}}',
+          ],
+          object,
+        );
   // Deleting an XRD deletes its claims and cluster-scoped XRs, but waits forever for namespaced XRs.
   for (const { metadata, spec } of list("xrd", "--selector", LABEL))
     if (

@@ -7,9 +7,15 @@ import { parse } from "yaml";
 import { textOf } from "../repo/committed-files.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
 import {
+  copyExample,
+  linkDependencies,
+  upgradeSource,
+} from "../support/database-example.js";
+import {
   linkInstalled,
   writeLegacyProject,
 } from "../support/typescript-example.js";
+import { codeBlock } from "./code-blocks.js";
 import { run } from "./command.js";
 import { runOptions } from "./options.js";
 import { reportingModule } from "./render-module.js";
@@ -31,6 +37,17 @@ const PUBLISHERS = {
       ),
     });
   },
+  async ordered(name: string) {
+    const dir = inWorkspace(name, "greeter");
+    runModuleCommand("init", dir, "--lang", "typescript");
+    await linkInstalled(dir);
+    const source = codeBlock("docs/cookbook.md", "ts", "replayDeletion");
+    writeFileSync(join(dir, "src/function.ts"), source);
+    run(join(dir, "build"), []);
+    push(name, "greeter/out/greeter.wasm", "ordered:cluster-test");
+  },
+  "database-v1": (name: string) => publishDatabase(name),
+  "database-v2": (name: string) => publishDatabase(name, upgradeSource),
   "go-greeter"(name: string) {
     const dir = inWorkspace(name, "greeter");
     runModuleCommand("init", dir, "--lang", "go");
@@ -102,6 +119,19 @@ function publishProject(
     writeFileSync(inWorkspace(name, file), text);
   run(inWorkspace(name, "build"), []);
   push(name, "out/greeter.wasm", `${repository}:cluster-test`);
+}
+
+async function publishDatabase(
+  name: string,
+  edit?: (project: string) => void,
+): Promise<void> {
+  const project = inWorkspace(name, "database");
+  copyExample(project);
+  edit?.(project);
+  runModuleCommand("init", project);
+  await linkDependencies(project);
+  run(join(project, "build"), []);
+  push(name, "database/out/database.wasm", `database:${name}`);
 }
 
 function push(name: string, file: string, repositoryAndTag: string): void {

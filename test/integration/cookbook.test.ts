@@ -17,9 +17,12 @@ import { guest } from "../support/guests.js";
 import { importFromTemplate } from "../support/typescript-example.js";
 
 const [intro = "", ...sections] = textOf("docs/cookbook.md").split(/^## /mu);
-const [hook, labels, gate, environment, teams, cached, lookup] = sections.map(
-  recipeOf,
-) as [...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe]];
+const [hook, labels, gate, environment, teams, cached, lookup, ordered] =
+  sections.map(recipeOf) as [
+    ...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe],
+  ];
+
+const ORDERED_RESOURCES = ["subnets", "database", "database-uses-subnets"];
 
 /** A section of docs/cookbook.md. */
 interface Recipe {
@@ -55,7 +58,7 @@ describe.concurrent("integration/cookbook", () => {
     await rm(dir, { recursive: true });
   });
 
-  it.each([hook, labels, gate, environment, teams, cached])(
+  it.each([hook, labels, gate, environment, teams, cached, ordered])(
     "admits the Composition of the $title recipe",
     async ({ command, composition, xr }) => {
       const { code, output } = await run(command, composition, xr);
@@ -143,9 +146,28 @@ describe.concurrent("integration/cookbook", () => {
     expect(refused.results).toMatchObject([{ message: environment.message }]);
   });
 
+  it.each([
+    { subnets: "False", database: false, want: ["subnets"] },
+    { subnets: "True", database: false, want: ORDERED_RESOURCES },
+    { subnets: "False", database: true, want: ORDERED_RESOURCES },
+  ])(
+    "the ordering recipe returns $want.length resources if the subnet group has Ready=$subnets and the database's existence is $database",
+    async ({ subnets, database, want }) => {
+      const conditions = [{ type: "Ready", status: subnets }];
+      const resources = {
+        subnets: { resource: { status: { conditions } } },
+        ...(database && { database: { resource: { kind: "Instance" } } }),
+      };
+
+      const { desired } = await runRecipe(ordered, { observed: { resources } });
+
+      expect(Object.keys(desired?.resources ?? {})).toEqual(want);
+    },
+  );
+
   it("covers every recipe and YAML block of the cookbook", () => {
     expect(sections.map((each) => recipeOf(each).otherYaml.length)).toEqual([
-      1, 0, 0, 0, 0, 0, 1,
+      1, 0, 0, 0, 0, 0, 1, 1,
     ]);
   });
 
@@ -238,7 +260,7 @@ describe.concurrent("integration/cookbook", () => {
   async function runRecipe(
     { source, composition, xr }: Recipe,
     request: {
-      readonly observed?: ReturnType<typeof stateWithBucket>;
+      readonly observed?: { resources: JsonObject };
       readonly desired?: ReturnType<typeof stateWithBucket>;
       readonly context?: JsonObject;
     },

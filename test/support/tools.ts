@@ -5,9 +5,12 @@ export type Tool =
   | "go"
   | "clang"
   | "componentize-py"
+  | "cosign"
   | "docker-registry"
   | "actionlint"
   | "helm"
+  | "ip"
+  | "jq"
   | "oras"
   | "openssl"
   | "poetry"
@@ -48,6 +51,17 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
   },
   actionlint: { args: ["-version"], missing: "actionlint is not installed" },
   helm: { args: ["version"], missing: "helm is not installed" },
+  cosign: {
+    args: ["signing-config", "create", "--help"],
+    missing: "cosign 3 is not installed",
+  },
+  // Creating a network namespace needs root.
+  ip: {
+    command: "unshare",
+    args: ["--net", "ip", "link", "set", "lo", "up"],
+    missing: "unshare and ip cannot set up a network namespace here",
+  },
+  jq: { args: ["--version"], missing: "jq is not installed" },
   oras: { args: ["version"], missing: "oras is not installed" },
   openssl: { args: ["version"], missing: "openssl is not installed" },
   poetry: { args: ["--version"], missing: "poetry is not installed" },

@@ -3,11 +3,15 @@ import { spawnSync } from "node:child_process";
 import { describe, expect, it } from "vitest";
 
 import { missingTool } from "../../support/tools.js";
-import { root } from "../../repo/committed-files.js";
+import { committedFiles, root } from "../../repo/committed-files.js";
 
 describe("repo/workflows", () => {
   it.skipIf(missingTool("actionlint"))("passes actionlint", () => {
-    const { status, stdout } = spawnSync("actionlint", {
+    const workflows = committedFiles().filter((file) =>
+      file.includes(".github/workflows/"),
+    );
+
+    const { status, stdout } = spawnSync("actionlint", workflows, {
       cwd: root,
       encoding: "utf8",
     });

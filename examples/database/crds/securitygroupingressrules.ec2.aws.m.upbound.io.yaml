@@ -1,0 +1,51 @@
+# A stand-in for provider-upjet-aws's CRD, with only the fields that this example uses.
+apiVersion: apiextensions.k8s.io/v1
+kind: CustomResourceDefinition
+metadata:
+  name: securitygroupingressrules.ec2.aws.m.upbound.io
+spec:
+  scope: Namespaced
+  group: ec2.aws.m.upbound.io
+  names:
+    kind: SecurityGroupIngressRule
+    plural: securitygroupingressrules
+  versions:
+    - name: v1beta1
+      served: true
+      storage: true
+      subresources:
+        status: {}
+      schema:
+        openAPIV3Schema:
+          type: object
+          required: [spec]
+          properties:
+            spec:
+              type: object
+              required: [forProvider]
+              properties:
+                forProvider:
+                  type: object
+                  required: [region, ipProtocol]
+                  properties:
+                    region: { type: string }
+                    securityGroupIdSelector:
+                      type: object
+                      properties:
+                        matchControllerRef: { type: boolean }
+                    cidrIpv4: { type: string }
+                    ipProtocol: { type: string }
+                    fromPort: { type: number }
+                    toPort: { type: number }
+            status:
+              type: object
+              properties:
+                conditions:
+                  type: array
+                  items:
+                    type: object
+                    properties:
+                      type: { type: string }
+                      status: { type: string }
+                      reason: { type: string }
+                      lastTransitionTime: { type: string }
