@@ -111,8 +111,19 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     });
   });
 
+  it("omits the Kubernetes API types that only the SDK's dependencies register", () => {
+    const module = readFileSync(at("out/function-greeter.wasm"));
+
+    expect(module.includes("k8s.io/apimachinery/pkg/runtime")).toBe(true);
+    expect(module.includes("k8s.io/api/batch/v1")).toBe(false);
+  });
+
   it("leaves the sources unchanged", () => {
-    for (const file of ["cmd/function/main.go", "internal/server/server.go"])
+    for (const file of [
+      "cmd/function/main.go",
+      "internal/server/server.go",
+      "go.mod",
+    ])
       expect(readFileSync(at(file))).toEqual(readFileSync(join(FIXTURE, file)));
   });
 

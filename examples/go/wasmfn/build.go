@@ -1,13 +1,14 @@
 //go:build ignore
 
 // This program builds the module. It adds its own settings to those in GOFLAGS, routes every http.Transport through the
-// runtime, and explains build failures.
+// runtime, omits unused Kubernetes API types, and explains build failures.
 //
 //	go run wasmfn/build.go <main package> <module.wasm>
 package main
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -30,15 +31,22 @@ var wasi = []string{"GOOS=wasip1", "GOARCH=wasm"}
 type overlay struct{ Replace map[string]string }
 
 type goPackage struct {
-	Dir, ImportPath            string
-	GoFiles, CgoFiles, Imports []string
-	Module                     struct{ Main bool }
-	Error                      *struct{ Err string }
+	Dir, ImportPath                        string
+	GoFiles, CgoFiles, EmbedFiles, Imports []string
+	Module                                 goModule
+	Error                                  *struct{ Err string }
+}
+
+type goModule struct {
+	Path, Version, Dir, GoMod string
+	Main                      bool
 }
 
 // A builder runs one Go toolchain with the project's settings.
 type builder struct {
-	work, goroot, mainPackage, tags string
+	work, goroot, moduleCache, mainPackage, tags string
+	// Whether a go.work file is in effect.
+	isWorkspace bool
 	// The flags in GOFLAGS, by name. The same flag on the command line would replace them.
 	flags map[string]string
 }
@@ -56,11 +64,16 @@ func build(mainPackage, output string) error {
 		return err
 	}
 	defer os.RemoveAll(work)
+	// A rebuild mostly links, which is faster with fewer garbage collections. A first build keeps the default, to save
+	// memory.
+	if _, err := os.Stat(output); err == nil && os.Getenv("GOGC") == "" {
+		os.Setenv("GOGC", "400")
+	}
 	b, err := newBuilder(work, mainPackage)
 	if err != nil {
 		return err
 	}
-	packages, err := b.list(wasi)
+	packages, err := b.list(wasi, "-deps", mainPackage)
 	if err != nil {
 		return err
 	}
@@ -82,15 +95,16 @@ func build(mainPackage, output string) error {
 }
 
 func newBuilder(work, mainPackage string) (*builder, error) {
-	output, err := exec.Command("go", "env", "-json", "GOFLAGS", "GOMODCACHE", "GOROOT").Output()
+	output, err := exec.Command("go", "env", "-json", "GOFLAGS", "GOMODCACHE", "GOROOT", "GOWORK").Output()
 	if err != nil {
 		return nil, fmt.Errorf("go env: %w", err)
 	}
-	var env struct{ GOFLAGS, GOMODCACHE, GOROOT string }
+	var env struct{ GOFLAGS, GOMODCACHE, GOROOT, GOWORK string }
 	if err := json.Unmarshal(output, &env); err != nil {
 		return nil, err
 	}
-	b := &builder{work: work, goroot: env.GOROOT, mainPackage: mainPackage, flags: map[string]string{}}
+	b := &builder{work: work, goroot: env.GOROOT, moduleCache: env.GOMODCACHE, mainPackage: mainPackage, flags: map[string]string{}}
+	b.isWorkspace = env.GOWORK != "" && env.GOWORK != "off"
 	for _, field := range regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`).FindAllStringSubmatch(env.GOFLAGS, -1) {
 		name, value, _ := strings.Cut(strings.TrimLeft(strings.Join(field[1:], ""), "-"), "=")
 		b.flags[name] = value
@@ -101,11 +115,15 @@ func newBuilder(work, mainPackage string) (*builder, error) {
 		fmt.Fprintf(os.Stderr, "note: ignoring -buildmode=%s in GOFLAGS\n", mode)
 	}
 	// Go keeps the toolchains that it downloads in the module cache, where overlays cannot replace files.
-	if strings.HasPrefix(env.GOROOT, env.GOMODCACHE+string(filepath.Separator)) {
+	if b.isInModuleCache(env.GOROOT) {
 		b.goroot = filepath.Join(work, "goroot")
 		return b, os.Symlink(env.GOROOT, b.goroot)
 	}
 	return b, nil
+}
+
+func (b *builder) isInModuleCache(path string) bool {
+	return strings.HasPrefix(path, b.moduleCache+string(filepath.Separator))
 }
 
 func (b *builder) command(env []string, args ...string) *exec.Cmd {
@@ -115,10 +133,10 @@ func (b *builder) command(env []string, args ...string) *exec.Cmd {
 	return command
 }
 
-// list returns the dependencies of the main package, followed by that package.
-func (b *builder) list(env []string) ([]goPackage, error) {
-	fields := "-json=Dir,ImportPath,GoFiles,CgoFiles,Imports,Module,Error"
-	output, err := b.command(env, "list", "-e", "-deps", fields, "-tags="+b.tags, b.mainPackage).Output()
+// list runs `go list`. With -deps, a package follows its dependencies.
+func (b *builder) list(env []string, args ...string) ([]goPackage, error) {
+	fields := "-json=Dir,ImportPath,GoFiles,CgoFiles,EmbedFiles,Imports,Module,Error"
+	output, err := b.command(env, slices.Concat([]string{"list", "-e", fields, "-tags=" + b.tags}, args)...).Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
 	}
@@ -134,8 +152,33 @@ func (b *builder) list(env []string) ([]goPackage, error) {
 }
 
 func (b *builder) compile(packages []goPackage, output string) error {
-	overlayFile, err := b.writeOverlay(packages[len(packages)-1])
+	edits, err := b.requiredOverlay(packages[len(packages)-1])
 	if err != nil {
+		return err
+	}
+	if b.canOmitAPITypes(packages) {
+		smaller, err := b.withRegisterEdits(edits, packages)
+		if err != nil {
+			return err
+		}
+		if err := b.goBuild(smaller, packages, output); err != nil {
+			return err
+		}
+		// Every Kubernetes client has a RESTClient, and needs the complete scheme.
+		if !fileContains(output, clientGo+"/rest.NewRESTClient") {
+			return nil
+		}
+	}
+	return b.goBuild(edits, packages, output)
+}
+
+func (b *builder) goBuild(edits overlay, packages []goPackage, output string) error {
+	document, err := json.Marshal(edits)
+	if err != nil {
+		return err
+	}
+	overlayFile := filepath.Join(b.work, "overlay.json")
+	if err := os.WriteFile(overlayFile, document, 0o600); err != nil {
 		return err
 	}
 	ldflags := strings.TrimSpace(b.flags["ldflags"] + " -s -w")
@@ -155,13 +198,12 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	return errors.Join(append(failures, errors.New("go build failed"))...)
 }
 
-// writeOverlay combines the overlay in GOFLAGS with those for main and for net/http, and returns its path.
-func (b *builder) writeOverlay(main goPackage) (string, error) {
+// requiredOverlay combines the overlay in GOFLAGS with those for main and for net/http.
+func (b *builder) requiredOverlay(main goPackage) (overlay, error) {
 	combined := overlay{Replace: map[string]string{}}
-	path := filepath.Join(b.work, "overlay.json")
 	if own := b.flags["overlay"]; own != "" {
 		if err := combined.include(own); err != nil {
-			return "", err
+			return overlay{}, err
 		}
 	}
 	runsMain := slices.ContainsFunc(main.GoFiles, func(name string) bool {
@@ -169,20 +211,13 @@ func (b *builder) writeOverlay(main goPackage) (string, error) {
 	})
 	if runsMain {
 		if b.command(nil, "run", "wasmfn/overlay.go", b.mainPackage, b.tags, b.work).Run() != nil {
-			return "", errors.New("cannot redirect the SDK's Serve to the runtime")
+			return overlay{}, errors.New("cannot redirect the SDK's Serve to the runtime")
 		}
-		if err := combined.include(path); err != nil {
-			return "", err
+		if err := combined.include(filepath.Join(b.work, "overlay.json")); err != nil {
+			return overlay{}, err
 		}
 	}
-	if err := b.routeTransports(combined); err != nil {
-		return "", err
-	}
-	document, err := json.Marshal(combined)
-	if err != nil {
-		return "", err
-	}
-	return path, os.WriteFile(path, document, 0o600)
+	return combined, b.routeTransports(combined)
 }
 
 func (o overlay) include(path string) error {
@@ -231,6 +266,102 @@ func (b *builder) routeTransports(o overlay) error {
 	return nil
 }
 
+const (
+	clientGo      = "k8s.io/client-go"
+	schemePackage = clientGo + "/kubernetes/scheme"
+)
+
+// clientPackages use client-go's scheme only to create a Kubernetes client. The SDK imports them indirectly.
+var clientPackages = []string{
+	clientGo + "/discovery",
+	"sigs.k8s.io/controller-runtime/pkg/client",
+	"sigs.k8s.io/controller-runtime/pkg/client/apiutil",
+}
+
+// registerEdits edit the register.go of packages whose initialization refers to every Kubernetes API type. The linker
+// can then drop the types that the function does not use, which halves the module.
+var registerEdits = map[string]func(source string) string{
+	// The scheme neither imports nor registers any API group.
+	schemePackage: func(source string) string {
+		return regexp.MustCompile(`(?m)^\t\w+(?: "k8s\.io/api/.*"|\.AddToScheme,)\r?$`).ReplaceAllString(source, "")
+	},
+	// The variables keep their values, but become static data, which is linked only if code uses it.
+	"k8s.io/api/core/v1": strings.NewReplacer(
+		"= runtime.NewSchemeBuilder(addKnownTypes)\n", "= runtime.SchemeBuilder{addKnownTypes}\n",
+		"= SchemeBuilder.AddToScheme\n", "= func(s *runtime.Scheme) error { return SchemeBuilder.AddToScheme(s) }\n",
+	).Replace,
+}
+
+// canOmitAPITypes reports whether only clientPackages use client-go's scheme, and whether the project is without
+// settings that could conflict with the edits.
+func (b *builder) canOmitAPITypes(packages []goPackage) bool {
+	if b.isWorkspace || b.flags["modfile"] != "" || b.flags["overlay"] != "" {
+		return false
+	}
+	hasScheme := false
+	for _, pkg := range packages {
+		if slices.Contains(pkg.Imports, schemePackage) && !slices.Contains(clientPackages, pkg.ImportPath) {
+			return false
+		}
+		hasScheme = hasScheme || pkg.ImportPath == schemePackage
+	}
+	return hasScheme
+}
+
+// withRegisterEdits returns a copy of the overlay that also has registerEdits.
+func (b *builder) withRegisterEdits(edits overlay, packages []goPackage) (overlay, error) {
+	o := overlay{Replace: maps.Clone(edits.Replace)}
+	for _, pkg := range packages {
+		edit := registerEdits[pkg.ImportPath]
+		if edit == nil || !slices.Contains(pkg.GoFiles, "register.go") {
+			continue
+		}
+		path := filepath.Join(pkg.Dir, "register.go")
+		source, err := os.ReadFile(path)
+		if err != nil {
+			return overlay{}, err
+		}
+		if b.isInModuleCache(path) {
+			root, err := b.relocate(o, pkg.Module, packages)
+			if err != nil {
+				return overlay{}, err
+			}
+			path = filepath.Join(root, strings.TrimPrefix(path, pkg.Module.Dir))
+		}
+		o.Replace[path] = filepath.Join(b.work, filepath.Base(pkg.Dir)+"-register.go")
+		if err := os.WriteFile(o.Replace[path], []byte(edit(string(source))), 0o600); err != nil {
+			return overlay{}, err
+		}
+	}
+	return o, nil
+}
+
+// relocate makes a dependency editable, because overlays cannot replace files in the module cache. It replaces the
+// dependency with a directory that exists only in the overlay, and returns that directory.
+func (b *builder) relocate(o overlay, dependency goModule, packages []goPackage) (string, error) {
+	main := packages[len(packages)-1].Module
+	// The path is relative because Go stores it in the module, and builds must be reproducible.
+	relative := "./wasmfn/_overlay/" + dependency.Path
+	root := filepath.Join(main.Dir, relative)
+	o.Replace[filepath.Join(root, "go.mod")] = dependency.GoMod
+	for _, pkg := range packages {
+		if pkg.Module.Path != dependency.Path {
+			continue
+		}
+		for _, name := range slices.Concat(pkg.GoFiles, pkg.EmbedFiles) {
+			file := filepath.Join(pkg.Dir, name)
+			o.Replace[filepath.Join(root, strings.TrimPrefix(file, dependency.Dir))] = file
+		}
+	}
+	replacement := fmt.Sprintf("-replace=%s@%s=%s", dependency.Path, dependency.Version, relative)
+	goMod, err := b.command(nil, "mod", "edit", "-print", replacement, cmp.Or(o.Replace[main.GoMod], main.GoMod)).Output()
+	if err != nil {
+		return "", fmt.Errorf("go mod edit: %w", err)
+	}
+	o.Replace[main.GoMod] = filepath.Join(b.work, "edited.mod")
+	return root, os.WriteFile(o.Replace[main.GoMod], goMod, 0o600)
+}
+
 // warn reports where the module will behave differently from the container.
 func (b *builder) warn(packages []goPackage, output string) error {
 	// The SDK imports this package too, but the linker keeps the function only if code creates a client.
@@ -238,21 +369,20 @@ func (b *builder) warn(packages []goPackage, output string) error {
 		fmt.Fprintln(os.Stderr, "warning: the module contains a Kubernetes client, but has no kubeconfig: "+
 			"request resources from Crossplane with Requirements")
 	}
-	native, err := b.list([]string{"GOOS=linux"})
+	compiled := map[string][]string{}
+	for _, pkg := range packages {
+		if pkg.Module.Main && filepath.Base(pkg.Dir) != "wasmfn" {
+			compiled[pkg.ImportPath] = pkg.GoFiles
+		}
+	}
+	native, err := b.list([]string{"GOOS=linux"}, slices.Concat([]string{"-find"}, slices.Sorted(maps.Keys(compiled)))...)
 	if err != nil {
 		return err
 	}
-	compiled := map[string][]string{}
-	for _, pkg := range packages {
-		compiled[pkg.ImportPath] = pkg.GoFiles
-	}
 	for _, pkg := range native {
-		if !pkg.Module.Main || filepath.Base(pkg.Dir) == "wasmfn" {
-			continue
-		}
 		for _, name := range slices.Concat(pkg.GoFiles, pkg.CgoFiles) {
 			path := filepath.Join(pkg.Dir, name)
-			if files, isUsed := compiled[pkg.ImportPath]; isUsed && !slices.Contains(files, name) && !fileContains(path, "!wasip1") {
+			if !slices.Contains(compiled[pkg.ImportPath], name) && !fileContains(path, "!wasip1") {
 				fmt.Fprintf(os.Stderr, "note: the module omits %s, which is compiled for Linux but not for WASI\n", path)
 			}
 		}

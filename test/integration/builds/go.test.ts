@@ -114,6 +114,55 @@ var region, _ = os.LookupEnv("REGION")`,
     expect(await run("bash build", 1)).toMatch(/main\.go.*UTF-16/su);
   });
 
+  it.each([
+    ["omits", "nothing uses the scheme", "", "0"],
+    [
+      "keeps",
+      "the function imports the scheme",
+      'import _ "k8s.io/client-go/kubernetes/scheme"',
+      "1",
+    ],
+    [
+      "keeps",
+      "the function creates a client",
+      'import "k8s.io/client-go/rest"\nfunc init() { rest.NewRESTClient() }',
+      "1",
+    ],
+  ])(
+    "%s the API types of client-go's scheme if %s",
+    async (_, __, code, count) => {
+      const { run } = goProject(
+        {
+          "main.go": mainImporting("k8s.io/client-go/discovery"),
+          "use.go": `package main\n${code}`,
+          "api/go.mod": "module k8s.io/api",
+          "api/batch/v1/register.go":
+            'package v1\nfunc AddToScheme() { println("marker-batch") }',
+          "client/go.mod": "module k8s.io/client-go",
+          "client/discovery/client.go":
+            'package discovery\nimport _ "k8s.io/client-go/kubernetes/scheme"',
+          "client/rest/rest.go":
+            "package rest\n//go:noinline\nfunc NewRESTClient() { println() }",
+          "client/kubernetes/scheme/register.go": `package scheme
+import (
+\tbatchv1 "k8s.io/api/batch/v1"
+)
+var builders = []func(){
+\tbatchv1.AddToScheme,
+}
+func init() { for _, add := range builders { add() } }`,
+        },
+        local("k8s.io/client-go", "./client") + local("k8s.io/api", "./api"),
+      );
+
+      await run("bash build");
+
+      expect(await run("grep -ac marker-batch out/greeter.wasm || true")).toBe(
+        `${count}\n`,
+      );
+    },
+  );
+
   it("warns about a Kubernetes client only if the code creates one", async () => {
     const { run, write } = goProject(
       {

@@ -5,7 +5,9 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 
 import { snapshotTaken, startFunction } from "../../../bench/server-process.js";
+import { root } from "../../repo/committed-files.js";
 import { buildExample, expectGreeting } from "../../support/examples.js";
+import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
 
 describe.skipIf(missingTool("go"))("integration/examples-go", () => {
@@ -30,4 +32,21 @@ describe.skipIf(missingTool("go"))("integration/examples-go", () => {
     },
     900_000,
   );
+
+  it("the Go template serves natively, with the step's config as its input", async () => {
+    const folder = join(root, "examples/go");
+
+    const { code, stdout, stderr } = await moduleRun(
+      [
+        `--native=go -C '${folder}' run .`,
+        `--xr=${join(folder, "xr.yaml")}`,
+        "--config={greeting: good morning}",
+      ],
+      process.env,
+    );
+
+    expect(code, stderr).toBe(0);
+    expect(stdout).toContain("greeting: good morning, world");
+    expect(stderr).toContain("greeted");
+  }, 900_000);
 });
