@@ -210,7 +210,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
 
     it("runs pip again after an upgrade of the builder", async () => {
       const restored =
-        "wasmfn/builder/environment.py .venv-module/wasmfn-installed";
+        "wasmfn/builder/environment.py .venv-module/wasmfn-installed .venv-module/wasmfn-packages";
 
       const { output } = await shell(
         `tar cf saved.tar ${restored}; echo >>wasmfn/builder/environment.py; PIP_NO_INDEX=1 ./build; tar xf saved.tar`,

@@ -5,7 +5,7 @@ from pathlib import Path
 
 GENERATE_MODELS = (
     "if it holds generated models, generate them first, "
-    "for example with `up project build`"
+    "for example with `crossplane project build` or `up project build`"
 )
 
 

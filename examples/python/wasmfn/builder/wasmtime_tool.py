@@ -28,6 +28,8 @@ def snapshot(interpreter: str, *mounts: str) -> None:
     wasi.inherit_stderr()
     for mount in mounts:
         guest_path, _, folder = mount.partition("=")
+        if not os.path.isdir(folder):
+            sys.exit(f"{folder} is missing: delete the virtual environment")
         wasi.preopen_dir(folder, guest_path)
     store = wasmtime.Store(engine)
     store.set_wasi(wasi)
