@@ -11,14 +11,13 @@ import {
   FIRST_CALL_MS,
   requestFile,
 } from "../bench.js";
+import { childrenCpuUs } from "../children-cpu.js";
 import type { Guest } from "../guests.js";
 import { requireAllOk } from "../load-client.js";
 import { startFunction, withServers } from "../server-process.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const PROGRAM = join(import.meta.dirname, "../../dist/main.js");
-/** `USER_HZ` is 100 on Linux. */
-const TICK_US = 10_000;
 const run = promisify(execFile);
 
 interface Edit {
@@ -150,13 +149,6 @@ async function costOf(start: () => Promise<number>): Promise<Cost> {
   const before = await childrenCpuUs();
   const wallUs = await start();
   return { wallUs, cpuUs: (await childrenCpuUs()) - before };
-}
-
-/** The CPU time of all descendants that have ended, including their process startup. */
-async function childrenCpuUs(): Promise<number> {
-  const stat = await readFile("/proc/self/stat", "utf8");
-  const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-  return (Number(fields[13]) + Number(fields[14])) * TICK_US;
 }
 
 function row(

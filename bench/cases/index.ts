@@ -6,6 +6,7 @@ import type { Case } from "../bench.js";
 import { admission } from "./admission.js";
 import { besideSpinners } from "./beside-spinners.js";
 import { deadline } from "./deadline.js";
+import { editLoop } from "./edit-loop.js";
 import { egress } from "./egress.js";
 import { failingStep, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
@@ -38,6 +39,7 @@ export const cases: readonly Case[] = [
   ...restarts,
   requestHash,
   ...incremental,
+  ...editLoop,
   start,
   warm,
   throughput,
