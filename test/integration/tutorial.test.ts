@@ -57,7 +57,11 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
     for (const { groups: part = {} } of tutorial.matchAll(PARTS)) {
       if (part["file"] !== undefined)
         replaceIn(join(folder, part["file"]), part["from"], part["to"]);
-      else if (part["language"] !== "sh") {
+      else if (part["language"] === "ts") {
+        const source = readFileSync(join(folder, "src/function.ts"), "utf8");
+        for (const excerpt of (part["text"] ?? "").split("  // …\n"))
+          expect(source).toContain(excerpt);
+      } else if (part["language"] !== "sh") {
         expect(output).toMatch(patternOf(part["text"] ?? ""));
         if (output.startsWith("- step:"))
           replacePipeline(join(folder, "composition.yaml"), output);
