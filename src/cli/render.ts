@@ -165,7 +165,7 @@ const HELP = `
 function-wasm steps run in this process with the serve flags above, unless the Functions file or
 --target sets a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 Any other function needs --skip-function or --function-module, or must be running with --insecure.
-With --observed-resources, stderr has a plan: what Crossplane would create, keep, delete or leave behind.
+With --observed-resources, a plan on stderr shows what Crossplane would create, keep and delete.
 crossplane render's --verbose, --max-concurrency and --crossplane-* flags are accepted and ignored.
 
 Examples:

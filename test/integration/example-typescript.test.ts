@@ -102,6 +102,17 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     );
   });
 
+  it("gives the module's response with module run --native", async () => {
+    const flags = ["--xr", "xr.yaml", "--config", "{greeting: hi}"];
+    const moduleRun = (...args: string[]) =>
+      run(program, "module", "run", ...args, ...flags);
+
+    const native = await moduleRun("--native", "node wasmfn/serve.js");
+    const module = await moduleRun(`out/${NAME}.wasm`);
+
+    expect(native).toMatchObject({ code: 0, stdout: module.stdout });
+  });
+
   it("rebuilds from its cache with the edited code", async () => {
     const source = await readFile(join(folder, "module.mjs"), "utf8");
     await writeFile(

@@ -119,6 +119,18 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         });
       });
 
+      it.runIf(language === "python")(
+        "gives the module's response with module run --native",
+        async () => {
+          const moduleRun = (args: string) =>
+            run(`node ${program} module run ${args} --xr xr.yaml 2>/dev/null`);
+
+          expect(
+            await moduleRun("--native '.venv/bin/python -m function.main'"),
+          ).toEqual(await moduleRun(`out/${NAME}.wasm`));
+        },
+      );
+
       it("renders with its Composition", async () => {
         const { code, output } = await run(
           `node ${program} render xr.yaml composition.yaml --xrd xrd.yaml --module-dir out`,
