@@ -113,7 +113,10 @@ function validateManifest(bytes: Uint8Array) {
   const { binding, generation } = manifest;
   const digest = digestOf(canonicalBytes(manifest));
   return {
-    ...{ ...emptyFields, binding, generation, digest },
+    ...emptyFields,
+    binding,
+    generation,
+    digest,
     verdict: "valid" as const,
   };
 }

@@ -11,8 +11,13 @@ export const MAX_HEADER_BYTES = 64 * 1024;
 
 /** Hop-by-hop headers, which apply to a single connection and are never forwarded. */
 const HOP_BY_HOP = [
-  ...["connection", "keep-alive", "proxy-connection", "te", "trailer"],
-  ...["transfer-encoding", "upgrade"],
+  "connection",
+  "keep-alive",
+  "proxy-connection",
+  "te",
+  "trailer",
+  "transfer-encoding",
+  "upgrade",
 ];
 /** Headers that the host controls. The module's values are dropped. */
 const HOST_CONTROLLED = ["host", "content-length", "expect", "accept-encoding"];

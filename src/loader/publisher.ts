@@ -298,7 +298,11 @@ export function createPublisher(
           const { credential, ...repo } = await openRepository(ref, scope);
           const repository = pushRepository(ref, partsFor(ref, credential));
           return await pushCode(
-            ...[files, subject, signingKey, repo, repository],
+            files,
+            subject,
+            signingKey,
+            repo,
+            repository,
             onProgress,
           );
         },

@@ -104,7 +104,11 @@ export async function replay(
       shouldExplain: () => true,
       report: (one) => explanations.push(one),
     },
-    ...{ clock, logger, metrics: noMetrics, recorder: null, ttlNanos: 0n },
+    clock,
+    logger,
+    metrics: noMetrics,
+    recorder: null,
+    ttlNanos: 0n,
   });
   const response = await callFunction(run, request);
   const [explanation] = explanations;

@@ -50,7 +50,8 @@ export function readSettings(command: Command, env: Environment): Settings {
   const config = configFrom(command, env);
   const origin = (name: FlagName) => originOf(name, command);
   return Object.freeze<Settings>({
-    ...{ ...config, origin },
+    ...config,
+    origin,
     isGiven: (name) => isGiven(name, command, env),
   });
 }
@@ -172,7 +173,10 @@ export function presenceSettings(
     );
   }
   return {
-    ...{ mode, coordinate, keysFile, reservedAliases },
+    mode,
+    coordinate,
+    keysFile,
+    reservedAliases,
     inboxDir: config.signedManifestDir,
     stateDir: config.signedManifestStateDir,
   };

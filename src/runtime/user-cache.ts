@@ -82,7 +82,8 @@ export async function openUserCache(
 export async function openTemporaryCache(): Promise<CommandCache> {
   const cacheDir = await mkdtemp(join(tmpdir(), "function-wasm-"));
   return {
-    ...{ cacheDir, artifactKey: randomBytes(KEY_BYTES) },
+    cacheDir,
+    artifactKey: randomBytes(KEY_BYTES),
     close: () => rm(cacheDir, { recursive: true, force: true }),
   };
 }

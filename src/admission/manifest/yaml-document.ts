@@ -48,7 +48,9 @@ export function composeYaml(
   const { maxLexemes, stringKeys } = options;
   const [document, second] = yamlDocuments(text, {
     composer: { schema: "core", stringKeys, version: "1.2" },
-    ...{ maxLexemes, maxLevels, tooDeep },
+    maxLexemes,
+    maxLevels,
+    tooDeep,
     refuse: (offset, problem) => at(offset, escaped(problem, 200)),
     tooLong: () =>
       invalid(`it has more than ${String(maxLexemes)} YAML tokens`),

@@ -143,7 +143,12 @@ export function createApplied(options: AppliedOptions): Applied {
     const { binding, generation, removed } = manifest;
     const state = removed ? "withdrawn" : "live";
     set({
-      ...{ binding, generation, state, manifest, digest, keyId },
+      binding,
+      generation,
+      state,
+      manifest,
+      digest,
+      keyId,
       message: null,
     });
   }
@@ -200,8 +205,12 @@ async function loadRecord(
     return { binding, generation, state, ...known };
   } catch (thrown) {
     return {
-      ...{ binding, generation, state: "unusable" },
-      ...{ manifest: null, digest: null, keyId: null },
+      binding,
+      generation,
+      state: "unusable",
+      manifest: null,
+      digest: null,
+      keyId: null,
       message: `${file}: ${errorText(thrown)}`,
     };
   }

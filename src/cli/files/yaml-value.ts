@@ -65,7 +65,10 @@ export function readYamlNode(
   onRounded: OnRounded = () => undefined,
 ): JsonValue {
   const state = {
-    ...{ refuse, budget, onObject, anchors: new Anchors<Value>() },
+    refuse,
+    budget,
+    onObject,
+    anchors: new Anchors<Value>(),
     hasLarge: false,
   };
   const value = { root: read(state, root) };

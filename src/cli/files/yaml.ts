@@ -113,8 +113,13 @@ function* readStream(
       return at + marks.filter((mark) => mark <= at).length;
     };
     yield* readPart(
-      ...[part, budget, fileName, firstLine, offsetOf],
-      ...[onObject, onRounded],
+      part,
+      budget,
+      fileName,
+      firstLine,
+      offsetOf,
+      onObject,
+      onRounded,
     );
     firstLine += part.split("\n").length - 1;
     start += part.length;
@@ -171,7 +176,8 @@ function* readPart(
       schema: "failsafe",
       customTags: (tags) => [...tags, ...SCALAR_TAGS],
     },
-    ...{ maxLexemes: MAX_LEXEMES, maxLevels },
+    maxLexemes: MAX_LEXEMES,
+    maxLevels,
     refuse: (offset, problem) => refuse(offset, escaped(problem, 300)),
     tooLong: (offset) =>
       refuse(offset, `the document has more than ${MAX_LEXEMES} tokens`),
@@ -181,7 +187,9 @@ function* readPart(
   for (const document of documents) {
     const where = at(document.contents?.range[0] ?? 0);
     const value = readYamlNode(
-      ...[document.contents, budget, refuse],
+      document.contents,
+      budget,
+      refuse,
       (object, { map, keys, merged }) =>
         onObject(object, { map, keys, merged, document, offsetOf, lineOf }),
       (path, written) => onRounded(path.reduce(childPath, where), written),

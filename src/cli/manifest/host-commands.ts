@@ -78,7 +78,9 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
         const keys = await readKeysFile(keysFileOf(config));
         const records = dir === null ? null : await openRecords(dir);
         const applied = createApplied({
-          ...{ coordinate, records, reservedAliases },
+          coordinate,
+          records,
+          reservedAliases,
           writes: true,
         });
         await applied.refresh(keys);
@@ -111,8 +113,10 @@ export function addShow(command: Command, { env }: HostCommandsHost) {
       );
       const keys = await readKeysFile(keysFileOf(config));
       const applied = createApplied({
-        ...{ coordinate: "", reservedAliases: [] },
-        ...{ records: recordsIn(dir), writes: false },
+        coordinate: "",
+        reservedAliases: [],
+        records: recordsIn(dir),
+        writes: false,
       });
       await applied.refresh(keys);
       const parsers = createSourceParsers({

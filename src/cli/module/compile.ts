@@ -207,7 +207,9 @@ async function subjectWithoutPull(
 ): Promise<CodeSubject | null> {
   if (ref.digest === null) return null;
   const { digest, layers, mediaType, sizeBytes } = await publisher.inspect(
-    ...[ref, config.maxModuleBytes, unbounded()],
+    ref,
+    config.maxModuleBytes,
+    unbounded(),
   );
   const module = layers.find(({ role }) => role === "module")?.digest;
   return module === undefined ? null : { digest, mediaType, sizeBytes, module };
@@ -219,7 +221,11 @@ async function check(
   { precompiler, cpus, keys, publisher, print }: Job,
 ): Promise<Result & { readonly missing: readonly CpuTarget[] }> {
   const missing = await publisher.missingCode(
-    ...[ref, subject, cpus, keys, unbounded()],
+    ref,
+    subject,
+    cpus,
+    keys,
+    unbounded(),
   );
   const names = missing.map(({ cpu }) => cpu).join(", ");
   if (missing.length > 0)
@@ -238,7 +244,10 @@ async function compileFetched(
   // mirror, or may have moved since the pull.
   const subject = await subjectAt(
     { ...ref, tag: null, digest },
-    ...[file.digest, publisher, config.maxModuleBytes, unbounded()],
+    file.digest,
+    publisher,
+    config.maxModuleBytes,
+    unbounded(),
   );
   const { missing, ...result } = await check(ref, subject, job);
   if (missing.length === 0 || precompiler === null) return result;

@@ -111,7 +111,9 @@ async function explain(
       replay(bytes, { atUnixMs, seed: 0 }, local),
     );
     const explained: Explained = {
-      ...{ xr: recording?.name ?? null, ...explanation, calls },
+      xr: recording?.name ?? null,
+      ...explanation,
+      calls,
       recorded: recording && {
         time: new Date(atUnixMs).toISOString(),
         digest: recording.module.digest,

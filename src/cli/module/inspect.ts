@@ -154,7 +154,10 @@ async function inspectReference(
   try {
     const scope = createRequestScope({ deadlineAtMs: Infinity });
     const { artifact, configSchema, manifest } = await readArtifact(
-      ...[ref, publisher, config.maxModuleBytes, scope],
+      ref,
+      publisher,
+      config.maxModuleBytes,
+      scope,
     );
     if (schema) {
       process.stdout.write(schemaText(configSchema, output, print));
@@ -171,7 +174,9 @@ async function inspectReference(
     const kinds = code.length === 0 ? [] : cpuTargets(config.moduleStackBytes);
     process.stdout.write(
       artifactReport(
-        ...[ref, artifact, manifest],
+        ref,
+        artifact,
+        manifest,
         precompiledCodeOf(code, kinds),
         output,
       ),

@@ -144,7 +144,12 @@ async function push(
     await withTemporaryDir(async (directory) => {
       const compiled: PrecompiledVariant[] = [];
       const local = await compileModule(
-        ...[wasmFile, options.manifest, config, host, print, scope],
+        wasmFile,
+        options.manifest,
+        config,
+        host,
+        print,
+        scope,
         {
           acceptsBaselineCode: true,
           compileForOthers:
@@ -190,8 +195,14 @@ async function push(
         print(`${location}: pinned to ${digest}`);
       if (precompiler !== null)
         await publishCode(
-          ...[{ ...ref, tag: null, digest }, local.file.digest, compiled],
-          ...[precompiler, publisher, config.maxModuleBytes, print, scope],
+          { ...ref, tag: null, digest },
+          local.file.digest,
+          compiled,
+          precompiler,
+          publisher,
+          config.maxModuleBytes,
+          print,
+          scope,
         );
     });
   } finally {

@@ -118,7 +118,10 @@ async function step(
   const publisher = openPublisher(config, host, print);
   try {
     const found = await readArtifact(
-      ...[ref, publisher, config.maxModuleBytes, scope],
+      ref,
+      publisher,
+      config.maxModuleBytes,
+      scope,
     );
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);

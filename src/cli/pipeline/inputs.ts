@@ -56,7 +56,12 @@ export function inputsOf(
   };
   const object = observedXr(state);
   return {
-    ...{ ...state, isOperation: false, definition, steps, secrets, context },
+    ...state,
+    isOperation: false,
+    definition,
+    steps,
+    secrets,
+    context,
     observedXr: object,
     // A function can require the XR itself, for example in a list of its kind.
     pool: { ...pool, override: { ...xr, object } },

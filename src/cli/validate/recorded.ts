@@ -26,7 +26,10 @@ export function recordedInputs(requests: readonly Recording[]): FoundInput[] {
       ? without(original, "config")
       : original;
     return {
-      ...{ file: recorded.file, document: 0, step: null, name: "" },
+      file: recorded.file,
+      document: 0,
+      step: null,
+      name: "",
       input,
       written: input,
       recorded,

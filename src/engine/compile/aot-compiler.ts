@@ -78,7 +78,11 @@ export function createAotCompiler(
       // Same rule as the server: only Go modules initialize slowly enough to need a snapshot.
       const wantsSnapshot = maySnapshot && fromGo && kind !== "component";
       const compiled = await compiler.compileFor(
-        ...[cpu, module, kind, packedPath, wantsSnapshot],
+        cpu,
+        module,
+        kind,
+        packedPath,
+        wantsSnapshot,
       );
       if ("kind" in compiled) throw refusal(compileError(compiled));
       const common = { kind, cpu, compatibilityHash, wasmtime };
@@ -91,7 +95,9 @@ export function createAotCompiler(
           ? []
           : [
               {
-                ...{ ...common, ...snapshot, variant: "snapshot" as const },
+                ...common,
+                ...snapshot,
+                variant: "snapshot" as const,
                 packedPath: packedPath + SNAPSHOT_SUFFIX,
               },
             ]),

@@ -92,7 +92,10 @@ export function createArtifactBuilder(
     try {
       const extras = { ...options, sparePath, isBaseline };
       const outcome = await compiler.compile(
-        ...[module, kind, temporaryPath, extras],
+        module,
+        kind,
+        temporaryPath,
+        extras,
       );
       if (outcome !== null && outcome.kind !== "spared") return outcome;
       const written = outcome === null ? temporaryPath : sparePath;

@@ -220,8 +220,12 @@ export function createCompiler(
     },
     async compileFor(cpu, module, kind, packedPath, wantsSnapshot) {
       const task = {
-        ...{ kind, artifactPath: packedPath, sparePath: null, quick: false },
-        ...{ cpu, snapshot: wantsSnapshot ? snapshotBounds : null },
+        kind,
+        artifactPath: packedPath,
+        sparePath: null,
+        quick: false,
+        cpu,
+        snapshot: wantsSnapshot ? snapshotBounds : null,
       };
       return await new Promise((resolve) => {
         void jobs
@@ -243,7 +247,9 @@ export function createCompiler(
     },
     async unpack({ digest, kind, sizeBytes }, packedPath, artifactPath) {
       const packed = {
-        ...{ digest, sizeBytes, filePath: packedPath },
+        digest,
+        sizeBytes,
+        filePath: packedPath,
         description: "precompiled code",
       };
       const outcome = await jobs.run(
@@ -265,7 +271,11 @@ export function createCompiler(
     const { demand = PLATFORM_DEMAND, isForSnapshot = false } = extras;
     const withSnapshot = onSnapshot !== undefined;
     const task = {
-      ...{ kind, artifactPath, sparePath, quick: isBaseline, cpu: null },
+      kind,
+      artifactPath,
+      sparePath,
+      quick: isBaseline,
+      cpu: null,
       snapshot: withSnapshot ? snapshotBounds : null,
     };
     const outcome = await jobs.run(

@@ -165,7 +165,9 @@ export function createModuleStore(
   ): void {
     if (fits()) return;
     const shared = Array.from(entries, ([digest, entry]) => ({
-      ...{ digest, entry, users: entry.users },
+      digest,
+      entry,
+      users: entry.users,
       size: sizeOf(entry),
       isEvictable: entry.leases === 0,
     }));

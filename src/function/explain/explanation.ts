@@ -158,7 +158,9 @@ export class RequestTrace implements RequestObserver {
       .filter(({ allowed }, at) => at < MAX_LISTED || !allowed)
       .map(explainDecision);
     return {
-      ...{ outcome, code, reason },
+      outcome,
+      code,
+      reason,
       source: this.#source && describeSource(this.#source),
       from: choice?.kind === "from" ? choice.pathText : null,
       fence: this.#decisionsIn("source").map(explainDecision),
@@ -166,7 +168,8 @@ export class RequestTrace implements RequestObserver {
       artifact: this.#found?.imageDigest ?? null,
       cache: this.#cache,
       manifest: manifest && { name: manifest.name, version: manifest.version },
-      ...{ asks, answer },
+      asks,
+      answer,
       omitted:
         allRequirements.length -
         asks.length +

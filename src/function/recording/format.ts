@@ -112,8 +112,12 @@ export function serializeRecording(
 ): string {
   const { outcome, leftOut, request } = recorded;
   const value: RecordedRequest = {
-    ...{ kind: KIND, version: VERSION, ...headerOf(recorded) },
-    ...{ outcome, leftOut, request },
+    kind: KIND,
+    version: VERSION,
+    ...headerOf(recorded),
+    outcome,
+    leftOut,
+    request,
   };
   return `${JSON.stringify(value)}\n`;
 }

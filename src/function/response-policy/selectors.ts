@@ -60,7 +60,9 @@ export function readSelectors(
       field: "schemas",
       key,
       ...readSelector(response, selector, budget),
-      ...{ name: null, labels: null, namespace: null },
+      name: null,
+      labels: null,
+      namespace: null,
       isNamespaceHonoured: true,
     })),
   };

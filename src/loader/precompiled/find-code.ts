@@ -111,7 +111,10 @@ export function createCodeFinder(
   ) {
     const { digest, kind, sizeBytes } = statement;
     return {
-      ...{ digest, kind, sizeBytes, signedBy: signedBy ?? "" },
+      digest,
+      kind,
+      sizeBytes,
+      signedBy: signedBy ?? "",
       async writeTo(filePath, download) {
         const { puller, scope } = repo;
         const timeoutScope = scopeFor(FETCH_BUDGET_MS, scope);

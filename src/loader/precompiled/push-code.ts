@@ -94,7 +94,9 @@ export async function pushCode(
   const layers: CodeLayer[] = [];
   for (const { packedPath, ...fields } of files) {
     const { digest, sizeBytes } = await findModuleFile(
-      ...[packedPath, Infinity, scope],
+      packedPath,
+      Infinity,
+      scope,
     );
     const body = { kind: "file", filePath: packedPath, sizeBytes } as const;
     const done = await uploadBlob(
@@ -115,25 +117,33 @@ export async function pushCode(
   const { bytes } = config;
   await uploadBlob(
     {
-      ...{ digest: config.digest, sizeBytes: bytes.length },
+      digest: config.digest,
+      sizeBytes: bytes.length,
       body: { kind: "bytes", bytes },
     },
     repository,
     scope,
   );
   await uploadManifest(
-    ...[digest, { manifestBytes, imageDigest: digest }, null],
-    ...[repository, scope],
+    digest,
+    { manifestBytes, imageDigest: digest },
+    null,
+    repository,
+    scope,
   );
   onProgress({
-    ...{ kind: "manifest-pushed", digest, sizeBytes: manifestBytes.length },
+    kind: "manifest-pushed",
+    digest,
+    sizeBytes: manifestBytes.length,
   });
   if (!(await isListed(repo, subject.digest, digest)))
     await addToReferrersTag(
       subject.digest,
       {
-        ...{ mediaType: IMAGE_MANIFEST, digest },
-        ...{ size: manifestBytes.length, artifactType: CODE_ARTIFACT },
+        mediaType: IMAGE_MANIFEST,
+        digest,
+        size: manifestBytes.length,
+        artifactType: CODE_ARTIFACT,
         annotations,
       },
       repository,
@@ -184,7 +194,8 @@ async function addToReferrersTag(
     };
     const response = await repository.send(
       {
-        ...{ method: "PUT", headers: { "content-type": OCI_INDEX } },
+        method: "PUT",
+        headers: { "content-type": OCI_INDEX },
         url: new URL(`manifests/${tag}`, repository.baseUrl),
         body: { kind: "bytes", bytes: Buffer.from(JSON.stringify(manifests)) },
       },

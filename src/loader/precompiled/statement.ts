@@ -97,7 +97,11 @@ function statementIn(fields: JsonObject): CodeStatement | null {
   if (!Number.isSafeInteger(sizeBytes) || Number(sizeBytes) <= 0) return null;
   if (module === null || digest === null || wasmtime === undefined) return null;
   return {
-    ...{ module, kind, variant, digest, wasmtime },
+    module,
+    kind,
+    variant,
+    digest,
+    wasmtime,
     compatibilityHash: compatibilityHash ?? "",
     cpu: cpu ?? "",
     sizeBytes: Number(sizeBytes),

@@ -74,7 +74,8 @@ export async function recordedSamples(
       unusable.push({ name, step, reason: gapText(entry) });
     else if (generation > (entry.generation ?? Infinity))
       unusable.push({
-        ...{ name, step },
+        name,
+        step,
         reason: `recorded at generation ${entry.generation ?? 0}, and the XR is at ${generation}; fetch the recording again`,
       });
     else

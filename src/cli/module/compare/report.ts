@@ -94,7 +94,11 @@ function jsonReport({
     notes,
     requests: findings.map(
       ({ differences, name, reason, notes, step, verdict }) => ({
-        ...{ resource: name, step, verdict, reason, notes },
+        resource: name,
+        step,
+        verdict,
+        reason,
+        notes,
         differences: differences.map(withoutSecrets),
       }),
     ),

@@ -104,7 +104,8 @@ export async function openPrecompiler(
   { config, host, publisher, print }: CodeParts,
 ): Promise<Precompiler> {
   const signingKey = await readSigningKey({
-    ...{ flag: "--compiled-code-key", file },
+    flag: "--compiled-code-key",
+    file,
   });
   const maker = createAotCompiler(
     { ...engineOptions(config), maxConcurrentCompiles: 1 },
@@ -138,7 +139,10 @@ export async function openPrecompiler(
     publish: (ref, subject, files, scope) =>
       publisher.pushCode(
         {
-          ...{ ref, subject, files, signingKey },
+          ref,
+          subject,
+          files,
+          signingKey,
           onProgress: (event) => {
             print(progressText(event));
           },
@@ -248,7 +252,10 @@ export function localCodeSearch(
     return Promise.resolve({
       kind: "found",
       plain: {
-        ...{ digest, kind, sizeBytes, signedBy: LOCAL_CODE_KEY },
+        digest,
+        kind,
+        sizeBytes,
+        signedBy: LOCAL_CODE_KEY,
         writeTo: (filePath) => copyFile(packedPath, filePath),
       },
       snapshot: null,

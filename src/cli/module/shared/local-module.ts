@@ -53,11 +53,17 @@ export async function checkModule(
 ): Promise<LocalModule> {
   const checker = host.createModuleChecker(
     engineOptions(config),
-    ...[host.clock, silentLogger, noMetrics],
+    host.clock,
+    silentLogger,
+    noMetrics,
   );
   try {
     return await readModule(
-      ...[wasmFile, manifestOption, config, print, scope],
+      wasmFile,
+      manifestOption,
+      config,
+      print,
+      scope,
       (file) => checker.check(file),
     );
   } finally {
@@ -88,7 +94,11 @@ export async function compileModule(
   { compileForOthers, acceptsBaselineCode }: CompileModuleOptions,
 ): Promise<LocalModule> {
   return await readModule(
-    ...[wasmFile, manifestOption, config, print, scope],
+    wasmFile,
+    manifestOption,
+    config,
+    print,
+    scope,
     async (file, maySnapshot) => {
       print(
         `compiling ${file.description} (${file.sizeBytes} bytes), unless it is cached`,
@@ -96,7 +106,13 @@ export async function compileModule(
       const precompiled =
         compileForOthers && (await compileForOthers(file, maySnapshot));
       return await compiledAbi(
-        ...[file, precompiled, acceptsBaselineCode, config, host, print, scope],
+        file,
+        precompiled,
+        acceptsBaselineCode,
+        config,
+        host,
+        print,
+        scope,
       );
     },
   );
