@@ -60,7 +60,10 @@ export function addManifestCommand(
     )
     .action(async (locations: string[], options: ValidateOptions) => {
       process.exitCode = await checkFiles(
-        ...(["validate", locations, options.output, stdin] as const),
+        "validate",
+        locations,
+        options.output,
+        stdin,
         options.frontend === true ? validateFrontend : validateManifest,
       );
     });

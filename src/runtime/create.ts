@@ -96,7 +96,9 @@ export async function createRuntime(
             cacheDir,
             usesSince: (atMs) => started.loader?.usesSince(atMs) ?? [],
           }),
-          ...([clock, logger, metrics] as const),
+          clock,
+          logger,
+          metrics,
         );
 
   async function close(alsoUsed?: readonly Digest[]): Promise<void> {

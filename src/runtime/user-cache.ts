@@ -72,7 +72,10 @@ export async function openUserCache(
     async close(use) {
       await sweepOnce(
         { ...use, cacheDir: cache.cacheDir, maxBytes: MAX_BYTES },
-        ...([clock, silentLogger, noMetrics, KEEP_MS] as const),
+        clock,
+        silentLogger,
+        noMetrics,
+        KEEP_MS,
       );
     },
   };
@@ -136,7 +139,9 @@ export function sweepUserCache(
   return startSweeper(
     { ...use, cacheDir, maxBytes: MAX_BYTES },
     // The sweeper's log messages refer to flags that do not apply to this cache.
-    ...([clock, silentLogger, metrics] as const),
+    clock,
+    silentLogger,
+    metrics,
   );
 }
 

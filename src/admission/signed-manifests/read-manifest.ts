@@ -219,9 +219,13 @@ function readEndpoints(
 
 function readFrontend(field: Field, mayHavePayload: boolean): Frontend {
   const names = [
-    ...(["title", "order", "exposed_module", "host_contract"] as const),
-    ...(["surfaces", "payload"] as const),
-  ];
+    "title",
+    "order",
+    "exposed_module",
+    "host_contract",
+    "surfaces",
+    "payload",
+  ] as const;
   const at = field.fields(names);
   if (at.payload.isPresent && !mayHavePayload) {
     throw invalid(

@@ -44,7 +44,10 @@ export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
         const config = configFrom(command, env);
         const keys = await readKeysFile(keysFileOf(config));
         process.exitCode = await checkFiles(
-          ...(["verify", locations, output, stdin] as const),
+          "verify",
+          locations,
+          output,
+          stdin,
           (bytes) => {
             const { digest, keyId, manifest } = verifyCarrier(bytes, keys);
             const { binding, generation } = manifest;
@@ -85,7 +88,10 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
         });
         await applied.refresh(keys);
         process.exitCode = await checkFiles(
-          ...(["admit", locations, output, stdin] as const),
+          "admit",
+          locations,
+          output,
+          stdin,
           async (bytes) => {
             const candidate = verifyCarrier(bytes, keys);
             const { digest, keyId, manifest } = candidate;

@@ -109,7 +109,9 @@ export async function openPrecompiler(
   });
   const maker = createAotCompiler(
     { ...engineOptions(config), maxConcurrentCompiles: 1 },
-    ...([host.clock, compileLogger(print), noMetrics] as const),
+    host.clock,
+    compileLogger(print),
+    noMetrics,
   );
   const cpus = chooseCpus(cpuNames, config);
   const cache = await openUserCache(host.env, host.clock);
