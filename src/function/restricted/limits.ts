@@ -52,51 +52,96 @@ export function limitResources(call: LimitedCall): void {
 }
 
 /**
- * A module that is over the limit may still shrink or drop its objects. A response is decoded only
- * if it is within the limit, or no larger than the observed objects.
+ * Limits the data that the module adds, both in this response and together with its existing
+ * objects. A module that is already over the limit may still shrink or drop its objects.
+ *
+ * A response is decoded only if it is within the limit, or no larger than the observed objects.
  * @throws AdmissionError profile-refused; FunctionError wire-malformed
  */
 export function limitAddedData(
   parts: readonly PlannedPart[],
   call: LimitedCall,
 ): void {
+  const added = addedDataOf(parts, call);
+  if (added.bytes > call.profile.limits.addedBytes)
+    refuseUnlessShrinking(added, call);
+  else limitWithExistingObjects(added, call);
+}
+
+/** Checks a response that exceeds the limit by itself. It must make progress towards the limit. */
+function refuseUnlessShrinking(added: AddedData, call: LimitedCall): void {
   const limit = call.profile.limits.addedBytes;
-  const refusal = (what: string, fix: string) =>
-    profileRefusal(call.module, { rule: "limits.addedData", what, fix });
-  const updates = parts.flatMap((part) => updateOf(part, call) ?? []);
-  const addedBytes = sum(parts, (part) => part.addedBytes);
-  if (addedBytes + sum(updates, maxStoredBytes) <= limit) return;
+  if (isShrinking(added, call)) return;
+  throw profileRefusal(call.module, {
+    rule: "limits.addedData",
+    what: `added ${added.bytes} bytes of data`,
+    fix: `add at most ${limit} bytes`,
+  });
+}
 
-  const tooLarge = () =>
-    refusal(`added ${addedBytes} bytes of data`, `add at most ${limit} bytes`);
-  const otherBytes = addedBytes - sum(updates, (update) => update.addedBytes);
-  const isTooLarge = addedBytes > limit;
-  const grows = (update: Update) => update.addedBytes > maxStoredBytes(update);
-  if (isTooLarge && (otherBytes > limit || updates.some(grows)))
-    throw tooLarge();
+/** Whether the response drops or shrinks at least one object, and nothing can grow. */
+function isShrinking(added: AddedData, call: LimitedCall): boolean {
+  const limit = call.profile.limits.addedBytes;
+  // These two checks come first, because they need no decoding.
+  if (added.otherBytes > limit) return false;
+  if (added.updates.some(exceedsStoredObject)) return false;
 
-  const sizes = updates.map(measure);
-  const totalBytes =
-    otherBytes + sum(sizes, (size) => Math.max(size.desired, size.stored));
-  if (totalBytes <= limit) return;
-  // A smaller size alone is no proof of shrinking: the stored size includes defaults, so a module
-  // could gain their size in every reconcile.
-  const cannotGrow = ({ desired, stored, fits }: Size) =>
-    fits || desired <= (stored * limit) / totalBytes;
-  const addsObject = parts.some(
-    ({ resourceName: name }) =>
-      name !== undefined && !call.observed.resources.has(name),
-  );
-  const mayPass = !addsObject && sizes.every(cannotGrow);
-  if (!isTooLarge) {
-    if (mayPass) return;
-    throw refusal(
-      `would have ${totalBytes} bytes of data with its existing objects`,
-      `keep at most ${limit} bytes: first shrink or drop resources, and enlarge none`,
-    );
-  }
-  const shrinks = dropsObject(call) || sizes.some(({ isSmaller }) => isSmaller);
-  if (!mayPass || !shrinks) throw tooLarge();
+  const usage = measureUsage(added);
+  if (canGrow(added, usage, limit)) return false;
+  return dropsObject(call) || usage.sizes.some((size) => size.isSmaller);
+}
+
+/**
+ * Checks a response that is within the limit by itself. The objects that remain after rejected
+ * updates may still take it over the limit, and then nothing may grow.
+ */
+function limitWithExistingObjects(added: AddedData, call: LimitedCall): void {
+  const limit = call.profile.limits.addedBytes;
+  // This upper bound accepts most responses without decoding.
+  if (added.bytes + sum(added.updates, maxStoredBytes) <= limit) return;
+
+  const usage = measureUsage(added);
+  if (usage.totalBytes <= limit) return;
+  if (!canGrow(added, usage, limit)) return;
+  throw profileRefusal(call.module, {
+    rule: "limits.addedData",
+    what: `would have ${usage.totalBytes} bytes of data with its existing objects`,
+    fix: `keep at most ${limit} bytes: first shrink or drop resources, and enlarge none`,
+  });
+}
+
+/**
+ * Whether a module that is over the limit could store more data through this response. It cannot if
+ * it creates no object, and each update either fits in the stored object or shrinks that object to
+ * its proportional share of the limit.
+ *
+ * A smaller size alone is no proof of shrinking: the stored size includes defaults, so a module
+ * could gain their size in every reconcile.
+ */
+function canGrow(added: AddedData, usage: Usage, limit: number): boolean {
+  if (added.createsObject) return true;
+  const isWithinShare = (size: Size): boolean =>
+    size.desired <= (size.stored * limit) / usage.totalBytes;
+  return !usage.sizes.every((size) => size.fits || isWithinShare(size));
+}
+
+/** What a response adds, as far as that is known without decoding it. */
+interface AddedData {
+  /** All bytes that the module added to the response. */
+  readonly bytes: number;
+  readonly updates: readonly Update[];
+  /** The part of `bytes` outside the updates, such as new objects, the context and conditions. */
+  readonly otherBytes: number;
+  /** Whether the module added or modified a resource whose object does not exist yet. */
+  readonly createsObject: boolean;
+}
+
+/** The module's data after the response, whichever updates the API server accepts. */
+interface Usage {
+  /** One size for each update. */
+  readonly sizes: readonly Size[];
+  /** The worst case, in which each object has the larger of its desired and stored size. */
+  readonly totalBytes: number;
 }
 
 /** A resource that the module added or modified, and whose object exists. */
@@ -119,6 +164,23 @@ interface Size {
   readonly isSmaller: boolean;
 }
 
+function addedDataOf(
+  parts: readonly PlannedPart[],
+  call: LimitedCall,
+): AddedData {
+  const bytes = sum(parts, (part) => part.addedBytes);
+  const updates = parts.flatMap((part) => updateOf(part, call) ?? []);
+  return {
+    bytes,
+    updates,
+    otherBytes: bytes - sum(updates, (update) => update.addedBytes),
+    createsObject: parts.some(
+      ({ resourceName: name }) =>
+        name !== undefined && !call.observed.resources.has(name),
+    ),
+  };
+}
+
 function updateOf(
   { addedBytes, resourceName: name }: PlannedPart,
   { observed, original, returned }: LimitedCall,
@@ -139,6 +201,17 @@ function updateOf(
 /** An upper bound of {@link Size.stored} that needs no decoding. */
 function maxStoredBytes({ stored, platformBytes }: Update): number {
   return Math.max(0, sizeOf(stored) - platformBytes);
+}
+
+function exceedsStoredObject(update: Update): boolean {
+  return update.addedBytes > maxStoredBytes(update);
+}
+
+/** Decodes the desired and the stored object of each update. */
+function measureUsage({ updates, otherBytes }: AddedData): Usage {
+  const sizes = updates.map(measure);
+  const objectBytes = sum(sizes, (size) => Math.max(size.desired, size.stored));
+  return { sizes, totalBytes: otherBytes + objectBytes };
 }
 
 function measure(update: Update): Size {

@@ -150,6 +150,41 @@ describe("function/restricted/limits", () => {
     );
   });
 
+  it.each([
+    {
+      name: "creates a small object",
+      desired: [large, large, null, sized(1)],
+    },
+    {
+      name: "adds a field to an object that stays above its share",
+      desired: [large, sized(200 * KB, "b"), null],
+    },
+    {
+      name: "sends more metadata than its stored object has bytes",
+      desired: [large, { ...large, metadata: { name: "x".repeat(KB) } }, null],
+    },
+  ])(
+    "refuses a hook that is over the limit and drops an object, but $name",
+    async ({ desired }) => {
+      expect(
+        await refusalOf({ observed: [large, large, large], desired }),
+      ).toMatch(/^added \d+ bytes of data, .*: add at most 262144 bytes/u);
+    },
+  );
+
+  it("refuses a context that exceeds the limit, although the hook drops an object", async () => {
+    const resources = mapValues(numbered([large]), stored);
+
+    const { refusal } = await call({
+      request: { observed: { composite: namespacedXr, resources } },
+      module: (response) => {
+        response.context = { text: "x".repeat(300 * KB) };
+      },
+    });
+
+    expect(refusal).toContain("(limits.addedData)");
+  });
+
   it("lets a hook drop objects one by one after limits.resources is lowered, but not replace them", async () => {
     const one = sized(1);
     const over = { observed: [one, one, one], limits: { resources: 1 } };
