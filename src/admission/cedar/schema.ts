@@ -13,12 +13,14 @@ import { actionNamed, actionNames, type VaryingContext } from "./actions.js";
  *
  * `Module` is a placeholder for actions without a principal or resource. It has the attributes of
  * `Request`, all empty, so that a rule for every action may read them.
+ * @param selectorLabels the keys that the policy reads from `context.labels` of `requireResource`.
+ * They are unrelated to `context.labelKeys` of `composeResource`, the keys that a module changed.
  */
 export function policySchema(
-  labelKeys: readonly string[] = [],
+  selectorLabels: readonly string[] = [],
   hasIdentity = true,
 ): string {
-  return schemaWith("repository: Repository", labelKeys, hasIdentity);
+  return schemaWith("repository: Repository", selectorLabels, hasIdentity);
 }
 
 /**
@@ -26,17 +28,17 @@ export function policySchema(
  * {@link policySchema} may match under this schema.
  */
 export function policySchemaWithoutRepository(
-  labelKeys: readonly string[],
+  selectorLabels: readonly string[],
 ): string {
-  return schemaWith("", labelKeys, true);
+  return schemaWith("", selectorLabels, true);
 }
 
 function schemaWith(
   repository: string,
-  labelKeys: readonly string[],
+  selectorLabels: readonly string[],
   hasIdentity: boolean,
 ): string {
-  const labels = labelKeys.map((key) => `"${key}"?: String`).join(", ");
+  const labels = selectorLabels.map((key) => `"${key}"?: String`).join(", ");
   return `
 entity Request { namespace: String, xrKind: String, claimKind: String, composition: String };
 entity Repository in [Repository];

@@ -42,9 +42,9 @@ export function validatePolicy(
       `expected at most ${maxRules} rules, got ${parts.policies.length}`,
     );
   }
-  const labelKeys = labelKeysIn(cedar, parts.policies);
+  const selectorLabels = selectorLabelsIn(cedar, parts.policies);
   const checked = cedar.validate({
-    schema: policySchema(labelKeys, mayReadIdentity(text)),
+    schema: policySchema(selectorLabels, mayReadIdentity(text)),
     policies: { staticPolicies: text },
     validationSettings: { mode: "strict" },
   });
@@ -56,7 +56,7 @@ export function validatePolicy(
     return parseError(cedarMessage(errors, text));
   }
   const rules = inTextOrder(parts.policies).map((rule) => jsonOf(cedar, rule));
-  const warnings = inertRules(cedar, text, labelKeys, validationWarnings);
+  const warnings = inertRules(cedar, text, selectorLabels, validationWarnings);
   return { kind: "ok", value: { rules, warnings } };
 }
 
@@ -82,11 +82,12 @@ const LABEL_KEY =
   /^(?=.{1,317}$)(?:[a-z0-9][a-z0-9.-]*\/)?[A-Za-z0-9](?:[\w.-]*[A-Za-z0-9])?$/u;
 
 /**
- * Collects the label keys to declare in the schema: every attribute name in the rules that is a
- * valid label key. Extra keys are harmless, because only a rule that names a key can read it.
+ * Collects the keys of `context.labels` to declare in the schema: every attribute name in the rules
+ * that is a valid label key. Extra keys are harmless, because only a rule that names a key can read
+ * it.
  * @param rules from a policy that parses
  */
-function labelKeysIn(cedar: Cedar, rules: readonly string[]): string[] {
+function selectorLabelsIn(cedar: Cedar, rules: readonly string[]): string[] {
   const keys = new Set<string>();
   for (const rule of rules) {
     if (!mayReadLabels(rule)) continue;
@@ -116,19 +117,19 @@ function mayReadIdentity(text: string): boolean {
 /**
  * Returns a warning for each rule that Cedar reports as never applying. Such a `forbid` forbids
  * nothing, which its author cannot have intended.
- * @param labelKeys the label keys that the schema declares
+ * @param selectorLabels the keys of `context.labels` that the schema declares
  * @param warnings Cedar's validation warnings for the schema that includes `context.repository`
  */
 function inertRules(
   cedar: Cedar,
   text: string,
-  labelKeys: readonly string[],
+  selectorLabels: readonly string[],
   warnings: readonly ValidationError[],
 ): string[] {
   const impossible = warnings.filter(isImpossibleRuleWarning);
   if (impossible.length === 0) return [];
   const checked = cedar.validate({
-    schema: policySchemaWithoutRepository(labelKeys),
+    schema: policySchemaWithoutRepository(selectorLabels),
     policies: { staticPolicies: text },
     validationSettings: { mode: "strict" },
   });

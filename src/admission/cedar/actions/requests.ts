@@ -66,7 +66,8 @@ export interface ComposeResourceRequest {
   readonly apiVersion?: string | undefined;
   /**
    * The keys that the module set, changed or removed, sorted. Absent when no rule reads the
-   * attribute.
+   * attribute. Policies read these names, so they cannot change. A selector's labels are in
+   * {@link RequireResourceRequest.labels}.
    */
   readonly labelKeys?: readonly string[] | undefined;
   readonly annotationKeys?: readonly string[] | undefined;
