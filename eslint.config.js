@@ -27,6 +27,15 @@ const noWallClock = {
     "NewExpression[callee.name='Date'][arguments.length=0], CallExpression[callee.object.name='performance'][callee.property.name='now']",
   message: "take a Clock (src/common/ports.ts) as an argument",
 };
+const literal = ":matches(ArrayExpression, ObjectExpression)";
+const noLiteralSpread = {
+  selector: [
+    `SpreadElement > ${literal}`,
+    `SpreadElement > :matches(TSAsExpression, TSSatisfiesExpression) > ${literal}`,
+  ].join(", "),
+  message:
+    "spreading a literal does nothing: write its elements or properties in place",
+};
 const upperBound =
   "CallExpression[callee.property.name=/^toBeLessThan/] > MemberExpression.callee > CallExpression.object";
 const noElapsedTimeBound = {
@@ -134,6 +143,12 @@ export default defineConfig(
           (name) => ({ name, message: useTheClient }),
         ),
       ],
+      "no-restricted-syntax": [
+        "error",
+        noCrashSignals,
+        noDefaultExport,
+        noLiteralSpread,
+      ],
     },
   },
   {
@@ -158,6 +173,7 @@ export default defineConfig(
         "error",
         noCrashSignals,
         noDefaultExport,
+        noLiteralSpread,
         noWallClock,
       ],
       "@typescript-eslint/no-restricted-imports": [

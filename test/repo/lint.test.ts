@@ -83,4 +83,23 @@ describe.each(files)("repo/lint of %s", (file) => {
   ])("allows `%s`", (code) => {
     expect(messagesFor(code)).toEqual([]);
   });
+
+  if (!file.startsWith("src/")) return;
+
+  it.each(["x = { ...{ a, b }, c };", "x = [...[a, b], c];", "f(...[a], b);"])(
+    "refuses the literal spread in `%s`",
+    (code) => {
+      expect(messagesFor(code)).toEqual([
+        expect.stringContaining("spreading a literal"),
+      ]);
+    },
+  );
+
+  it.each([
+    "x = { ...(a && { a }) };",
+    "x = [...(a ? [a] : [])];",
+    "x = [...[a, b].map(f)];",
+  ])("allows the spread in `%s`", (code) => {
+    expect(messagesFor(code)).toEqual([]);
+  });
 });
