@@ -101,3 +101,10 @@ export class AdmissionError extends WasmFunctionError<AdmissionErrorCode> {
     this.suggestion = options.suggestion ?? null;
   }
 }
+
+/** The step lacks a whole credential. A missing key has the same code, but needs another fix. */
+export class UndeclaredCredentialError extends AdmissionError {
+  constructor(message: string) {
+    super("credential-missing", message);
+  }
+}

@@ -32,7 +32,11 @@ export {
   parseGoDuration,
   type DurationResult,
 } from "../util/formats/duration.js";
-export { AdmissionError, type AdmissionErrorCode } from "./error.js";
+export {
+  AdmissionError,
+  type AdmissionErrorCode,
+  UndeclaredCredentialError,
+} from "./error.js";
 export { formatFieldPath, parseFieldPath } from "./field-path.js";
 export { isName } from "./fields.js";
 export {

@@ -4,6 +4,7 @@ import {
   AdmissionError,
   ANY_CREDENTIAL,
   type EnvBinding,
+  UndeclaredCredentialError,
 } from "../admission/index.js";
 import { escaped, quoted } from "../common/errors.js";
 import type { EnvVariable } from "../common/ports.js";
@@ -104,8 +105,7 @@ function credentialMissing(
   field: string,
   name: string,
 ): AdmissionError {
-  return new AdmissionError(
-    "credential-missing",
+  return new UndeclaredCredentialError(
     `module ${moduleDescription}: ${field}: the request carries no credential ${quoted(name)}; declare it on the pipeline step`,
   );
 }

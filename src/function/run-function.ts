@@ -48,6 +48,8 @@ export interface RunFunctionOptions extends RunModuleOptions {
   readonly requestShare?: RequestShare;
   /** By default no request is explained. */
   readonly explainer?: Explainer;
+  /** Receives the error of each request that the runtime refuses or fails. Must not throw. */
+  readonly onFailure?: (thrown: unknown) => void;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -144,6 +146,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       metrics.requestEnded(fatal.outcome);
       const elapsedMs = Math.round(clock.monotonicMs() - startedAtMs);
       logFatal(fatal, thrown, elapsedMs, logger);
+      options.onFailure?.(thrown);
       if (trace)
         explainer?.report(
           trace.end({ ...fatal, reason: fatal.message }),

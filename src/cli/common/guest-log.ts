@@ -10,14 +10,6 @@ export interface LoggedLine {
   readonly fields: LogFields;
 }
 
-/** The runtime log messages that help a module author, each with the field to print. */
-const FORWARDED_MESSAGES: ReadonlyMap<string, string> = new Map([
-  ["request failed", "detail"],
-  ["request refused", "detail"],
-  ["the module returned a fatal result", "detail"],
-  ["the module succeeded after a failed HTTP request", "detail"],
-]);
-
 const MAX_SHOWN_CHARS = 100_000;
 /** A line break with any tabs after it, as the sandbox escapes them. */
 const ESCAPED_NEWLINES = /(?:\\u\{d\})?\\u\{a\}(?:\\u\{9\}|\t)*/u;
@@ -70,7 +62,7 @@ export async function withProgress<T>(
 export function moduleLogger(onLine: (line: LoggedLine) => void): Logger {
   const at = (level: LoggedLine["level"]) => {
     return (fields: LogFields, message: string): void => {
-      const { credentials, guest, kv } = fields;
+      const { credentials, detail, guest, kv } = fields;
       if (typeof guest === "string") {
         const guestFields = typeof kv === "object" && kv !== null ? kv : {};
         onLine({ level, message: guest, fields: guestFields as LogFields });
@@ -80,9 +72,8 @@ export function moduleLogger(onLine: (line: LoggedLine) => void): Logger {
         onLine({ level, message, fields: { credentials } });
         return;
       }
-      const text = fields[FORWARDED_MESSAGES.get(message) ?? ""];
-      if (typeof text === "string")
-        onLine({ level, message: text, fields: {} });
+      if (typeof detail === "string" && isAboutCall(fields))
+        onLine({ level, message: detail, fields: {} });
     };
   };
   const logger: Logger = {
@@ -93,4 +84,13 @@ export function moduleLogger(onLine: (line: LoggedLine) => void): Logger {
     child: () => logger,
   };
   return logger;
+}
+
+/**
+ * Whether a log line reports how a call ended. A refusal or failure has an error `code`, and a line
+ * about a response names its `module`. Lines about background work, such as a recompile, have
+ * neither.
+ */
+function isAboutCall({ code, module }: LogFields): boolean {
+  return code !== undefined || module !== undefined;
 }

@@ -3,6 +3,7 @@ import { dirname, join, relative, resolve } from "node:path";
 import { type JsonObject, toBinary } from "@bufbuild/protobuf";
 import { type Command, Option } from "commander";
 
+import { UndeclaredCredentialError } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import {
@@ -181,8 +182,13 @@ async function runCommand(
       print,
       { logger },
     );
+    let failure: unknown;
+    const onFailure = (thrown: unknown): void => {
+      failure = thrown;
+    };
     const once = async (call: Call): Promise<void> => {
       log.length = 0;
+      failure = undefined;
       const round = await withProgress(
         print,
         run(found.module, options, call, print),
@@ -191,7 +197,7 @@ async function runCommand(
           : () => "waiting for --native's server",
       );
       last.hasEndedPipeline = fatalMessage(round.response) !== null;
-      await report(round, { log, options, saved }, print);
+      await report(round, { failure, log, options, saved }, print);
     };
     try {
       if (native !== undefined) {
@@ -203,6 +209,7 @@ async function runCommand(
           found.manifest,
           runtime,
           host.env,
+          onFailure,
         );
         await once((request) => server.call(request)).finally(() =>
           server.close(),
@@ -213,7 +220,7 @@ async function runCommand(
       // Create a new function instance for each run, because an instance logs each warning only
       // once.
       const next = (): Promise<void> => {
-        const local = runtime.createFunction({ engine });
+        const local = runtime.createFunction({ engine, onFailure });
         return once((request) => callFunction(local, request));
       };
       await (options.watch ? runOnChange(inputs, next, print) : next());
@@ -251,6 +258,8 @@ interface Round {
 }
 
 interface ReportContext {
+  /** The runtime's error, if it refused or failed the request. */
+  readonly failure: unknown;
   readonly log: readonly LoggedLine[];
   readonly options: Options;
   /** The file of `--save-request`. */
@@ -260,7 +269,7 @@ interface ReportContext {
 /** Prints the response, and then either its fatal result or its plan. */
 async function report(
   { request, response }: Round,
-  { log, options, saved }: ReportContext,
+  { failure, log, options, saved }: ReportContext,
   print: Print,
 ): Promise<void> {
   process.stdout.write(
@@ -275,7 +284,7 @@ async function report(
     return;
   }
   print(escapeForTerminal(fatal));
-  if (fatal.includes("declare it on the pipeline step"))
+  if (failure instanceof UndeclaredCredentialError)
     print("pass a Secret with the credential's name in --function-credentials");
   if (saved !== null)
     print(

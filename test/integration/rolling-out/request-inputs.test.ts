@@ -165,6 +165,23 @@ describe("render, module run and module compare", () => {
     expect(without.stderr).toContain("--function-credentials");
   });
 
+  it("do not suggest --function-credentials when only a key is missing", async () => {
+    const fromCredential = { name: "db", key: "absent" };
+    write("key.yaml", {
+      abi: 1,
+      requires: { env: [{ name: "KEY", fromCredential }] },
+    });
+    write("all.cedar", "permit (principal, action, resource);");
+
+    const { code, stderr } = await run(
+      "module run old.wasm --manifest key.yaml --sandbox-policy-file all.cedar --function-credentials secret.yaml",
+    );
+
+    expect(code).toBe(1);
+    expect(stderr).toContain('has no key "absent"');
+    expect(stderr).not.toContain("--function-credentials");
+  });
+
   it("show the keys of connection details, and not their values", async () => {
     const connectionDetails = {
       user: Buffer.from("a"),

@@ -49,6 +49,7 @@ export async function openNativeFunction(
   manifestFile: string | null,
   runtime: Runtime,
   env: Environment,
+  onFailure: (thrown: unknown) => void,
 ): Promise<NativeFunction> {
   const manifest =
     manifestFile === null ? null : await readManifestBytes(manifestFile);
@@ -79,6 +80,7 @@ export async function openNativeFunction(
   }
 
   const runFunction = runtime.createFunction({
+    onFailure,
     loader: { resolve: () => Promise.resolve(found) },
     engine: {
       load: () =>
