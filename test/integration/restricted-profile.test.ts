@@ -1,6 +1,9 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
+import { codeBlock, codeBlocks } from "../cluster/code-blocks.js";
+import { textOf } from "../repo/committed-files.js";
 import { cannedModule } from "../support/canned-module.js";
+import { linkInstalled } from "../support/typescript-example.js";
 import { useInProcessWorkspace } from "./rolling-out/in-process.js";
 import { composition, xr } from "./rolling-out/workspace.js";
 
@@ -14,7 +17,7 @@ const HOOK = {
 };
 const resource = { apiVersion: "v1", kind: "ConfigMap" };
 
-const { record, run, write } = useInProcessWorkspace();
+const { at, record, run, sh, write } = useInProcessWorkspace();
 beforeAll(async () => {
   const adding = (name: string) => ({
     desired: { resources: { [name]: { resource } } },
@@ -172,5 +175,59 @@ describe("integration/restricted profile", () => {
         /--module-from-profile.*expected restricted/u,
       ),
     });
+  });
+});
+
+describe("the examples of the manual", () => {
+  it("the hook of docs/restricted-profile.md is accepted, and then refused, with the documented output", async () => {
+    const [, section = ""] = textOf("docs/restricted-profile.md").split(
+      /^## /mu,
+    );
+    const block = (language: string) => codeBlocks(section, language).join("");
+    const [create = "", accept = "", refuse = ""] = codeBlocks(section, "sh");
+    // A native run applies the same profile, and saves the module's build and compile.
+    const runNatively = (commands: string) =>
+      sh(
+        commands
+          .replace("./build\n", "")
+          .replace("function-wasm", "cd hook && function-wasm")
+          .replace("out/hook.wasm", "--native 'node wasmfn/serve.js'"),
+      );
+    expect(await sh(create)).toMatchObject({ code: 0 });
+    await linkInstalled(at("hook"));
+    write("hook/src/function.ts", block("ts"));
+    write("hook/policy.cedar", block("cedar"));
+
+    expect(await runNatively(accept)).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining(block("yaml")),
+    });
+    expect(await runNatively(refuse)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(
+        block("text").replace("Path hook.wasm", "(native)"),
+      ),
+    });
+  }, 300_000);
+
+  it("the Composition of docs/tenants.md admits only a team's own hook", async () => {
+    const page = "docs/tenants.md";
+    const command = codeBlock(page, "sh", "validate");
+    const foreign = codeBlock(page, "yaml", "team-b/hook");
+    const validate = (composite: string) => {
+      write("tenants/xr.yaml", composite);
+      return sh(`cd tenants && ${command}`);
+    };
+    write("tenants/composition.yaml", codeBlock(page, "yaml", "pipeline:"));
+
+    expect(await validate(foreign)).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining(codeBlock(page, "text", "pull-refused")),
+    });
+    expect(await validate(foreign.replace("team-b/", "team-a/"))).toMatchObject(
+      {
+        code: 0,
+      },
+    );
   });
 });

@@ -74,6 +74,19 @@ describe("docs/cedar-policy.md", () => {
     },
   );
 
+  it("starts with a rule that grants egress to one namespace", async () => {
+    const policy = await compiled(/```cedar\n(.*?)```/s.exec(DOC)?.[1] ?? "");
+    const isGranted = async (namespace: string) => {
+      const [principal, request] = parseRequest(
+        `\`grantEgress GET https://api.example.com\` for \`${namespace}\``,
+      );
+      return (await engine.decide(policy, principal, request)).allowed;
+    };
+
+    expect(await isGranted("platform")).toBe(true);
+    expect(await isGranted("team-a")).toBe(false);
+  });
+
   it("lists the prefixes that the dialAddress example compiles to", async () => {
     const example = EXAMPLES.find(({ action }) => action === "dialAddress");
     const { dialAddress } = await compiled(example?.policy ?? "");

@@ -341,6 +341,28 @@ describe("the documented policies", () => {
     });
   });
 
+  it("a forbid refuses every kind if it names the action, and otherwise only the kind that it mentions", async () => {
+    const policies = blocks(section("Forbid one thing"), "cedar");
+    const refusedKinds = async (composition: string) => {
+      const refused: string[] = [];
+      for (const kind of ["ConfigMap", "Secret"]) {
+        const use = add(object("v1", kind), namespacedXr);
+        const refusal = await refusalOf({ composition, ...use });
+        if (refusal !== "") {
+          expect(refusal).toContain("does not permit (composeResource)");
+          refused.push(kind);
+        }
+      }
+      return refused;
+    };
+
+    expect(await Promise.all(policies.map(refusedKinds))).toEqual([
+      ["ConfigMap", "Secret"],
+      ["Secret"],
+      [],
+    ]);
+  });
+
   it("the example operator policy grants only what its comments list", async () => {
     const { policy } = await engine.compile(
       textOf("examples/package/policy.cedar"),

@@ -1,6 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
+import { textOf } from "../../../repo/committed-files.js";
 import { generated, namespacedXr } from "../response-policy/pipeline.js";
 import { adding, useHook } from "./hook.js";
 
@@ -89,6 +90,34 @@ describe("function/restricted/limits", () => {
     },
   ])("refuses $name", async (row) => {
     expect(await refusalOf(row)).toContain("(limits.addedData)");
+  });
+
+  it("has the outcomes of the table in docs/restricted-profile.md", async () => {
+    const rows = Array.from(
+      textOf("docs/restricted-profile.md").matchAll(
+        /^\| (.+?) +\| (.+?) +\| (accepted|refused) /gmu,
+      ),
+    );
+    const bodyOf = (cell) =>
+      cell === "dropped"
+        ? null
+        : sized(
+            parseInt(cell, 10) * 1024,
+            cell.includes("new key") ? "b" : "a",
+          );
+
+    expect(rows).toHaveLength(5);
+    for (const [row, first, second, outcome] of rows) {
+      const refusal = await refusalOf({
+        observed: ["15 KiB", "5 KiB"].map(bodyOf),
+        desired: [first, second].map(bodyOf),
+        limits: { addedData: "10Ki" },
+      });
+
+      expect(refusal, row).toMatch(
+        outcome === "accepted" ? /^$/u : /\(limits\.addedData\)/u,
+      );
+    }
   });
 
   it("reports the accumulated size, the limit and the fix", async () => {

@@ -547,7 +547,8 @@ describe("function/restricted fixed rules", () => {
   });
 
   it("sends the documented refusal message to the claim", async () => {
-    const printed = /```text\n(.*)\n```/u.exec(DOC)[1];
+    const section = DOC.split("## Fixed rules")[1];
+    const printed = /```text\n(.*)\n```/u.exec(section)[1];
 
     const { response } = await call({
       request: observing(claimedXr),
@@ -582,7 +583,7 @@ describe("function/restricted fixed rules", () => {
   });
 
   it("has a test case for every documented rule", () => {
-    const section = DOC.split("## Fixed rules")[1].split("\n## ")[0];
+    const section = DOC.split("## Fixed rules")[1].split("\n##")[0];
     const listed = Array.from(
       section.matchAll(/^\| `([\w.-]+)`/gmu),
       ([, rule]) => rule,
