@@ -51,6 +51,8 @@ function flagsPage(
     "A size is an integer in the flag's unit, MB (1024² bytes) or KB (1024 bytes), or a Kubernetes quantity " +
       "with a suffix: `--max-module-size=64`, `64Mi` and `0.0625Gi` are equivalent. Other numbers without a " +
       "suffix, such as `1.5` and `1e3`, are refused.",
+    "A default that is listed as derived follows from the pod's memory limit. The " +
+      "[memory budget](sandbox.md#memory-budget) lists the values for 1Gi, 2Gi and 4Gi.",
     ...sections,
     "## Flags of other commands",
     "Other commands accept some of these flags, with the same defaults; the [CLI reference](cli.md) lists them. They also read " +
@@ -91,8 +93,13 @@ function row(flag: Flag): string {
   const cells = [
     `${short}\`--${flag.name}${value}\`${other}`,
     `\`${flag.env}\``,
-    flag.default === null ? "unset" : `\`${flag.default}\``,
+    defaultCell(flag),
     prose(flag.help),
   ];
   return tableRow(cells);
+}
+
+function defaultCell(flag: Flag): string {
+  if (flag.derived) return "[derived](sandbox.md#memory-budget)";
+  return flag.default === null ? "unset" : `\`${flag.default}\``;
 }

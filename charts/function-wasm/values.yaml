@@ -1,5 +1,5 @@
-# Install this chart into Crossplane's namespace. See docs/install.md, also for the meaning of an empty
-# value and for settings that an upgrade cannot remove.
+# Install this chart into Crossplane's namespace; README.md has the command and the common values.
+# docs/install.md explains what null does, and which settings an upgrade cannot remove.
 
 # false renders nothing. A parent chart can use it as the dependency's condition.
 enabled: true
@@ -14,14 +14,15 @@ commonAnnotations: {}
 # The name of the Function, which Compositions use in functionRef.
 name: function-wasm
 
-# The Function package, preferably with a digest. Required; a released chart sets it.
+# The Function package, preferably with a digest. Required. `npm run package` prints it, and a
+# packaged chart has it as the default.
 package: ""
 # Always, IfNotPresent or Never; default: IfNotPresent.
 packagePullPolicy: ""
 # Names of Secrets for pulling the package.
 packagePullSecrets: []
-# Set it for every installation after the first; see docs/install.md. No Configuration can then have this
-# Function in its dependsOn.
+# Set it for every installation after the first, which needs Crossplane 2.2 or later; see
+# docs/install.md. No Configuration can then have this Function in its dependsOn.
 skipDependencyResolution: false
 # The image of the init container; default: the package. Set it if an ImageConfig rewrites the
 # package, because Crossplane does not rewrite init containers.
@@ -53,17 +54,18 @@ replicas: 2
 # The number of old ReplicaSets to keep; default: 10.
 # revisionHistoryLimit: 3
 
-# The runtime derives all its memory budgets from limits.memory. 4Gi compiles and serves six Go
-# functions of 105 MB, and 1Gi is enough for Rust; see docs/operating.md. A request above its limit is
-# lowered to it. Unless you request ephemeral-storage, its request and limit are the size of the pod's
-# emptyDir volumes and logs, by default 7Gi.
+# The runtime divides limits.memory among runs, compiles and caches. docs/operating.md says which limit
+# each language needs. If you set a limit below its request, the chart lowers the request to match.
+# Unless you request ephemeral-storage, its request and limit are the size of the pod's emptyDir
+# volumes and logs, by default 7Gi.
 resources:
   requests:
     cpu: 500m
     memory: 1Gi
   limits:
     memory: 4Gi
-# Each of these overrides one derived budget. Sizes are in MB.
+# Each of these overrides one limit that the runtime otherwise derives from limits.memory; see
+# "Memory budget" in docs/sandbox.md. Sizes are in MB.
 # maxTotalRunMemory: 1024
 # maxTotalCompileMemory: 2048
 # maxCachedCodeSize: 2560

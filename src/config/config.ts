@@ -185,7 +185,7 @@ export function addFlags(
     const value = flag.unit === null ? "" : ` <${flag.unit}>`;
     const notes = [
       ...(names.some((name) => name === flag.name) ? [flag.env] : []),
-      ...(flag.default === null ? [] : [`default ${flag.default}`]),
+      ...defaultNotes(flag),
     ].join(", ");
     const commandHelp = names === allNames ? undefined : flag.cliHelp;
     const help = `${commandHelp ?? flag.help}${notes && ` (${notes})`}`;
@@ -202,6 +202,12 @@ export function addFlags(
   }
   acceptBooleanValues(command, declared);
   return command;
+}
+
+/** What the help says about a flag's default: nothing if it has none. */
+function defaultNotes(flag: Flag): string[] {
+  if (flag.derived) return ["default derived from --memory-budget"];
+  return flag.default === null ? [] : [`default ${flag.default}`];
 }
 
 /**

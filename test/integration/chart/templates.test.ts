@@ -140,6 +140,36 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     expect(notesOf({})).not.toContain("admissionPolicy");
   });
 
+  it.each(["docs/install.md", "charts/function-wasm/README.md"])(
+    "installs with the command in %s, and prints the documented notes",
+    (page) => {
+      const [, command = ""] =
+        /^helm (install function-wasm .*)$/mu.exec(
+          textOf(page).replaceAll("\\\n", ""),
+        ) ?? [];
+      const args = command
+        .split(/ +/u)
+        .map((word) => (word === "charts/function-wasm" ? CHART : word));
+
+      const output = helm([...args, "--dry-run=client"]);
+
+      const notes = output.slice(output.indexOf("NOTES:")).trim();
+      expect(textOf("docs/install.md")).toContain(`text\n${notes}\n`);
+    },
+  );
+
+  it("accepts the example values of the chart's README", () => {
+    const [, values = ""] =
+      /```yaml\n(.*?)```/su.exec(textOf("charts/function-wasm/README.md")) ??
+      [];
+
+    const kinds = render(parse(values)).objects.map(({ kind }) => kind);
+
+    expect(kinds).toEqual(
+      expect.arrayContaining(["PodMonitor", "PodDisruptionBudget"]),
+    );
+  });
+
   it("skips dependency resolution only on request, so that dependsOn keeps working", () => {
     const skips = (values: object) =>
       render(values).find("Function").spec.skipDependencyResolution;

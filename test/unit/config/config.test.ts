@@ -835,6 +835,16 @@ describe("config", () => {
     expect(help).not.toContain("tls-server-certs-dir");
   });
 
+  it.each(["trust-cache-dir", "fast-first-compile", "warm-modules"])(
+    "marks --%s as discouraged in the help, with an alternative",
+    (name) => {
+      const { options } = addFlags(new Command());
+      const option = options.find(({ long }) => long === `--${name}`);
+
+      expect(option?.description).toMatch(/Discouraged: .+\. Use .+ instead/);
+    },
+  );
+
   it("groups the help by topic, with other options last", () => {
     const help = addFlags(new Command()).helpInformation();
 
