@@ -1,7 +1,7 @@
 import { randomBytes } from "node:crypto";
 
 import { errorText } from "../common/errors.js";
-import { type Group, TENANTS, tenantGroup } from "../common/group.js";
+import { type Group, TENANTS } from "../common/group.js";
 import type {
   CacheQuota,
   Clock,
@@ -323,7 +323,7 @@ export function createEngine(
     const { egress, limits, stepKey } = bounded;
     const { module } = lease;
     const queuedAtMs = clock.monotonicMs();
-    const group = bounded.group ?? defaultGroup(lease, scope);
+    const group = bounded.group ?? moduleGroup(lease);
     const tenantRuns = Math.max(
       egress === null ? TENANT_RUNS : TENANT_EGRESS_RUNS,
       options.engineWorkers,
@@ -496,10 +496,7 @@ function capMemory(
   };
 }
 
-function defaultGroup(lease: ModuleLease, { demand }: RequestScope): Group {
-  const { description, digest } = lease;
-  const tenant = demand?.tenant ?? null;
-  if (tenant !== null) return tenantGroup(tenant);
+function moduleGroup({ description, digest }: ModuleLease): Group {
   return { key: digest, family: digest, name: `module ${description}` };
 }
 

@@ -32,6 +32,7 @@ import type {
   RunEgress,
 } from "../../src/common/ports.js";
 import { RequestDemand } from "../../src/common/demand.js";
+import { tenantGroup } from "../../src/common/group.js";
 import {
   scopeFromSignal,
   withLogFields,
@@ -167,6 +168,8 @@ export async function startEngine({
             memoryBytes: call.memoryBytes ?? 64 * MiB,
             concurrency: call.concurrency ?? null,
           },
+          group:
+            call.tenant === undefined ? undefined : tenantGroup(call.tenant),
           stepKey: call.stepKey ?? "step",
           env: call.env ?? [],
           egress: call.egress ?? null,

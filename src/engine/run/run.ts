@@ -60,7 +60,7 @@ export interface RunRequest {
   readonly onEgressAttempt?: () => void;
   /** Called when the run has a slot. */
   readonly onStarted?: (() => void) | undefined;
-  /** Whose share the run takes. By default, its tenant's or its module's. */
+  /** Whose share the run takes. By default, its module's. */
   readonly group?: Group | undefined;
   /** The module's source, for metric labels. */
   readonly source: ModuleSource;
