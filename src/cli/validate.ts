@@ -106,8 +106,9 @@ function addOtherFlags(command: Command): void {
 }
 
 const HELP = `
-Without --resolve, only the Input is checked, not whether its module exists. Compiled modules are
-kept only with --resolve and --cache-dir.
+Without --resolve, only the Input is checked, not whether its module exists or loads; a missing Path
+file is a warning. To check what a module returns, use render. Compiled modules are kept only with
+--resolve and --cache-dir.
 
 Pass the flag values that your server uses. Flags of serve that are not listed here are accepted
 and have no effect on the result.
@@ -161,6 +162,7 @@ async function validate(
         parts: {
           admission: runtime.admission,
           ceilings: inputCeilings(config),
+          moduleDir: config.moduleDir,
           xr: await readObservedXr(options),
           unknownXr: compositeFromJson(undefined),
           resolve: resolves

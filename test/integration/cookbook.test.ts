@@ -1,362 +1,321 @@
-import { execFile } from "node:child_process";
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { create, fromBinary, type JsonObject } from "@bufbuild/protobuf";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parse, parseAllDocuments, stringify } from "yaml";
-
+import { create } from "@bufbuild/protobuf";
 import {
-  type RunFunctionResponse,
-  RunFunctionResponseSchema,
-} from "../../src/gen/run_function_pb.js";
-import { root, textOf } from "../repo/committed-files.js";
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
+import { parse } from "yaml";
+
+import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
+import { patternOf, root, textOf } from "../repo/committed-files.js";
+import {
+  type DockerRegistry,
+  haveDockerRegistry,
+  startDockerRegistry,
+} from "../support/docker-registry.js";
 import { moduleWithResponse } from "../support/fixed-response.js";
-import { guest } from "../support/guests.js";
-import { importFromTemplate } from "../support/typescript-example.js";
+import { freePort } from "../support/free-port.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
+import { linkInstalled } from "../support/typescript-example.js";
 
-const [intro = "", ...sections] = textOf("docs/cookbook.md").split(/^## /mu);
-const [hook, labels, gate, environment, teams, cached, lookup, ordered] =
-  sections.map(recipeOf) as [
-    ...[Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe, Recipe],
-  ];
+/** The page's sections by title. The cluster tests cover a subsection "In a cluster". */
+const SECTIONS = new Map(
+  textOf("docs/cookbook.md")
+    .split(/^## /mu)
+    .slice(1)
+    .map((text) => [
+      text.slice(0, text.indexOf("\n")),
+      text.replace(/^### In a cluster\n.*/msu, ""),
+    ]),
+);
 
-const ORDERED_RESOURCES = ["subnets", "database", "database-uses-subnets"];
+/** Matches what a reader acts on: code blocks, edits, and the instruction to copy a reference. */
+const PARTS =
+  /```(?<language>\w+)\n(?<text>.*?)```|In `(?<file>[^`]+)`, replace `(?<from>[^`]+)` with `(?<to>[^`]+)`|(?<copy>Copy the printed reference into `xr\.yaml`)/gsu;
 
-/** A section of docs/cookbook.md. */
-interface Recipe {
-  readonly title: string;
-  readonly composition: string;
-  readonly xr: string;
-  /** `src/function.ts`, or empty. */
-  readonly source: string;
-  readonly command: string;
-  /** YAML blocks after the Composition and the XR's spec. */
-  readonly otherYaml: readonly string[];
-  /** `policy.cedar`, or empty. */
-  readonly policy: string;
-  /** The error message that the recipe shows. */
-  readonly message: string;
-}
-
-interface Composition {
-  readonly spec: { pipeline: { readonly input: JsonObject }[] };
-}
+const RENDER = "function-wasm render xr.yaml composition.yaml --module-dir out";
+const SLOW_MS = 900_000;
 
 /**
- * Tests the recipes of docs/cookbook.md. No module is fetched, so the page's hosts are never
- * contacted.
+ * Follows docs/cookbook.md as a reader does, in one project. The registry and the API are servers
+ * on loopback that the test starts.
  */
-describe.concurrent("integration/cookbook", () => {
+describe.skipIf(!haveDockerRegistry())("integration/cookbook", () => {
+  const followed = new Set<string>();
   let dir = "";
+  let project = "";
+  let apiPort = 0;
+  let registry: DockerRegistry;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "cookbook-"));
-  });
+    dir = mkdtempSync(join(tmpdir(), "cookbook-"));
+    project = dir;
+    registry = await startDockerRegistry();
+    mkdirSync(join(dir, "bin"));
+    writeFileSync(
+      join(dir, "bin/function-wasm"),
+      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
+      { mode: 0o755 },
+    );
+    expect(await follow("Set up")).toEqual([]);
+  }, SLOW_MS);
   afterAll(async () => {
-    await rm(dir, { recursive: true });
+    await registry.stop();
+    rmSync(dir, { recursive: true });
   });
 
-  it.each([hook, labels, gate, environment, teams, cached, ordered])(
-    "admits the Composition of the $title recipe",
-    async ({ command, composition, xr }) => {
-      const { code, output } = await run(command, composition, xr);
-
-      expect(output).toContain("\n1 admitted, 0 refused, ");
-      expect(code).toBe(0);
+  it(
+    "labels every resource, and requires a cost center",
+    async () => {
+      expect(await follow("Mandatory labels")).toEqual([0, 1]);
+      expectAdmitted();
     },
+    SLOW_MS,
   );
 
-  it("the hook recipe refuses another team's module, and admits an XR without a hook", async () => {
-    const foreign = teams.xr.replace("acme/team-a/", "acme/team-b/");
-    const none = hook.xr.replace(/^spec:.*/msu, "spec: {}");
+  it(
+    "accepts only European regions, with a gate that may not change the desired state",
+    async () => {
+      expect(await follow("Policy gate")).toEqual([0, 1]);
+      expectAdmitted();
 
-    const refused = await run(teams.command, teams.composition, foreign);
-    const admitted = await run(hook.command, hook.composition, none);
+      const empty = create(RunFunctionResponseSchema, { desired: {} });
+      write("out/recipe.wasm", await moduleWithResponse(empty));
 
-    expect(refused.output).toContain(teams.message);
-    expect(admitted.output).toContain("\n1 admitted, 0 refused, ");
-  });
-
-  it("the hook recipe may add a ConfigMap, but any other change is refused", async () => {
-    const bucket = stateWithBucket("eu-west-1");
-    const other = stateWithBucket("us-east-1");
-
-    const added = await runRecipe(hook, { observed: bucket, desired: bucket });
-    const changed = await runRecipe(hook, { observed: bucket, desired: other });
-
-    expect(added.desired?.resources["hook-settings"]?.resource).toMatchObject({
-      kind: "ConfigMap",
-      data: { BUCKET: "shop-1a2b" },
-    });
-    expect(await render(hook, added)).toMatchObject({ code: 0 });
-    expect((await render(hook, changed)).output).toContain(hook.message);
-  });
-
-  it("the hook recipe keeps its ConfigMap while the bucket does not exist", async () => {
-    const { desired } = await runRecipe(hook, {});
-
-    expect(desired?.resources["hook-settings"]?.resource).toMatchObject({
-      data: { BUCKET: expect.stringMatching(/^shop-[0-9a-f]{12}$/u) },
-    });
-  });
-
-  it("the labelling recipe labels every resource, and requires a cost center", async () => {
-    const desired = stateWithBucket("eu-west-1");
-
-    const labelled = await runRecipe(labels, { desired });
-    const refused = await runRecipe({ ...labels, xr: "spec: {}" }, { desired });
-
-    expect(labelled.desired?.resources["bucket"]?.resource).toMatchObject({
-      metadata: {
-        name: "shop-1a2b",
-        labels: { a: "b", "managed-by": "platform", "cost-center": "4711" },
-      },
-    });
-    expect(refused.results).toMatchObject([{ message: labels.message }]);
-  });
-
-  it("the gate recipe accepts only European regions, and may not change the desired state", async () => {
-    const european = stateWithBucket("eu-west-1");
-    const american = stateWithBucket("us-east-1");
-
-    const passed = await runRecipe(gate, { desired: european });
-    const refused = await runRecipe(gate, { desired: american });
-    const changed = await render(gate, { ...refused, results: [] });
-
-    expect(passed).toMatchObject({ results: [], desired: european });
-    expect(refused.results).toMatchObject([{ message: gate.message }]);
-    expect(changed.output).toContain("does not permit (composeResource)");
-  });
-
-  it("reads the EnvironmentConfig from the context", async () => {
-    const [, config] = parseAllDocuments(environment.composition);
-    const { data } = config?.toJS() as { data: JsonObject };
-    const key = "apiextensions.crossplane.io/environment";
-
-    const configured = await runRecipe(environment, {
-      context: { [key]: data },
-    });
-    const refused = await runRecipe(environment, { context: { [key]: {} } });
-
-    expect(configured.desired?.resources["settings"]?.resource).toMatchObject({
-      data: { DOMAIN: "example.com" },
-    });
-    expect(refused.results).toMatchObject([{ message: environment.message }]);
-  });
-
-  it.each([
-    { subnets: "False", database: false, want: ["subnets"] },
-    { subnets: "True", database: false, want: ORDERED_RESOURCES },
-    { subnets: "False", database: true, want: ORDERED_RESOURCES },
-  ])(
-    "the ordering recipe returns $want.length resources if the subnet group has Ready=$subnets and the database's existence is $database",
-    async ({ subnets, database, want }) => {
-      const conditions = [{ type: "Ready", status: subnets }];
-      const resources = {
-        subnets: { resource: { status: { conditions } } },
-        ...(database && { database: { resource: { kind: "Instance" } } }),
-      };
-
-      const { desired } = await runRecipe(ordered, { observed: { resources } });
-
-      expect(Object.keys(desired?.resources ?? {})).toEqual(want);
+      expect(run(RENDER).output).toContain("does not permit (composeResource)");
     },
+    SLOW_MS,
   );
 
-  it("covers every recipe and YAML block of the cookbook", () => {
-    expect(sections.map((each) => recipeOf(each).otherYaml.length)).toEqual([
-      1, 0, 0, 0, 0, 0, 1, 1,
-    ]);
-  });
+  it(
+    "reads the EnvironmentConfig from the context, also in module run",
+    async () => {
+      expect(await follow("Configuration from an EnvironmentConfig")).toEqual([
+        0, 1,
+      ]);
+      expectAdmitted();
+      const { data } = parse(read("environment.yaml")) as { data: object };
 
-  it("shows an XRD fragment that declares spec.hook", async () => {
-    const input = {
-      ...lastInput(hook.composition),
-      module: { type: "Path", path: "0.wasm" },
-    };
-    const composition = parse(hook.composition) as Composition;
-    composition.spec.pipeline = [{ ...composition.spec.pipeline[1], input }];
-    const module = await moduleWithResponse(create(RunFunctionResponseSchema));
-    const properties: unknown = parse(hook.otherYaml.join(""));
-
-    const result = await run(
-      "function-wasm render xr.yaml composition.yaml --module-dir out --xrd xrd.yaml",
-      stringify(composition),
-      hook.xr,
-      { "out/0.wasm": module, "xrd.yaml": definitionWith(properties) },
-    );
-
-    expect(result).toMatchObject({ code: 0 });
-    // render does not prune an XR's spec, so compare the fields here.
-    expect(parse(hook.xr)).toHaveProperty("spec", {
-      hook: { ref: expect.any(String) },
-    });
-    expect(properties).toHaveProperty("hook.properties.ref.type", "string");
-  });
-
-  it("shows a --context option that module run accepts", async () => {
-    const [, value = ""] = /`--context '(.+?)'`/u.exec(sections.join("")) ?? [];
-    const module = await moduleWithResponse(create(RunFunctionResponseSchema));
-
-    const result = await run(
-      ["module", "run", "out/0.wasm", "--xr", "xr.yaml", "--context", value],
-      "",
-      environment.xr,
-      { "out/0.wasm": module },
-    );
-
-    expect(result).toMatchObject({ code: 0 });
-  });
-
-  it("grants egress and a credential only if the policy has a rule for each", async () => {
-    const { command, composition, xr, otherYaml, policy } = lookup;
-    const module = await guest("v2/echo");
-    const validate = (rules: string) =>
-      run(command, composition, xr, {
-        "out/lookup.wasm": module,
-        "out/wasmfn.yaml": otherYaml.join(""),
-        "policy.cedar": rules,
-      });
-
-    const admitted = await validate(policy);
-    const refused = await validate(policy.slice(0, policy.indexOf(";") + 1));
-
-    expect(admitted.output).toContain("\n1 admitted, 0 refused, ");
-    expect(refused.output).toContain(lookup.message);
-  });
-
-  /** Runs a function-wasm command in a new directory. */
-  async function run(
-    command: string | readonly string[],
-    composition: string,
-    xr: string,
-    files: Readonly<Record<string, Uint8Array | string>> = {},
-  ): Promise<{ code: number; output: string }> {
-    const cwd = await mkdtemp(join(dir, "reader-"));
-    await mkdir(join(cwd, "out"));
-    await writeFile(join(cwd, "composition.yaml"), composition);
-    await writeFile(join(cwd, "xr.yaml"), xr);
-    for (const [name, bytes] of Object.entries(files))
-      await writeFile(join(cwd, name), bytes);
-    const args =
-      typeof command === "string"
-        ? command.trim().split(" ").slice(1)
-        : command;
-    return await new Promise((resolve) => {
-      execFile(
-        process.execPath,
-        [join(root, "dist/main.js"), ...args],
-        { cwd, env: { PATH: process.env["PATH"], XDG_CACHE_HOME: dir } },
-        (error, stdout, stderr) => {
-          resolve({ code: Number(error?.code ?? 0), output: stdout + stderr });
-        },
+      const { output } = run(
+        `function-wasm module run out/recipe.wasm --xr xr.yaml --context-values 'apiextensions.crossplane.io/environment=${JSON.stringify(data)}'`,
       );
-    });
-  }
 
-  /** Runs the recipe's function on its Input and XR in Node, without WebAssembly. */
-  async function runRecipe(
-    { source, composition, xr }: Recipe,
-    request: {
-      readonly observed?: { resources: JsonObject };
-      readonly desired?: ReturnType<typeof stateWithBucket>;
-      readonly context?: JsonObject;
+      expect(output).toContain("DOMAIN: example.com");
     },
-  ): Promise<RunFunctionResponse> {
-    const { compose, testSdk: sdk } = await importFromTemplate(
-      `${source}\nexport * as testSdk from "@crossplane-org/function-sdk-typescript";`,
-      { from: "src" },
-    );
-    const composite = { resource: parse(xr) as JsonObject };
-    const runner = new sdk.FunctionRunner(sdk.fromCompose(compose));
-    const response = await runner.RunFunction(
-      sdk.RunFunctionRequest.fromJSON({
-        ...structuredClone(request),
-        input: lastInput(composition)["config"],
-        observed: { ...request.observed, composite },
-      }),
-    );
-    const bytes = sdk.RunFunctionResponse.encode(response).finish();
-    return fromBinary(RunFunctionResponseSchema, bytes);
+    SLOW_MS,
+  );
+
+  it(
+    "calls the API only if the policy grants both egress and the credential",
+    async () => {
+      apiPort = await freePort();
+      expect(await follow("Call an API with a credential")).toEqual([0, 1]);
+      expectAdmitted();
+      const render = `${RENDER} --function-credentials secret.yaml --sandbox-policy-file policy.cedar`;
+      replaceIn("policy.cedar", '"HEAD"', '"GET"');
+
+      replaceIn("secret.yaml", "hunter2", "hunter2-expired");
+      expect(run(render).output).toContain("the CMDB returned 401");
+
+      replaceIn("policy.cedar", 'Credential::"cmdb"', 'Credential::"other"');
+      expect(run(render).output).toMatch(/credential "cmdb".*does not permit/u);
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "creates the database after its subnet group is ready, and keeps it when that is no longer ready",
+    async () => {
+      expect(await follow("Ordered creation and deletion")).toEqual([0, 0]);
+      expectAdmitted();
+      replaceIn("observed.yaml", '"True"', '"False"');
+      write("database.yaml", observed("rds", "Instance", "database"));
+
+      const { output } = run(`${RENDER} -o observed.yaml -o database.yaml`);
+
+      expect(output).toContain('plan: keep "database"');
+      expect(output).toContain('plan: create "database-uses-subnets"');
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "finds that the cached step's module is deterministic",
+    async () => {
+      expect(await follow("Cache responses")).toEqual([0]);
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "lets a hook add a ConfigMap and refuses other changes, and admits an XR without a hook",
+    async () => {
+      expect(await follow("Tenant hook")).toEqual([0, 1]);
+      expectAdmitted();
+      write("bucket.yaml", observed("s3", "Bucket", "bucket"));
+
+      expect(run(`${RENDER} -o bucket.yaml`).output).toContain(
+        "BUCKET: shop-1a2b",
+      );
+
+      write("xr.yaml", read("xr.yaml").replace(/^spec:.*/msu, "spec: {}"));
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "runs a team's own module, and refuses another team's",
+    async () => {
+      expect(await follow("Per-team modules")).toEqual([0, 1]);
+
+      replaceIn("xr.yaml", "team-b/app", "team-a/app");
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it("has followed every section of the page", () => {
+    expect([...followed]).toEqual([...SECTIONS.keys()]);
+  });
+
+  /**
+   * Saves a section's files, makes its edits, runs its commands and compares their output.
+   * @returns the exit code of each command whose output the section shows
+   */
+  async function follow(title: string): Promise<(number | null)[]> {
+    followed.add(title);
+    const section = (SECTIONS.get(title) ?? "")
+      .replaceAll("ghcr.io", registry.authority)
+      .replaceAll(/\b8080\b/gu, String(apiPort))
+      .replaceAll("example-token", "hunter2");
+    const codes: (number | null)[] = [];
+    let last: Result = { status: 0, output: "" };
+    for (const { groups: part = {} } of section.matchAll(PARTS)) {
+      const { language, text = "", file, from = "", to = "", copy } = part;
+      if (file !== undefined) replaceIn(file, from, to);
+      else if (copy !== undefined)
+        replaceIn(
+          "xr.yaml",
+          referenceIn(read("xr.yaml")),
+          referenceIn(last.output),
+        );
+      else if (language === "sh") last = await runBlock(text);
+      else if (language === "text") {
+        expect(last.output).toMatch(patternOf(text));
+        codes.push(last.status);
+      } else {
+        const name = /^(?:#|\/\/) (?<name>\S+)\n/u.exec(text)?.groups?.["name"];
+        expect(name, `the file name of ${text}`).toBeDefined();
+        write(name ?? "", text);
+      }
+    }
+    return codes;
   }
 
-  /** Renders a bucket, and then the recipe's step with a module that returns `response`. */
-  async function render(
-    { composition, xr }: Recipe,
-    response: RunFunctionResponse,
-  ): Promise<{ code: number; output: string }> {
-    const [document] = parseAllDocuments(composition);
-    const rendered = document?.toJS() as Composition;
-    const { apiVersion, kind, ...rest } = lastInput(composition);
-    rendered.spec.pipeline = [{}, rest].map((fields, i) => {
-      const module = { type: "Path", path: `${i}.wasm` };
-      const input = { apiVersion, kind, ...fields, module } as JsonObject;
-      return { step: `${i}`, functionRef: { name: "function-wasm" }, input };
+  /** Runs the commands of a block, of which only the last may fail, and returns its result. */
+  async function runBlock(block: string): Promise<Result> {
+    let last: Result = { status: 0, output: "" };
+    for (const line of block.replaceAll("\\\n", "").trim().split("\n")) {
+      expect(last).toMatchObject({ status: 0 });
+      if (line.startsWith("cd ")) {
+        project = join(project, line.slice("cd ".length));
+        await linkInstalled(project);
+      } else if (line.endsWith(" &")) await startServer(line.slice(0, -2));
+      else last = run(line);
+    }
+    return last;
+  }
+
+  /** Starts a server for the rest of the test, and waits for its first output. */
+  async function startServer(command: string): Promise<void> {
+    const server = spawn("bash", ["-c", `exec ${command}`], { cwd: project });
+    onTestFinished(() => {
+      server.kill();
     });
-    const bucket = create(RunFunctionResponseSchema, {
-      desired: stateWithBucket("eu-west-1"),
-    });
-    return await run(
-      "function-wasm render xr.yaml composition.yaml --module-dir out",
-      stringify(rendered),
-      xr,
-      {
-        "out/0.wasm": await moduleWithResponse(bucket),
-        "out/1.wasm": await moduleWithResponse(response),
+    await once(server.stdout, "data");
+  }
+
+  function run(command: string): Result {
+    const { status, stdout, stderr } = spawnSync("bash", ["-c", command], {
+      cwd: project,
+      encoding: "utf8",
+      env: {
+        ...process.env,
+        ...SHARED_CACHE,
+        PATH: `${join(dir, "bin")}:${process.env["PATH"] ?? ""}`,
+        DOCKER_CONFIG: dir,
+        INSECURE_REGISTRY: registry.authority,
       },
+    });
+    return { status, output: `${stdout}${stderr}` };
+  }
+
+  function expectAdmitted(): void {
+    expect(
+      run(
+        "function-wasm validate composition.yaml --xr xr.yaml --module-dir out",
+      ),
+    ).toMatchObject({
+      status: 0,
+      output: expect.stringMatching(/\n[12] admitted, 0 refused, /u),
+    });
+  }
+
+  function read(file: string): string {
+    return readFileSync(join(project, file), "utf8");
+  }
+
+  function write(file: string, content: string | Uint8Array): void {
+    writeFileSync(join(project, file), content);
+  }
+
+  function replaceIn(file: string, from: string, to: string): void {
+    expect(read(file)).toContain(from);
+    write(
+      file,
+      read(file).replace(from, () => to),
     );
   }
 });
 
-function recipeOf(section: string): Recipe {
-  const blocks = (language: string, text = section) =>
-    Array.from(
-      text.matchAll(new RegExp(`^\`\`\`${language}\n(.*?)^\`\`\``, "gmsu")),
-      (match) => match[1] ?? "",
-    );
-  const [composition = "", spec = "", ...otherYaml] = blocks("yaml");
-  return {
-    title: section.split("\n", 1).join(""),
-    composition,
-    xr: blocks("yaml", intro).join("") + spec,
-    source: blocks("ts").join(""),
-    command: blocks("sh").join(""),
-    otherYaml,
-    policy: blocks("cedar").join(""),
-    message: blocks("text").join("").trim(),
-  };
+interface Result {
+  readonly status: number | null;
+  readonly output: string;
 }
 
-function lastInput(composition: string): JsonObject {
-  const [document] = parseAllDocuments(composition);
-  const { spec } = document?.toJS() as Composition;
-  return spec.pipeline.at(-1)?.input ?? {};
+/** The first reference with a digest in a text. */
+function referenceIn(text: string): string {
+  const [reference] = /\S+@sha256:\S+/u.exec(text) ?? [];
+  if (reference === undefined) throw new Error(`no reference in ${text}`);
+  return reference;
 }
 
-function stateWithBucket(region: string) {
-  const resource = {
-    apiVersion: "s3.aws.m.upbound.io/v1beta1",
-    kind: "Bucket",
-    metadata: { name: "shop-1a2b", labels: { a: "b" } },
-    spec: { forProvider: { region } },
-  };
-  return { resources: { bucket: { resource } } };
-}
-
-/** The XRD of the cookbook's XR, with these properties in its spec. */
-function definitionWith(properties: unknown): string {
-  const spec = { type: "object", properties };
-  const schema = { openAPIV3Schema: { type: "object", properties: { spec } } };
-  return stringify({
-    apiVersion: "apiextensions.crossplane.io/v2",
-    kind: "CompositeResourceDefinition",
-    metadata: { name: "apps.example.crossplane.io" },
-    spec: {
-      group: "example.crossplane.io",
-      names: { kind: "App", plural: "apps" },
-      versions: [{ name: "v1", served: true, referenceable: true, schema }],
+/** An existing AWS resource of the XR, with this name in the pipeline. */
+function observed(service: string, kind: string, name: string): string {
+  return JSON.stringify({
+    apiVersion: `${service}.aws.m.upbound.io/v1beta1`,
+    kind,
+    metadata: {
+      name: "shop-1a2b",
+      namespace: "team-a",
+      annotations: { "crossplane.io/composition-resource-name": name },
     },
   });
 }

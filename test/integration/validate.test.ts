@@ -4,7 +4,6 @@ import {
   mkdir,
   mkdtemp,
   readdir,
-  readFile,
   rm,
   symlink,
   writeFile,
@@ -17,6 +16,7 @@ import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
+import { codeBlock } from "../cluster/code-blocks.js";
 import { guest } from "../support/guests.js";
 
 const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -51,6 +51,7 @@ describe("integration/validate", () => {
         `${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, `,
       ),
       expect.stringMatching(/^ {2}warning: module\.type Path /u),
+      expect.stringMatching(/^not checked: whether each module exists, /u),
       "1 admitted, 0 refused, 1 warning",
       "",
     ]);
@@ -134,9 +135,23 @@ describe("integration/validate", () => {
     expect(stdout).not.toContain("--address");
   });
 
+  it("prints the output that the manual shows for its example", async () => {
+    const page = "docs/validate.md";
+    const file = await write(
+      "things.yaml",
+      codeBlock(page, "yaml", "kind: Composition"),
+    );
+
+    const { code, stdout } = await validate([file]);
+
+    expect(code).toBe(1);
+    expect(stdout.replaceAll(`${dir}/`, "")).toBe(
+      codeBlock(page, "text", "things.yaml"),
+    );
+  });
+
   it("annotates a pull request with the workflow step from the manual", async () => {
-    const page = await readFile(join(root, "docs/validate.md"), "utf8");
-    const [, shown = ""] = /^```yaml\n([^]*?)^```$/m.exec(page) ?? [];
+    const shown = codeBlock("docs/validate.md", "yaml", "--output github");
     const [step] = parse(shown) as { name: string; run: string }[];
     expect(Object.keys(step ?? {})).toEqual(["name", "run"]);
     const [bin, repository] = [join(dir, "bin"), join(dir, "repository")];
@@ -225,7 +240,7 @@ describe("integration/validate", () => {
     const { code, stdout } = await validate(["-"], text);
 
     expect(code).toBe(0);
-    expect(stdout).toMatch(/\n2000 admitted, 0 refused, 2000 warnings\n$/);
+    expect(stdout).toMatch(/\n2000 admitted, 0 refused, 4000 warnings\n$/);
   });
 
   it("admits the Compositions of the examples", async () => {

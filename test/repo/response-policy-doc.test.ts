@@ -33,9 +33,9 @@ const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = [
   "Forbid Secrets and RBAC objects",
   "Limit reads to the tenant's namespace",
 ].map((title) => blocks(section(title), "cedar")[0]);
-// Skips the cookbook's first policy ("Tenant hook"), which the restricted profile's tests cover.
-const [, GATE, TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
-  .filter((text) => text.includes("compositionPolicy"))
+// Skips the cookbook's second policy ("Tenant hook"), which the restricted profile's tests cover.
+const [GATE, , TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
+  .filter((text) => text.includes("compositionPolicy:"))
   .map(
     (text) =>
       parseAllDocuments(text)[0].toJS().spec.pipeline.at(-1).input

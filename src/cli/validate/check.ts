@@ -30,6 +30,7 @@ import type { CompositeType, FoundInput } from "../files/steps.js";
 import {
   admissionPolicyWarnings,
   inputWarnings,
+  missingFileWarnings,
   policyWarnings,
   pullWarnings,
   unsafeKindWarnings,
@@ -40,6 +41,8 @@ import {
 export interface CheckParts {
   readonly admission: Admission;
   readonly ceilings: InputCeilings;
+  /** The value of `--module-dir`, or null. */
+  readonly moduleDir: string | null;
   /** The observed XR, or null if unknown. */
   readonly xr: ObservedXr | null;
   /** A placeholder for an XR that is unknown or does not exist. */
@@ -166,6 +169,7 @@ async function admit(
   findings.warnings.push(...pullWarnings(target, source, field));
   const credentials = credentialsOf(target);
   if (resolve === null) {
+    findings.warnings.push(...missingFileWarnings(source, parts.moduleDir));
     if (!mayHaveManifest(source))
       findings.warnings.push(
         ...withheldWarnings(credentials, source, NO_GRANTS),

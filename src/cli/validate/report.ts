@@ -11,7 +11,7 @@ import type { Warning } from "./warning.js";
 export interface Report {
   /** Formats the result for one Input. */
   verdict(verdict: Verdict, lines: LineIndex): string;
-  /** Formats the last line of the report. */
+  /** Formats the end of the report: what was not checked, and the totals. */
   summary(count: Count): string;
   /**
    * Formats a stderr line about something that could not be checked.
@@ -25,6 +25,8 @@ export interface Report {
 /** The totals for the summary. */
 export interface Count {
   readonly admitted: number;
+  /** Admitted Inputs whose module was not loaded. */
+  readonly notLoaded: number;
   readonly refused: number;
   /** Validation errors across all refused Inputs. */
   readonly errors: number;
@@ -54,9 +56,10 @@ export const textReport: Report = {
     ];
     return output.map((line) => `${line}\n`).join("");
   },
-  summary({ admitted, refused, errors, warnings }) {
+  summary(count) {
+    const { admitted, refused, errors, warnings } = count;
     const all = errors > refused ? ` with ${errors} errors` : "";
-    return `${admitted} admitted, ${refused} refused${all}, ${warnings} ${warnings === 1 ? "warning" : "warnings"}\n`;
+    return `${notCheckedLine(count)}${admitted} admitted, ${refused} refused${all}, ${warnings} ${warnings === 1 ? "warning" : "warnings"}\n`;
   },
   failure: errorLine,
   notice: errorLine,
@@ -161,14 +164,28 @@ function details(verdict: Verdict): string {
   ].join(", ");
 }
 
+/** States what OK does not mean, so that nobody takes it for a test of the module. */
+function notCheckedLine({ admitted, notLoaded }: Count): string {
+  if (admitted === 0) return "";
+  return notLoaded === 0
+    ? "not checked: what each module returns (use render)\n"
+    : "not checked: whether each module exists, loads and accepts its config, and what it returns (use render)\n";
+}
+
+/** Whether the step has a module that was not loaded. */
+export function isNotLoaded({ module, grants }: Verdict): boolean {
+  return module !== null && grants === null;
+}
+
 /**
  * Notes that the module was not loaded. Without loading, a step is admitted even if its module does
  * not exist.
  */
-function notLoadedText({ module, grants, warnings }: Verdict): string[] {
+function notLoadedText(verdict: Verdict): string[] {
+  const { module, warnings } = verdict;
   const isReported = warnings.some(({ code }) => code === "not-resolved");
-  if (module === null || grants !== null || isReported) return [];
-  const flags = module.location === null ? "--resolve and --xr" : "--resolve";
+  if (!isNotLoaded(verdict) || isReported) return [];
+  const flags = module?.location === null ? "--resolve and --xr" : "--resolve";
   return [`module not loaded: add ${flags}`];
 }
 

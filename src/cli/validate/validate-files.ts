@@ -16,7 +16,7 @@ import { failureText } from "../common/error-text.js";
 import { type CheckParts, checkInput } from "./check.js";
 import { createSkipCounter, type SkipCounter } from "../files/skipped.js";
 import { recordedInputs, withRequests } from "./recorded.js";
-import { locationOf, type Report } from "./report.js";
+import { isNotLoaded, locationOf, type Report } from "./report.js";
 import {
   selectByInput,
   findContainers,
@@ -55,6 +55,7 @@ export async function validateFiles(
   const { parts, report } = options;
   const count = {
     admitted: 0,
+    notLoaded: 0,
     refused: 0,
     errors: 0,
     warnings: 0,
@@ -107,6 +108,7 @@ export async function validateFiles(
         const warnings = [...verdict.warnings, ...more].filter(isNew);
         for (const { message } of warnings) printed.add(message);
         count[errors.length === 0 ? "admitted" : "refused"] += 1;
+        if (errors.length === 0 && isNotLoaded(verdict)) count.notLoaded += 1;
         count.errors += errors.length;
         count.warnings += warnings.length;
         process.stdout.write(report.verdict({ ...verdict, warnings }, lines));

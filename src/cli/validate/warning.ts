@@ -1,3 +1,6 @@
+import { existsSync } from "node:fs";
+import { resolve } from "node:path";
+
 import {
   type AdmittedInput,
   ANY_CREDENTIAL,
@@ -41,6 +44,7 @@ export type WarningCode =
   | "not-resolved"
   | "not-run"
   | "manifest-for-any-module"
+  | "path-missing"
   | "path-source"
   | "policy-remark"
   | "tag-not-answered"
@@ -88,6 +92,28 @@ export function inputWarnings(
     warnAtCeiling("timeout", `--module-timeout of ${ceilings.timeoutText}`);
   if (limits.memoryBytes === ceilings.memoryBytes)
     warnAtCeiling("memory", `--module-memory-limit of ${ceilings.memoryText}`);
+  return warnings;
+}
+
+/**
+ * Warns about a Path module or manifest that is not under `--module-dir`. This is not a refusal,
+ * because the flag may name a directory that exists only on the server.
+ */
+export function missingFileWarnings(
+  source: ModuleSource,
+  moduleDir: string | null,
+): Warning[] {
+  if (source.type !== "Path" || moduleDir === null) return [];
+  const files = { path: source.path, manifestPath: source.manifestPath };
+  const warnings: Warning[] = [];
+  for (const [field, file] of Object.entries(files)) {
+    if (file === null || existsSync(resolve(moduleDir, file))) continue;
+    warnings.push({
+      code: "path-missing",
+      message: `module.${field} ${quoted(file)} does not exist under --module-dir on this machine: a runtime without that file refuses the step`,
+      field: ["module", field],
+    });
+  }
   return warnings;
 }
 

@@ -112,7 +112,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
       for (const [, language, text = ""] of page.matchAll(
         /```(\w+)\n(.*?)```/gsu,
       )) {
-        if (language === "yaml") continue;
+        if (language === "yaml" || language === "mermaid") continue;
         if (language !== "sh") {
           expect(output).toMatch(patternOf(text));
           continue;

@@ -35,6 +35,7 @@ import {
   type Outcome,
   pathInput,
   temporaryDir,
+  useModuleDir,
   validate,
   type HostOverrides,
 } from "../../unit/cli/validate-fixtures.js";
@@ -43,7 +44,10 @@ const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
 const pullPolicy =
   'permit(principal, action == Action::"pullModule", resource in Repository::"ghcr.io/example");';
-const dir = "--module-dir=/modules";
+const dir = useModuleDir("greeter.wasm", "a/b.wasm", "m.wasm", "m.yaml");
+const NOT_RUN = "not checked: what each module returns (use render)";
+const NOT_LOADED =
+  "not checked: whether each module exists, loads and accepts its config, and what it returns (use render)";
 
 /** Runs `validate` on one file and strips the temporary directory from the output. */
 async function validateFile(
@@ -151,10 +155,47 @@ f.yaml: Composition/things pipeline[4] step-4: OK (HTTP https://example.com/m.wa
 f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve and --xr)
   warning: ${noProfile.message}
   warning: ${unrestricted.message}
+${NOT_LOADED}
 4 admitted, 1 refused with 2 errors, 3 warnings
 `,
     });
   });
+
+  it.each([
+    { missing: ["path"], flag: dir, module: { path: "gone.wasm" } },
+    {
+      missing: ["manifestPath"],
+      flag: dir,
+      module: { path: "m.wasm", manifestPath: "gone.yaml" },
+    },
+    {
+      missing: ["path", "manifestPath"],
+      flag: `${dir}/nowhere`,
+      module: { path: "m.wasm", manifestPath: "gone.yaml" },
+    },
+    { missing: [], flag: dir, module: { path: "a/b.wasm" } },
+  ])(
+    "warns about the Path files that do not exist: $missing",
+    async ({ missing, flag, module }) => {
+      const input = inputOf({ module: { type: "Path", ...module } });
+
+      const { code, stdout } = await validateFile(
+        [input],
+        [flag, "--output=json"],
+      );
+
+      expect(code).toBe(0);
+      expect(jsonLines(stdout)).toMatchObject([
+        {
+          verdict: "admitted",
+          warnings: missing.map((field) => ({
+            code: "path-missing",
+            field: `module.${field}`,
+          })),
+        },
+      ]);
+    },
+  );
 
   it("reports every Input as one JSON line", async () => {
     const composition = compositionOf([
@@ -305,7 +346,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
       );
 
       expect(stdout.replaceAll("\n", "")).toMatch(/^[^\p{C}\p{Zl}\p{Zp}]+$/u);
-      expect(stdout.split("\n")).toHaveLength(output === "text" ? 7 : 4);
+      expect(stdout.split("\n")).toHaveLength(output === "text" ? 9 : 4);
       if (output === "json")
         expect(jsonLines(stdout)[0]).toMatchObject({
           composition: evil,
@@ -654,6 +695,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         "<stdin>: Input/y",
         `${root}/more/b.yaml: Input/b.yaml`,
         `${root}/more/c.yml: Input/c.yml`,
+        NOT_LOADED,
         "5 admitted, 0 refused, 0 warnings",
         "",
       ]);
@@ -678,6 +720,7 @@ f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of t
         `${root}/a/deep/x.yml: Input/a/deep/x.yml`,
         `${root}/b.yaml: Input/b`,
         `${root}/c/x.yaml: Input/c/x.yaml`,
+        NOT_LOADED,
         "3 admitted, 0 refused, 0 warnings",
         "",
       ]);
@@ -1203,6 +1246,7 @@ f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of t
   warning: --xr is ignored: it is example.org/v1 XOther, but the Composition is for example.org/v1 XThing
   warning: ${noProfile.message}
   warning: ${unrestricted.message}
+${NOT_LOADED}
 1 admitted, 0 refused, 3 warnings
 `);
     });
@@ -1314,6 +1358,7 @@ requires:
       expect(text.stdout.split("\n").slice(2)).toEqual([
         "  credentials: db, cmdb",
         "  env: TOKEN, HOST",
+        NOT_RUN,
         "1 admitted, 0 refused, 1 warning",
         "",
       ]);
@@ -1386,7 +1431,7 @@ requires:
       );
 
       expect(stdout).toBe(
-        "f.yaml: Input document[0]: OK (Path greeter.wasm, limits timeout 30s memory 512Mi)\n1 admitted, 0 refused, 0 warnings\n",
+        `f.yaml: Input document[0]: OK (Path greeter.wasm, limits timeout 30s memory 512Mi)\n${NOT_RUN}\n1 admitted, 0 refused, 0 warnings\n`,
       );
       expect(jsonLines(json.stdout)).toMatchObject([
         { credentials: [], env: [] },
@@ -1874,7 +1919,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       {
         output: "text",
         wantText: (root: string) =>
-          `${root}/f.yaml:1: Composition/things pipeline[1] step-1: refused [input-invalid]: module is required\n${root}/g.yaml: Input/g.yaml: OK (Path m.wasm, limits timeout 30s memory 512Mi)\n1 admitted, 1 refused, 0 warnings\n`,
+          `${root}/f.yaml:1: Composition/things pipeline[1] step-1: refused [input-invalid]: module is required\n${root}/g.yaml: Input/g.yaml: OK (Path m.wasm, limits timeout 30s memory 512Mi)\n${NOT_RUN}\n1 admitted, 1 refused, 0 warnings\n`,
       },
       { output: "json", wantText: null },
     ])(

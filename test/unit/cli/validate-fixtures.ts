@@ -1,9 +1,10 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 
 import { Command } from "commander";
-import { onTestFinished } from "vitest";
+import { afterAll, onTestFinished } from "vitest";
 
 import { addValidateCommand } from "../../../src/cli/validate.js";
 import type { Environment } from "../../../src/config/config.js";
@@ -98,6 +99,17 @@ export async function filesOf(
   for (const [name, content] of Object.entries(contents))
     await writeFile(join(dir, name), content);
   return dir;
+}
+
+/** Creates a module directory with these files for a test file, and returns its flag. */
+export function useModuleDir(...files: string[]): string {
+  const dir = mkdtempSync(join(tmpdir(), "validate-modules-"));
+  afterAll(() => rmSync(dir, { recursive: true }));
+  for (const file of files) {
+    mkdirSync(dirname(join(dir, file)), { recursive: true });
+    writeFileSync(join(dir, file), "");
+  }
+  return `--module-dir=${dir}`;
 }
 
 /** Builds a v1 Input. */

@@ -6,8 +6,11 @@ import {
   filesOf,
   inputOf,
   pathInput,
+  useModuleDir,
   validate,
 } from "./validate-fixtures.js";
+
+const moduleDir = useModuleDir("greeter.wasm");
 
 const invalidComposition = compositionOf([
   { input: pathInput },
@@ -30,7 +33,7 @@ async function annotate(
   ]);
   const workspace = await filesOf(Object.fromEntries(texts) as never);
   const outcome = await validate(
-    [workspace, "--module-dir=/modules", "--output=github", ...argv],
+    [workspace, moduleDir, "--output=github", ...argv],
     { env: { GITHUB_WORKSPACE: workspace } },
   );
   const read = (output: string) =>
@@ -73,6 +76,7 @@ describe("cli/validate --output github", () => {
           },
           data: "refused [field-unknown]: unknown field limits.cpu, expected one of timeout, memory, concurrency, resources, addedData, selectors",
         },
+        expect.stringMatching(/^not checked: whether each module exists, /u),
         "1 admitted, 1 refused, 1 warning",
       ],
     });

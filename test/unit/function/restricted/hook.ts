@@ -8,7 +8,7 @@ import {
   RunFunctionResponseSchema,
   Severity,
 } from "../../../../src/gen/run_function_pb.js";
-import { textOf } from "../../../repo/committed-files.js";
+import { codeBlock } from "../../../cluster/code-blocks.js";
 import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 import {
   fakeEngine,
@@ -22,9 +22,7 @@ import { namespacedXr } from "../response-policy/pipeline.js";
 
 /** The Input of the cookbook's tenant hook. */
 export const RECIPE = parse(
-  /```yaml\n(apiVersion: apiextensions.*?)```/su.exec(
-    textOf("docs/cookbook.md"),
-  )[1],
+  codeBlock("docs/cookbook.md", "yaml", "name: app-with-hook"),
 ).spec.pipeline.at(-1).input;
 
 export const PERMIT_ALL = "permit (principal, action, resource);";
