@@ -26,6 +26,9 @@ import { linkInstalled } from "../support/typescript-example.js";
 const PARTS =
   /```(?<language>\w+)\n(?<text>.*?)```|[Ii]n\s`(?<file>[^`]+)`,\sreplace\s`(?<from>[^`]+)`\swith\s`(?<to>[^`]+)`/gsu;
 
+/** A listing that starts with a file name in a comment is that whole file. */
+const FILE_COMMENT = /^(?:\/\/|#) (\S+\.(?:ts|yaml))\n/u;
+
 describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
   let dir = "";
   let registry: DockerRegistry;
@@ -46,29 +49,31 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
     rmSync(dir, { recursive: true });
   });
 
-  it("runs each command and edit of the tutorial, with the documented output", async () => {
-    const folder = join(dir, "greeter");
-    // `npm run test:cluster` runs the rest of the tutorial.
-    const [tutorial = ""] = textOf("docs/tutorial.md")
-      .replaceAll("ghcr.io", registry.authority)
-      .split("\n## In a cluster\n");
+  /**
+   * Runs a page's commands, writes its files, makes its edits and compares its output.
+   * @returns the commands that failed, each with its exit code
+   */
+  async function follow(page: string, project: string): Promise<string[]> {
+    const folder = join(dir, project);
     const failed: string[] = [];
     let output = "";
-    for (const { groups: part = {} } of tutorial.matchAll(PARTS)) {
-      if (part["file"] !== undefined)
-        replaceIn(join(folder, part["file"]), part["from"], part["to"]);
-      else if (part["language"] === "ts") {
+    for (const { groups: part = {} } of page.matchAll(PARTS)) {
+      const { file, from, language, text = "", to } = part;
+      const listedFile = FILE_COMMENT.exec(text)?.[1];
+      if (file !== undefined) replaceIn(join(folder, file), from, to);
+      else if (listedFile !== undefined)
+        writeFileSync(join(folder, listedFile), text);
+      else if (language === "ts") {
         const source = readFileSync(join(folder, "src/function.ts"), "utf8");
-        for (const excerpt of (part["text"] ?? "").split("  // …\n"))
+        for (const excerpt of text.split("  // …\n"))
           expect(source).toContain(excerpt);
-      } else if (part["language"] !== "sh") {
-        expect(output).toMatch(patternOf(part["text"] ?? ""));
+      } else if (language !== "sh") {
+        expect(output).toMatch(patternOf(text));
         if (output.startsWith("- step:"))
           replacePipeline(join(folder, "composition.yaml"), output);
-      } else {
-        output = "";
-        for (const line of (part["text"] ?? "").trim().split("\n")) {
-          if (line === "cd greeter") continue;
+      } else
+        for (const line of text.trim().split("\n")) {
+          if (/^(?:cd|export) /u.test(line)) continue;
           const isInit = line.includes("module init");
           const { status, stdout, stderr } = spawnSync("bash", ["-c", line], {
             cwd: isInit ? dir : folder,
@@ -83,18 +88,34 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
           });
           if (isInit) await linkInstalled(folder);
           if (status !== 0) failed.push(`${line}: ${String(status)}`);
-          // The tutorial shows the output of a block's last command.
+          // A page shows the output of a block's last command.
           output = `${stdout}${stderr}`;
         }
-      }
     }
+    return failed;
+  }
 
-    expect(failed).toEqual([
+  it("runs the README's example, with the documented output", async () => {
+    const [, example = ""] = textOf("README.md").split(/^## .*$/mu);
+
+    expect(await follow(example, "buckets")).toEqual([
+      expect.stringMatching(/^function-wasm module compare .*: 1$/u),
+    ]);
+  }, 900_000);
+
+  it("runs each command and edit of the tutorial, with the documented output", async () => {
+    // `npm run test:cluster` runs the rest of the tutorial.
+    const [tutorial = ""] = textOf("docs/tutorial.md")
+      .replaceAll("ghcr.io", registry.authority)
+      .split("\n## In a cluster\n");
+
+    expect(await follow(tutorial, "greeter")).toEqual([
       "npm test: 1",
       "function-wasm module run out/greeter.wasm --config '{greeting: 7}': 1",
     ]);
-    const composition = readFileSync(join(folder, "composition.yaml"), "utf8");
-    expect(composition).toMatch(/greeter:v0\.2\.0@sha256:[0-9a-f]{64}/u);
+    expect(readFileSync(join(dir, "greeter/composition.yaml"), "utf8")).toMatch(
+      /greeter:v0\.2\.0@sha256:[0-9a-f]{64}/u,
+    );
   }, 900_000);
 });
 
