@@ -6,8 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 
 /// Failures wait only for this many of a run's first requests, which bounds the wake-ups that a guest
-/// can cause. It exceeds the outlet's limit of requests per run.
-const MAX_ORDERED_REQUESTS: u64 = 32;
+/// can cause. It exceeds the default of `--egress-max-requests`.
+const MAX_ORDERED_REQUESTS: u64 = 128;
 /// Distinct failures kept of one run.
 const MAX_FAILURES: usize = 8;
 
