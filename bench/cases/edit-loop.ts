@@ -31,8 +31,16 @@ interface Template {
 
 const TEMPLATES: readonly Template[] = [
   { language: "go", file: "fn.go", native: "go run ." },
-  { language: "typescript", file: "src/function.ts", native: "node wasmfn/serve.js" },
-  { language: "python", file: "function/fn.py", native: ".venv/bin/python -m function.main" },
+  {
+    language: "typescript",
+    file: "src/function.ts",
+    native: "node wasmfn/serve.js",
+  },
+  {
+    language: "python",
+    file: "function/fn.py",
+    native: ".venv/bin/python -m function.main",
+  },
 ];
 
 export const editLoop: readonly Case[] = TEMPLATES.map((template) => ({

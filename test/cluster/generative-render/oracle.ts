@@ -66,7 +66,9 @@ function missing(wanted, actual, at: string): string[] {
 
 function missingFields(wanted, actual, at: string): string[] {
   if (!isLive(actual)) return [`${at} does not exist`];
-  const { apiVersion: _version, stringData, ...rest } = structuredClone(wanted);
+  const { stringData, ...rest } = structuredClone(wanted);
+  // The objects are listed in one version, whichever was desired.
+  delete rest.apiVersion;
   for (const [key, text] of Object.entries(stringData ?? {}))
     (rest.data ??= {})[key] = Buffer.from(String(text)).toString("base64");
   if (rest.metadata?.generation === 0) delete rest.metadata.generation;
