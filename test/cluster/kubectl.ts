@@ -101,6 +101,10 @@ export function cleanUp(): void {
       kubectl(["get", "crd", metadata.name, "--ignore-not-found"]) !== ""
     )
       remove(metadata.name, "--all");
+  // Crossplane 1 has no Operations.
+  const operations = "operations.ops.crossplane.io";
+  if (kubectl(["get", "crd", operations, "--ignore-not-found"]) !== "")
+    remove(operations, "--selector", LABEL);
   for (const kinds of [
     "xrd",
     "compositions,functions.pkg.crossplane.io",

@@ -6,7 +6,7 @@ import { vi } from "vitest";
 
 import type { Api } from "../api.js";
 import { API_VERSION, define } from "../definitions.js";
-import { create, kubectl, waitFor } from "../kubectl.js";
+import { create, kubectl, labelled, waitFor } from "../kubectl.js";
 import { stepOf } from "../modules.js";
 import { replayScript } from "../replay-module.js";
 import { defineWidget, GROUP } from "../widget.js";
@@ -154,7 +154,7 @@ export async function runsOperations(api: Api): Promise<boolean> {
     metadata: { name: "function-wasm-test-probe" },
     spec: { mode: "Pipeline", pipeline: [step] },
   };
-  await api.create(operation);
+  await api.create(labelled(operation));
   const hasStatus = async () => (await api.get(operation)).status !== undefined;
   const isReconciled = await vi
     .waitUntil(hasStatus, { timeout: 30_000, interval: 500 })

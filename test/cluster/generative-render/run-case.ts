@@ -161,7 +161,7 @@ export class Site {
 
   async #create(testCase: Case, phase: string, hook: Hook) {
     const owner = this.#owner(testCase, phase, hook);
-    await this.#api.create(owner);
+    await this.#api.create(labelled(owner));
     this.#owners.push(owner);
     return owner;
   }
