@@ -12,7 +12,7 @@ describe("repo/documented-options", () => {
       for (const [, command = "", rest = ""] of textOf(file)
         .replaceAll(/\\\n\s*/g, "")
         .matchAll(
-          /^[^`\n]*(?<!\b(?:of|install|uninstall) )\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
+          /^[^`\n]*(?<!\b(?:of|install|uninstall|upgrade) )\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
         ))
         for (const [option] of rest.matchAll(/--[a-z][a-z-]*/g))
           options.set(command, (options.get(command) ?? new Set()).add(option));
