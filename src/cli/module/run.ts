@@ -202,7 +202,6 @@ async function runCommand(
     try {
       if (native !== undefined) {
         print(NATIVE_NOTICE);
-        // gRPC is slow to import.
         const { openNativeFunction } = await import("./run/native.js");
         const server = await openNativeFunction(
           native,

@@ -57,8 +57,9 @@ export function printPlan(
   whyDeleted: (name: string) => string,
   print: Print,
 ): void {
-  for (const { action, name, resource } of plan) {
-    const line = `plan: ${action} ${quoted(name)} (${describeResource(resource)})`;
+  for (const entry of plan) {
+    const { action, name, resource } = entry;
+    const line = `plan: ${action} ${describeEntry(entry)}`;
     if (action === "delete")
       print(`${line}: ${whyDeleted(name)}${externalResourceNote(resource)}`);
     else if (action === "leave behind")
@@ -79,9 +80,7 @@ export function printPlan(
 export function refuseDeletions(plan: readonly PlanEntry[]): void {
   const deleted = plan
     .filter(({ action }) => action === "delete")
-    .map(
-      ({ name, resource }) => `${quoted(name)} (${describeResource(resource)})`,
-    );
+    .map(describeEntry);
   if (deleted.length === 0) return;
   throw new RenderError(
     "resource-deleted",
@@ -95,6 +94,19 @@ export function nothingObservedError(): FileError {
     "file-invalid",
     "--fail-on-delete: expected the XR's composed resources in --observed-resources, got none",
   );
+}
+
+/** The resource's name in the pipeline, then its kind and its own name. */
+export function describeEntry({ name, resource }: PlanEntry): string {
+  return `${quoted(name)} (${describeResource(resource)})`;
+}
+
+/** As `describeResource`, for an owner reference or a resource reference. */
+export function describeReference(reference: JsonObject): string {
+  return describeResource({
+    kind: reference["kind"] ?? "",
+    metadata: reference,
+  });
 }
 
 /** For example `ConfigMap team-a/settings`, escaped. */

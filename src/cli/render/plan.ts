@@ -9,7 +9,8 @@ import type { RenderInputs } from "../pipeline/inputs.js";
 import { valueAt } from "../pipeline/overrides.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import {
-  describeResource,
+  describeEntry,
+  describeReference,
   nothingObservedError,
   type PlanEntry,
   planOf,
@@ -71,10 +72,11 @@ function whyDeleted(name: string, { responses }: PipelineOutcome): string {
 }
 
 function warningAbout(
-  { action, name, resource }: PlanEntry,
+  entry: PlanEntry,
   { observed }: RenderInputs,
 ): string | null {
-  const subject = `${quoted(name)} (${describeResource(resource)})`;
+  const { action, name, resource } = entry;
+  const subject = describeEntry(entry);
   const { deletionTimestamp, uid } = objectOrEmpty(resource["metadata"]);
   if (action === "leave behind")
     return `${subject} is left behind without a reference, because the desired resource is of another kind: give that one a new name in the pipeline, so that Crossplane deletes this one`;
@@ -104,9 +106,7 @@ function unknownReferences(
           .get(reference["name"])
           ?.some((resource) => isReferenceTo(reference, resource)),
     )
-    .map((reference) =>
-      describeResource({ kind: reference["kind"] ?? "", metadata: reference }),
-    );
+    .map(describeReference);
   return missing.length === 0
     ? null
     : `the XR's resourceRefs list ${listed(missing)}, which --observed-resources lacks, so the plan may miss a deletion`;

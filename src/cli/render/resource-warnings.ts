@@ -19,7 +19,11 @@ import {
   unmetPaths,
   valueAt,
 } from "../pipeline/overrides.js";
-import { describeResource, type ResourcesByName } from "../pipeline/plan.js";
+import {
+  describeReference,
+  describeResource,
+  type ResourcesByName,
+} from "../pipeline/plan.js";
 import { apiServerErrors } from "./api-server.js";
 import type { Kinds } from "./kinds.js";
 import { nonStringKeys } from "./metadata.js";
@@ -224,9 +228,7 @@ function ownerWarnings(
   const unknown = (Array.isArray(owners) ? owners : [])
     .map(objectOrEmpty)
     .filter(({ uid }) => !uids.has(uid))
-    .map((owner) =>
-      describeResource({ kind: owner["kind"] ?? "", metadata: owner }),
-    );
+    .map(describeReference);
   return unknown.length === 0
     ? []
     : [

@@ -1,10 +1,10 @@
-import { listed, printable, quoted } from "../../../common/errors.js";
+import { listed, quoted } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import { redactedSettings, pathsText } from "../../files/recorded-requests.js";
 import { RenderError } from "../../pipeline/error.js";
 import { TOOL_FAILURES } from "../../validate/validation-errors.js";
-import { type Difference, except, subjectLabel } from "./differences.js";
+import { type Difference, except, fieldLabel } from "./differences.js";
 import {
   type CompareContext,
   driftOf,
@@ -309,12 +309,7 @@ function nondeterminismNotes(first: Round, others: readonly Round[]): string[] {
 }
 
 function fieldsText(differences: readonly Difference[]): string {
-  return listed(
-    differences.map((one) =>
-      printable(`${subjectLabel(one)} ${one.field}`.trim(), 200),
-    ),
-    3,
-  );
+  return listed(differences.map(fieldLabel), 3);
 }
 
 function findingOf(round: Round, { leftOut, name }: Sample): Finding {

@@ -2,6 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import { type JsonObject, type JsonValue, toJson } from "@bufbuild/protobuf";
 
+import { printable } from "../../../common/errors.js";
 import { isSecretField } from "../../../function/index.js";
 import {
   ConditionSchema,
@@ -117,6 +118,14 @@ export function differencesOf(
 /** A human-readable label for the object that differs, such as `bucket (Bucket)` or `context`. */
 export function subjectLabel({ kind, name, part }: Difference): string {
   return `${name ?? part}${kind === null ? "" : ` (${kind})`}`;
+}
+
+/** The object and the field that differ, escaped for a message. */
+export function fieldLabel(difference: Difference): string {
+  return printable(
+    `${subjectLabel(difference)} ${difference.field}`.trim(),
+    200,
+  );
 }
 
 /** Returns `differences` without those that also occur, with the same values, in `others`. */

@@ -1,7 +1,7 @@
 /** Separates the differences between two responses that have no effect in a cluster. */
 import { isDeepStrictEqual } from "node:util";
 
-import { listed, printable, quoted } from "../../../common/errors.js";
+import { listed, quoted } from "../../../common/errors.js";
 import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
 import { isSameKind } from "../../pipeline/kinds.js";
 import {
@@ -17,7 +17,7 @@ import {
   CONNECTION_DETAILS,
   type Difference,
   READY,
-  subjectLabel,
+  fieldLabel,
 } from "./differences.js";
 
 type Observed = RunFunctionRequest["observed"];
@@ -41,8 +41,7 @@ export function effectiveChanges(
   const differences: Difference[] = [];
   const ignored: string[] = [];
   for (const one of all) {
-    if (isIgnored(one, observed))
-      ignored.push(printable(`${subjectLabel(one)} ${one.field}`.trim(), 200));
+    if (isIgnored(one, observed)) ignored.push(fieldLabel(one));
     else if (!isEmptyMetadata(one)) differences.push(one);
   }
   const notes = leftBehindNotes(differences, observed, next);
