@@ -7,7 +7,7 @@ import { commandFlags } from "../config/flag-groups.js";
 import type { Clock } from "../common/ports.js";
 import type { RuntimeHost } from "../runtime/create.js";
 import { FileError } from "./files/error.js";
-import { RenderError, type RenderErrorCode } from "./pipeline/error.js";
+import { RenderError, type RenderErrorCode } from "./crossplane/error.js";
 import {
   checkFunctionModules,
   findRoutes,
@@ -30,10 +30,10 @@ import {
   type RenderFileOptions,
   type RenderFiles,
 } from "./render/read-render.js";
-import { warnAboutComposite } from "./render/composite-warnings.js";
+import { warnAboutComposite } from "./crossplane/warnings/composite.js";
 import { reportPlan } from "./render/plan.js";
-import { warnAboutResources } from "./render/resource-warnings.js";
-import { warnAboutResponses } from "./render/response-warnings.js";
+import { warnAboutResources } from "./crossplane/warnings/resources.js";
+import { warnAboutResponses } from "./crossplane/warnings/responses.js";
 import { requestOutput, saveStepRequest } from "./pipeline/save-request.js";
 import {
   addRequestOptions,
@@ -43,7 +43,7 @@ import {
   requestFiles,
 } from "./pipeline/request-options.js";
 import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
-import { idleXr } from "./pipeline/xr/stored-xr.js";
+import { idleXr } from "./crossplane/xr/stored-xr.js";
 import { declare } from "./outline.js";
 import type { Print } from "./common/exit-code.js";
 import { append, appendPair, type Pair } from "./common/options.js";

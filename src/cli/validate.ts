@@ -20,10 +20,10 @@ import {
   readSettings,
   requireModuleDir,
 } from "../runtime/settings.js";
-import { readXr } from "./pipeline/xr/read-xr.js";
+import { readXr } from "./pipeline/read-xr.js";
 import { readDefinition } from "./pipeline/request-files.js";
 import { addXrOptions, type XrOptions } from "./pipeline/request-options.js";
-import { observedXr } from "./pipeline/xr/stored-xr.js";
+import { observedXr } from "./crossplane/xr/stored-xr.js";
 import { githubReport } from "./validate/github.js";
 import {
   type ExitCode,

@@ -1,7 +1,7 @@
 import { AdmissionError } from "../../admission/index.js";
 import { EngineError } from "../../engine/index.js";
 import { LoaderError } from "../../loader/index.js";
-import { RenderError } from "../pipeline/error.js";
+import { RenderError } from "../crossplane/error.js";
 import { failureText } from "./error-text.js";
 
 /** 0 = success, 1 = the module or its manifest is refused, 2 = any other error. */

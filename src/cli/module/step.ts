@@ -20,7 +20,7 @@ import {
   stepFor,
   stepObject,
 } from "./step/module-step.js";
-import { isName, NAME_RULE } from "../pipeline/xr/identity.js";
+import { isName, NAME_RULE } from "../crossplane/xr/identity.js";
 import { stepText } from "./step/step-text.js";
 
 /** Adds `module step`, which prints a Composition pipeline step for a published module. */

@@ -14,7 +14,7 @@ import {
 } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
 import type { Pipeline } from "../files/pipeline.js";
-import type { SchemaSelector } from "./kinds.js";
+import type { SchemaSelector } from "../crossplane/kinds.js";
 
 /** One step of a Composition's pipeline. */
 export interface Step {

@@ -23,8 +23,8 @@ import {
   groupOf,
   type KindDefinition,
   type SchemaSelector,
-} from "./kinds.js";
-import { compositeSchema, scopeOf } from "./xr/definition.js";
+} from "../crossplane/kinds.js";
+import { compositeSchema, scopeOf } from "../crossplane/xr/definition.js";
 
 const CRD = "CustomResourceDefinition";
 const XRD = "CompositeResourceDefinition";

@@ -11,7 +11,7 @@ import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../../gen/run_function_pb.js";
-import { RenderError } from "./error.js";
+import { RenderError } from "../crossplane/error.js";
 import { functionModuleHint } from "./functions.js";
 import {
   DEEP_NESTING,

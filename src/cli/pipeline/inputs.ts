@@ -2,13 +2,13 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
-import { byResourceName, composedOnly, observedBy } from "./observed.js";
-import { storedReferences } from "./xr/identity.js";
-import type { FoundXr } from "./xr/read-xr.js";
+import { byResourceName, composedOnly, observedBy } from "../crossplane/observed.js";
+import { storedReferences } from "../crossplane/xr/identity.js";
+import type { FoundXr } from "./read-xr.js";
 import type { RequestFiles } from "./request-files.js";
 import type { Pool } from "./requirements.js";
 import { findCredentials, type SecretData } from "./secrets.js";
-import { observedXr, type XrInputs } from "./xr/stored-xr.js";
+import { observedXr, type XrInputs } from "../crossplane/xr/stored-xr.js";
 
 /** The data from which a pipeline's requests are built. */
 export interface RenderInputs extends XrInputs {

@@ -17,7 +17,7 @@ import {
 } from "../../gen/run_function_pb.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step } from "./composition.js";
-import { RenderError } from "./error.js";
+import { RenderError } from "../crossplane/error.js";
 import type { FunctionClient } from "./function-client.js";
 import type { RenderInputs } from "./inputs.js";
 import {

@@ -12,7 +12,7 @@ import {
 import { withFlagPrefix } from "../files/flag-prefix.js";
 import { readFileText, yamlFiles } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
-import type { FindKind } from "./kinds.js";
+import type { FindKind } from "../crossplane/kinds.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
 import type { RequestOptions, XrOptions } from "./request-options.js";
 import type { Pool } from "./requirements.js";

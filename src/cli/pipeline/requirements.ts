@@ -16,11 +16,11 @@ import {
 } from "../../gen/run_function_pb.js";
 import { quoted } from "../../common/errors.js";
 import type { Selector } from "./composition.js";
-import { RenderError } from "./error.js";
+import { RenderError } from "../crossplane/error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { withExactIntegers } from "../files/rounded.js";
 import type { Print } from "../common/exit-code.js";
-import { groupOf, type SchemaSelector } from "./kinds.js";
+import { groupOf, type SchemaSelector } from "../crossplane/kinds.js";
 import { upsert } from "./object-store.js";
 import type { FindSchema } from "./schemas.js";
 

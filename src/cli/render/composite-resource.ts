@@ -10,10 +10,10 @@ import {
   RECONCILED,
   storedConditions,
   withConditions,
-} from "../pipeline/xr/conditions.js";
-import { referencesTo } from "../pipeline/xr/identity.js";
+} from "../crossplane/xr/conditions.js";
+import { referencesTo } from "../crossplane/xr/identity.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
-import { withOwnFields } from "../pipeline/xr/own-fields.js";
+import { withOwnFields } from "../crossplane/xr/own-fields.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";
 

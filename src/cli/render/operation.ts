@@ -11,8 +11,8 @@ import {
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
 import { withExactIntegers } from "../files/rounded.js";
-import { condition, RECONCILED } from "../pipeline/xr/conditions.js";
-import { RenderError } from "../pipeline/error.js";
+import { condition, RECONCILED } from "../crossplane/xr/conditions.js";
+import { RenderError } from "../crossplane/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";

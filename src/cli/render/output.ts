@@ -1,15 +1,15 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { Severity, type State } from "../../gen/run_function_pb.js";
-import { composedResource, printedResource } from "./composed-resource.js";
+import { composedResource, printedResource } from "../crossplane/composed-resource.js";
 import { compositeResource } from "./composite-resource.js";
-import { RenderError } from "../pipeline/error.js";
+import { RenderError } from "../crossplane/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
-import { RENDER_API } from "../pipeline/observed.js";
+import { RENDER_API } from "../crossplane/observed.js";
 import { appliedResource, completedOperation } from "./operation.js";
 import type { PipelineOutcome, StepResult } from "../pipeline/pipeline.js";
 import { compare } from "../pipeline/requirements.js";
-import type { ResourcesByName } from "../pipeline/plan.js";
+import type { ResourcesByName } from "../crossplane/plan.js";
 import { writeYaml } from "../files/write-yaml.js";
 
 /** Flags that print more than the composite and composed resources. */

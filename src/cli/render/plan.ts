@@ -6,7 +6,7 @@ import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/fields.js";
 import { controllerOf } from "../files/kubernetes-object.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
-import { valueAt } from "../pipeline/overrides.js";
+import { valueAt } from "../crossplane/overrides.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import {
   describeEntry,
@@ -17,8 +17,8 @@ import {
   printPlan,
   refuseDeletions,
   type ResourcesByName,
-} from "../pipeline/plan.js";
-import { isReferenceTo, storedReferences } from "../pipeline/xr/identity.js";
+} from "../crossplane/plan.js";
+import { isReferenceTo, storedReferences } from "../crossplane/xr/identity.js";
 
 export interface PlanOptions {
   readonly failOnDelete?: true;

@@ -17,19 +17,19 @@ import {
   readPipeline,
 } from "../pipeline/composition.js";
 import { type FunctionsFile, functionsFile } from "../pipeline/functions.js";
-import { isName, NAME_RULE } from "../pipeline/xr/identity.js";
-import { warnAboutSteps, warnAboutXr } from "./input-warnings.js";
+import { isName, NAME_RULE } from "../crossplane/xr/identity.js";
+import { warnAboutSteps, warnAboutXr } from "../crossplane/warnings/inputs.js";
 import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
 import { asStored } from "../pipeline/object-store.js";
-import { readXr } from "../pipeline/xr/read-xr.js";
+import { readXr } from "../pipeline/read-xr.js";
 import { readRequestFiles } from "../pipeline/request-files.js";
 import {
   hasObserved,
   type RequestOptions,
 } from "../pipeline/request-options.js";
 import { requireCredentials } from "../pipeline/secrets.js";
-import { nothingObservedError } from "../pipeline/plan.js";
-import { type KindOptions, type Kinds, readKinds } from "./kinds.js";
+import { nothingObservedError } from "../crossplane/plan.js";
+import { type KindOptions, type Kinds, readKinds } from "../pipeline/known-kinds.js";
 import { selectSteps, type SkipOptions } from "./skipped-functions.js";
 
 /** The files on the command line: XR, Composition and Functions; or Operation and Functions. */

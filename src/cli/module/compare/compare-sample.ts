@@ -2,7 +2,7 @@ import { listed, quoted } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import { redactedSettings, pathsText } from "../../files/recorded-requests.js";
-import { RenderError } from "../../pipeline/error.js";
+import { RenderError } from "../../crossplane/error.js";
 import { TOOL_FAILURES } from "../../validate/validation-errors.js";
 import { type Difference, except, fieldLabel } from "./differences.js";
 import {

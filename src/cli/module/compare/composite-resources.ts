@@ -36,7 +36,7 @@ import {
   type FoundXr,
   isNamed,
   withDefinition,
-} from "../../pipeline/xr/read-xr.js";
+} from "../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../pipeline/request-files.js";
 import { lastRequest } from "./earlier-steps.js";
 import { findStep, matchesModule, sourceOf } from "./find-step.js";

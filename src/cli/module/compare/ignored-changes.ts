@@ -3,15 +3,15 @@ import { isDeepStrictEqual } from "node:util";
 
 import { listed, quoted } from "../../../common/errors.js";
 import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
-import { isSameKind } from "../../pipeline/kinds.js";
+import { isSameKind } from "../../crossplane/kinds.js";
 import {
   crossplaneOverrides,
   pathText,
   serverOverrides,
   valueAt,
-} from "../../pipeline/overrides.js";
-import { describeResource } from "../../pipeline/plan.js";
-import { SYSTEM_CONDITIONS } from "../../pipeline/xr/conditions.js";
+} from "../../crossplane/overrides.js";
+import { describeResource } from "../../crossplane/plan.js";
+import { SYSTEM_CONDITIONS } from "../../crossplane/xr/conditions.js";
 import {
   type ComparedResponse,
   CONNECTION_DETAILS,

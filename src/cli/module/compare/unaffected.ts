@@ -4,7 +4,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { printable } from "../../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { idleState } from "../../pipeline/xr/stored-xr.js";
+import { idleState } from "../../crossplane/xr/stored-xr.js";
 
 /** An XR that is listed in the report but not compared. */
 export interface Unaffected {

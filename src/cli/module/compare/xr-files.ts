@@ -10,11 +10,11 @@ import {
   readObjects,
 } from "../../files/kubernetes-object.js";
 import { yamlFilesBelow } from "../../files/text.js";
-import { uidOf } from "../../pipeline/xr/identity.js";
+import { uidOf } from "../../crossplane/xr/identity.js";
 import {
   composedOnly,
   RESOURCE_NAME_ANNOTATION,
-} from "../../pipeline/observed.js";
+} from "../../crossplane/observed.js";
 import { compare } from "../../pipeline/requirements.js";
 
 export interface NamedXr {

@@ -11,7 +11,7 @@ import {
   printPlan,
   refuseDeletions,
   type ResourcesByName,
-} from "../../pipeline/plan.js";
+} from "../../crossplane/plan.js";
 import {
   hasObserved,
   type RequestOptions,

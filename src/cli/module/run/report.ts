@@ -14,7 +14,7 @@ import { objectOrEmpty } from "../../files/fields.js";
 import {
   RENDER_API,
   RESOURCE_NAME_ANNOTATION,
-} from "../../pipeline/observed.js";
+} from "../../crossplane/observed.js";
 import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../pipeline/requirements.js";
 import { writeYaml } from "../../files/write-yaml.js";

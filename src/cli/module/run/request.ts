@@ -18,7 +18,7 @@ import { readFileText } from "../../files/text.js";
 import type { Step } from "../../pipeline/composition.js";
 import { inputsOf } from "../../pipeline/inputs.js";
 import { firstRequest } from "../../pipeline/pipeline.js";
-import { readXr, withDefinition } from "../../pipeline/xr/read-xr.js";
+import { readXr, withDefinition } from "../../pipeline/read-xr.js";
 import {
   readRequestFiles,
   type RequestFiles,
@@ -26,7 +26,7 @@ import {
 import type { RequestOptions } from "../../pipeline/request-options.js";
 import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
-import { idleXr } from "../../pipeline/xr/stored-xr.js";
+import { idleXr } from "../../crossplane/xr/stored-xr.js";
 import type { Print } from "../../common/exit-code.js";
 
 /** The options that describe the module's request. */

@@ -7,7 +7,7 @@ import { FileError } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { RenderError } from "./error.js";
 import { isSameKind } from "./kinds.js";
-import { compare } from "./requirements.js";
+import { compare } from "../pipeline/requirements.js";
 
 const ACTIONS = ["create", "keep", "leave behind", "delete"] as const;
 

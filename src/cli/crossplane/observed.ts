@@ -10,8 +10,8 @@ import {
   namesOf,
   withNamespace,
 } from "../files/kubernetes-object.js";
-import { identityOf } from "./object-store.js";
-import { connectionSecretOf, isSecret } from "./secrets.js";
+import { identityOf } from "../pipeline/object-store.js";
+import { connectionSecretOf, isSecret } from "../pipeline/secrets.js";
 import { isReferenceTo } from "./xr/identity.js";
 
 /** The annotation that holds a composed resource's name in the pipeline. */

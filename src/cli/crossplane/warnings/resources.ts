@@ -1,32 +1,32 @@
 /** Warns about the parts of desired resources that Crossplane ignores or the API server rejects. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped, listed, printable, quoted } from "../../common/errors.js";
-import { Ready, type Resource, type State } from "../../gen/run_function_pb.js";
-import { isJsonObject } from "../../util/formats/json.js";
-import { fieldList, objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { controllerOf } from "../files/kubernetes-object.js";
-import type { RenderInputs } from "../pipeline/inputs.js";
+import { escaped, listed, printable, quoted } from "../../../common/errors.js";
+import { Ready, type Resource, type State } from "../../../gen/run_function_pb.js";
+import { isJsonObject } from "../../../util/formats/json.js";
+import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { controllerOf } from "../../files/kubernetes-object.js";
+import type { RenderInputs } from "../../pipeline/inputs.js";
 import {
   groupOf,
   type KindDefinition,
   scopeOfKind,
-} from "../pipeline/kinds.js";
+} from "../kinds.js";
 import {
   crossplaneOverrides,
   pathText,
   serverOverrides,
   unmetPaths,
   valueAt,
-} from "../pipeline/overrides.js";
+} from "../overrides.js";
 import {
   describeReference,
   describeResource,
   type ResourcesByName,
-} from "../pipeline/plan.js";
-import { apiServerErrors } from "./api-server.js";
-import type { Kinds } from "./kinds.js";
-import { nonStringKeys } from "./metadata.js";
+} from "../plan.js";
+import { apiServerErrors } from "../api-server/apply.js";
+import type { Kinds } from "../../pipeline/known-kinds.js";
+import { nonStringKeys } from "../api-server/metadata.js";
 
 /** One desired resource, and what is known about it. */
 interface Subject {

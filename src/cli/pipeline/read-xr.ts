@@ -1,20 +1,20 @@
-import { escaped } from "../../../common/errors.js";
-import { FileError } from "../../files/error.js";
+import { escaped } from "../../common/errors.js";
+import { FileError } from "../files/error.js";
 import {
   member,
   objectOrEmpty,
   optionalText,
   path,
-} from "../../files/fields.js";
+} from "../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   onlyOne,
   readObjects,
-} from "../../files/kubernetes-object.js";
-import type { Pool } from "../requirements.js";
-import { claimRefusal, isClaimOf } from "./claim.js";
-import { applyDefinition, isLegacyDefinition } from "./definition.js";
+} from "../files/kubernetes-object.js";
+import type { Pool } from "./requirements.js";
+import { claimRefusal, isClaimOf } from "../crossplane/xr/claim.js";
+import { applyDefinition, isLegacyDefinition } from "../crossplane/xr/definition.js";
 
 /** An XR as a cluster stores it, or an Operation. */
 export interface FoundXr {

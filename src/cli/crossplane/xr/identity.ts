@@ -6,7 +6,7 @@ import { COMPOSITE_LABEL } from "../../../function/index.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import { groupOf, isSameKind } from "../kinds.js";
-import { compare } from "../requirements.js";
+import { compare } from "../../pipeline/requirements.js";
 import { ownFieldsOf } from "./own-fields.js";
 
 const NAME =

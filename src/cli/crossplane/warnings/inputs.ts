@@ -1,6 +1,6 @@
 /** Warns about an XR or a pipeline that renders, but that a cluster would reject or not use. */
-import { escaped, quoted } from "../../common/errors.js";
-import type { Print } from "../common/exit-code.js";
+import { escaped, quoted } from "../../../common/errors.js";
+import type { Print } from "../../common/exit-code.js";
 import {
   type Field,
   list,
@@ -9,11 +9,11 @@ import {
   optionalObject,
   path,
   textOrEmpty,
-} from "../files/fields.js";
-import type { RenderInputs } from "../pipeline/inputs.js";
-import { metadataErrors } from "./metadata.js";
-import { MAX_XR_NAME_CHARS } from "../pipeline/xr/definition.js";
-import { ownFieldsOf } from "../pipeline/xr/own-fields.js";
+} from "../../files/fields.js";
+import type { RenderInputs } from "../../pipeline/inputs.js";
+import { metadataErrors } from "../api-server/metadata.js";
+import { MAX_XR_NAME_CHARS } from "../xr/definition.js";
+import { ownFieldsOf } from "../xr/own-fields.js";
 
 const STEP_FIELDS = [
   "step",

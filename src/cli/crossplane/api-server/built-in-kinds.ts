@@ -3,14 +3,14 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { quoted } from "../../common/errors.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import { quoted } from "../../../common/errors.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import {
   groupOf,
   type KindDefinition,
   type SchemaSelector,
-} from "../pipeline/kinds.js";
-import { pathText, unmetPaths, valueAt } from "../pipeline/overrides.js";
+} from "../kinds.js";
+import { pathText, unmetPaths, valueAt } from "../overrides.js";
 import { isDnsLabel, nonStringKeys } from "./metadata.js";
 
 const MAX_DATA_BYTES = 1024 * 1024;

@@ -2,7 +2,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import { generatedName } from "../../function/index.js";
-import { RenderError } from "../pipeline/error.js";
+import { RenderError } from "./error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { isJsonObject } from "../../util/formats/json.js";
@@ -11,11 +11,11 @@ import {
   NAME_RULE,
   rootNameOf,
   uidOf,
-} from "../pipeline/xr/identity.js";
-import { nonStringKeys } from "./metadata.js";
-import { RESOURCE_NAME_ANNOTATION } from "../pipeline/observed.js";
+} from "./xr/identity.js";
+import { nonStringKeys } from "./api-server/metadata.js";
+import { RESOURCE_NAME_ANNOTATION } from "./observed.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
-import { composedLabels } from "../pipeline/overrides.js";
+import { composedLabels } from "./overrides.js";
 
 /**
  * Returns a desired composed resource as Crossplane sends it to the API server: with its name,

@@ -1,24 +1,24 @@
 /** Predicts why the API server rejects a server-side apply. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { quoted } from "../../common/errors.js";
-import { isJsonObject } from "../../util/formats/json.js";
+import { quoted } from "../../../common/errors.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 import {
   fieldList,
   objectOrEmpty,
   textOrEmpty,
   without,
-} from "../files/fields.js";
-import { isBuiltInGroup, type KindDefinition } from "../pipeline/kinds.js";
-import { valueAt } from "../pipeline/overrides.js";
-import { isResourceName, NAME_RULE } from "../pipeline/xr/identity.js";
+} from "../../files/fields.js";
+import { isBuiltInGroup, type KindDefinition } from "../kinds.js";
+import { valueAt } from "../overrides.js";
+import { isResourceName, NAME_RULE } from "../xr/identity.js";
 import {
   check,
   checkApplied,
   type Checked,
   mapSchema,
   withDefaults,
-} from "../pipeline/xr/structural-schema.js";
+} from "./structural-schema.js";
 import { builtInErrors } from "./built-in-kinds.js";
 import {
   finalizerErrors,

@@ -22,7 +22,7 @@ import {
   ownFieldsOf,
   withOwnFields,
 } from "./own-fields.js";
-import type { FoundXr } from "./read-xr.js";
+import type { FoundXr } from "../../pipeline/read-xr.js";
 
 const FINALIZER = "composite.apiextensions.crossplane.io";
 const PAUSED_ANNOTATION = "crossplane.io/paused";

@@ -1,10 +1,10 @@
 /** The API server's rules for every object's metadata. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { quoted } from "../../common/errors.js";
-import { fieldList, objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { isName } from "../pipeline/xr/identity.js";
-import { check, withDefaults } from "../pipeline/xr/structural-schema.js";
+import { quoted } from "../../../common/errors.js";
+import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { isName } from "../xr/identity.js";
+import { check, withDefaults } from "./structural-schema.js";
 
 const LABEL = /^(?=.{1,63}$)[a-z0-9](?:[\w.-]*[a-z0-9])?$/iu;
 const LABEL_RULE =

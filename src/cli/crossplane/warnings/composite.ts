@@ -3,17 +3,17 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { printable, quoted } from "../../common/errors.js";
-import { Ready, type Resource } from "../../gen/run_function_pb.js";
-import { isJsonObject } from "../../util/formats/json.js";
-import { fieldList, objectOrEmpty, without } from "../files/fields.js";
-import type { RenderInputs } from "../pipeline/inputs.js";
-import { unmetPaths, valueAt } from "../pipeline/overrides.js";
-import { compare } from "../pipeline/requirements.js";
-import { connectionSecretOf } from "../pipeline/secrets.js";
-import { checkStatus } from "../pipeline/xr/definition.js";
-import { dataKeyErrors } from "./built-in-kinds.js";
-import { metadataFieldErrors, preconditionErrors } from "./metadata.js";
+import { printable, quoted } from "../../../common/errors.js";
+import { Ready, type Resource } from "../../../gen/run_function_pb.js";
+import { isJsonObject } from "../../../util/formats/json.js";
+import { fieldList, objectOrEmpty, without } from "../../files/fields.js";
+import type { RenderInputs } from "../../pipeline/inputs.js";
+import { unmetPaths, valueAt } from "../overrides.js";
+import { compare } from "../../pipeline/requirements.js";
+import { connectionSecretOf } from "../../pipeline/secrets.js";
+import { checkStatus } from "../xr/definition.js";
+import { dataKeyErrors } from "../api-server/built-in-kinds.js";
+import { metadataFieldErrors, preconditionErrors } from "../api-server/metadata.js";
 
 export function warnAboutComposite(
   composite: Resource | undefined,

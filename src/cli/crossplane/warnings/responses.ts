@@ -1,7 +1,7 @@
 /** Warns about the parts of each step's response that Crossplane ignores, apart from the desired state. */
 import type { DescEnum } from "@bufbuild/protobuf";
 
-import { escaped, listed, quoted } from "../../common/errors.js";
+import { escaped, listed, quoted } from "../../../common/errors.js";
 import {
   type Condition,
   ReadySchema,
@@ -13,11 +13,11 @@ import {
   Status,
   StatusSchema,
   TargetSchema,
-} from "../../gen/run_function_pb.js";
-import type { RenderInputs } from "../pipeline/inputs.js";
-import type { PipelineOutcome } from "../pipeline/pipeline.js";
-import { SYSTEM_CONDITIONS } from "../pipeline/xr/conditions.js";
-import type { Kinds } from "./kinds.js";
+} from "../../../gen/run_function_pb.js";
+import type { RenderInputs } from "../../pipeline/inputs.js";
+import type { PipelineOutcome } from "../../pipeline/pipeline.js";
+import { SYSTEM_CONDITIONS } from "../xr/conditions.js";
+import type { Kinds } from "../../pipeline/known-kinds.js";
 
 /** The event recorder of Kubernetes clients allows a burst of this many events for one object. */
 const MAX_EVENTS = 25;

@@ -5,16 +5,16 @@ import { escaped, listed } from "../../common/errors.js";
 import type { Print } from "../common/exit-code.js";
 import { textOrEmpty } from "../files/fields.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
-import { findDefinition, isDefinition, readCrds } from "../pipeline/crds.js";
+import { findDefinition, isDefinition, readCrds } from "./crds.js";
 import {
   isBuiltInGroup,
   type KindDefinition,
   type SchemaSelector,
   scopeOfKind,
-} from "../pipeline/kinds.js";
-import type { RequestFiles } from "../pipeline/request-files.js";
-import { mapSchema } from "../pipeline/xr/structural-schema.js";
-import { builtInDefinition } from "./built-in-kinds.js";
+} from "../crossplane/kinds.js";
+import type { RequestFiles } from "./request-files.js";
+import { mapSchema } from "../crossplane/api-server/structural-schema.js";
+import { builtInDefinition } from "../crossplane/api-server/built-in-kinds.js";
 
 export interface KindOptions {
   readonly crds?: readonly string[];

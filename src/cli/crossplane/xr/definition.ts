@@ -32,7 +32,7 @@ import {
   checkApplied,
   type Checked,
   withDefaults,
-} from "./structural-schema.js";
+} from "../api-server/structural-schema.js";
 
 /** Crossplane stores the XR's name in a label value, which has this length limit. */
 export const MAX_XR_NAME_CHARS = 63;
