@@ -97,6 +97,12 @@ const rules = [
     to: { path: "^src/cli/render/" },
   },
   {
+    name: "crossplane-rules-import-no-command",
+    comment: "Pass what the rule needs in a Reconcile (reconcile.ts).",
+    from: { path: "^src/cli/crossplane/" },
+    to: { path: "^src/cli/", pathNot: "^src/cli/(crossplane|common|files)/" },
+  },
+  {
     name: "function-features-do-not-import-each-other",
     comment: "Move shared code to src/function/protobuf, state or secrets.",
     from: {

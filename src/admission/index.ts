@@ -61,7 +61,10 @@ export {
   profileRefusal,
   type ResourceBodies,
 } from "./policy/fixed-rules.js";
-export { compileConfigSchema } from "./manifest/config-schema.js";
+export {
+  budgetExceededMessage,
+  compileConfigSchema,
+} from "./manifest/config-schema.js";
 export { configSchemaOf } from "./manifest/config-schema-of.js";
 export {
   toManifestLayer,

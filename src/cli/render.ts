@@ -1,7 +1,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 
 import { addFlags, type Environment } from "../config/config.js";
-import { errorText } from "../common/errors.js";
+import { errorText, quoted } from "../common/errors.js";
 import { parseTimeoutMs } from "../config/flag-values.js";
 import { commandFlags } from "../config/flag-groups.js";
 import type { Clock } from "../common/ports.js";
@@ -20,7 +20,6 @@ import {
   formatResults,
   formatStream,
   type OutputOptions,
-  sentResources,
   withComment,
 } from "./render/output.js";
 import { type PipelineOutcome, runPipeline } from "./pipeline/pipeline.js";
@@ -30,16 +29,18 @@ import {
   type RenderFileOptions,
   type RenderFiles,
 } from "./render/read-render.js";
-import { warnAboutComposite } from "./crossplane/warnings/composite.js";
-import { reportPlan } from "./render/plan.js";
-import { warnAboutResources } from "./crossplane/warnings/resources.js";
-import { warnAboutResponses } from "./crossplane/warnings/responses.js";
+import { createDiagnostics, type Diagnostics } from "./common/diagnostics.js";
+import { sentResources } from "./crossplane/composed-resource.js";
+import { fieldList } from "./files/fields.js";
+import {
+  addPreviewOptions,
+  enforceFailOnWarning,
+  reportPreview,
+} from "./pipeline/preview.js";
 import { requestOutput, saveStepRequest } from "./pipeline/save-request.js";
 import {
   addRequestOptions,
-  failOnDeleteOption,
   functionModuleOption,
-  hasObserved,
   requestFiles,
 } from "./pipeline/request-options.js";
 import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
@@ -74,17 +75,11 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
       "[functions]",
       "YAML file or directory of the Functions; needed only for functions that run as servers",
     );
-  addRequestOptions(command)
-    .option(
-      "-w, --watched-resource <file>",
-      "YAML file of the resource that triggered a WatchOperation",
-    )
-    .option(
-      "--crds <path>",
-      "YAML file or directory of the CRDs and XRDs to check the desired resources against; repeatable",
-      append,
-    )
-    .addOption(failOnDeleteOption())
+  addRequestOptions(command).option(
+    "-w, --watched-resource <file>",
+    "YAML file of the resource that triggered a WatchOperation",
+  );
+  addPreviewOptions(command)
     .option(
       "--save-request <file>",
       "write the request of the failing step, or else of the last step, as JSON with its secrets redacted, for module run --request",
@@ -140,7 +135,11 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
         options: Options,
       ) => {
         try {
-          await render([xr, composition, functions], options, command, host);
+          const print: Print = options.quiet ? () => undefined : printError;
+          const diagnostics = createDiagnostics(print);
+          const context = { command, diagnostics, host, options, print };
+          await render([xr, composition, functions], context);
+          enforceFailOnWarning(diagnostics, options);
           process.exitCode = 0;
         } catch (thrown) {
           printError(errorText(thrown));
@@ -166,6 +165,7 @@ function-wasm steps run in this process with the serve flags above, unless the F
 --target sets a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 Any other function needs --skip-function or --function-module, or must be running with --insecure.
 With --observed-resources, a plan on stderr shows what Crossplane would create, keep and delete.
+Nested XRs are not rendered.
 crossplane render's --verbose, --max-concurrency and --crossplane-* flags are accepted and ignored.
 
 Examples:
@@ -175,30 +175,39 @@ Examples:
   # Apply XRD defaults, supply observed resources and print function results
   function-wasm render xr.yaml composition.yaml --xrd xrd.yaml -o observed/ -r
 
-  # In CI: check the resources against their CRDs, and fail if an existing one would be deleted
+  # In CI: check the resources against their CRDs, and fail on a deletion or a warning
   function-wasm render xr.yaml composition.yaml -o observed/ --crds crds/ --fail-on-delete \\
-    --skip-function function-auto-ready
+    --fail-on-warning --skip-function function-auto-ready --allow-warning output-partial
 
   # Render an Operation
   function-wasm render operation.yaml --module-dir out
 
 Exit codes:
   0  success
-  1  the pipeline failed, its output cannot be applied, or --fail-on-delete found a deletion
-  2  invalid file or flag, or a function is unreachable or returned an invalid response`;
+  1  the pipeline failed, its output cannot be applied, --fail-on-delete found a deletion, or
+     --fail-on-warning found a warning
+  2  invalid file or flag, a function is unreachable or returned an invalid response, or
+     --fail-on-delete cannot tell`;
 
 function printError(line: string): void {
   process.stderr.write(`render: ${line}\n`);
 }
 
+interface RenderContext {
+  readonly options: Options;
+  readonly command: Command;
+  readonly host: RenderHost;
+  readonly diagnostics: Diagnostics;
+  /** Prints progress, module logs and the plan. */
+  readonly print: Print;
+}
+
 /** Runs the pipeline and prints its output. */
 async function render(
   files: RenderArguments,
-  options: Options,
-  command: Command,
-  host: RenderHost,
+  context: RenderContext,
 ): Promise<void> {
-  const print: Print = options.quiet ? () => undefined : printError;
+  const { diagnostics, host, options, print } = context;
   const saved =
     options.saveRequest === undefined
       ? null
@@ -208,7 +217,7 @@ async function render(
           options.watchedResource,
           ...(options.crds ?? []),
         ]);
-  const read = await readRender(files, options, print);
+  const read = await readRender(files, options, diagnostics);
   const { functions, inputs } = read;
   checkFunctionModules(inputs.steps, options.functionModule);
   const routes = findRoutes(inputs.steps, { ...options, functions }, print);
@@ -221,19 +230,20 @@ async function render(
     print(`${idle.reason}: Crossplane runs no pipeline for it`);
     return;
   }
-  const local = await openLocal(routes, options, command, host, print);
+  const local = await openLocal(routes, context);
   const client = createRoutedClient(routes, local, options.timeout, host.clock);
   try {
     const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
     const outcome = await runPipeline({ ...inputs, steps }, client);
     if (saved !== null && outcome.last !== null)
       await saveStepRequest(outcome.last, saved, print);
-    if (read.partialNotice !== null) print(`warning: ${read.partialNotice}`);
+    if (read.partialNotice !== null)
+      diagnostics.warn({ code: "output-partial", message: read.partialNotice });
     if (outcome.failure !== null) {
       process.stdout.write(formatResults(inputs, outcome.results, options));
       throw outcome.failure;
     }
-    report(read, outcome, options);
+    report(read, outcome, context);
   } finally {
     await client.close();
   }
@@ -243,19 +253,38 @@ async function render(
 function report(
   { inputs, kinds, partialNotice }: RenderFiles,
   outcome: PipelineOutcome,
-  options: Options,
+  { diagnostics, options, print }: RenderContext,
 ): void {
-  const { desired } = outcome;
-  const sent = sentResources(inputs, desired);
+  const sent = sentResources(inputs, outcome.desired);
   const stream = formatOutput(inputs, outcome, sent, options);
-  warnAboutResponses(outcome, inputs, kinds);
-  warnAboutComposite(desired.composite, inputs);
-  warnAboutResources(desired, sent, inputs, kinds);
-  kinds.printUnchecked(inputs.pool.print);
   process.stdout.write(
     partialNotice === null ? stream : withComment(stream, partialNotice),
   );
-  if (hasObserved(options)) reportPlan(inputs, outcome, sent, options);
+  const keys = Object.keys(outcome.desired.composite?.connectionDetails ?? {});
+  if (keys.length > 0 && inputs.isLegacy)
+    print(
+      `the XR's connection details are not printed; their keys are ${fieldList(keys.sort())}`,
+    );
+  const proviso = partialNotice === null ? "" : ", unless a skipped step would";
+  const whyDeleted = (name: string): string =>
+    droppedBy(name, outcome) + proviso;
+  reportPreview(
+    { kinds, output: outcome, reconcile: inputs, sent, whyDeleted },
+    options,
+    diagnostics,
+    print,
+  );
+}
+
+/** Names the step that omits a resource. */
+function droppedBy(name: string, { responses }: PipelineOutcome): string {
+  const last = responses.findLastIndex(({ response }) =>
+    Object.hasOwn(response.desired?.resources ?? {}, name),
+  );
+  const dropping = last === -1 ? undefined : responses[last + 1];
+  return dropping === undefined
+    ? "no step returns it"
+    : `the step ${quoted(dropping.step)} does not return it`;
 }
 
 /**
@@ -264,15 +293,18 @@ function report(
  */
 async function openLocal(
   routes: ReadonlyMap<string, Route>,
-  { functionModule = [] }: Options,
-  command: Command,
-  { openLocalHost }: RenderHost,
-  print: Print,
+  { command, diagnostics, host, options, print }: RenderContext,
 ): Promise<LocalClient | null> {
   if ([...routes.values()].every(({ kind }) => kind === "remote")) return null;
   const { openLocalClient } = await import("./render/local-client.js");
-  const host = await openLocalHost();
-  return await openLocalClient(routes, functionModule, command, host, print);
+  return await openLocalClient(
+    routes,
+    options.functionModule ?? [],
+    command,
+    await host.openLocalHost(),
+    print,
+    diagnostics,
+  );
 }
 
 const EXIT = {
@@ -282,6 +314,7 @@ const EXIT = {
   "pipeline-fatal": 1,
   "pipeline-unstable": 1,
   "resource-deleted": 1,
+  "warning-found": 1,
 } as const satisfies Record<RenderErrorCode, 1 | 2>;
 
 interface Options extends RenderFileOptions, OutputOptions {

@@ -20,6 +20,7 @@ import {
   readSettings,
   requireModuleDir,
 } from "../runtime/settings.js";
+import { createDiagnostics } from "./common/diagnostics.js";
 import { readXr } from "./pipeline/read-xr.js";
 import { readDefinition } from "./pipeline/request-files.js";
 import { addXrOptions, type XrOptions } from "./pipeline/request-options.js";
@@ -193,11 +194,11 @@ async function readObservedXr(options: Options): Promise<ObservedXr | null> {
     throw new ConfigError("flag-invalid", "--xr-name and --xrd need --xr");
   }
   const definition = await readDefinition(options);
-  const print = (line: string): void => {
+  const diagnostics = createDiagnostics((line) => {
     process.stderr.write(`validate: ${line}\n`);
-  };
+  });
   const found = await withFlagPrefix("--xr", () =>
-    readXr(file, xrName, { definition, observed: [], pool: { print } }),
+    readXr(file, xrName, { definition, observed: null, pool: { diagnostics } }),
   );
   const { apiVersion, kind } = found.xr;
   const object = observedXr({

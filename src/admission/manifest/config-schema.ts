@@ -9,7 +9,8 @@ import { evaluate } from "../json-schema/schema.js";
 /** Limits the number of warnings, because each becomes an event on the composite resource. */
 const maxWarnings = 10;
 
-const budgetExceededMessage =
+/** The result of `check` for a value that was not evaluated completely. */
+export const budgetExceededMessage =
   "/: validation exceeds the step or depth limit for a module's schema";
 
 /**

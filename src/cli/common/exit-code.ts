@@ -45,9 +45,10 @@ export async function runCommandWithExitCode(
 }
 
 export function exitCodeOf(thrown: unknown): ExitCode {
-  const isDeletion =
-    thrown instanceof RenderError && thrown.code === "resource-deleted";
-  return isDeletion || isRefusal(thrown) ? 1 : 2;
+  const isFailedCheck =
+    thrown instanceof RenderError &&
+    ["resource-deleted", "warning-found"].includes(thrown.code);
+  return isFailedCheck || isRefusal(thrown) ? 1 : 2;
 }
 
 /** Whether a runtime with the same flags would always refuse the module. */

@@ -1,43 +1,74 @@
+/** The desired resources as Crossplane sends them to the API server. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import { generatedName } from "../../function/index.js";
+import type { State } from "../../gen/run_function_pb.js";
+import { compare } from "../common/compare-strings.js";
 import { RenderError } from "./error.js";
-import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { isJsonObject } from "../../util/formats/json.js";
-import {
-  isResourceName,
-  NAME_RULE,
-  rootNameOf,
-  uidOf,
-} from "./xr/identity.js";
+import { isResourceName, NAME_RULE, rootNameOf, uidOf } from "./xr/identity.js";
 import { nonStringKeys } from "./api-server/metadata.js";
-import { RESOURCE_NAME_ANNOTATION } from "./observed.js";
-import type { RenderInputs } from "../pipeline/inputs.js";
-import { composedLabels } from "./overrides.js";
+import { crossplaneOverrides, type Override, valueAt } from "./overrides.js";
+import type { Reconcile, ResourcesByName } from "./reconcile.js";
 
 /**
- * Returns a desired composed resource as Crossplane sends it to the API server: with its name,
- * labels and owner.
+ * Returns the desired resources as Crossplane sends them, sorted by their names in the pipeline.
+ * @param onInvalid called for a resource that fails the reconcile, which is then kept as returned;
+ * by default, the error is thrown
  * @throws RenderError desired-invalid
  */
-export function composedResource(
-  name: string,
-  desired: JsonObject = {},
-  { observed, observedXr, xr }: RenderInputs,
-): JsonObject {
-  for (const field of ["apiVersion", "kind"]) {
-    const value = desired[field];
-    if (typeof value === "string" && value !== "") continue;
-    throw new RenderError(
-      "desired-invalid",
-      `the pipeline desires a composed resource ${quoted(name)} without ${field}`,
-    );
+export function sentResources(
+  reconcile: Reconcile,
+  { resources }: State,
+  onInvalid?: (error: RenderError) => void,
+): ResourcesByName {
+  const prepare = reconcile.isOperation ? appliedResource : composedResource;
+  const sent = new Map<string, JsonObject>();
+  for (const name of Object.keys(resources).toSorted(compare)) {
+    const returned = resources[name]?.resource ?? {};
+    try {
+      sent.set(name, prepare(name, returned, reconcile));
+    } catch (thrown) {
+      if (!(thrown instanceof RenderError) || !onInvalid) throw thrown;
+      onInvalid(thrown);
+      sent.set(name, returned);
+    }
   }
-  const metadata = { ...objectOrEmpty(desired["metadata"]) };
-  const existing = observed.get(name);
-  if (existing !== undefined) keepNames(metadata, existing);
+  return sent;
+}
+
+/** Crossplane applies an Operation's resource unchanged, and generates no name. */
+function appliedResource(name: string, resource: JsonObject): JsonObject {
+  const { apiVersion, kind, metadata } = resource;
+  requireFields(`a resource ${quoted(name)}`, {
+    apiVersion,
+    kind,
+    "metadata.name": objectOrEmpty(metadata)["name"],
+  });
+  return resource;
+}
+
+/** Adds a composed resource's name, namespace, labels and owner. */
+function composedResource(
+  name: string,
+  desired: JsonObject,
+  { observed, observedXr, xr }: Reconcile,
+): JsonObject {
+  const { apiVersion, kind } = desired;
+  requireFields(`a composed resource ${quoted(name)}`, { apiVersion, kind });
+  const returned = objectOrEmpty(desired["metadata"]);
+  const metadata: JsonObject = {
+    ...returned,
+    annotations: stringMap(returned["annotations"]),
+    labels: stringMap(returned["labels"]),
+  };
+  const sent = { ...desired, metadata };
+  const existing = observed.get(name)?.object;
+  for (const override of crossplaneOverrides(name, observedXr, existing))
+    applyOverride(sent, override);
 
   if (textOrEmpty(metadata["name"]) === "") {
     const prefix =
@@ -45,36 +76,33 @@ export function composedResource(
     metadata["generateName"] = prefix;
     metadata["name"] = generatedName(prefix, uidOf(xr), name);
   }
-  checkName(name, textOrEmpty(metadata["name"]), desired["apiVersion"]);
-  if (xr.namespace !== "") metadata["namespace"] = xr.namespace;
-  return {
-    ...desired,
-    metadata: {
-      ...metadata,
-      annotations: {
-        ...stringMap(metadata["annotations"]),
-        [RESOURCE_NAME_ANNOTATION]: name,
-      },
-      labels: {
-        ...stringMap(metadata["labels"]),
-        ...composedLabels(observedXr),
-      },
-      ownerReferences: ownerReferences(name, metadata, xr),
-    },
-  };
+  checkName(name, textOrEmpty(metadata["name"]), apiVersion);
+  metadata["ownerReferences"] = ownerReferences(name, metadata, xr);
+  return sent;
 }
 
-/** Removes the fields of a composed resource that are never stored as they were sent. */
-export function printedResource(sent: JsonObject): JsonObject {
-  return {
-    ...without(sent, "status"),
-    metadata: without(objectOrEmpty(sent["metadata"]), "managedFields"),
-  };
+function requireFields(
+  subject: string,
+  fields: Record<string, JsonValue | undefined>,
+): void {
+  for (const [field, value] of Object.entries(fields))
+    if (textOrEmpty(value) === "")
+      throw new RenderError(
+        "desired-invalid",
+        `the pipeline desires ${subject} without ${field}`,
+      );
 }
 
-/** Crossplane discards the whole map if one value is not a string. */
+function applyOverride(resource: JsonObject, { actual, path }: Override): void {
+  const parent = objectOrEmpty(valueAt(resource, path.slice(0, -1)));
+  const field = path.at(-1) ?? "";
+  if (actual) parent[field] = actual;
+  else Reflect.deleteProperty(parent, field);
+}
+
+/** Copies labels or annotations. Crossplane discards the whole map if one value is not a string. */
 function stringMap(map: JsonValue | undefined): JsonObject {
-  return nonStringKeys(map).length === 0 ? objectOrEmpty(map) : {};
+  return nonStringKeys(map).length === 0 ? { ...objectOrEmpty(map) } : {};
 }
 
 function checkName(
@@ -87,16 +115,6 @@ function checkName(
     "desired-invalid",
     `the composed resource ${quoted(resourceName)} is named ${quoted(name, 260)}, expected ${NAME_RULE}`,
   );
-}
-
-/** An existing resource keeps its name, namespace and generateName. */
-function keepNames(metadata: JsonObject, { root }: KubernetesObject): void {
-  const observed = objectOrEmpty(objectOrEmpty(root.value)["metadata"]);
-  for (const field of ["name", "namespace", "generateName"]) {
-    const value = observed[field];
-    if (value === undefined) Reflect.deleteProperty(metadata, field);
-    else metadata[field] = value;
-  }
 }
 
 function ownerReferences(

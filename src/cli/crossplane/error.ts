@@ -16,7 +16,9 @@ export type RenderErrorCode =
   /** Crossplane could not apply the desired state. */
   | "desired-invalid"
   /** Crossplane would delete a resource, and `--fail-on-delete` is set. */
-  | "resource-deleted";
+  | "resource-deleted"
+  /** There is a warning, and `--fail-on-warning` is set. */
+  | "warning-found";
 
 /** Thrown when a pipeline fails or its output cannot be applied. */
 export class RenderError extends WasmFunctionError<RenderErrorCode> {

@@ -1,7 +1,8 @@
-/** Kinds, and the scopes of the well-known ones. `render` has no cluster to look them up in. */
+/** The identity of objects, and the scopes of well-known kinds, since there is no cluster to query. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { textOrEmpty } from "../files/fields.js";
+import { escaped } from "../../common/errors.js";
+import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 
 type Scope = "namespaced" | "cluster" | "unknown";
 
@@ -24,6 +25,20 @@ export interface KindDefinition {
  * @throws FileError file-invalid
  */
 export type FindKind = (selector: SchemaSelector) => KindDefinition | null;
+
+/** Looks up the kinds that a pipeline uses. */
+export interface Kinds {
+  /**
+   * Returns the definition of a resource's kind, or null if there is none.
+   * @throws FileError file-invalid
+   */
+  find(resource: JsonObject): KindDefinition | null;
+  /**
+   * Returns the scope of a kind that a function requires.
+   * @throws FileError file-invalid
+   */
+  scopeOfRequired(selector: SchemaSelector): Scope;
+}
 
 type KindsByGroup = ReadonlyMap<string, readonly string[]>;
 
@@ -79,6 +94,34 @@ export function isSameKind(a: JsonObject, b: JsonObject): boolean {
     groupOf(textOrEmpty(a["apiVersion"])) ===
       groupOf(textOrEmpty(b["apiVersion"]))
   );
+}
+
+/** A key that is equal for the same object in any API version. */
+export function identityOf({ apiVersion, kind, metadata }: JsonObject): string {
+  const { name, namespace } = objectOrEmpty(metadata);
+  const group = groupOf(textOrEmpty(apiVersion));
+  return JSON.stringify([group, kind, textOrEmpty(namespace), name]);
+}
+
+/** Empty for an object from a handwritten file. */
+export function storedUid({ metadata }: JsonObject): string {
+  return textOrEmpty(objectOrEmpty(metadata)["uid"]);
+}
+
+/** For example `ConfigMap team-a/settings`, escaped. */
+export function describeResource({ kind, metadata }: JsonObject): string {
+  const { name, namespace } = objectOrEmpty(metadata);
+  const path = [namespace, name].map(textOrEmpty).filter(Boolean).join("/");
+  const label = textOrEmpty(name) === "" ? "" : ` ${path}`;
+  return escaped(textOrEmpty(kind) + label, 600);
+}
+
+/** As `describeResource`, for an owner reference or a resource reference. */
+export function describeReference(reference: JsonObject): string {
+  return describeResource({
+    kind: reference["kind"] ?? "",
+    metadata: reference,
+  });
 }
 
 /** The groups that the API server implements itself, without CRDs. */

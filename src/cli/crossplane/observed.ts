@@ -1,121 +1,199 @@
-import type { JsonObject } from "@bufbuild/protobuf";
-
-import { escaped, quoted } from "../../common/errors.js";
-import type { Print } from "../common/exit-code.js";
+/** The composed resources that Crossplane observes for an XR, and whether an export shows them all. */
+import { escaped, listed, quoted } from "../../common/errors.js";
+import type { Diagnostics, Warning } from "../common/diagnostics.js";
+import { groupBy } from "../common/group-by.js";
 import { FileError } from "../files/error.js";
-import { optionalText, path, text } from "../files/fields.js";
+import { path, text } from "../files/fields.js";
 import {
   controllerOf,
   type KubernetesObject,
   namesOf,
   withNamespace,
 } from "../files/kubernetes-object.js";
-import { identityOf } from "../pipeline/object-store.js";
-import { connectionSecretOf, isSecret } from "../pipeline/secrets.js";
-import { isReferenceTo } from "./xr/identity.js";
+import { describeReference, storedUid } from "./kinds.js";
+import { isControllableBy, RESOURCE_NAME_ANNOTATION } from "./ownership.js";
+import { referenceableVersion } from "./xr/definition.js";
+import {
+  isReferenceTo,
+  type ResourceReference,
+  storedReferences,
+} from "./xr/identity.js";
+import type { FoundXr } from "./xr/own-fields.js";
 
-/** The annotation that holds a composed resource's name in the pipeline. */
-export const RESOURCE_NAME_ANNOTATION =
-  "crossplane.io/composition-resource-name";
+/** A reason why the files may differ from what Crossplane observes, so that a plan may be wrong. */
+export interface Gap extends Warning {
+  readonly code: "export-incomplete" | "export-version";
+}
 
-/** The apiVersion of the results and context that `render` prints. */
-export const RENDER_API = "render.crossplane.io/v1beta1";
+export interface Observation {
+  /** The composed resources, by their names in the pipeline. */
+  readonly observed: ReadonlyMap<string, KubernetesObject>;
+  readonly gaps: readonly Gap[];
+}
 
 /**
- * Filters out the other objects that `render` or `kubectl get` prints: the XRs themselves, results,
- * the context, and connection Secrets that are not composed resources.
+ * Returns what Crossplane observes of the objects that `assignObjects` gave an XR.
+ * @throws FileError file-invalid if an object has no name in the pipeline, or shares it
  */
-export function composedOnly(
-  objects: readonly KubernetesObject[],
-  xrs: readonly KubernetesObject[],
-): KubernetesObject[] {
-  const ids = new Set(xrs.map(identityOf));
-  const connectionSecrets = new Set(
-    [...objects, ...xrs].map(connectionSecretOf),
-  );
-  return objects.filter((object) => {
-    const { annotations, apiVersion, name, namespace } = object;
-    // An XR's file may omit the namespace, which kubectl supplies.
-    const isXr =
-      ids.has(identityOf(object)) ||
-      ids.has(identityOf({ ...object, namespace: "" }));
-    const isConnectionSecret =
-      isSecret(object) &&
-      !annotations.has(RESOURCE_NAME_ANNOTATION) &&
-      connectionSecrets.has(`${namespace}/${name}`);
-    return !isXr && !isConnectionSecret && apiVersion !== RENDER_API;
-  });
+export function observe(
+  found: FoundXr,
+  assigned: readonly KubernetesObject[],
+  { warn }: Diagnostics,
+): Observation {
+  const { xr } = found;
+  const gaps: Gap[] = [];
+  const references = storedReferences(found);
+  const candidates =
+    references === null
+      ? assigned
+      : resolveReferences(xr, references, assigned, gaps);
+  const resources: KubernetesObject[] = [];
+  for (const object of candidates) {
+    const ignoring = `${object.root.where}: ignoring ${namesOf([object])}, as Crossplane would`;
+    if (xr.namespace !== "" && !["", xr.namespace].includes(object.namespace))
+      warn({
+        code: "object-ignored",
+        message: `${ignoring}: it is not in the XR's namespace, ${quoted(xr.namespace)}`,
+      });
+    else if (isControllableBy(object, xr)) resources.push(inScope(object, xr));
+    // More likely than a real conflict, the XR and the export are from different clusters.
+    else
+      gaps.push({
+        code: "export-incomplete",
+        message: `${ignoring}: ${describeController(object, xr)}`,
+      });
+  }
+  for (const { name, root } of resources)
+    if (name === "")
+      warn({
+        code: "object-ignored",
+        message: `${root.where}: an observed resource in a cluster always has metadata.name, and crossplane render ignores one without it`,
+      });
+  return { observed: byResourceName(resources), gaps };
 }
 
 /**
- * Returns the composed resources that Crossplane would observe for an XR, and warns about those it
- * would not.
- */
-export function observedBy(
-  xr: KubernetesObject,
-  composed: readonly KubernetesObject[],
-  print: Print,
-): KubernetesObject[] {
-  return composed.flatMap((object) => {
-    const reason = ignoreReason(object, xr);
-    if (reason === null)
-      // A handwritten file may omit the namespace, which Crossplane sets.
-      return object.namespace === "" && xr.namespace !== ""
-        ? withNamespace(object, xr.namespace)
-        : object;
-    print(
-      `warning: ${object.root.where}: ignoring ${namesOf([object])}, as Crossplane would: ${reason}`,
-    );
-    return [];
-  });
-}
-
-function ignoreReason(
-  object: KubernetesObject,
-  xr: KubernetesObject,
-): string | null {
-  if (xr.namespace !== "" && !["", xr.namespace].includes(object.namespace))
-    return `it is not in the XR's namespace, ${quoted(xr.namespace)}`;
-  const controller = controllerOf(object);
-  if (controller === null) return null;
-  // An XR from Git has no UID.
-  const uid = optionalText(path(xr.root, "metadata", "uid"));
-  const isNamed = controller.kind === xr.kind && controller.name === xr.name;
-  if (uid === "" ? isNamed : controller.uid === uid) return null;
-  return isNamed
-    ? `its controller has the UID ${quoted(controller.uid)}, and the XR has ${quoted(uid)}`
-    : `its controller is ${escaped(`${controller.kind} ${controller.name}`)}, not the XR`;
-}
-
-/**
- * Indexes composed resources by their names in the pipeline. A resource that was left behind still
- * has its name, so of two with one name, the one that the XR references is used.
+ * Returns the gaps in the observed state of a request that may not come from a cluster.
  * @throws FileError file-invalid
  */
-export function byResourceName(
-  manifests: readonly KubernetesObject[],
-  references: readonly JsonObject[],
+export function requestGaps(
+  found: FoundXr,
+  observed: Observation["observed"],
+): Gap[] {
+  const gaps: Gap[] = [];
+  const references = storedReferences(found) ?? [];
+  resolveReferences(found.xr, references, [...observed.values()], gaps);
+  return gaps;
+}
+
+/**
+ * Returns a gap if Crossplane reads the XR in another API version than its file has.
+ * @param definition the XRD, if there is one
+ * @param observed resources whose owner references show that version, if there is no XRD
+ */
+export function xrVersionGaps(
+  xr: KubernetesObject,
+  definition: KubernetesObject | null,
+  observed: Iterable<KubernetesObject>,
+): Gap[] {
+  const versions =
+    definition === null
+      ? [...observed].map((object) => controllerOf(object)?.apiVersion)
+      : [referenceableVersion(definition)];
+  const [wanted] = versions.filter(Boolean);
+  if (!wanted || versions.includes(xr.apiVersion)) return [];
+  return [versionGap(xr, wanted)];
+}
+
+/** @param wanted the apiVersion in which Crossplane reads the object */
+export function versionGap(object: KubernetesObject, wanted: string): Gap {
+  const { apiVersion, kind, root } = object;
+  return {
+    code: "export-version",
+    message: `${root.where}: ${namesOf([object])} is in ${escaped(apiVersion)}, and Crossplane reads it in ${escaped(wanted)}, where its fields may differ: ${exportAdvice(kind, wanted)}`,
+  };
+}
+
+/** kubectl exports the preferred version of a kind, unless the command names another. */
+export function exportAdvice(kind: string, apiVersion: string): string {
+  const type = [kind.toLowerCase(), ...apiVersion.split("/").toReversed()];
+  return `export it with kubectl get ${escaped(type.join("."), 400)}`;
+}
+
+/** Returns the object of each reference, and adds a gap for those that are missing or in another version. */
+function resolveReferences(
+  xr: KubernetesObject,
+  references: readonly ResourceReference[],
+  objects: readonly KubernetesObject[],
+  gaps: Gap[],
+): KubernetesObject[] {
+  const byName = groupBy(objects, ({ name }) => name);
+  const resolved = new Set<KubernetesObject>();
+  const missing: string[] = [];
+  for (const reference of references) {
+    const matches = (byName.get(reference.name) ?? []).filter((object) =>
+      isReferenceTo(reference, object),
+    );
+    // An XR's file may omit its namespace, and another namespace may have an object of this name.
+    const own = matches.filter((object) => isControllableBy(object, xr));
+    const copies = own.length > 0 ? own : matches;
+    const object =
+      copies.find(({ apiVersion }) => apiVersion === reference.apiVersion) ??
+      copies[0];
+    if (object === undefined) {
+      missing.push(describeReference({ ...reference }));
+      continue;
+    }
+    resolved.add(object);
+    if (object.apiVersion !== reference.apiVersion)
+      gaps.push(versionGap(object, reference.apiVersion));
+  }
+  if (missing.length > 0)
+    gaps.push({
+      code: "export-incomplete",
+      message: `${xr.root.where}: the XR's resourceRefs list ${listed(missing)}, which the observed resources lack, so a deletion may be missed: export every referenced kind, or remove the reference to an object that does not exist`,
+    });
+  return [...resolved];
+}
+
+/** A handwritten file may omit the namespace, which Crossplane sets. */
+function inScope(
+  object: KubernetesObject,
+  { namespace }: KubernetesObject,
+): KubernetesObject {
+  return object.namespace === "" && namespace !== ""
+    ? withNamespace(object, namespace)
+    : object;
+}
+
+function describeController(
+  object: KubernetesObject,
+  xr: KubernetesObject,
+): string {
+  const { kind = "", name = "", uid = "" } = controllerOf(object) ?? {};
+  return kind === xr.kind && name === xr.name
+    ? `its controller has the UID ${quoted(uid)}, and the XR has ${quoted(storedUid(xr.object))}`
+    : `its controller is ${escaped(`${kind} ${name}`)}, not the XR`;
+}
+
+function byResourceName(
+  resources: readonly KubernetesObject[],
 ): Map<string, KubernetesObject> {
-  const isReferenced = ({ object }: KubernetesObject): boolean =>
-    references.some((reference) => isReferenceTo(reference, object));
   const observed = new Map<string, KubernetesObject>();
-  for (const manifest of manifests) {
+  for (const resource of resources) {
     const field = path(
-      manifest.root,
+      resource.root,
       "metadata",
       "annotations",
       RESOURCE_NAME_ANNOTATION,
     );
     const name = text(field);
-    const other = observed.get(name);
-    if (other !== undefined && isReferenced(other) === isReferenced(manifest)) {
+    if (observed.has(name))
       throw new FileError(
         "file-invalid",
         `${field.where}: two observed resources are named ${quoted(name)}`,
       );
-    }
-    if (other === undefined || isReferenced(manifest))
-      observed.set(name, manifest);
+    observed.set(name, resource);
   }
   return observed;
 }

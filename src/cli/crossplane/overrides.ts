@@ -1,6 +1,6 @@
 /**
  * The fields of a desired resource that have no effect, whatever a function sets them to. `render`
- * warns about them, and `module compare` does not report them as changes.
+ * and `module run` apply them and warn, and `module compare` does not report them as changes.
  */
 import { isDeepStrictEqual } from "node:util";
 
@@ -11,7 +11,7 @@ import { COMPOSITE_LABEL } from "../../function/index.js";
 import { appendFieldPath } from "../../util/formats/field-path.js";
 import { isJsonObject } from "../../util/formats/json.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { RESOURCE_NAME_ANNOTATION } from "./observed.js";
+import { RESOURCE_NAME_ANNOTATION } from "./ownership.js";
 
 export interface Override {
   readonly path: readonly string[];
@@ -44,7 +44,7 @@ export function serverOverrides(existing: JsonObject | undefined): Override[] {
 }
 
 /**
- * The overrides of Crossplane for a composed resource.
+ * The overrides of Crossplane for a composed resource. An empty `actual` removes the field.
  * @param name the resource's name in the pipeline
  * @param xr the XR as functions see it
  */
@@ -66,7 +66,7 @@ export function crossplaneOverrides(
   }
   const xrNamespace = textOrEmpty(valueAt(xr, ["metadata", "namespace"]));
   const namespace = xrNamespace || textOrEmpty(existing["namespace"]);
-  if (namespace !== "")
+  if (namespace !== "" || existingName !== "")
     add(
       ["namespace"],
       namespace,
@@ -89,7 +89,7 @@ export function crossplaneOverrides(
  * labels only if the XR has both.
  * @param xr the XR as functions see it
  */
-export function composedLabels(xr: JsonObject): Record<string, string> {
+function composedLabels(xr: JsonObject): Record<string, string> {
   const labelOf = (key: string): string =>
     textOrEmpty(valueAt(xr, ["metadata", "labels", key]));
   const hasClaim = CLAIM_LABELS.every((key) => labelOf(key) !== "");

@@ -1,15 +1,21 @@
 /** What Crossplane does with an XR's composed resources after a pipeline has run. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped, listed, quoted } from "../../common/errors.js";
-import type { Print } from "../common/exit-code.js";
-import { FileError } from "../files/error.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import { RenderError } from "./error.js";
-import { isSameKind } from "./kinds.js";
-import { compare } from "../pipeline/requirements.js";
+import { listed, quoted } from "../../common/errors.js";
+import { compare } from "../common/compare-strings.js";
+import type { Warning } from "../common/diagnostics.js";
+import { objectOrEmpty } from "../files/fields.js";
+import { controllerOf } from "../files/kubernetes-object.js";
+import {
+  describeReference,
+  describeResource,
+  isSameKind,
+  storedUid,
+} from "./kinds.js";
+import type { Reconcile, ResourcesByName } from "./reconcile.js";
+import { ownFieldsOf } from "./xr/own-fields.js";
 
-const ACTIONS = ["create", "keep", "leave behind", "delete"] as const;
+export const ACTIONS = ["create", "keep", "leave behind", "delete"] as const;
 
 export interface PlanEntry {
   readonly action: (typeof ACTIONS)[number];
@@ -18,9 +24,6 @@ export interface PlanEntry {
   /** The desired resource for `create`, and otherwise the observed one. */
   readonly resource: JsonObject;
 }
-
-/** Composed resources by their names in the pipeline. */
-export type ResourcesByName = ReadonlyMap<string, JsonObject>;
 
 /** Returns one entry for each affected object, with the deletions last. */
 export function planOf(
@@ -48,52 +51,31 @@ export function planOf(
   );
 }
 
-/**
- * Prints a line for each entry, and a summary.
- * @param whyDeleted explains why a resource is not in the desired state
- */
-export function printPlan(
+/** Warns about entries whose effect is probably not the intended one. */
+export function planWarnings(
   plan: readonly PlanEntry[],
-  whyDeleted: (name: string) => string,
-  print: Print,
-): void {
-  for (const entry of plan) {
+  { observed }: Reconcile,
+): Warning[] {
+  return plan.flatMap((entry): Warning[] => {
     const { action, name, resource } = entry;
-    const line = `plan: ${action} ${describeEntry(entry)}`;
-    if (action === "delete")
-      print(`${line}: ${whyDeleted(name)}${externalResourceNote(resource)}`);
-    else if (action === "leave behind")
-      print(`${line}: the desired resource is of another kind`);
-    else print(line);
-  }
-  const counts = ACTIONS.flatMap((action) => {
-    const { length } = plan.filter((entry) => entry.action === action);
-    return length === 0 ? [] : [`${action} ${length}`];
+    const subject = describeEntry(entry);
+    const { deletionTimestamp } = objectOrEmpty(resource["metadata"]);
+    if (action === "leave behind") {
+      const message = `${subject} is left behind without a reference, because the desired resource is of another kind: give that one a new name in the pipeline, so that Crossplane deletes this one`;
+      return [{ code: "resource-left-behind", message }];
+    }
+    if (action === "keep" && typeof deletionTimestamp === "string") {
+      const message = `${subject} is being deleted, and Crossplane then creates it again`;
+      return [{ code: "resource-recreated", message }];
+    }
+    // A handwritten file has no UID, and usually omits the owner references too.
+    const stored = storedUid(resource) === "" ? undefined : observed.get(name);
+    if (action === "delete" && stored && controllerOf(stored) === null) {
+      const message = `${subject} has no controller reference, so Crossplane 2.4 and later leave it behind instead of deleting it`;
+      return [{ code: "resource-left-behind", message }];
+    }
+    return [];
   });
-  print(`plan: Crossplane would ${counts.join(", ") || "compose nothing"}`);
-}
-
-/**
- * Implements `--fail-on-delete`.
- * @throws RenderError resource-deleted
- */
-export function refuseDeletions(plan: readonly PlanEntry[]): void {
-  const deleted = plan
-    .filter(({ action }) => action === "delete")
-    .map(describeEntry);
-  if (deleted.length === 0) return;
-  throw new RenderError(
-    "resource-deleted",
-    `--fail-on-delete: Crossplane would delete ${listed(deleted)}`,
-  );
-}
-
-/** The error for `--fail-on-delete` without resources to check, as after a failed export. */
-export function nothingObservedError(): FileError {
-  return new FileError(
-    "file-invalid",
-    "--fail-on-delete: expected the XR's composed resources in --observed-resources, got none",
-  );
 }
 
 /** The resource's name in the pipeline, then its kind and its own name. */
@@ -101,24 +83,25 @@ export function describeEntry({ name, resource }: PlanEntry): string {
   return `${quoted(name)} (${describeResource(resource)})`;
 }
 
-/** As `describeResource`, for an owner reference or a resource reference. */
-export function describeReference(reference: JsonObject): string {
-  return describeResource({
-    kind: reference["kind"] ?? "",
-    metadata: reference,
-  });
+/** Whether a composed resource is an XR or a claim, which has composed resources of its own. */
+export function isNested(resource: JsonObject): boolean {
+  const { compositionRef, resourceRefs } = ownFieldsOf(resource);
+  return compositionRef !== undefined || Array.isArray(resourceRefs);
 }
 
-/** For example `ConfigMap team-a/settings`, escaped. */
-export function describeResource({ kind, metadata }: JsonObject): string {
-  const { name, namespace } = objectOrEmpty(metadata);
-  const path = [namespace, name].map(textOrEmpty).filter(Boolean).join("/");
-  const label = textOrEmpty(name) === "" ? "" : ` ${path}`;
-  return escaped(textOrEmpty(kind) + label, 600);
+/** Says what else is deleted with a nested XR or claim. Null for any other resource. */
+export function nestedDeletion(resource: JsonObject): string | null {
+  if (!isNested(resource)) return null;
+  const { resourceRef, resourceRefs } = ownFieldsOf(resource);
+  if (resourceRef !== undefined && resourceRefs === undefined)
+    return `it is a claim, so ${describeReference(objectOrEmpty(resourceRef))} and its resources are deleted with it`;
+  const references = Array.isArray(resourceRefs) ? resourceRefs : [];
+  const names = listed(references.map(objectOrEmpty).map(describeReference));
+  return `it is a nested XR, so its own resources are deleted with it${names && `: ${names}`}`;
 }
 
-/** A managed resource's policies can keep the provider from deleting the external resource. */
-function externalResourceNote({ spec }: JsonObject): string {
+/** Whether a managed resource's policies keep the provider from deleting the external resource. */
+export function keepsExternalResource({ spec }: JsonObject): boolean {
   const { deletionPolicy, managementPolicies } = objectOrEmpty(spec);
   const policies = Array.isArray(managementPolicies)
     ? managementPolicies
@@ -126,5 +109,5 @@ function externalResourceNote({ spec }: JsonObject): string {
   const isDeleted =
     policies.includes("Delete") ||
     (policies.includes("*") && deletionPolicy !== "Orphan");
-  return isDeleted ? "" : "; its policy keeps the external resource";
+  return !isDeleted;
 }

@@ -120,13 +120,21 @@ export function withNamespace(
 /** The owner reference that has `controller: true`. */
 export function controllerOf({
   root,
-}: KubernetesObject): { uid: string; kind: string; name: string } | null {
+}: KubernetesObject): Record<
+  "apiVersion" | "kind" | "name" | "uid",
+  string
+> | null {
   const owner = list(path(root, "metadata", "ownerReferences")).find(
     (one) => member(one, "controller").value === true,
   );
   if (owner === undefined) return null;
   const field = (name: string) => optionalText(member(owner, name));
-  return { uid: field("uid"), kind: field("kind"), name: field("name") };
+  return {
+    apiVersion: field("apiVersion"),
+    kind: field("kind"),
+    name: field("name"),
+    uid: field("uid"),
+  };
 }
 
 const MAX_NAMES = 10;

@@ -14,7 +14,7 @@ import {
 } from "../../gen/run_function_pb.js";
 import { isJsonObject } from "../../util/formats/json.js";
 import { DEEP_NESTING } from "../../util/formats/protobuf-decode.js";
-import type { Print } from "../common/exit-code.js";
+import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "./error.js";
 import { textOrEmpty } from "./fields.js";
 import { withFlagPrefix } from "./flag-prefix.js";
@@ -29,18 +29,27 @@ const MARKERS = [
   [INSPECTOR_MARKER, Buffer.from(INSPECTOR_MARKER).toString("base64")],
 ] as const;
 
+export interface GivenRequest {
+  readonly request: RunFunctionRequest;
+  /** Whether Crossplane sent it: it is a recording or a Pipeline Inspector line. */
+  readonly isFromCluster: boolean;
+}
+
 /**
  * Reads the file of `--request`.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequestFile(
   file: string,
-  print: Print,
-): Promise<RunFunctionRequest> {
+  diagnostics: Diagnostics,
+): Promise<GivenRequest> {
   const text = await withFlagPrefix("--request", () => readFileText(file));
   const value = requestIn(text, file);
   const where = escaped(file, 1_000);
-  if (!isRecordedRequest(value)) return plainRequest(value, where, print);
+  if (!isRecordedRequest(value)) {
+    const request = plainRequest(value, where, diagnostics);
+    return { request, isFromCluster: isInspectorLine(value) };
+  }
   const parsed = parseRecordedRequest(value);
   if (parsed.kind === "error")
     throw new FileError(
@@ -49,10 +58,14 @@ export async function readRequestFile(
     );
   const { leftOut, request } = parsed.value;
   if (leftOut.length > 0)
-    print(
+    diagnostics.note(
       `the recording has ${REDACTED_MARKER} in place of the redacted secrets in ${listed(leftOut.map((path) => escaped(path)))}`,
     );
-  return requestOf(request, where);
+  return { request: requestOf(request, where), isFromCluster: true };
+}
+
+function isInspectorLine({ payload, type }: JsonObject): boolean {
+  return payload !== undefined && typeof type === "string";
 }
 
 /**
@@ -62,7 +75,7 @@ export async function readRequestFile(
 export function plainRequest(
   value: JsonObject,
   where: string,
-  print: Print,
+  { note, warn }: Diagnostics,
 ): RunFunctionRequest {
   const refuse = (found: string): FileError =>
     new FileError(
@@ -70,9 +83,9 @@ export function plainRequest(
       `${where}: expected a RunFunctionRequest, a recorded request or a Pipeline Inspector line of type REQUEST, got ${found}`,
     );
   const { kind, payload, type } = value;
-  const isInspected = payload !== undefined && typeof type === "string";
+  const isInspected = isInspectorLine(value);
   if (isInspected && type !== "REQUEST")
-    throw refuse(`a line of type ${quoted(type)}`);
+    throw refuse(`a line of type ${quoted(textOrEmpty(type))}`);
   const json = isInspected ? payload : value;
   if (!isJsonObject(json)) throw refuse("a line without a payload");
   if (kind !== undefined)
@@ -88,15 +101,19 @@ export function plainRequest(
   if (unknown !== null && !isComplete)
     throw refuse(`another object: ${unknown}`);
   if (unknown !== null)
-    print(`warning: ${where}: ignoring unknown fields: ${unknown}`);
+    warn({
+      code: "request-invalid",
+      message: `${where}: ignoring unknown fields: ${unknown}`,
+    });
   if (!isComplete)
-    print(
-      `warning: ${where}: the request has no observed.composite.resource, as only an Operation's does`,
-    );
+    warn({
+      code: "request-invalid",
+      message: `${where}: the request has no observed.composite.resource, as only an Operation's does`,
+    });
   const text = JSON.stringify(json);
   for (const [marker, base64] of MARKERS)
     if (text.includes(marker) || text.includes(base64))
-      print(
+      note(
         `the request has ${marker} in place of its secrets; --function-credentials supplies real credentials`,
       );
   return request;

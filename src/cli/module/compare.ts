@@ -38,6 +38,7 @@ import {
   type ExitCode,
   type Print,
 } from "../common/exit-code.js";
+import { createDiagnostics } from "../common/diagnostics.js";
 import { withProgress } from "../common/guest-log.js";
 import { findFunctionModules } from "../pipeline/function-modules.js";
 import {
@@ -174,7 +175,7 @@ async function compare(
     allowUnpinnedTags: true,
     moduleDir: given.moduleDir ?? process.cwd(),
   };
-  const files = await readRequestFiles(options, print);
+  const files = await readRequestFiles(options, createDiagnostics(print));
   const { extraResources, requiredResources, requiredSchemas } = options;
   const hasPool =
     (requiredResources ?? extraResources ?? requiredSchemas) !== undefined;

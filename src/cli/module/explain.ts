@@ -6,6 +6,7 @@ import { escaped, listed } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import { isRecordedRequest } from "../../function/recording/index.js";
 import { byXrAndModule, currentOf } from "../files/current-requests.js";
+import { createDiagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import {
   filterByModule,
@@ -143,7 +144,7 @@ async function findRequest(location: string, options: Options, print: Print) {
         .catch(() => null);
       if (bare === null || isRecordedRequest(bare)) throw thrown;
       if ("input" in bare || "payload" in bare)
-        return plainRequest(bare, where, print);
+        return plainRequest(bare, where, createDiagnostics(print));
       throw new FileError(
         "file-invalid",
         `${where}: expected recorded requests or a RunFunctionRequest, got an object without input`,

@@ -7,7 +7,6 @@ import { UndeclaredCredentialError } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import {
-  type RunFunctionRequest,
   RunFunctionRequestSchema,
   type RunFunctionResponse,
 } from "../../gen/run_function_pb.js";
@@ -16,7 +15,6 @@ import type { RuntimeHost } from "../../runtime/create.js";
 import { callUntilStable } from "../pipeline/requirements.js";
 import {
   addRequestOptions,
-  failOnDeleteOption,
   REQUEST_CONTENT_OPTIONS,
   requestFiles,
 } from "../pipeline/request-options.js";
@@ -45,11 +43,19 @@ import {
 } from "../common/guest-log.js";
 import {
   isInline,
+  type ModuleRequest,
   readRequest,
   type RunRequestOptions,
 } from "./run/request.js";
 import { requestOutput, saveWarmUpRequest } from "../pipeline/save-request.js";
-import { reportPlan } from "./run/plan.js";
+import { reportModulePreview } from "./run/preview.js";
+import { createDiagnostics } from "../common/diagnostics.js";
+import {
+  addPreviewOptions,
+  enforceFailOnWarning,
+  type PreviewOptions,
+  requireObserved,
+} from "../pipeline/preview.js";
 import { runOnChange } from "./run/watch.js";
 import { withSnapshotNote } from "./run/snapshot-note.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
@@ -106,8 +112,8 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     .option(
       "--save-request <file>",
       "after a successful run, write the request as JSON without credentials and Secrets, such as for a Go module's warmup.json",
-    )
-    .addOption(failOnDeleteOption())
+    );
+  addPreviewOptions(command)
     .option("--watch", "rerun when the module or an input file changes")
     .addOption(
       outputOption(
@@ -125,7 +131,8 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
 const HELP = `
 The request is built as for render. Each Secret in --function-credentials becomes the step
 credential of the same name.
-Module logs go to stderr, and so does a plan if the request has observed resources.
+Module logs and render's warnings go to stderr, and so does a plan if the request has observed
+resources. Both assume that the module is the pipeline's last step.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 
 Examples:
@@ -136,14 +143,14 @@ Examples:
 
 Exit codes:
   0  success
-  1  the module was refused, the response has a fatal result, or --fail-on-delete found a deletion
-  2  any other error`;
+  1  the module was refused, the response has a fatal result, --fail-on-delete found a deletion, or
+     --fail-on-warning found a warning
+  2  --fail-on-delete cannot tell, or any other error`;
 
-interface Options extends RunRequestOptions {
+interface Options extends RunRequestOptions, PreviewOptions {
   readonly native?: string;
   readonly manifest?: ManifestOption;
   readonly saveRequest?: string;
-  readonly failOnDelete?: true;
   readonly watch?: true;
   readonly output: "text" | "json";
 }
@@ -161,6 +168,7 @@ async function runCommand(
   const code = await withExitCode("module run", async (print) => {
     const { native } = options;
     const wasmFile = chooseModuleFile(wasmArgument, native);
+    if (options.request === undefined) requireObserved(options);
     const settings = readSettings(command, host.env);
     const log: LoggedLine[] = [];
     const printLog = logPrinter(print, settings);
@@ -251,8 +259,7 @@ function chooseModuleFile(
 }
 
 /** A request, and the response to it. */
-interface Round {
-  readonly request: RunFunctionRequest;
+interface Round extends ModuleRequest {
   readonly response: RunFunctionResponse;
 }
 
@@ -265,12 +272,13 @@ interface ReportContext {
   readonly saved: OutputFile | null;
 }
 
-/** Prints the response, and then either its fatal result or its plan. */
+/** Prints the response, and then either its fatal result, or its warnings and plan. */
 async function report(
-  { request, response }: Round,
+  round: Round,
   { failure, log, options, saved }: ReportContext,
   print: Print,
 ): Promise<void> {
+  const { pool, request, response } = round;
   process.stdout.write(
     options.output === "json"
       ? jsonReport(response, log)
@@ -279,7 +287,8 @@ async function report(
   const fatal = fatalMessage(response);
   if (fatal === null) {
     if (saved !== null) await saveWarmUpRequest(request, saved, print);
-    reportPlan(request, response, options, print);
+    reportModulePreview(round, response, options, print);
+    enforceFailOnWarning(pool.diagnostics, options);
     return;
   }
   print(escapeForTerminal(fatal));
@@ -298,13 +307,13 @@ async function run(
   call: Call,
   print: Print,
 ): Promise<Round> {
-  const { request, pool } = await readRequest(module, options, print);
+  const read = await readRequest(module, options, createDiagnostics(print));
   const response = await callUntilStable(
     (next) => call(toBinary(RunFunctionRequestSchema, next)),
-    request,
-    pool,
+    read.request,
+    read.pool,
   );
-  return { request, response };
+  return { ...read, response };
 }
 
 /**
@@ -346,6 +355,7 @@ function inputFiles(wasmFile: string, options: Options): readonly string[] {
     options.request,
     options.compositionPolicy,
     ...requestFiles(options),
+    ...(options.crds ?? []),
     manifest === false ? undefined : manifest,
   ]
     .filter((file) => file !== undefined)

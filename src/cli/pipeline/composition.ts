@@ -1,6 +1,10 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped, quoted } from "../../common/errors.js";
+import type { Diagnostics } from "../common/diagnostics.js";
+import { exportAdvice } from "../crossplane/observed.js";
+import { candidateOf, mismatchOf } from "../crossplane/selection.js";
+import type { FoundXr } from "../crossplane/xr/own-fields.js";
 import { FileError } from "../files/error.js";
 import {
   type Field,
@@ -59,71 +63,43 @@ const PINNED_PACKAGE = /^[^/@]+\/[^@]+@[a-z0-9]+:[a-f0-9]+$/u;
 const WATCHED_RESOURCE = "ops.crossplane.io/watched-resource";
 
 /**
- * Selects an XR's Composition from a file: the only object, or the only Composition that matches
- * the XR's kind, compositionRef and label selector.
+ * Selects an XR's Composition from a file: the only object, or the only Composition that
+ * Crossplane would use for the XR.
  * @throws FileError file-invalid
  */
 export function chooseComposition(
   objects: readonly KubernetesObject[],
   location: string,
-  xr: KubernetesObject,
+  found: FoundXr,
 ): KubernetesObject {
+  const { xr } = found;
   const [only] = objects;
   if (only !== undefined && objects.length === 1) return only;
   const compositions = objects.filter(({ kind }) => kind === "Composition");
   if (compositions.length === 0) {
-    const found = only === undefined ? "nothing" : namesOf(objects);
+    const got = only === undefined ? "nothing" : namesOf(objects);
     throw new FileError(
       "file-invalid",
-      `${escaped(location, 4096)}: expected a Composition, got ${found}`,
+      `${escaped(location, 4096)}: expected a Composition, got ${got}`,
     );
   }
-  const matching = compositions.filter((each) => matchesXr(each, xr));
+  const serving = compositions.filter((each) => serves(each, found));
+  const inVersion = serving.filter(
+    (each) => candidateOf(each).type.apiVersion === xr.apiVersion,
+  );
+  const matching = inVersion.length > 0 ? inVersion : serving;
   const [chosen] = matching;
   if (chosen !== undefined && matching.length === 1) return chosen;
-  const found = matching.length === 0 ? compositions : matching;
+  const listed = matching.length === 0 ? compositions : matching;
   throw new FileError(
     "file-invalid",
-    `${escaped(location, 4096)}: ${matching.length === 0 ? "no" : "more than one"} Composition matches ${escaped(`${xr.kind} ${xr.name}`)}, of ${namesOf(found)}: choose one by compositionRef.name in its spec.crossplane, or leave one in the file`,
+    `${escaped(location, 4096)}: ${matching.length === 0 ? "no" : "more than one"} Composition matches ${escaped(`${xr.kind} ${xr.name}`)}, of ${namesOf(listed)}: choose one by compositionRef.name in its spec.crossplane, or leave one in the file`,
   );
 }
 
-/** Whether a Composition matches an XR's kind, compositionRef and label selector. */
-export function matchesXr(
-  composition: KubernetesObject,
-  xr: KubernetesObject,
-): boolean {
-  const wanted = [["spec", "crossplane"], ["spec"]].map((names) =>
-    optionalText(path(xr.root, ...names, "compositionRef", "name")),
-  );
-  if (!wanted.every((name) => name === "" || name === composition.name))
-    return false;
-  return (
-    matchesType(composition, xr) &&
-    passes(() => {
-      checkLabels(composition, xr);
-    })
-  );
-}
-
-/** Whether a Composition is for the XR's apiVersion and kind. */
-export function matchesType(
-  composition: KubernetesObject,
-  xr: KubernetesObject,
-): boolean {
-  return passes(() => {
-    checkType(path(composition.root, "spec", "compositeTypeRef"), xr);
-  });
-}
-
-function passes(check: () => void): boolean {
-  try {
-    check();
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof FileError) return false;
-    throw thrown;
-  }
+/** Whether Crossplane uses a Composition for an XR, in whichever version the XR was exported. */
+export function serves(composition: KubernetesObject, found: FoundXr): boolean {
+  return mismatchOf(candidateOf(composition), found.xr.object, found) === null;
 }
 
 /**
@@ -132,7 +108,8 @@ function passes(check: () => void): boolean {
  */
 export function readPipeline(
   composition: KubernetesObject,
-  xr: KubernetesObject,
+  found: FoundXr,
+  diagnostics: Diagnostics,
 ): Step[] {
   const { root } = composition;
   if (
@@ -144,9 +121,7 @@ export function readPipeline(
       `expected an apiextensions.crossplane.io/v1 Composition, got ${composition.apiVersion} ${composition.kind}`,
     );
   }
-  checkType(path(root, "spec", "compositeTypeRef"), xr);
-  checkLabels(composition, xr);
-
+  checkSelection(composition, found, diagnostics);
   return readSteps(path(root, "spec"));
 }
 
@@ -206,34 +181,37 @@ export function readSteps(spec: Field): Step[] {
   return steps;
 }
 
-function checkType(reference: Field, xr: KubernetesObject): void {
-  for (const name of ["apiVersion", "kind"] as const) {
-    const field = member(reference, name);
-    const want = text(field);
-    if (want !== xr[name]) {
-      throw invalid(
-        field,
-        `the Composition is for ${quoted(want)}, but the composite resource is ${quoted(xr[name])}`,
-      );
-    }
-  }
-}
-
-/** Checks the Composition's labels against the XR's compositionSelector. */
-function checkLabels(
+function checkSelection(
   composition: KubernetesObject,
-  xr: KubernetesObject,
+  found: FoundXr,
+  { warn }: Diagnostics,
 ): void {
-  for (const names of [["spec", "crossplane"], ["spec"]]) {
-    const selector = path(xr.root, ...names, "compositionSelector");
-    for (const [name, want] of texts(member(selector, "matchLabels"))) {
-      if (composition.labels.get(name) === want) continue;
-      throw invalid(
-        member(selector, "matchLabels"),
-        `the Composition has no label ${quoted(name)} with the value ${quoted(want)}`,
-      );
-    }
+  const { xr } = found;
+  const candidate = candidateOf(composition);
+  const mismatch = mismatchOf(candidate, xr.object, found);
+  for (const name of ["apiVersion", "kind"] as const) {
+    const field = path(composition.root, "spec", "compositeTypeRef", name);
+    const want = text(field);
+    if (want === xr[name]) continue;
+    const advice =
+      mismatch?.kind === "type" ? "" : `: ${exportAdvice(xr.kind, want)}`;
+    throw invalid(
+      field,
+      `the Composition is for ${quoted(want)}, but the composite resource is ${quoted(xr[name])}${advice}`,
+    );
   }
+  if (mismatch?.kind === "label") {
+    const own = found.isLegacy ? ["spec"] : ["spec", "crossplane"];
+    throw invalid(
+      path(xr.root, ...own, "compositionSelector", "matchLabels"),
+      `the Composition has no label ${quoted(mismatch.name)} with the value ${quoted(mismatch.value)}`,
+    );
+  }
+  if (mismatch?.kind === "reference")
+    warn({
+      code: "composition-mismatch",
+      message: `a cluster would use the Composition ${quoted(mismatch.name)} for this XR, not ${quoted(composition.name)}`,
+    });
 }
 
 function readStep(step: Field): Step {

@@ -24,7 +24,8 @@ import {
   type KindDefinition,
   type SchemaSelector,
 } from "../crossplane/kinds.js";
-import { compositeSchema, scopeOf } from "../crossplane/xr/definition.js";
+import { compositeSchema } from "../crossplane/xr/definition.js";
+import { scopeOf } from "../crossplane/xr/own-fields.js";
 
 const CRD = "CustomResourceDefinition";
 const XRD = "CompositeResourceDefinition";

@@ -90,20 +90,30 @@ export function checkFunctionModules(
   const refuse = (problem: string) =>
     new FileError("file-invalid", `--function-module: ${problem}`);
   for (const [index, [name]] of modules.entries()) {
-    const own = steps.filter((step) =>
-      matchesFunction(name, step.functionName),
-    );
     if (modules.findIndex(([other]) => other === name) < index)
       throw refuse(`${quoted(name)} is given twice`);
-    if (own.length === 0)
-      throw refuse(
-        `no step calls the function ${quoted(name)}, expected ${listed(steps.map((step) => quoted(step.functionName)))}`,
-      );
-    if (own.some(hasWasmInput))
+    if (requireSteps("--function-module", name, steps).some(hasWasmInput))
       throw refuse(
         `${quoted(name)} is function-wasm, whose steps name their modules in their Input; expected another function`,
       );
   }
+}
+
+/**
+ * Returns the steps that call the function that a flag names.
+ * @throws FileError file-invalid if there are none
+ */
+export function requireSteps(
+  flag: string,
+  name: string,
+  steps: readonly Step[],
+): Step[] {
+  const own = steps.filter((step) => matchesFunction(name, step.functionName));
+  if (own.length > 0) return own;
+  throw new FileError(
+    "file-invalid",
+    `${flag}: no step calls the function ${quoted(name)}, expected ${listed(steps.map((step) => quoted(step.functionName)))}`,
+  );
 }
 
 /** A hint for error messages on how to run a function without a server. */

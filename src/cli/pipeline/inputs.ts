@@ -1,22 +1,17 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
+import { observe, xrVersionGaps } from "../crossplane/observed.js";
+import type { Reconcile } from "../crossplane/reconcile.js";
+import { observedXr, type XrInputs } from "../crossplane/xr/stored-xr.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
-import { byResourceName, composedOnly, observedBy } from "../crossplane/observed.js";
-import { storedReferences } from "../crossplane/xr/identity.js";
-import type { FoundXr } from "./read-xr.js";
+import type { ExportedXr } from "./read-xr.js";
 import type { RequestFiles } from "./request-files.js";
 import type { Pool } from "./requirements.js";
 import { findCredentials, type SecretData } from "./secrets.js";
-import { observedXr, type XrInputs } from "../crossplane/xr/stored-xr.js";
 
 /** The data from which a pipeline's requests are built. */
-export interface RenderInputs extends XrInputs {
-  /** If true, `xr` is the Operation. */
-  readonly isOperation: boolean;
-  /** The XR as functions see it. */
-  readonly observedXr: JsonObject;
-  readonly definition: KubernetesObject | null;
+export interface RenderInputs extends Reconcile, XrInputs {
   readonly steps: readonly Step[];
   /** The Secrets that hold connection details, by `namespace/name`. */
   readonly secrets: ReadonlyMap<string, KubernetesObject>;
@@ -27,38 +22,32 @@ export interface RenderInputs extends XrInputs {
 }
 
 /**
- * Builds the inputs for one XR.
- * @param composed the XR's composed resources; defaults to those in the files that Crossplane would
- * observe
+ * Builds the inputs for one XR, and warns where its export differs from what Crossplane observes.
  * @throws FileError file-invalid
  */
 export function inputsOf(
-  { xr, isLegacy }: FoundXr,
+  { assigned, ...found }: ExportedXr,
   { composition, steps }: Pick<RenderInputs, "composition" | "steps">,
   files: RequestFiles,
-  composed: readonly KubernetesObject[] = observedBy(
-    xr,
-    composedOnly(files.observed, [xr]),
-    files.pool.print,
-  ),
 ): RenderInputs {
   const { context, definition, pool, secrets } = files;
-  for (const { name, root } of composed)
-    if (name === "")
-      pool.print(
-        `warning: ${root.where}: an observed resource in a cluster always has metadata.name, and crossplane render ignores one without it`,
-      );
-  const state = {
-    xr,
-    isLegacy,
-    composition,
-    observed: byResourceName(composed, storedReferences(xr, isLegacy) ?? []),
-  };
+  const { xr } = found;
+  const observation = observe(found, assigned, pool.diagnostics);
+  const { observed } = observation;
+  const gaps = [
+    // A Composition shows the XR's version itself, and it may be for a new one.
+    ...xrVersionGaps(xr, definition, composition ? [] : observed.values()),
+    // Without an export, the user asks what the XR composes from scratch.
+    ...(files.observed === null ? [] : observation.gaps),
+  ];
+  gaps.forEach(pool.diagnostics.warn);
+  const state = { ...found, composition, observed, gaps };
   const object = observedXr(state);
   return {
     ...state,
     isOperation: false,
     definition,
+    objects: pool.resources,
     steps,
     secrets,
     context,

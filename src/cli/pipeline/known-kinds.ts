@@ -1,14 +1,15 @@
-/** Looks up the kinds of a pipeline's resources in all schemas that `render` was given. */
+/** Looks up the kinds of a pipeline's resources in all schemas that a command was given. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped, listed } from "../../common/errors.js";
-import type { Print } from "../common/exit-code.js";
+import type { Diagnostics } from "../common/diagnostics.js";
 import { textOrEmpty } from "../files/fields.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
 import { findDefinition, isDefinition, readCrds } from "./crds.js";
 import {
   isBuiltInGroup,
   type KindDefinition,
+  type Kinds,
   type SchemaSelector,
   scopeOfKind,
 } from "../crossplane/kinds.js";
@@ -21,26 +22,16 @@ export interface KindOptions {
   readonly requiredSchemas?: string;
 }
 
-export interface Kinds {
-  /**
-   * Returns the definition of a resource's kind, or null if there is none.
-   * @throws FileError file-invalid
-   */
-  find(resource: JsonObject): KindDefinition | null;
-  /**
-   * Returns the scope of a kind that a function requires.
-   * @throws FileError file-invalid
-   */
-  scopeOfRequired(selector: SchemaSelector): KindDefinition["scope"];
+export interface KnownKinds extends Kinds {
   /** Reports what could not be checked, of the kinds that were looked up. */
-  printUnchecked(print: Print): void;
+  reportUnchecked(diagnostics: Diagnostics): void;
 }
 
 /** @throws FileError file-unreadable, file-invalid */
 export async function readKinds(
   { crds, requiredSchemas }: KindOptions,
   { findOpenApiKind, pool }: RequestFiles,
-): Promise<Kinds> {
+): Promise<KnownKinds> {
   const findCrd = await withFlagPrefix("--crds", () => readCrds(crds ?? []));
   const stored = pool.resources.filter(({ object }) => isDefinition(object));
   const lookUp = (selector: SchemaSelector): KindDefinition | null =>
@@ -73,17 +64,18 @@ export async function readKinds(
         undefinedKinds.add(nameOf(selector));
       return scopeOfKind(apiVersion, kind, definition);
     },
-    printUnchecked(print) {
+    reportUnchecked({ note, warn }) {
       if (undefinedKinds.size > 0 && (crds ?? requiredSchemas) !== undefined)
-        print(
-          `warning: the given schemas do not define ${listed(undefinedKinds)}: check the spelling, or add the schema`,
-        );
+        warn({
+          code: "schema-missing",
+          message: `the given schemas do not define ${listed(undefinedKinds)}: check the spelling, or add the schema`,
+        });
       const withRules = [...found]
         .filter(([, definition]) => hasCelRules(definition?.schema))
         .map(([name]) => name);
       if (withRules.length > 0)
-        print(
-          `the CEL rules of ${listed(withRules)} were not evaluated: pipe the output into crossplane resource validate`,
+        note(
+          `unchecked: the CEL rules of ${listed(withRules)} were not evaluated: pipe the output of render into crossplane resource validate`,
         );
     },
   };

@@ -1,10 +1,10 @@
 /** Merges the objects of all input files, as a cluster would store them. */
 import { isDeepStrictEqual } from "node:util";
 
-import type { Print } from "../common/exit-code.js";
+import type { Diagnostics } from "../common/diagnostics.js";
+import { isSecret } from "../crossplane/connection-secret.js";
 import { objectOrEmpty, without } from "../files/fields.js";
 import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
-import { isSecret } from "./secrets.js";
 
 /**
  * Keeps one copy of each object. A later copy replaces an earlier one, with a warning if they
@@ -12,16 +12,17 @@ import { isSecret } from "./secrets.js";
  */
 export function withoutDuplicates(
   objects: readonly KubernetesObject[],
-  print: Print,
+  { warn }: Diagnostics,
 ): KubernetesObject[] {
   const stored = new Map<string, KubernetesObject>();
   for (const [index, object] of objects.entries()) {
-    const key = object.name === "" ? String(index) : identityOf(object);
+    const key = object.name === "" ? String(index) : copyKeyOf(object);
     const earlier = stored.get(key);
     if (earlier && !isDeepStrictEqual(earlier.object, object.object))
-      print(
-        `warning: ${object.root.where}: ${namesOf([object])} replaces the different copy in ${earlier.root.where}`,
-      );
+      warn({
+        code: "object-duplicate",
+        message: `${object.root.where}: ${namesOf([object])} replaces the different copy in ${earlier.root.where}`,
+      });
     stored.set(key, object);
   }
   return [...stored.values()];
@@ -33,7 +34,7 @@ export function upsert(
   object: KubernetesObject,
 ): KubernetesObject[] {
   const others = objects.filter(
-    (one) => one.name !== object.name || identityOf(one) !== identityOf(object),
+    (one) => one.name !== object.name || copyKeyOf(one) !== copyKeyOf(object),
   );
   return [...others, object];
 }
@@ -63,8 +64,8 @@ export function asStored(given: KubernetesObject): KubernetesObject {
   };
 }
 
-/** A key that is equal for two copies of the same object. */
-export function identityOf({
+/** A key that is equal for two copies of the same object in the same API version. */
+function copyKeyOf({
   apiVersion,
   kind,
   name,

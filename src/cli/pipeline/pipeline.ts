@@ -10,13 +10,18 @@ import {
   type Result,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
-  type RunFunctionResponse,
   Severity,
   type State,
   StateSchema,
 } from "../../gen/run_function_pb.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step } from "./composition.js";
+import { connectionSecretOf } from "../crossplane/connection-secret.js";
+import type {
+  PipelineOutput,
+  StepResponse,
+  StepResult,
+} from "../crossplane/reconcile.js";
 import { RenderError } from "../crossplane/error.js";
 import type { FunctionClient } from "./function-client.js";
 import type { RenderInputs } from "./inputs.js";
@@ -26,34 +31,17 @@ import {
   warnAboutRounding,
   schemaFor,
 } from "./requirements.js";
-import { connectionSecretOf, type SecretData, secretData } from "./secrets.js";
+import { type SecretData, secretData } from "./secrets.js";
 
 /** The result of running a pipeline. */
-export interface PipelineOutcome {
-  readonly desired: State;
+export interface PipelineOutcome extends PipelineOutput {
   /** Undefined if the last step returned no context. */
   readonly context: JsonObject | undefined;
-  /** Excludes the fatal result, which becomes `failure`. */
-  readonly results: readonly StepResult[];
   readonly conditions: readonly Condition[];
-  /** The final response of each step that returned one. */
-  readonly responses: readonly StepResponse[];
   /** The final request of the last step that ran. Null if the pipeline is empty. */
   readonly last: StepRequest | null;
   /** Why the pipeline stopped early, or null if it completed. */
   readonly failure: RenderError | null;
-}
-
-/** A result and the step that returned it. */
-export interface StepResult {
-  readonly step: string;
-  readonly result: Result;
-}
-
-/** A response and the step that returned it. */
-export interface StepResponse {
-  readonly step: string;
-  readonly response: RunFunctionResponse;
 }
 
 /** A request and the step that received it. */
@@ -137,7 +125,7 @@ export function firstRequest(
 function observedState(inputs: RenderInputs): State | undefined {
   const { composition, isOperation, observed, pool, secrets, xr } = inputs;
   for (const object of [xr, composition, ...observed.values()])
-    if (object !== null) warnAboutRounding(object, pool.print);
+    if (object !== null) warnAboutRounding(object, pool.diagnostics);
   if (isOperation) return undefined;
   const detailsOf = (
     object: Pick<KubernetesObject, "namespace" | "object">,

@@ -1,36 +1,30 @@
 import { escaped } from "../../common/errors.js";
+import type { Diagnostics } from "../common/diagnostics.js";
+import { assignObjects } from "../crossplane/ownership.js";
+import { candidateOf } from "../crossplane/selection.js";
+import { claimRefusal, isClaimOf } from "../crossplane/xr/claim.js";
+import { applyDefinition } from "../crossplane/xr/definition.js";
+import { type FoundXr, styleOf } from "../crossplane/xr/own-fields.js";
+import { isSameKind } from "../crossplane/kinds.js";
 import { FileError } from "../files/error.js";
-import {
-  member,
-  objectOrEmpty,
-  optionalText,
-  path,
-} from "../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   onlyOne,
   readObjects,
 } from "../files/kubernetes-object.js";
-import type { Pool } from "./requirements.js";
-import { claimRefusal, isClaimOf } from "../crossplane/xr/claim.js";
-import { applyDefinition, isLegacyDefinition } from "../crossplane/xr/definition.js";
 
 /** An XR as a cluster stores it, or an Operation. */
-export interface FoundXr {
-  readonly xr: KubernetesObject;
-  /** Whether the Crossplane-managed fields are directly in `spec`, as in Crossplane 1. */
-  readonly isLegacy: boolean;
+export interface ExportedXr extends FoundXr {
+  /** Its objects in `--observed-resources`. */
+  readonly assigned: readonly KubernetesObject[];
 }
 
 /** The other inputs that determine how a cluster would store an XR. */
 export interface XrContext {
   readonly definition: KubernetesObject | null;
-  /**
-   * The observed resources. If they all share one namespace, an XR without a namespace inherits it.
-   */
-  readonly observed: readonly KubernetesObject[];
-  readonly pool: Pick<Pool, "print">;
+  readonly observed: readonly KubernetesObject[] | null;
+  readonly pool: { readonly diagnostics: Diagnostics };
 }
 
 /**
@@ -44,36 +38,49 @@ export async function readXr(
   xrName: string | undefined,
   context: XrContext,
   compositions: readonly KubernetesObject[] = [],
-): Promise<FoundXr> {
+): Promise<ExportedXr> {
   const objects = await readObjects(location);
   const xr = chooseXr(objects, location, xrName ?? null, compositions);
-  return withDefinition(xr, context);
+  return exportedXr(xr, context);
 }
 
 /**
- * Applies the XRD. Without an XRD, a legacy XR is recognized by its `spec.compositionRef`.
+ * Finds the observed objects of a command's only XR, and applies the XRD.
+ * @throws FileError file-invalid
+ */
+export function exportedXr(
+  xr: KubernetesObject,
+  context: XrContext,
+): ExportedXr {
+  const { definition, observed, pool } = context;
+  const found = { xr, ...styleOf(xr.object, definition) };
+  const { assigned } = assignObjects(
+    [found],
+    observed ?? [],
+    pool.diagnostics.note,
+  );
+  return withDefinition(
+    { ...found, assigned: assigned.get(found) ?? [] },
+    context,
+  );
+}
+
+/**
+ * Applies the XRD. An XR without a namespace inherits that of its objects, if they share one.
  * @throws FileError file-invalid if the XRD defines another type
  */
 export function withDefinition(
-  xr: KubernetesObject,
-  { definition, observed, pool }: XrContext,
-): FoundXr {
-  if (definition !== null) {
-    const [only, other] = new Set(
-      observed.map((one) => one.namespace).filter(Boolean),
-    );
-    const namespace =
-      only !== undefined && other === undefined ? only : "default";
-    return {
-      xr: applyDefinition(xr, definition, namespace, pool.print),
-      isLegacy: isLegacyDefinition(definition),
-    };
-  }
-  const { compositionRef, crossplane } = objectOrEmpty(xr.object["spec"]);
-  return {
-    xr,
-    isLegacy: compositionRef !== undefined && crossplane === undefined,
-  };
+  found: ExportedXr,
+  { definition, pool }: XrContext,
+): ExportedXr {
+  if (definition === null) return found;
+  const [only, other] = new Set(
+    found.assigned.map((one) => one.namespace).filter(Boolean),
+  );
+  const namespace =
+    only !== undefined && other === undefined ? only : "default";
+  const xr = applyDefinition(found.xr, definition, namespace, pool.diagnostics);
+  return { ...found, xr };
 }
 
 /** Selects the object with the given name, or the only object that matches a Composition's type. */
@@ -90,15 +97,9 @@ function chooseXr(
       `--xr-name: nothing in ${escaped(location, 4096)} is named ${escaped(name ?? "")}: it has ${namesOf(objects)}`,
     );
   }
-  const types = compositions.map(({ root }) => {
-    const type = path(root, "spec", "compositeTypeRef");
-    return {
-      apiVersion: optionalText(member(type, "apiVersion")),
-      kind: optionalText(member(type, "kind")),
-    };
-  });
-  const matching = named.filter(({ apiVersion, kind }) =>
-    types.some((type) => type.apiVersion === apiVersion && type.kind === kind),
+  const types = compositions.map((one) => candidateOf(one).type);
+  const matching = named.filter(({ object }) =>
+    types.some((type) => isSameKind({ ...type }, object)),
   );
   const found = matching.length === 0 ? named : matching;
   if (found.length > 1) {

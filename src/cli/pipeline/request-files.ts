@@ -1,8 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
-import type { Print } from "../common/exit-code.js";
-import { printOnce } from "../common/print-once.js";
+import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import {
   type KubernetesObject,
@@ -14,7 +13,11 @@ import { readFileText, yamlFiles } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
 import type { FindKind } from "../crossplane/kinds.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
-import type { RequestOptions, XrOptions } from "./request-options.js";
+import {
+  hasObserved,
+  type RequestOptions,
+  type XrOptions,
+} from "./request-options.js";
 import type { Pool } from "./requirements.js";
 import { readSchemas } from "./schemas.js";
 import { requireSecrets, secretsByName } from "./secrets.js";
@@ -23,7 +26,8 @@ import { requireSecrets, secretsByName } from "./secrets.js";
 export interface RequestFiles {
   /** The XRD. */
   readonly definition: KubernetesObject | null;
-  readonly observed: readonly KubernetesObject[];
+  /** Null without `--observed-resources`. */
+  readonly observed: readonly KubernetesObject[] | null;
   /** The objects of all files. */
   readonly pool: Pool;
   /** Looks up a kind in `--required-schemas`. */
@@ -37,23 +41,22 @@ export interface RequestFiles {
 
 /**
  * Reads the files that the options name. Each is read only once, because it may be a pipe.
- * @param print receives warnings, including later ones while a function runs
+ * @param diagnostics receives warnings, including later ones while a function runs
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequestFiles(
   options: RequestOptions,
-  print: Print,
+  diagnostics: Diagnostics,
 ): Promise<RequestFiles> {
-  const printNew = printOnce(print);
   const read = (flag: string, locations: readonly string[] = []) =>
-    withFlagPrefix(flag, () => readAll(flag, locations, printNew));
+    withFlagPrefix(flag, () => readAll(flag, locations, diagnostics));
   const definition = await readDefinition(options);
   const observed = withoutDuplicates(
     [
       ...(await read("--observed-resources", options.observedResources)),
       ...(await read("--observed", options.observed)),
     ],
-    printNew,
+    diagnostics,
   );
   const required = [
     ...(await read("--required-resources", options.requiredResources)),
@@ -62,22 +65,22 @@ export async function readRequestFiles(
   const { findKind, findSchema } = await readSchemas(
     options.requiredSchemas ?? null,
   );
-  const context = await readContext(options, printNew);
+  const context = await readContext(options, diagnostics);
   const credentials = requireSecrets(
     await read("--function-credentials", options.functionCredentials),
   );
   // Same precedence as in `crossplane render`.
   const resources = withoutDuplicates(
     [...observed, ...required, ...credentials],
-    printNew,
+    diagnostics,
   );
   return {
     definition,
-    observed,
+    observed: hasObserved(options) ? observed : null,
     context,
     credentials,
     findOpenApiKind: findKind,
-    pool: { resources, findSchema, print: printNew },
+    pool: { resources, findSchema, diagnostics },
     secrets: secretsByName(resources),
   };
 }
@@ -93,29 +96,32 @@ export async function readDefinition({
 async function readAll(
   flag: string,
   locations: readonly string[],
-  print: Print,
+  diagnostics: Diagnostics,
 ): Promise<KubernetesObject[]> {
   const files = (await Promise.all(locations.map(yamlFiles))).flat();
   const contents = await readFiles(files);
   for (const [index, file] of files.entries())
-    if (contents[index]?.length === 0) warnEmpty(flag, file, print);
+    if (contents[index]?.length === 0) warnEmpty(flag, file, diagnostics);
   return contents.flat().map(asStored);
 }
 
 /** An empty file usually means that an export failed. */
-function warnEmpty(flag: string, file: string, print: Print): void {
-  print(`warning: ${flag}: ${escaped(file, 4096)} is empty`);
+function warnEmpty(flag: string, file: string, diagnostics: Diagnostics): void {
+  diagnostics.warn({
+    code: "file-empty",
+    message: `${flag}: ${escaped(file, 4096)} is empty`,
+  });
 }
 
 /** For a repeated key, the last value takes precedence, and values take precedence over files. */
 async function readContext(
   { context = [], contextFiles = [], contextValues = [] }: RequestOptions,
-  print: Print,
+  diagnostics: Diagnostics,
 ): Promise<JsonObject> {
   const entries: [string, JsonValue][] = [];
   for (const [key, file] of contextFiles) {
     const value = onlyValue(await readFileText(file), file);
-    if (value === null) warnEmpty("--context-files", file, print);
+    if (value === null) warnEmpty("--context-files", file, diagnostics);
     entries.push([key, value]);
   }
   for (const [key, value] of contextValues)

@@ -105,10 +105,3 @@ export function functionModuleOption(): Option {
     "run another function's steps with its converted module, a file or an OCI reference; repeatable",
   ).argParser(appendPair);
 }
-
-export function failOnDeleteOption(): Option {
-  return new Option(
-    "--fail-on-delete",
-    "exit with 1 if Crossplane would delete an observed resource",
-  );
-}

@@ -19,7 +19,9 @@ import type { Selector } from "./composition.js";
 import { RenderError } from "../crossplane/error.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { withExactIntegers } from "../files/rounded.js";
-import type { Print } from "../common/exit-code.js";
+import { compare } from "../common/compare-strings.js";
+import type { Diagnostics } from "../common/diagnostics.js";
+import { groupBy } from "../common/group-by.js";
 import { groupOf, type SchemaSelector } from "../crossplane/kinds.js";
 import { upsert } from "./object-store.js";
 import type { FindSchema } from "./schemas.js";
@@ -47,7 +49,7 @@ export interface Pool {
    */
   readonly keepsGiven?: boolean;
   /** Receives warnings about requirements. */
-  readonly print: Print;
+  readonly diagnostics: Diagnostics;
 }
 
 /**
@@ -117,7 +119,7 @@ export function find(selector: Selector, pool: Pool): Resources {
   const { apiVersion } = selector;
   const isSimilar = (object: KubernetesObject) =>
     matchesLoosely(selector, object);
-  const stored = pool.resources.filter(isSimilar);
+  const stored = withKindAndName(selector, pool.resources).filter(isSimilar);
   const similar = pool.override
     ? upsert(stored, pool.override).filter(isSimilar)
     : stored;
@@ -125,8 +127,9 @@ export function find(selector: Selector, pool: Pool): Resources {
     .filter((object) => object.apiVersion === apiVersion)
     .filter((object) => matchesNamespace(selector, object))
     .toSorted((a, b) => compare(sortKey(a), sortKey(b)));
-  if (found.length === 0) warnAboutNearMatch(selector, similar, pool.print);
-  for (const object of found) warnAboutRounding(object, pool.print);
+  if (found.length === 0)
+    warnAboutNearMatch(selector, similar, pool.diagnostics);
+  for (const object of found) warnAboutRounding(object, pool.diagnostics);
   return create(ResourcesSchema, {
     items: found.map(({ object }) => ({ resource: object })),
   });
@@ -136,28 +139,30 @@ export function find(selector: Selector, pool: Pool): Resources {
 function warnAboutNearMatch(
   selector: Selector,
   similar: readonly KubernetesObject[],
-  print: Print,
+  { warn }: Diagnostics,
 ): void {
   const { apiVersion, kind, match, namespace } = selector;
   const other = similar.find((object) => matchesNamespace(selector, object));
   const [elsewhere] = similar;
   if (other !== undefined) {
-    print(
-      `${other.root.where}: the pipeline requires this ${kind} in version ${apiVersion}, and the file has it in ${other.apiVersion}: change its apiVersion`,
-    );
+    warn({
+      code: "requirement-unmatched",
+      message: `${other.root.where}: the pipeline requires this ${kind} in version ${apiVersion}, and the file has it in ${other.apiVersion}: change its apiVersion`,
+    });
   } else if (elsewhere !== undefined && match.kind === "name") {
     const nameOf = (text: string) =>
       text === "" ? "no namespace" : `the namespace ${quoted(text)}`;
-    print(
-      `${elsewhere.root.where}: the pipeline requires this ${kind} in ${nameOf(namespace)}, and it is in ${nameOf(elsewhere.namespace)}: a cluster would not find it either`,
-    );
+    warn({
+      code: "requirement-unmatched",
+      message: `${elsewhere.root.where}: the pipeline requires this ${kind} in ${nameOf(namespace)}, and it is in ${nameOf(elsewhere.namespace)}: a cluster would not find it either`,
+    });
   }
 }
 
 /** Warns about integers that functions see rounded, because the protocol has only 64-bit floats. */
 export function warnAboutRounding(
   object: KubernetesObject,
-  print: Print,
+  { warn }: Diagnostics,
 ): void {
   const numbers: string[] = [];
   withExactIntegers(object, (where, written) => {
@@ -168,9 +173,10 @@ export function warnAboutRounding(
   const [first] = numbers;
   if (first === undefined) return;
   const others = numbers.length === 1 ? "" : `, and ${numbers.length - 1} more`;
-  print(
-    `${first}${others}, in a cluster too: use a string to keep every digit`,
-  );
+  warn({
+    code: "integer-rounded",
+    message: `${first}${others}, in a cluster too: use a string to keep every digit`,
+  });
 }
 
 /** Returns the schema of a kind, or an empty message if there is none. */
@@ -182,10 +188,27 @@ export function schemaFor(
   return create(SchemaSchema, openapiV3 === null ? {} : { openapiV3 });
 }
 
-/** Compares strings by UTF-16 code unit. */
-export function compare(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
+const indexes = new WeakMap<
+  Pool["resources"],
+  Map<string, KubernetesObject[]>
+>();
+
+/** Uses an index, so that a lookup for each of many XRs does not scan a whole export. */
+function withKindAndName(
+  { kind, match }: Selector,
+  resources: Pool["resources"],
+): readonly KubernetesObject[] {
+  let index = indexes.get(resources);
+  if (index === undefined) {
+    index = new Map([
+      ...groupBy(resources, (one) => one.kind),
+      ...groupBy(resources, (one) => `${one.kind}/${one.name}`),
+    ]);
+    indexes.set(resources, index);
+  }
+  return (
+    index.get(match.kind === "name" ? `${kind}/${match.name}` : kind) ?? []
+  );
 }
 
 /** Whether an object matches a selector, ignoring version and namespace. */

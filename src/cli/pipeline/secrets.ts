@@ -1,13 +1,8 @@
 /** Step credentials and connection details, from Secrets in files. */
 import { quoted } from "../../common/errors.js";
+import { isSecret } from "../crossplane/connection-secret.js";
 import { FileError } from "../files/error.js";
-import {
-  member,
-  objectOrEmpty,
-  optionalText,
-  textOrEmpty,
-  texts,
-} from "../files/fields.js";
+import { member, optionalText, texts } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
 
@@ -24,10 +19,6 @@ export function requireSecrets(
     "file-invalid",
     `${other.root.where}: expected a v1 Secret, got ${other.apiVersion} ${other.kind}`,
   );
-}
-
-export function isSecret({ apiVersion, kind }: KubernetesObject): boolean {
-  return apiVersion === "v1" && kind === "Secret";
 }
 
 /**
@@ -63,18 +54,6 @@ export function requireCredentials(
       `the step ${quoted(name)} needs the Secret ${quoted(`${missing.secretNamespace}/${missing.secretName}`)}, which is not in the files of --function-credentials`,
     );
   }
-}
-
-/** `namespace/name` of the Secret from which Crossplane reads an object's connection details. */
-export function connectionSecretOf({
-  namespace,
-  object,
-}: Pick<KubernetesObject, "namespace" | "object">): string | null {
-  const spec = objectOrEmpty(object["spec"]);
-  const reference = objectOrEmpty(spec["writeConnectionSecretToRef"]);
-  const name = textOrEmpty(reference["name"]);
-  if (name === "") return null;
-  return `${namespace || textOrEmpty(reference["namespace"])}/${name}`;
 }
 
 /** Indexes the Secrets in a list of objects by `namespace/name`. */

@@ -15,7 +15,7 @@ import { referencesTo } from "../crossplane/xr/identity.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { withOwnFields } from "../crossplane/xr/own-fields.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
-import { compare } from "../pipeline/requirements.js";
+import { compare } from "../common/compare-strings.js";
 
 /**
  * Returns the XR with only the fields that a pipeline determines: its status and `resourceRefs`.

@@ -3,6 +3,7 @@ import type { Command } from "commander";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { readSettings } from "../../runtime/settings.js";
+import { type Diagnostics, withCode } from "../common/diagnostics.js";
 import type { Print } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";
 import { openRunRuntime } from "../common/open-runtime.js";
@@ -29,6 +30,7 @@ export async function openLocalClient(
   command: Command,
   host: RuntimeHost,
   print: Print,
+  { warn }: Diagnostics,
 ): Promise<LocalClient> {
   const given = readSettings(command, host.env);
   // A file is admitted as a Path module, which needs a directory.
@@ -44,7 +46,7 @@ export async function openLocalClient(
       runtime,
     );
     for (const { warnings } of modules.values())
-      warnings.forEach((line) => print(line));
+      withCode("module-source", warnings).forEach(warn);
     const run = runtime.createFunction();
     return {
       convert: (step) =>

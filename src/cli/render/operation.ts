@@ -1,6 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { quoted } from "../../common/errors.js";
+import { compare } from "../common/compare-strings.js";
 import {
   member,
   objectOrEmpty,
@@ -12,10 +12,8 @@ import type { KubernetesObject } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
 import { withExactIntegers } from "../files/rounded.js";
 import { condition, RECONCILED } from "../crossplane/xr/conditions.js";
-import { RenderError } from "../crossplane/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
-import { compare } from "../pipeline/requirements.js";
 
 /**
  * Returns the Operation with its step outputs, and references to the resources that it applies.
@@ -77,27 +75,6 @@ function sortKey(reference: JsonObject): string {
   return ["apiVersion", "kind", "namespace", "name"]
     .map((field) => textOrEmpty(reference[field]))
     .join("");
-}
-
-/**
- * Validates a resource of an Operation. Crossplane applies it unchanged and generates no name.
- * @throws RenderError desired-invalid
- */
-export function appliedResource(
-  name: string,
-  resource: JsonObject = {},
-): JsonObject {
-  const { apiVersion, kind } = resource;
-  const metadata = objectOrEmpty(resource["metadata"]);
-  const needed = { apiVersion, kind, "metadata.name": metadata["name"] };
-  for (const [field, value] of Object.entries(needed)) {
-    if (typeof value === "string" && value !== "") continue;
-    throw new RenderError(
-      "desired-invalid",
-      `the pipeline desires a resource ${quoted(name)} without ${field}`,
-    );
-  }
-  return resource;
 }
 
 function referenceTo({ apiVersion, kind, metadata }: JsonObject): JsonObject {

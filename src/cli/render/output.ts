@@ -1,15 +1,14 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { Severity, type State } from "../../gen/run_function_pb.js";
-import { composedResource, printedResource } from "../crossplane/composed-resource.js";
+import { Severity } from "../../gen/run_function_pb.js";
+import { objectOrEmpty, without } from "../files/fields.js";
 import { compositeResource } from "./composite-resource.js";
 import { RenderError } from "../crossplane/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
-import { RENDER_API } from "../crossplane/observed.js";
-import { appliedResource, completedOperation } from "./operation.js";
-import type { PipelineOutcome, StepResult } from "../pipeline/pipeline.js";
-import { compare } from "../pipeline/requirements.js";
-import type { ResourcesByName } from "../crossplane/plan.js";
+import { RENDER_API } from "../crossplane/ownership.js";
+import { completedOperation } from "./operation.js";
+import type { PipelineOutcome } from "../pipeline/pipeline.js";
+import type { ResourcesByName, StepResult } from "../crossplane/reconcile.js";
 import { writeYaml } from "../files/write-yaml.js";
 
 /** Flags that print more than the composite and composed resources. */
@@ -17,23 +16,6 @@ export interface OutputOptions {
   readonly includeFunctionResults?: true;
   readonly includeFullXr?: true;
   readonly includeContext?: true;
-}
-
-/**
- * Returns the desired resources as Crossplane sends them to the API server, sorted by their names in
- * the pipeline.
- * @throws RenderError desired-invalid
- */
-export function sentResources(
-  inputs: RenderInputs,
-  { resources }: State,
-): ResourcesByName {
-  const prepare = inputs.isOperation ? appliedResource : composedResource;
-  return new Map(
-    Object.keys(resources)
-      .toSorted(compare)
-      .map((name) => [name, prepare(name, resources[name]?.resource, inputs)]),
-  );
 }
 
 /**
@@ -65,6 +47,14 @@ export function formatOutput(
     formatResults(inputs, outcome.results, options) +
     formatStream(contexts)
   );
+}
+
+/** Removes the fields of a composed resource that are never stored as they were sent. */
+function printedResource(sent: JsonObject): JsonObject {
+  return {
+    ...without(sent, "status"),
+    metadata: without(objectOrEmpty(sent["metadata"]), "managedFields"),
+  };
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Reads the arguments of `render`. */
 import { guestfnConfigWarning } from "../../admission/index.js";
 import { escaped, quoted } from "../../common/errors.js";
-import type { Print } from "../common/exit-code.js";
+import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import { path, text } from "../files/fields.js";
 import {
@@ -23,13 +23,9 @@ import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
 import { asStored } from "../pipeline/object-store.js";
 import { readXr } from "../pipeline/read-xr.js";
 import { readRequestFiles } from "../pipeline/request-files.js";
-import {
-  hasObserved,
-  type RequestOptions,
-} from "../pipeline/request-options.js";
 import { requireCredentials } from "../pipeline/secrets.js";
-import { nothingObservedError } from "../crossplane/plan.js";
-import { type KindOptions, type Kinds, readKinds } from "../pipeline/known-kinds.js";
+import { type PreviewOptions, requireObserved } from "../pipeline/preview.js";
+import { type KnownKinds, readKinds } from "../pipeline/known-kinds.js";
 import { selectSteps, type SkipOptions } from "./skipped-functions.js";
 
 /** The files on the command line: XR, Composition and Functions; or Operation and Functions. */
@@ -39,9 +35,7 @@ export type RenderArguments = readonly [
   third: string | undefined,
 ];
 
-export interface RenderFileOptions
-  extends RequestOptions, KindOptions, SkipOptions {
-  readonly failOnDelete?: true;
+export interface RenderFileOptions extends PreviewOptions, SkipOptions {
   readonly watchedResource?: string;
   readonly functionAnnotations?: readonly (readonly [string, string])[];
 }
@@ -50,23 +44,23 @@ export interface RenderFileOptions
 export interface RenderFiles {
   readonly inputs: RenderInputs;
   readonly functions: FunctionsFile | null;
-  readonly kinds: Kinds;
+  readonly kinds: KnownKinds;
   /** Says that the output is partial, and why. Null if every step runs. */
   readonly partialNotice: string | null;
 }
 
 /**
- * @param print receives warnings, including later ones while the pipeline runs
+ * @param diagnostics receives warnings, including later ones while the pipeline runs
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRender(
   [first, second, third]: RenderArguments,
   options: RenderFileOptions,
-  print: Print,
+  diagnostics: Diagnostics,
 ): Promise<RenderFiles> {
   // Read it only once, because it may be a pipe.
   const objects = second === undefined ? [] : await readObjects(second);
-  const files = await readRequestFiles(options, print);
+  const files = await readRequestFiles(options, diagnostics);
   const found = await readXr(
     first,
     options.xrName,
@@ -79,16 +73,18 @@ export async function readRender(
   const isOperation = pipeline?.isOperation ?? false;
   const watched = await readWatched(options, isOperation);
   // An Operation deletes nothing.
-  if (options.failOnDelete && !isOperation && !hasObserved(options))
-    throw nothingObservedError();
+  if (!isOperation) requireObserved(options);
 
   let inputs: RenderInputs;
   if (pipeline?.isOperation) {
     const steps = readOperation(pipeline, watched);
-    warnAboutSteps(pipeline.spec, print);
+    warnAboutSteps(pipeline.spec, diagnostics);
     inputs = {
       ...inputsOf(found, { composition: null, steps }, files),
       isOperation,
+      objects: watched
+        ? [...files.pool.resources, asStored(watched)]
+        : files.pool.resources,
       pool: { ...files.pool, ...(watched && { override: asStored(watched) }) },
     };
   } else if (second === undefined) {
@@ -97,11 +93,11 @@ export async function readRender(
       `missing argument 'composition': ${escaped(first, 4096)} has a ${escaped(xr.kind)}, and only an Operation needs no Composition`,
     );
   } else {
-    const composition = chooseComposition(objects, second, xr);
-    const steps = readPipeline(composition, xr);
+    const composition = chooseComposition(objects, second, found);
+    const steps = readPipeline(composition, found, diagnostics);
     inputs = inputsOf(found, { composition, steps }, files);
-    warnAboutXr(inputs);
-    warnAboutSteps(path(composition.root, "spec"), print);
+    warnAboutXr(xr, diagnostics);
+    warnAboutSteps(path(composition.root, "spec"), diagnostics);
   }
   const { partialNotice, steps } = selectSteps(inputs.steps, options);
   inputs = { ...inputs, steps };
@@ -109,7 +105,10 @@ export async function readRender(
   for (const { input, name } of inputs.steps) {
     const warning = guestfnConfigWarning(input?.["config"]);
     if (warning !== null && isWasmInput(input))
-      print(`warning: step ${quoted(name)}: ${warning}`);
+      diagnostics.warn({
+        code: "config-from",
+        message: `step ${quoted(name)}: ${warning}`,
+      });
   }
 
   const kinds = await readKinds(options, files);

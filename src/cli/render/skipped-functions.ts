@@ -3,7 +3,7 @@ import { listed, quoted } from "../../common/errors.js";
 import type { Pair } from "../common/options.js";
 import { FileError } from "../files/error.js";
 import type { Step } from "../pipeline/composition.js";
-import { matchesFunction } from "../pipeline/functions.js";
+import { matchesFunction, requireSteps } from "../pipeline/functions.js";
 
 export interface SkipOptions {
   readonly skipFunction?: readonly string[];
@@ -26,10 +26,7 @@ export function selectSteps(
   const refuse = (problem: string): FileError =>
     new FileError("file-invalid", `--skip-function: ${problem}`);
   for (const name of skipFunction) {
-    if (!all.some((step) => matchesFunction(name, step.functionName)))
-      throw refuse(
-        `no step calls the function ${quoted(name)}, expected ${listed(all.map((step) => quoted(step.functionName)))}`,
-      );
+    requireSteps("--skip-function", name, all);
     if (functionModule.some(([other]) => other === name))
       throw refuse(`${quoted(name)} is in --function-module too, expected one`);
   }
@@ -44,6 +41,6 @@ export function selectSteps(
   );
   return {
     steps,
-    partialNotice: `the output is partial: it lacks the resources, readiness and status from the skipped ${skipped.length === 1 ? "step" : "steps"} ${listed(names)}`,
+    partialNotice: `the output is partial: it lacks the resources, readiness and status from the skipped ${skipped.length === 1 ? "step" : "steps"} ${listed(names)}, and a deletion may be missed, because a skipped step can remove resources`,
   };
 }

@@ -5,8 +5,8 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import {
   compositeFromJson,
   type CompositeResource,
-  textOf,
 } from "../../admission/index.js";
+import { mismatchOf } from "../crossplane/selection.js";
 import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
 import {
   byNameAndAge,
@@ -48,7 +48,7 @@ export function withRequests(
 ): FoundInput[] {
   const { input, step } = target;
   const matching = requests.filter(
-    (one) => step === null || isFor(step, compositeOf(one)),
+    (one) => step === null || isFor(step, xrOf(one)),
   );
   const own = matching.filter((one) => ranModuleOf(input ?? {}, one));
   // A standalone Input can be matched to requests only by its module.
@@ -65,10 +65,14 @@ export function withRequests(
 }
 
 /** The observed composite resource of a recorded request. */
-export function compositeOf({ request }: Recording): CompositeResource {
+export function compositeOf(recorded: Recording): CompositeResource {
+  return compositeFromJson(xrOf(recorded));
+}
+
+function xrOf({ request }: Recording): JsonObject | undefined {
   const { composite } = objectOrEmpty(request["observed"]);
   const { resource } = objectOrEmpty(composite);
-  return compositeFromJson(isJsonObject(resource) ? resource : undefined);
+  return isJsonObject(resource) ? resource : undefined;
 }
 
 /** Returns the names of the credentials in an Input's request, or null if unknown. */
@@ -88,21 +92,17 @@ function inputOf({ request }: Recording): JsonObject {
 
 function isFor(
   { compositeType, composition, kind }: PipelineStep,
-  xr: CompositeResource,
+  xr: JsonObject | undefined,
 ): boolean {
-  if (compositeType === null) return !xr.exists;
-  const groupOf = (apiVersion: string) => apiVersion.split("/")[0];
-  if (
-    xr.kind !== compositeType.kind ||
-    groupOf(textOf(xr.field(["apiVersion"]))) !==
-      groupOf(compositeType.apiVersion)
-  )
-    return false;
-  const reference =
-    kind === "Composition" ? "compositionRef" : "compositionRevisionRef";
-  return [["spec", "crossplane"], ["spec"]].every((path) =>
-    ["", composition].includes(textOf(xr.field([...path, reference, "name"]))),
-  );
+  if (compositeType === null || xr === undefined)
+    return compositeType === null && xr === undefined;
+  const candidate = {
+    isRevision: kind !== "Composition",
+    name: composition,
+    type: compositeType,
+    labels: null,
+  };
+  return mismatchOf(candidate, xr) === null;
 }
 
 function ranModuleOf(input: JsonObject, recorded: Recording): boolean {

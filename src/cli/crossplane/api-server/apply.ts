@@ -1,8 +1,7 @@
-/** Predicts why the API server rejects a server-side apply. */
+/** Predicts what the API server does with a server-side apply. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../common/errors.js";
-import { isJsonObject } from "../../../util/formats/json.js";
 import {
   fieldList,
   objectOrEmpty,
@@ -11,7 +10,20 @@ import {
 } from "../../files/fields.js";
 import { isBuiltInGroup, type KindDefinition } from "../kinds.js";
 import { valueAt } from "../overrides.js";
-import { isResourceName, NAME_RULE } from "../xr/identity.js";
+import {
+  builtInErrors,
+  nameRuleOf,
+  needsFinalizerPrefix,
+} from "./built-in-kinds.js";
+import { allErrors } from "./embedded-resource.js";
+import { applyTo, fieldsOfOthers } from "./field-ownership.js";
+import {
+  finalizerErrors,
+  metadataErrors,
+  metadataFieldErrors,
+  nameErrors,
+  preconditionErrors,
+} from "./metadata.js";
 import {
   check,
   checkApplied,
@@ -19,13 +31,7 @@ import {
   mapSchema,
   withDefaults,
 } from "./structural-schema.js";
-import { builtInErrors } from "./built-in-kinds.js";
-import {
-  finalizerErrors,
-  metadataErrors,
-  metadataFieldErrors,
-  preconditionErrors,
-} from "./metadata.js";
+import { pick } from "./value-validation.js";
 
 /** The default request size limit of etcd. */
 const MAX_OBJECT_BYTES = 1536 * 1024;
@@ -33,29 +39,94 @@ const API_VERSION = /^(?:[a-z0-9][a-z0-9.-]*\/)?[a-z][a-z0-9-]*$/u;
 const KIND = /^[A-Za-z][A-Za-z0-9-]*$/u;
 
 export interface Apply {
+  /** The resource as Crossplane sends it to the API server. */
   readonly sent: JsonObject;
   /** The object in the cluster, if the files have it. */
   readonly existing: JsonObject | undefined;
   readonly definition: KindDefinition | null;
+  /** Whether other writers own all fields of the existing object, as for an Operation. */
+  readonly isPatch: boolean;
 }
 
-/**
- * Returns one error for each invalid field, starting with the field's path.
- * @param isPatch whether other writers own the existing object's fields, as for an Operation
- */
-export function apiServerErrors(apply: Apply, isPatch: boolean): string[] {
-  const { existing, sent } = apply;
+/** Each error starts with the path of its field. */
+export interface Prediction {
+  /** The API server rejects the resource for these. */
+  readonly errors: readonly string[];
+  /** It rejects the resource for these too, unless the stored object has fields of other writers. */
+  readonly possibleErrors: readonly string[];
+  /** The paths of unknown fields that it accepts, and does not store. */
+  readonly dropped: readonly string[];
+  /** The paths of fields with a rule that cannot be evaluated. */
+  readonly unchecked: readonly string[];
+}
+
+export function predictApply(apply: Apply): Prediction {
+  const { definition, existing, isPatch, sent } = apply;
+  const alone = checkSchema(sent, apply);
+  const status = checkDiscardedStatus(apply);
+  const unknown = [...alone.unknown, ...status.unknown];
+  const contentErrors = (object: JsonObject, checked: Checked): string[] => [
+    ...builtInErrors(object, existing),
+    ...allErrors(checked),
+  ];
+  const errorsBeside = (remaining: JsonObject): string[] => {
+    const schema = definition?.schema ?? {};
+    const merged = objectOrEmpty(applyTo(remaining, sent, schema));
+    return contentErrors(merged, checkSchema(merged, apply));
+  };
+
+  let errors = contentErrors(sent, alone);
+  let possibleErrors: string[] = [];
+  const remaining = remainingFields(apply);
+  if (remaining !== null) errors = errorsBeside(remaining);
+  else if (existing !== undefined || isPatch) {
+    const persistent = existing
+      ? new Set(errorsBeside(existing))
+      : new Set(errors.filter((error) => !isAboutMissingField(error)));
+    possibleErrors = errors.filter((error) => !persistent.has(error));
+    errors = errors.filter((error) => persistent.has(error));
+  }
+  return {
+    errors: [
+      ...requestErrors(apply),
+      ...(unknown.length === 0
+        ? []
+        : [`its schema does not declare ${fieldList(unknown)}`]),
+      ...errors,
+      ...status.errors,
+    ],
+    possibleErrors,
+    dropped: alone.dropped,
+    unchecked: alone.unchecked,
+  };
+}
+
+/** The existing fields that stay beside the applied ones, or null if they are unknown. */
+function remainingFields({
+  existing,
+  isPatch,
+  sent,
+}: Apply): JsonObject | null {
+  if (existing === undefined || existing["apiVersion"] !== sent["apiVersion"])
+    return null;
+  return isPatch ? existing : fieldsOfOthers(existing);
+}
+
+function isAboutMissingField(error: string): boolean {
+  return /: (?:missing propert|expected the key)/u.test(error);
+}
+
+/** The errors that do not depend on the other fields of the stored object. */
+function requestErrors({ definition, existing, sent }: Apply): string[] {
   const apiVersion = textOrEmpty(sent["apiVersion"]);
   const kind = textOrEmpty(sent["kind"]);
   const metadata = objectOrEmpty(sent["metadata"]);
-  const name = textOrEmpty(metadata["name"]);
   const errors = [
+    ...nameErrors(metadata, nameRuleOf(apiVersion)),
     ...metadataErrors(metadata),
     ...metadataFieldErrors(metadata),
-    ...finalizerErrors(metadata, isBuiltInGroup(apiVersion)),
+    ...finalizerErrors(metadata, needsFinalizerPrefix(apiVersion)),
     ...preconditionErrors(metadata, objectOrEmpty(existing?.["metadata"])),
-    ...builtInErrors(sent, existing, isPatch),
-    ...schemaErrors(apply, isPatch),
   ];
   if (!API_VERSION.test(apiVersion))
     errors.push(
@@ -63,9 +134,11 @@ export function apiServerErrors(apply: Apply, isPatch: boolean): string[] {
     );
   if (!KIND.test(kind))
     errors.push(`kind: expected letters and digits, got ${quoted(kind)}`);
-  if (!isResourceName(name, apiVersion))
+  const maxNameChars = valueAt(definition?.schema, NAME_LIMIT_PATH);
+  const { length } = textOrEmpty(metadata["name"]);
+  if (typeof maxNameChars === "number" && length > maxNameChars)
     errors.push(
-      `metadata.name: expected ${NAME_RULE}, got ${quoted(name, 260)}`,
+      `metadata.name: expected at most ${maxNameChars} characters, got ${length}`,
     );
   const bytes = Buffer.byteLength(JSON.stringify(sent));
   if (bytes > MAX_OBJECT_BYTES)
@@ -73,72 +146,48 @@ export function apiServerErrors(apply: Apply, isPatch: boolean): string[] {
   return errors;
 }
 
-function schemaErrors(
-  { definition, existing, sent }: Apply,
-  isPatch: boolean,
-): string[] {
-  if (definition === null) return [];
-  const { hasStatusSubresource, schema } = definition;
-  const root = { ...schema, "x-kubernetes-embedded-resource": true };
-  const validate = (value: JsonObject, stored: JsonObject | undefined) =>
-    isBuiltInGroup(textOrEmpty(sent["apiVersion"]))
-      ? check(withDefaults(value, root), root, "")
-      : checkApplied(value, stored, root, "");
-  const body = hasStatusSubresource ? without(sent, "status") : sent;
-  const { errors, unknown } =
-    isPatch && existing !== undefined
-      ? validate(merged(without(existing, "status"), body), undefined)
-      : validate(body, existing);
-  const status = checkDiscardedStatus(sent, definition);
-  const unknownFields = [...unknown, ...status.unknown];
-  const maxNameChars = valueAt(schema, NAME_LIMIT_PATH);
-  const { length } = textOrEmpty(valueAt(sent, ["metadata", "name"]));
-  return [
-    ...(unknownFields.length === 0
-      ? []
-      : [`its schema does not declare ${fieldList(unknownFields)}`]),
-    ...errors.map((error) =>
-      isPatch && existing === undefined
-        ? `${error} (if the object exists, pass it with --required-resources)`
-        : error,
-    ),
-    ...status.errors,
-    ...(typeof maxNameChars === "number" && length > maxNameChars
-      ? [
-          `metadata.name: expected at most ${maxNameChars} characters, got ${length}`,
-        ]
-      : []),
-  ];
+const ANY_FIELDS = { additionalProperties: true };
+
+function checkSchema(
+  object: JsonObject,
+  { definition, existing }: Apply,
+): Checked {
+  const schema = definition?.schema ?? ANY_FIELDS;
+  const body = definition?.hasStatusSubresource
+    ? without(object, "status")
+    : object;
+  if (isBuiltInGroup(textOrEmpty(object["apiVersion"])))
+    return check(withDefaults(body, schema), schema, "");
+  // A handwritten object has no UID, and the API server has never accepted its values.
+  const isAccepted = valueAt(existing, ["metadata", "uid"]) !== undefined;
+  return checkApplied(body, { value: existing, isAccepted }, schema, "");
 }
 
 /** The API server discards the status, but only after it has checked its field names and types. */
-function checkDiscardedStatus(
-  { status }: JsonObject,
-  { hasStatusSubresource, schema }: KindDefinition,
-): Omit<Checked, "pruned"> {
-  if (!hasStatusSubresource || status === undefined)
+function checkDiscardedStatus({
+  definition,
+  sent: { status },
+}: Apply): Pick<Checked, "errors" | "unknown"> {
+  if (!definition?.hasStatusSubresource || status === undefined)
     return { errors: [], unknown: [] };
+  const { schema } = definition;
   const properties = {
-    status: valueAt(schema, ["properties", "status"]) ?? {
-      additionalProperties: true,
-    },
+    status: valueAt(schema, ["properties", "status"]) ?? ANY_FIELDS,
   };
-  const types = mapSchema({ properties }, (part) =>
-    Object.fromEntries(
-      Object.entries(part).filter(([keyword]) => STRUCTURE.has(keyword)),
-    ),
+  const types = mapSchema({ ...schema, properties }, (part) =>
+    pick(part, STRUCTURE),
   );
   return check(withDefaults({ status }, types), types, "");
 }
 
-const STRUCTURE = new Set([
+const STRUCTURE = [
   "additionalProperties",
   "items",
   "properties",
   "type",
   "x-kubernetes-embedded-resource",
   "x-kubernetes-preserve-unknown-fields",
-]);
+];
 
 const NAME_LIMIT_PATH = [
   "properties",
@@ -147,13 +196,3 @@ const NAME_LIMIT_PATH = [
   "name",
   "maxLength",
 ];
-
-/** Merges objects recursively. Lists are replaced. */
-function merged(existing: JsonObject, patch: JsonObject): JsonObject {
-  const patched = Object.entries(patch).map(([name, value]) => {
-    const stored = valueAt(existing, [name]);
-    const isNested = isJsonObject(stored) && isJsonObject(value);
-    return [name, isNested ? merged(stored, value) : value] as const;
-  });
-  return { ...existing, ...Object.fromEntries(patched) };
-}

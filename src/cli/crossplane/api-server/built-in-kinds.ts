@@ -7,11 +7,18 @@ import { quoted } from "../../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import {
   groupOf,
+  isBuiltInGroup,
   type KindDefinition,
   type SchemaSelector,
 } from "../kinds.js";
 import { pathText, unmetPaths, valueAt } from "../overrides.js";
-import { isDnsLabel, nonStringKeys } from "./metadata.js";
+import {
+  DNS_SUBDOMAIN,
+  isDnsLabel,
+  type NameRule,
+  nonStringKeys,
+  PATH_SEGMENT,
+} from "./metadata.js";
 
 const MAX_DATA_BYTES = 1024 * 1024;
 const DATA_KEY = /^(?!\.$|\.\.)[\w.-]{1,253}$/u;
@@ -42,6 +49,23 @@ const IMMUTABLE_FIELDS = new Map([
   ["rbac.authorization.k8s.io/RoleBinding", ["roleRef"]],
 ]);
 
+const CORE_GROUPS = ["", "apps", "batch"];
+
+/** Other built-in groups have kinds that allow more, such as any name for a Role. */
+export function nameRuleOf(apiVersion: string): NameRule {
+  const isStrict =
+    !isBuiltInGroup(apiVersion) || CORE_GROUPS.includes(groupOf(apiVersion));
+  return isStrict ? DNS_SUBDOMAIN : PATH_SEGMENT;
+}
+
+export function needsFinalizerPrefix(apiVersion: string): boolean {
+  return [
+    ...CORE_GROUPS,
+    "networking.k8s.io",
+    "rbac.authorization.k8s.io",
+  ].includes(groupOf(apiVersion));
+}
+
 /** The definition of a ConfigMap or Secret, which are checked without a schema file. */
 export function builtInDefinition({
   apiVersion,
@@ -62,17 +86,16 @@ export function builtInDefinition({
 
 /**
  * Returns one error for each invalid field. Errors never include the values of data.
- * @param existing the object in the cluster, if there is one
- * @param isPatch whether the object may have fields from other writers that it needs
+ * @param resource the object after the apply
+ * @param existing the object before it, if there is one
  */
 export function builtInErrors(
   resource: JsonObject,
   existing: JsonObject | undefined,
-  isPatch: boolean,
 ): string[] {
   const group = groupOf(textOrEmpty(resource["apiVersion"]));
   const kind = textOrEmpty(resource["kind"]);
-  const errors = group === "" ? dataErrors(resource, existing, isPatch) : [];
+  const errors = group === "" ? dataErrors(resource, existing) : [];
   const name = textOrEmpty(valueAt(resource, ["metadata", "name"]));
   if (group === "" && ["Namespace", "Service"].includes(kind))
     if (!isDnsLabel(name))
@@ -96,7 +119,6 @@ export function dataKeyErrors(key: string): string[] {
 function dataErrors(
   resource: JsonObject,
   existing: JsonObject | undefined,
-  isPatch: boolean,
 ): string[] {
   const fields = DATA_FIELDS.get(textOrEmpty(resource["kind"]));
   if (fields === undefined) return [];
@@ -115,10 +137,7 @@ function dataErrors(
   }
 
   const stored = decodedData(existing ?? {}, fields);
-  const data = new Map([
-    ...(isPatch ? stored : []),
-    ...decodedData(resource, fields),
-  ]);
+  const data = decodedData(resource, fields);
   const bytes = [...data.values()].reduce((sum, one) => sum + one.length, 0);
   if (bytes > MAX_DATA_BYTES)
     errors.push(`data: expected at most ${MAX_DATA_BYTES} bytes, got ${bytes}`);
@@ -126,11 +145,10 @@ function dataErrors(
   for (const key of REQUIRED_KEYS.get(type) ?? [])
     if (!data.has(key))
       errors.push(`data: expected the key ${quoted(key)} for the type ${type}`);
-  if (existing?.["immutable"] === true) {
-    const staysImmutable = resource["immutable"] ?? isPatch;
-    if (staysImmutable !== true || !isDeepStrictEqual(data, stored))
-      errors.push("data: the existing object is immutable");
-  }
+  const isChanged =
+    resource["immutable"] !== true || !isDeepStrictEqual(data, stored);
+  if (existing?.["immutable"] === true && isChanged)
+    errors.push("data: the existing object is immutable");
   return errors;
 }
 

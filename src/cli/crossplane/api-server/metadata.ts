@@ -3,7 +3,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../common/errors.js";
 import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import { isName } from "../xr/identity.js";
+import { isName, NAME_RULE } from "../xr/identity.js";
 import { check, withDefaults } from "./structural-schema.js";
 
 const LABEL = /^(?=.{1,63}$)[a-z0-9](?:[\w.-]*[a-z0-9])?$/iu;
@@ -23,7 +23,11 @@ const OBJECT_META = {
     creationTimestamp: STRING,
     deletionGracePeriodSeconds: { type: "integer" },
     deletionTimestamp: STRING,
-    finalizers: { type: "array", items: STRING, uniqueItems: true },
+    finalizers: {
+      type: "array",
+      items: STRING,
+      "x-kubernetes-list-type": "set",
+    },
     generateName: STRING,
     generation: { type: "integer", minimum: 0 },
     labels: STRING_MAP,
@@ -51,6 +55,39 @@ const OBJECT_META = {
     uid: STRING,
   },
 };
+
+/** The names that a kind allows. */
+export interface NameRule {
+  readonly isValid: (name: string) => boolean;
+  /** Describes the rule in error messages. */
+  readonly expected: string;
+}
+
+export const DNS_SUBDOMAIN: NameRule = { isValid: isName, expected: NAME_RULE };
+/** The rule that the names of all kinds follow. */
+export const PATH_SEGMENT: NameRule = {
+  isValid: (name) => !/^\.\.?$|[/%]/u.test(name),
+  expected: 'a name without "/" and "%", other than "." and ".."',
+};
+
+/** Returns the errors for `name` and `generateName`, if they are set. */
+export function nameErrors(
+  metadata: JsonObject,
+  { expected, isValid }: NameRule,
+): string[] {
+  const errors: string[] = [];
+  const name = textOrEmpty(metadata["name"]);
+  if (name !== "" && !isValid(name))
+    errors.push(
+      `metadata.name: expected ${expected}, got ${quoted(name, 260)}`,
+    );
+  const prefix = textOrEmpty(metadata["generateName"]);
+  if (prefix !== "" && !isValid(prefix.replace(/-$/u, "a")))
+    errors.push(
+      `metadata.generateName: expected the start of a valid name, got ${quoted(prefix)}`,
+    );
+  return errors;
+}
 
 /** Returns the errors for unknown fields and for values of the wrong type. */
 export function metadataFieldErrors(metadata: JsonObject): string[] {
@@ -87,7 +124,7 @@ export function preconditionErrors(
   );
 }
 
-/** @param needsPrefix built-in kinds accept only the standard finalizers without a DNS prefix */
+/** @param needsPrefix most built-in kinds accept only the standard finalizers without a DNS prefix */
 export function finalizerErrors(
   { finalizers }: JsonObject,
   needsPrefix: boolean,
@@ -113,8 +150,8 @@ export function finalizerErrors(
 }
 
 /**
- * Returns one error for each invalid namespace, name prefix, label and annotation. The values of the
- * last two are omitted, because they may be secret.
+ * Returns one error for each invalid namespace, label and annotation. The values of the last
+ * two are omitted, because they may be secret.
  */
 export function metadataErrors(metadata: JsonObject): string[] {
   const errors: string[] = [];
@@ -122,11 +159,6 @@ export function metadataErrors(metadata: JsonObject): string[] {
   if (namespace !== "" && !isDnsLabel(namespace))
     errors.push(
       `metadata.namespace: expected at most 63 lowercase letters, digits and hyphens, got ${quoted(namespace)}`,
-    );
-  const prefix = textOrEmpty(metadata["generateName"]);
-  if (prefix !== "" && !isName(prefix.replace(/-$/u, "a").replaceAll(":", "")))
-    errors.push(
-      `metadata.generateName: expected the start of a valid name, got ${quoted(prefix)}`,
     );
   let annotationBytes = 0;
   for (const field of ["labels", "annotations"]) {

@@ -1,13 +1,13 @@
 /** Defaulting, pruning and validation of a custom resource, as the API server does them. */
+import { isDeepStrictEqual } from "node:util";
+
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import {
-  AdmissionError,
-  compileConfigSchema,
-} from "../../../admission/index.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import { objectOrEmpty, textOrEmpty, without } from "../../files/fields.js";
+import { fieldList, objectOrEmpty } from "../../files/fields.js";
+import { valueAt } from "../overrides.js";
+import { itemKeyOf, validateValue } from "./value-validation.js";
 
 /**
  * Applies defaults to parents before their children, so that a default value gets nested defaults
@@ -54,74 +54,159 @@ function valueOrDefault(
 export interface Checked {
   /** The value without its unknown fields. */
   readonly pruned: JsonValue;
-  /** The paths of the unknown fields. */
+  /** The paths of the unknown fields that server-side apply rejects. */
   readonly unknown: readonly string[];
+  /** The paths of the unknown fields that it accepts, and that the API server then prunes. */
+  readonly dropped: readonly string[];
   /** Validation errors, each starting with a path. CEL rules and formats are not checked. */
   readonly errors: readonly string[];
+  /** The paths of the values with another rule that could not be evaluated. */
+  readonly unchecked: readonly string[];
+  /** The embedded resources, whose type and metadata have rules of their own. */
+  readonly embedded: readonly { at: string; resource: JsonObject }[];
 }
 
-/** @param at the value's path */
+/** A position in the value that is checked. */
+interface Position {
+  /** The path; empty for a whole resource. */
+  readonly at: string;
+  /** The value that the API server has accepted here before, if any. */
+  readonly accepted: JsonValue | undefined;
+  /** Whether a parent preserves unknown fields. Server-side apply then accepts them at any depth. */
+  readonly isBelowOpen: boolean;
+}
+
+/**
+ * @param at the value's path; empty for a whole resource
+ * @param accepted the stored value. Unchanged parts stay valid under a stricter schema (ratcheting).
+ */
 export function check(
   value: JsonValue,
   schema: JsonObject,
   at: string,
+  accepted?: JsonValue,
 ): Checked {
   const unknown = new Set<string>();
+  const dropped = new Set<string>();
   const errors = new Set<string>();
+  const unchecked = new Set<string>();
+  const embedded: { at: string; resource: JsonObject }[] = [];
 
-  function visit(value: JsonValue, schema: JsonObject, at: string): JsonValue {
-    const pruned = visitChildren(value, schema, at);
-    const isAllowedNull = value === null && schema["nullable"] === true;
-    const error = isAllowedNull ? null : validatorOf(schema)(pruned);
-    // The error starts with a JSON pointer, which is "/" for the value itself.
-    if (error !== null)
-      errors.add(`${at || "the object"}${error.replace(/^\/:/u, ":")}`);
-    if (hasDuplicateKeys(pruned, schema))
-      errors.add(`${at}: two items have the same key`);
+  function visit(
+    value: JsonValue,
+    schema: JsonObject,
+    position: Position,
+  ): JsonValue {
+    const isBelowOpen = position.isBelowOpen || schema[PRESERVE] === true;
+    const parent = { ...position, isBelowOpen };
+    let pruned = value;
+    if (Array.isArray(value)) pruned = visitItems(value, schema, parent);
+    else if (isJsonObject(value)) pruned = visitFields(value, schema, parent);
+    if (isDeepStrictEqual(pruned, position.accepted)) return pruned;
+    const label = position.at || "the object";
+    const validation = validateValue(pruned, schema);
+    if (validation.kind === "invalid") errors.add(label + validation.message);
+    if (validation.kind === "unchecked") unchecked.add(label);
     return pruned;
   }
 
-  function visitChildren(
-    value: JsonValue,
+  function visitItems(
+    list: JsonValue[],
     schema: JsonObject,
-    at: string,
+    parent: Position,
   ): JsonValue {
     const { items } = schema;
-    if (Array.isArray(value) && isJsonObject(items))
-      return value.map((item) => visit(item, items, `${at}[]`));
-    if (!isJsonObject(value)) return value;
+    if (!isJsonObject(items)) return list;
+    const own = schema[PRESERVE] ? { ...items, [PRESERVE]: true } : items;
+    const acceptedItem = correlate(list, parent.accepted, schema);
+    const at = `${parent.at}[]`;
+    return list.map((item) =>
+      visit(item, own, { ...parent, at, accepted: acceptedItem(item) }),
+    );
+  }
+
+  function visitFields(
+    object: JsonObject,
+    schema: JsonObject,
+    parent: Position,
+  ): JsonValue {
+    const isEmbedded = schema["x-kubernetes-embedded-resource"] === true;
+    if (isEmbedded && parent.at !== "")
+      embedded.push({ at: parent.at, resource: object });
+    const isResource = isEmbedded || parent.at === "";
+    const declaresFields =
+      isResource || Object.keys(objectOrEmpty(schema["properties"])).length > 0;
     return Object.fromEntries(
-      Object.entries(value).flatMap(([name, field]) => {
+      Object.entries(object).flatMap(([name, field]) => {
+        if (isResource && RESOURCE_FIELDS.includes(name))
+          return [[name, field]];
         const inner = fieldSchema(schema, name);
-        if (isEmbeddedField(schema, name)) return [[name, field]];
+        const at = appendFieldPath(parent.at, name);
+        const accepted = valueAt(parent.accepted, [name]);
         if (inner !== null)
-          return [[name, visit(field, inner, appendFieldPath(at, name))]];
+          return [[name, visit(field, inner, { ...parent, at, accepted })]];
         if (keepsUnknownFields(schema)) return [[name, field]];
-        unknown.add(appendFieldPath(at, name));
+        (declaresFields && !parent.isBelowOpen ? unknown : dropped).add(at);
         return [];
       }),
     );
   }
 
-  const pruned = visit(value, schema, at);
-  return { pruned, unknown: [...unknown], errors: [...errors] };
+  const pruned = visit(value, schema, { at, accepted, isBelowOpen: false });
+  return {
+    pruned,
+    unknown: [...unknown],
+    dropped: [...dropped],
+    errors: [...errors],
+    unchecked: [...unchecked],
+    embedded,
+  };
 }
 
-/**
- * Checks a custom resource, or a part of it, that is written with server-side apply.
- * @param stored the value in the cluster, if there is one
- */
+/** Reports the paths of {@link Checked.unchecked}. */
+export function uncheckedNote(
+  subject: string,
+  paths: readonly string[],
+): string {
+  return `unchecked: the schema of ${subject} has a rule for ${fieldList(paths)} that cannot be evaluated without the API server`;
+}
+
+const PRESERVE = "x-kubernetes-preserve-unknown-fields";
+const RESOURCE_FIELDS = ["apiVersion", "kind", "metadata"];
+
+/** Returns a function that finds an item's stored form. An atomic list is compared as a whole. */
+function correlate(
+  list: readonly JsonValue[],
+  stored: JsonValue | undefined,
+  schema: JsonObject,
+): (item: JsonValue) => JsonValue | undefined {
+  if (isDeepStrictEqual(list, stored)) return (item) => item;
+  const keyOf = itemKeyOf(schema);
+  if (keyOf === null || !Array.isArray(stored)) return () => undefined;
+  const byKey = new Map(stored.map((item) => [keyOf(item), item]));
+  return (item) => byKey.get(keyOf(item));
+}
+
+/** The value in the cluster before an apply. */
+export interface Stored {
+  readonly value: JsonValue | undefined;
+  /** False if it may come from a handwritten file, which the API server has not validated. */
+  readonly isAccepted: boolean;
+}
+
+/** Checks what server-side apply makes of a custom resource, or of a part of it. */
 export function checkApplied(
   value: JsonObject,
-  stored: JsonValue | undefined,
+  stored: Stored,
   schema: JsonObject,
   at: string,
 ): Checked {
   const filled = withDefaults(value, schema, true);
-  const checked = check(filled, schema, at);
-  const emptied = emptiedObjects(filled, stored, schema, at).map(
+  const accepted = stored.isAccepted ? stored.value : undefined;
+  const checked = check(filled, schema, at, accepted);
+  const emptied = emptiedObjects(filled, stored.value, schema, at).map(
     (path) =>
-      `${path}: removing the last field of an object makes it null; omit the object`,
+      `${path}: removing the last field of an object makes it null; omit the object, or keep one field`,
   );
   return { ...checked, errors: [...checked.errors, ...emptied] };
 }
@@ -142,7 +227,9 @@ function emptiedObjects(
       isJsonObject(field) &&
       Object.keys(field).length === 0 &&
       Object.keys(objectOrEmpty(stored[name])).length > 0;
-    const canBeNull = inner["nullable"] === true || "default" in inner;
+    if (inner["x-kubernetes-map-type"] === "atomic") return [];
+    const canBeNull =
+      inner["nullable"] === true || "default" in inner || !("type" in inner);
     return isEmptied && !canBeNull
       ? [path]
       : emptiedObjects(field, stored[name], inner, path);
@@ -169,16 +256,11 @@ export function mapSchema(
   return transform(mapped);
 }
 
-function hasDuplicateKeys(value: JsonValue, schema: JsonObject): boolean {
-  const names = schema["x-kubernetes-list-map-keys"];
-  if (!Array.isArray(value) || !Array.isArray(names)) return false;
-  const keys = value.map((item) =>
-    JSON.stringify(names.map((name) => objectOrEmpty(item)[textOrEmpty(name)])),
-  );
-  return new Set(keys).size < keys.length;
-}
-
-function fieldSchema(schema: JsonObject, name: string): JsonObject | null {
+/** Returns the schema of a field, or null if the schema does not declare it. */
+export function fieldSchema(
+  schema: JsonObject,
+  name: string,
+): JsonObject | null {
   const properties = objectOrEmpty(schema["properties"]);
   if (Object.hasOwn(properties, name)) return objectOrEmpty(properties[name]);
   const others = schema["additionalProperties"];
@@ -186,56 +268,5 @@ function fieldSchema(schema: JsonObject, name: string): JsonObject | null {
 }
 
 function keepsUnknownFields(schema: JsonObject): boolean {
-  return (
-    schema["x-kubernetes-preserve-unknown-fields"] === true ||
-    schema["additionalProperties"] === true
-  );
-}
-
-function isEmbeddedField(schema: JsonObject, name: string): boolean {
-  return (
-    schema["x-kubernetes-embedded-resource"] === true &&
-    ["apiVersion", "kind", "metadata"].includes(name)
-  );
-}
-
-type Validator = (value: JsonValue) => string | null;
-
-const validators = new WeakMap<JsonObject, Validator>();
-
-/** Validates a value without its children, so that every invalid field gets an error of its own. */
-function validatorOf(schema: JsonObject): Validator {
-  let validator = validators.get(schema);
-  if (validator === undefined) {
-    const own = ["properties", "items", "additionalProperties"].reduce(
-      without,
-      schema,
-    );
-    try {
-      const compiled = compileConfigSchema(asJsonSchema(own));
-      validator = (value) => compiled.check(value);
-    } catch (thrown) {
-      if (!(thrown instanceof AdmissionError)) throw thrown;
-      validator = () => `/: its schema is invalid: ${thrown.message}`;
-    }
-    validators.set(schema, validator);
-  }
-  return validator;
-}
-
-/** Translates the keywords in which OpenAPI 3.0 and Kubernetes differ from JSON Schema. */
-function asJsonSchema(schema: JsonObject): JsonObject {
-  const { exclusiveMaximum, exclusiveMinimum, ...translated } = schema;
-  const { maximum, minimum } = schema;
-  return {
-    ...translated,
-    ...(exclusiveMinimum === true &&
-      minimum !== undefined && { exclusiveMinimum: minimum }),
-    ...(exclusiveMaximum === true &&
-      maximum !== undefined && { exclusiveMaximum: maximum }),
-    ...(schema["x-kubernetes-int-or-string"] === true && {
-      type: ["integer", "string"],
-    }),
-    ...(schema["x-kubernetes-list-type"] === "set" && { uniqueItems: true }),
-  };
+  return schema[PRESERVE] === true || schema["additionalProperties"] === true;
 }

@@ -6,48 +6,54 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { printable, quoted } from "../../../common/errors.js";
 import { Ready, type Resource } from "../../../gen/run_function_pb.js";
 import { isJsonObject } from "../../../util/formats/json.js";
+import { compare } from "../../common/compare-strings.js";
+import {
+  type Diagnostics,
+  type Warning,
+  withCode,
+} from "../../common/diagnostics.js";
 import { fieldList, objectOrEmpty, without } from "../../files/fields.js";
-import type { RenderInputs } from "../../pipeline/inputs.js";
+import { allErrors } from "../api-server/embedded-resource.js";
+import { uncheckedNote } from "../api-server/structural-schema.js";
 import { unmetPaths, valueAt } from "../overrides.js";
-import { compare } from "../../pipeline/requirements.js";
-import { connectionSecretOf } from "../../pipeline/secrets.js";
+import type { Reconcile } from "../reconcile.js";
+import { connectionSecretOf } from "../connection-secret.js";
 import { checkStatus } from "../xr/definition.js";
 import { dataKeyErrors } from "../api-server/built-in-kinds.js";
-import { metadataFieldErrors, preconditionErrors } from "../api-server/metadata.js";
+import {
+  metadataFieldErrors,
+  preconditionErrors,
+} from "../api-server/metadata.js";
 
 export function warnAboutComposite(
   composite: Resource | undefined,
-  inputs: RenderInputs,
+  reconcile: Reconcile,
+  diagnostics: Diagnostics,
 ): void {
   if (composite === undefined) return;
   const { connectionDetails, ready, resource = {} } = composite;
   const keys = Object.keys(connectionDetails).toSorted(compare);
-  const { print } = inputs.pool;
-  if (inputs.isOperation) {
+  const { warn } = diagnostics;
+  if (reconcile.isOperation) {
     const isSet =
       keys.length > 0 ||
       ready !== Ready.UNSPECIFIED ||
       unmetPaths(resource, undefined, "").length > 0;
     if (isSet)
-      print(
-        "warning: Crossplane ignores the desired composite resource in an Operation",
-      );
+      warn({
+        code: "field-ignored",
+        message:
+          "Crossplane ignores the desired composite resource in an Operation",
+      });
     return;
   }
-  const warnings = [
-    ...fieldWarnings(resource, inputs.observedXr),
-    ...statusWarnings(resource["status"] ?? {}, inputs),
-    ...connectionWarnings(keys, inputs),
-  ];
-  for (const warning of warnings) print(`warning: ${warning}`);
-  if (keys.length > 0 && inputs.isLegacy)
-    print(
-      `the XR's connection details are not printed; their keys are ${fieldList(keys)}`,
-    );
+  fieldWarnings(resource, reconcile.observedXr).forEach(warn);
+  warnAboutStatus(resource["status"] ?? {}, reconcile, diagnostics);
+  connectionWarnings(keys, reconcile).forEach(warn);
 }
 
 /** Crossplane sends the whole desired XR to the status subresource, which stores only the status. */
-function fieldWarnings(desired: JsonObject, observed: JsonObject): string[] {
+function fieldWarnings(desired: JsonObject, observed: JsonObject): Warning[] {
   const ignored = unmetPaths(without(desired, "status"), observed, "");
   const warnings =
     ignored.length === 0
@@ -64,33 +70,47 @@ function fieldWarnings(desired: JsonObject, observed: JsonObject): string[] {
     ...metadataFieldErrors(metadata),
     ...preconditionErrors(metadata, objectOrEmpty(observed["metadata"])),
   ];
-  return [
-    ...warnings,
-    ...errors.map((error) => `the API server rejects the XR's ${error}`),
-  ];
+  return [...withCode("field-ignored", warnings), ...errors.map(rejection)];
 }
 
-function statusWarnings(
+function rejection(error: string): Warning {
+  return {
+    code: "status-rejected",
+    message: `the API server rejects the XR's ${printable(error, 600)}`,
+  };
+}
+
+function warnAboutStatus(
   status: JsonValue,
-  { definition, observedXr, xr }: RenderInputs,
-): string[] {
-  if (!isJsonObject(status))
-    return ["the API server rejects the XR's status: expected an object"];
-  const warnings: string[] = [];
+  { definition, observedXr, xr }: Reconcile,
+  { note, warn }: Diagnostics,
+): void {
+  if (!isJsonObject(status)) {
+    warn(rejection("status: expected an object"));
+    return;
+  }
   const stored = objectOrEmpty(observedXr["status"]);
   if (hasNewConditions(status["conditions"] ?? [], stored["conditions"]))
-    warnings.push(
-      "Crossplane never updates a condition from the desired XR's status.conditions: return it in the response's conditions",
-    );
-  if (definition === null) return warnings;
-  const { errors, unknown } = checkStatus(status, stored, xr, definition);
+    warn({
+      code: "field-ignored",
+      message:
+        "Crossplane never updates a condition from the desired XR's status.conditions: return it in the response's conditions",
+    });
+  if (definition === null) return;
+  const checked = checkStatus(status, stored, xr, definition);
+  const { dropped, unchecked, unknown } = checked;
   if (unknown.length > 0)
-    warnings.push(
-      `the XRD does not declare ${fieldList(unknown)}, so the API server rejects the XR's status: add the missing fields to its schema`,
-    );
-  for (const error of errors)
-    warnings.push(`the API server rejects the XR's ${printable(error, 600)}`);
-  return warnings;
+    warn({
+      code: "status-rejected",
+      message: `the XRD does not declare ${fieldList(unknown)}, so the API server rejects the XR's status: add the missing fields to its schema`,
+    });
+  if (dropped.length > 0)
+    warn({
+      code: "field-pruned",
+      message: `the XRD does not declare ${fieldList(dropped)}, so the API server does not store that part of the XR's status`,
+    });
+  allErrors(checked).map(rejection).forEach(warn);
+  if (unchecked.length > 0) note(uncheckedNote("the XR", unchecked));
 }
 
 /** Conditions that a function only copied from the observed XR are harmless. */
@@ -107,14 +127,15 @@ function hasNewConditions(
 
 function connectionWarnings(
   keys: readonly string[],
-  { definition, isLegacy, observedXr, xr }: RenderInputs,
-): string[] {
+  { definition, isLegacy, mayBeLegacy, observedXr }: Reconcile,
+): Warning[] {
   if (keys.length === 0) return [];
-  const ignores = (some: readonly string[], reason: string): string =>
-    `Crossplane ignores the XR's connection details ${fieldList(some)}: ${reason}`;
+  const ignores = (some: readonly string[], reason: string): Warning => ({
+    code: "field-ignored",
+    message: `Crossplane ignores the XR's connection details ${fieldList(some)}: ${reason}`,
+  });
   if (!isLegacy) {
-    const isGuess = definition === null && xr.namespace === "";
-    const advice = isGuess ? ", or pass --xrd if this XR is one" : "";
+    const advice = mayBeLegacy ? ", or pass --xrd if this XR is one" : "";
     return [
       ignores(keys, `only a legacy XR has them; compose a Secret${advice}`),
     ];
@@ -132,9 +153,8 @@ function connectionWarnings(
       Array.isArray(allowed) && allowed.length > 0 && !allowed.includes(key),
   );
   const warnings = keys.flatMap((key) =>
-    dataKeyErrors(key).map(
-      (error) =>
-        `the API server rejects the XR's connection detail ${quoted(key)}: ${error}`,
+    dataKeyErrors(key).map((error) =>
+      rejection(`connection detail ${quoted(key)}: ${error}`),
     ),
   );
   if (filtered.length > 0)

@@ -1,6 +1,6 @@
 /** Warns about an XR or a pipeline that renders, but that a cluster would reject or not use. */
-import { escaped, quoted } from "../../../common/errors.js";
-import type { Print } from "../../common/exit-code.js";
+import { escaped } from "../../../common/errors.js";
+import type { Diagnostics } from "../../common/diagnostics.js";
 import {
   type Field,
   list,
@@ -8,12 +8,14 @@ import {
   objectOrEmpty,
   optionalObject,
   path,
-  textOrEmpty,
 } from "../../files/fields.js";
-import type { RenderInputs } from "../../pipeline/inputs.js";
-import { metadataErrors } from "../api-server/metadata.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import {
+  DNS_SUBDOMAIN,
+  metadataErrors,
+  nameErrors,
+} from "../api-server/metadata.js";
 import { MAX_XR_NAME_CHARS } from "../xr/definition.js";
-import { ownFieldsOf } from "../xr/own-fields.js";
 
 const STEP_FIELDS = [
   "step",
@@ -24,27 +26,30 @@ const STEP_FIELDS = [
   "requirements",
 ];
 
-export function warnAboutXr(inputs: RenderInputs): void {
-  const { composition, isLegacy, pool, xr } = inputs;
-  const errors = metadataErrors(objectOrEmpty(xr.object["metadata"]));
+export function warnAboutXr(xr: KubernetesObject, { warn }: Diagnostics): void {
+  const metadata = objectOrEmpty(xr.object["metadata"]);
+  const errors = [
+    ...nameErrors(metadata, DNS_SUBDOMAIN),
+    ...metadataErrors(metadata),
+  ];
   if (xr.name.length > MAX_XR_NAME_CHARS)
     errors.push(
       `metadata.name: expected at most ${MAX_XR_NAME_CHARS} characters, got ${xr.name.length}`,
     );
   for (const error of errors)
-    pool.print(`warning: ${xr.root.where}: the API server rejects ${error}`);
-  const { compositionRef } = ownFieldsOf(xr.object["spec"], isLegacy);
-  const wanted = textOrEmpty(objectOrEmpty(compositionRef)["name"]);
-  if (composition !== null && wanted !== "" && wanted !== composition.name)
-    pool.print(
-      `warning: a cluster would use the Composition ${quoted(wanted)} for this XR, not ${quoted(composition.name)}`,
-    );
+    warn({
+      code: "xr-invalid",
+      message: `${xr.root.where}: the API server rejects ${error}`,
+    });
 }
 
 /** @param spec has the `pipeline` of a Composition or Operation */
-export function warnAboutSteps(spec: Field, print: Print): void {
+export function warnAboutSteps(spec: Field, { warn }: Diagnostics): void {
   const rejects = ({ where }: Field, reason: string): void => {
-    print(`warning: ${escaped(where, 4096)}: a cluster rejects ${reason}`);
+    warn({
+      code: "step-invalid",
+      message: `${escaped(where, 4096)}: a cluster rejects ${reason}`,
+    });
   };
   for (const step of list(member(spec, "pipeline"))) {
     for (const name of Object.keys(objectOrEmpty(step.value)))

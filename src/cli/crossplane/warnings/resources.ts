@@ -1,16 +1,32 @@
 /** Warns about the parts of desired resources that Crossplane ignores or the API server rejects. */
-import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped, listed, printable, quoted } from "../../../common/errors.js";
-import { Ready, type Resource, type State } from "../../../gen/run_function_pb.js";
-import { isJsonObject } from "../../../util/formats/json.js";
-import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import { controllerOf } from "../../files/kubernetes-object.js";
-import type { RenderInputs } from "../../pipeline/inputs.js";
 import {
-  groupOf,
-  type KindDefinition,
+  Ready,
+  type Resource,
+  type State,
+} from "../../../gen/run_function_pb.js";
+import { isJsonObject } from "../../../util/formats/json.js";
+import {
+  type Diagnostics,
+  type Warning,
+  withCode,
+} from "../../common/diagnostics.js";
+import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import {
+  controllerOf,
+  type KubernetesObject,
+} from "../../files/kubernetes-object.js";
+import { type Apply, predictApply } from "../api-server/apply.js";
+import { nonStringKeys } from "../api-server/metadata.js";
+import { uncheckedNote } from "../api-server/structural-schema.js";
+import {
+  describeReference,
+  describeResource,
+  identityOf,
+  type Kinds,
   scopeOfKind,
+  storedUid,
 } from "../kinds.js";
 import {
   crossplaneOverrides,
@@ -19,48 +35,35 @@ import {
   unmetPaths,
   valueAt,
 } from "../overrides.js";
-import {
-  describeReference,
-  describeResource,
-  type ResourcesByName,
-} from "../plan.js";
-import { apiServerErrors } from "../api-server/apply.js";
-import type { Kinds } from "../../pipeline/known-kinds.js";
-import { nonStringKeys } from "../api-server/metadata.js";
+import { isControllableBy } from "../ownership.js";
+import type { Reconcile, ResourcesByName } from "../reconcile.js";
 
 /** One desired resource, and what is known about it. */
-interface Subject {
+interface Subject extends Apply {
   /** The name in the pipeline. */
   readonly name: string;
   /** As the pipeline returned it. */
   readonly returned: Resource | undefined;
-  /** As Crossplane sends it to the API server. */
-  readonly sent: JsonObject;
-  /** The object in the files that has the same identity. */
-  readonly existing: JsonObject | undefined;
-  readonly definition: KindDefinition | null;
 }
 
 /** @param sent the desired resources as Crossplane sends them to the API server */
 export function warnAboutResources(
   desired: State,
   sent: ResourcesByName,
-  inputs: RenderInputs,
+  reconcile: Reconcile,
   kinds: Kinds,
+  diagnostics: Diagnostics,
 ): void {
-  const { isOperation, observed, pool } = inputs;
+  const { isOperation, objects, observed, observedXr } = reconcile;
   const stored = new Map(
-    [...pool.resources, ...observed.values()].map((one) => [
+    [...objects, ...observed.values()].map((one) => [
       identityOf(one.object),
       one,
     ]),
   );
   const uids = new Set(
-    [...pool.resources.map(({ object }) => object), inputs.observedXr].map(
-      (object) => valueAt(object, ["metadata", "uid"]),
-    ),
-  );
-  const own = new Set([...observed.values()]);
+    [...stored.values()].map(({ object }) => storedUid(object)),
+  ).add(storedUid(observedXr));
   const firstNames = new Map<string, string>();
   for (const [name, resource] of sent) {
     const identity = identityOf(resource);
@@ -71,46 +74,75 @@ export function warnAboutResources(
       sent: resource,
       existing: existing?.object,
       definition: kinds.find(resource),
+      isPatch: isOperation,
     };
     const warnings = [
-      ...ignoredFieldWarnings(subject, inputs),
-      ...(isOperation ? [] : discardedMetadataWarnings(subject)),
-      ...(isOperation ? [] : connectionSecretWarnings(subject)),
-      ...scopeWarnings(subject, inputs),
-      ...ownerWarnings(subject, uids),
-      ...apiServerErrors(subject, isOperation).map(
-        (error) =>
-          `the API server rejects the resource ${quoted(name)}: ${printable(error, 1_000)}`,
-      ),
+      ...withCode("field-ignored", ignoredFieldWarnings(subject, reconcile)),
+      ...(isOperation ? [] : composedWarnings(subject, existing, reconcile)),
+      ...withCode("scope-mismatch", scopeWarnings(subject, reconcile)),
+      ...withCode("owner-unknown", ownerWarnings(subject, uids)),
     ];
-    const controller = existing && !own.has(existing) && controllerOf(existing);
-    if (controller && !isOperation && !uidMatches(controller.uid, inputs))
-      warnings.push(
-        `the API server rejects the resource ${quoted(name)}: ${describeResource(resource)} exists, and its controller is ${escaped(`${controller.kind} ${controller.name}`)}`,
-      );
     const first = firstNames.get(identity);
     if (first === undefined) firstNames.set(identity, name);
     else
-      warnings.push(
-        `the resources ${quoted(first)} and ${quoted(name)} are both ${describeResource(resource)}, and overwrite each other on every reconcile: give them different names`,
-      );
-    for (const warning of warnings) pool.print(`warning: ${warning}`);
+      warnings.push({
+        code: "resource-invalid",
+        message: `the resources ${quoted(first)} and ${quoted(name)} are both ${describeResource(resource)}, and overwrite each other on every reconcile: give them different names`,
+      });
+    warnings.forEach(diagnostics.warn);
+    warnAboutApply(subject, diagnostics);
   }
 }
 
-function identityOf({ apiVersion, kind, metadata }: JsonObject): string {
-  const { name, namespace } = objectOrEmpty(metadata);
-  const group = groupOf(textOrEmpty(apiVersion));
-  return JSON.stringify([group, kind, textOrEmpty(namespace), name]);
+function warnAboutApply(subject: Subject, { note, warn }: Diagnostics): void {
+  const { dropped, errors, possibleErrors, unchecked } = predictApply(subject);
+  const resource = `the resource ${quoted(subject.name)}`;
+  for (const error of errors) warn(rejection(subject, printable(error, 1_000)));
+  for (const error of possibleErrors.map((one) => printable(one, 1_000))) {
+    if (subject.existing === undefined)
+      warn({
+        code: "resource-missing",
+        message: `${resource} is valid only as a patch of an existing object, which the files lack: ${error} (if the object exists, pass it with --required-resources)`,
+      });
+    else
+      note(
+        `unchecked: ${resource} is valid only if another controller owns some of its fields, which an export with --show-managed-fields tells: ${error}`,
+      );
+  }
+  if (dropped.length > 0)
+    warn({
+      code: "field-pruned",
+      message: `the API server does not store ${fieldList(dropped)} of ${resource}, which its schema does not declare`,
+    });
+  if (unchecked.length > 0) note(uncheckedNote(resource, unchecked));
 }
 
-function uidMatches(uid: string, { observedXr }: RenderInputs): boolean {
-  return uid === valueAt(observedXr, ["metadata", "uid"]);
+function rejection({ name }: Subject, reason: string): Warning {
+  return {
+    code: "resource-rejected",
+    message: `the API server rejects the resource ${quoted(name)}: ${reason}`,
+  };
+}
+
+/** The warnings that do not apply to an Operation's resources. */
+function composedWarnings(
+  subject: Subject,
+  existing: KubernetesObject | undefined,
+  { xr }: Reconcile,
+): Warning[] {
+  const warnings = [
+    ...metadataWarnings(subject),
+    ...withCode("resource-invalid", connectionSecretWarnings(subject)),
+  ];
+  if (existing === undefined || isControllableBy(existing, xr)) return warnings;
+  const controller = describeReference({ ...controllerOf(existing) });
+  const reason = `${describeResource(subject.sent)} exists, and its controller is ${controller}`;
+  return [...warnings, rejection(subject, reason)];
 }
 
 function ignoredFieldWarnings(
   { definition, existing, name, returned }: Subject,
-  { isOperation, observed, observedXr }: RenderInputs,
+  { isOperation, observed, observedXr }: Reconcile,
 ): string[] {
   const warnings: string[] = [];
   const ignores = (field: string, reason: string): void => {
@@ -149,24 +181,26 @@ function ignoredFieldWarnings(
 }
 
 /** Crossplane reads a composed resource's metadata leniently, and replaces what it cannot read. */
-function discardedMetadataWarnings({ name, returned }: Subject): string[] {
-  const warnings: string[] = [];
+function metadataWarnings({ name, returned }: Subject): Warning[] {
+  const warnings: Warning[] = [];
   const discards = (what: string, reason: string): void => {
-    warnings.push(
-      `Crossplane discards ${what} of the resource ${quoted(name)}, because ${reason}`,
-    );
+    warnings.push({
+      code: "field-ignored",
+      message: `Crossplane discards ${what} of the resource ${quoted(name)}, because ${reason}`,
+    });
   };
   if (name === "")
-    warnings.push(
-      "a resource has an empty name in the pipeline, so every reconcile after its creation fails",
-    );
+    warnings.push({
+      code: "resource-invalid",
+      message:
+        "a resource has an empty name in the pipeline, so every reconcile after its creation fails",
+    });
   const metadata = returned?.resource?.["metadata"];
   if (metadata === undefined) return warnings;
-  if (!isJsonObject(metadata))
-    return [
-      ...warnings,
-      `Crossplane cannot set the metadata of the resource ${quoted(name)}, because it is not an object`,
-    ];
+  if (!isJsonObject(metadata)) {
+    const message = `Crossplane cannot set the metadata of the resource ${quoted(name)}, because it is not an object`;
+    return [...warnings, { code: "resource-invalid", message }];
+  }
   for (const field of ["name", "namespace", "generateName"])
     if (typeof (metadata[field] ?? "") !== "string")
       discards(`metadata.${field}`, "it is not a string");
@@ -199,7 +233,7 @@ function connectionSecretWarnings({ name, sent }: Subject): string[] {
 
 function scopeWarnings(
   { definition, name, sent }: Subject,
-  { definition: xrd, isOperation, xr }: RenderInputs,
+  { definition: xrd, isOperation, xr }: Reconcile,
 ): string[] {
   const kind = textOrEmpty(sent["kind"]);
   const scope = scopeOfKind(textOrEmpty(sent["apiVersion"]), kind, definition);
@@ -222,12 +256,12 @@ function scopeWarnings(
 /** @param uids those of all objects in the files */
 function ownerWarnings(
   { name, sent }: Subject,
-  uids: ReadonlySet<unknown>,
+  uids: ReadonlySet<string>,
 ): string[] {
   const owners = valueAt(sent, ["metadata", "ownerReferences"]);
   const unknown = (Array.isArray(owners) ? owners : [])
     .map(objectOrEmpty)
-    .filter(({ uid }) => !uids.has(uid))
+    .filter(({ uid }) => !uid || !uids.has(textOrEmpty(uid)))
     .map(describeReference);
   return unknown.length === 0
     ? []

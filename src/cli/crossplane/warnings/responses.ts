@@ -14,34 +14,38 @@ import {
   StatusSchema,
   TargetSchema,
 } from "../../../gen/run_function_pb.js";
-import type { RenderInputs } from "../../pipeline/inputs.js";
-import type { PipelineOutcome } from "../../pipeline/pipeline.js";
+import { type Diagnostics, withCode } from "../../common/diagnostics.js";
+import type { Kinds } from "../kinds.js";
+import type { PipelineOutput, Reconcile } from "../reconcile.js";
 import { SYSTEM_CONDITIONS } from "../xr/conditions.js";
-import type { Kinds } from "../../pipeline/known-kinds.js";
 
 /** The event recorder of Kubernetes clients allows a burst of this many events for one object. */
 const MAX_EVENTS = 25;
 
 export function warnAboutResponses(
-  { responses, results }: PipelineOutcome,
-  { isOperation, pool }: RenderInputs,
+  { responses, results }: PipelineOutput,
+  { isOperation }: Reconcile,
   kinds: Kinds,
+  { warn }: Diagnostics,
 ): void {
+  const ignoredParts = isOperation ? operationWarnings : compositionWarnings;
   for (const { response, step } of responses) {
     const warnings = [
-      ...(isOperation
-        ? operationWarnings(response)
-        : compositionWarnings(response)),
-      ...selectorWarnings(response.requirements, kinds),
-      ...protocolWarnings(response),
+      ...withCode("field-ignored", ignoredParts(response)),
+      ...withCode(
+        "requirement-invalid",
+        selectorWarnings(response.requirements, kinds),
+      ),
+      ...withCode("field-ignored", protocolWarnings(response)),
     ];
-    for (const warning of warnings)
-      pool.print(`warning: step ${quoted(step)}: ${warning}`);
+    for (const { code, message } of warnings)
+      warn({ code, message: `step ${quoted(step)}: ${message}` });
   }
   if (results.length > MAX_EVENTS)
-    pool.print(
-      `warning: the pipeline returns ${results.length} results, and Kubernetes drops an object's events after a burst of ${MAX_EVENTS}`,
-    );
+    warn({
+      code: "results-dropped",
+      message: `the pipeline returns ${results.length} results, and Kubernetes drops an object's events after a burst of ${MAX_EVENTS}`,
+    });
 }
 
 function compositionWarnings({
@@ -159,7 +163,7 @@ function protocolWarnings(response: RunFunctionResponse): string[] {
   return unknown.length === 0
     ? []
     : [
-        `the response has ${listed(unknown)}, which render does not know and Crossplane may ignore`,
+        `the response has ${listed(unknown)}, which this CLI does not know and Crossplane may ignore`,
       ];
 }
 

@@ -31,7 +31,7 @@ export function isClaimOf(
  * @param kind the XR's kind
  */
 export function claimRefusal(claim: KubernetesObject, kind: string): FileError {
-  const name = textOrEmpty(referenceOf(claim.object)["name"]);
+  const name = boundXrName(claim);
   const advice =
     name === ""
       ? "`crossplane xr generate` converts a claim to one"
@@ -40,6 +40,11 @@ export function claimRefusal(claim: KubernetesObject, kind: string): FileError {
     "file-invalid",
     `${claim.root.where}: expected the composite resource, of kind ${escaped(kind)}, got its claim, of kind ${escaped(claim.kind)}: ${advice}`,
   );
+}
+
+/** The name of a claim's XR, or "" if it has none yet. */
+export function boundXrName({ object }: KubernetesObject): string {
+  return textOrEmpty(referenceOf(object)["name"]);
 }
 
 function referenceOf(claim: JsonObject): JsonObject {

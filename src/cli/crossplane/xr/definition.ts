@@ -2,7 +2,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { printable, quoted } from "../../../common/errors.js";
-import type { Print } from "../../common/exit-code.js";
+import type { Diagnostics } from "../../common/diagnostics.js";
 import { FileError } from "../../files/error.js";
 import {
   type Field,
@@ -21,34 +21,29 @@ import {
   withNamespace,
   withObject,
 } from "../../files/kubernetes-object.js";
+import { allErrors } from "../api-server/embedded-resource.js";
+import { pick } from "../api-server/value-validation.js";
+import { storedUid } from "../kinds.js";
 import { claimRefusal } from "./claim.js";
 import {
   DEFAULT_UPDATE_POLICY,
+  isLegacyDefinition,
+  OWN_FIELDS,
   ownFieldsOf,
+  scopeOf,
   withOwnFields,
 } from "./own-fields.js";
 import {
   check,
   checkApplied,
   type Checked,
+  uncheckedNote,
   withDefaults,
 } from "../api-server/structural-schema.js";
 
 /** Crossplane stores the XR's name in a label value, which has this length limit. */
 export const MAX_XR_NAME_CHARS = 63;
 const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
-/**
- * The XR fields that Crossplane manages. They are in `spec` in a legacy XR, and in
- * `spec.crossplane` otherwise.
- */
-const OWN_FIELDS = [
-  "compositionRef",
-  "compositionSelector",
-  "compositionRevisionRef",
-  "compositionRevisionSelector",
-  "compositionUpdatePolicy",
-  "resourceRefs",
-];
 const LEGACY_FIELDS = ["claimRef", "writeConnectionSecretToRef"];
 
 /**
@@ -61,24 +56,32 @@ export function applyDefinition(
   given: KubernetesObject,
   definition: KubernetesObject,
   namespace: string,
-  print: Print,
+  diagnostics: Diagnostics,
 ): KubernetesObject {
   const { spec: schema, status: statusSchema } = schemasOf(
     versionOf(given, definition),
     definition,
   );
-  const xr = inScope(given, definition, namespace, print);
+  const xr = inScope(given, definition, namespace, diagnostics);
   const { spec: givenSpec = null, status } = xr.object;
-  const { where } = xr.root;
-  if (givenSpec === null)
-    print(`warning: ${where}: the API server rejects an XR without spec`);
+  const warn = (problem: string): void => {
+    const message = `${xr.root.where}: ${problem}`;
+    diagnostics.warn({ code: "xr-invalid", message });
+  };
+  if (givenSpec === null) warn("the API server rejects an XR without spec");
   const checked = check(withDefaults(givenSpec ?? {}, schema), schema, "spec");
-  if (checked.unknown.length > 0)
-    print(
-      `warning: ${where}: the XRD does not declare ${fieldList(checked.unknown)}, so kubectl rejects the XR, and functions never see those fields`,
+  const unknown = [...checked.unknown, ...checked.dropped];
+  if (unknown.length > 0)
+    warn(
+      `the XRD does not declare ${fieldList(unknown)}, so kubectl rejects the XR, and functions never see those fields`,
     );
-  for (const error of checked.errors)
-    print(`warning: ${where}: the API server rejects ${printable(error, 600)}`);
+  // An exported XR may predate a stricter XRD.
+  const proviso =
+    storedUid(xr.object) === "" ? "" : ", unless that value is already stored";
+  for (const error of allErrors(checked))
+    warn(`the API server rejects ${printable(error, 600)}${proviso}`);
+  if (checked.unchecked.length > 0)
+    diagnostics.note(uncheckedNote("the XR", checked.unchecked));
   return withObject(xr, {
     ...xr.object,
     spec: withSelection(objectOrEmpty(checked.pruned), definition),
@@ -86,9 +89,17 @@ export function applyDefinition(
   });
 }
 
-/** Whether the XRD defines Crossplane 1 style XRs, which may have claims. */
-export function isLegacyDefinition(definition: KubernetesObject): boolean {
-  return scopeOf(definition) === "LegacyCluster";
+/** The apiVersion in which Crossplane reconciles an XRD's XRs, or undefined if it marks none. */
+export function referenceableVersion({
+  root,
+}: KubernetesObject): string | undefined {
+  const spec = member(root, "spec");
+  const version = list(member(spec, "versions")).find(
+    (one) => member(one, "referenceable").value === true,
+  );
+  return (
+    version && `${text(member(spec, "group"))}/${text(member(version, "name"))}`
+  );
 }
 
 /**
@@ -105,7 +116,8 @@ export function checkStatus(
     ? ["conditions", "connectionDetails", "claimConditionTypes"]
     : ["conditions"];
   const schema = schemasOf(versionOf(xr, definition), definition).status;
-  return checkApplied(own.reduce(without, status), stored, schema, "status");
+  const before = { value: stored, isAccepted: storedUid(xr.object) !== "" };
+  return checkApplied(own.reduce(without, status), before, schema, "status");
 }
 
 /** The schema of the CRD that Crossplane generates for one version of an XRD. */
@@ -118,24 +130,23 @@ export function compositeSchema(
   return { required: ["spec"], properties: { metadata, spec, status: OPEN } };
 }
 
-export function scopeOf({ apiVersion, root }: KubernetesObject): string {
-  const implied = apiVersion.endsWith("/v1") ? "LegacyCluster" : "Namespaced";
-  return optionalText(path(root, "spec", "scope")) || implied;
-}
-
 function inScope(
   xr: KubernetesObject,
   definition: KubernetesObject,
   namespace: string,
-  print: Print,
+  diagnostics: Diagnostics,
 ): KubernetesObject {
   const isNamespaced = scopeOf(definition) === "Namespaced";
   if (isNamespaced === (xr.namespace !== "")) return xr;
-  print(
-    isNamespaced
-      ? `${xr.root.where}: the XR has no metadata.namespace, which kubectl supplies: using ${quoted(namespace)}`
-      : `warning: ${xr.root.where}: the XRD is cluster-scoped, so the API server ignores metadata.namespace`,
-  );
+  if (isNamespaced)
+    diagnostics.note(
+      `${xr.root.where}: the XR has no metadata.namespace, which kubectl supplies: using ${quoted(namespace)}`,
+    );
+  else
+    diagnostics.warn({
+      code: "xr-invalid",
+      message: `${xr.root.where}: the XRD is cluster-scoped, so the API server ignores metadata.namespace`,
+    });
   return withNamespace(xr, isNamespaced ? namespace : "");
 }
 
@@ -145,7 +156,7 @@ function withSelection(
   definition: KubernetesObject,
 ): JsonObject {
   const isLegacy = isLegacyDefinition(definition);
-  const own = ownFieldsOf(spec, isLegacy);
+  const own = ownFieldsOf({ spec }, { isLegacy });
   const field = (name: string) => path(definition.root, "spec", name);
   const unless = (names: readonly string[], name: string) =>
     names.some((one) => one in own) ? null : optionalObject(field(name));
@@ -176,11 +187,10 @@ function schemasOf(
 ): { spec: JsonObject; status: JsonObject } {
   const written = path(version, "schema", "openAPIV3Schema", "properties");
   const kept = (name: string, keywords: readonly string[]): JsonObject =>
-    Object.fromEntries(
-      Object.entries(objectOrEmpty(member(written, name).value)).filter(
-        ([keyword]) => ["properties", ...keywords].includes(keyword),
-      ),
-    );
+    pick(objectOrEmpty(member(written, name).value), [
+      "properties",
+      ...keywords,
+    ]);
   const open = (names: readonly string[]) =>
     Object.fromEntries(names.map((name) => [name, OPEN]));
   const keywords = ["required", "oneOf", "x-kubernetes-validations"];
@@ -191,7 +201,15 @@ function schemasOf(
       ? open([...OWN_FIELDS, ...LEGACY_FIELDS])
       : { crossplane: { properties: open(OWN_FIELDS) } }),
   };
-  return { spec: { ...spec, properties }, status: kept("status", keywords) };
+  const status = kept("status", keywords);
+  const statusProperties = {
+    ...objectOrEmpty(status["properties"]),
+    conditions: OPEN,
+  };
+  return {
+    spec: { ...spec, properties },
+    status: { ...status, properties: statusProperties },
+  };
 }
 
 function versionOf(xr: KubernetesObject, definition: KubernetesObject) {

@@ -3,11 +3,18 @@ import { createHash } from "node:crypto";
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { COMPOSITE_LABEL } from "../../../function/index.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { compare } from "../../common/compare-strings.js";
+import {
+  list,
+  member,
+  objectOrEmpty,
+  optionalText,
+  path,
+  textOrEmpty,
+} from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { groupOf, isSameKind } from "../kinds.js";
-import { compare } from "../../pipeline/requirements.js";
-import { ownFieldsOf } from "./own-fields.js";
+import { groupOf, storedUid } from "../kinds.js";
+import type { FoundXr } from "./own-fields.js";
 
 const NAME =
   /^(?=.{1,253}$)[a-z0-9]([-a-z0-9]*[a-z0-9])?(\.[a-z0-9]([-a-z0-9]*[a-z0-9])?)*$/u;
@@ -32,7 +39,7 @@ export function isResourceName(name: string, apiVersion: string): boolean {
  */
 export function uidOf(xr: KubernetesObject): string {
   const { apiVersion, kind, namespace, name, object } = xr;
-  const uid = textOrEmpty(objectOrEmpty(object["metadata"])["uid"]);
+  const uid = storedUid(object);
   if (uid !== "") return uid;
   const type = apiVersion.includes("/") ? apiVersion : `/${apiVersion}`;
   const bytes = createHash("sha1")
@@ -49,7 +56,8 @@ export function uidOf(xr: KubernetesObject): string {
 /** The name of the outermost XR, which prefixes generated names. */
 export function rootNameOf({ labels, name }: KubernetesObject): string {
   const label = labels.get(COMPOSITE_LABEL) ?? "";
-  return label === "" ? name : label;
+  // The XR of a handwritten request may have no name.
+  return label || name || "example";
 }
 
 /** Builds an XR's `resourceRefs`, in Crossplane's order. */
@@ -68,27 +76,51 @@ export function referencesTo(
     .toSorted((a, b) => compare(sortKey(a), sortKey(b)));
 }
 
-/** The `resourceRefs` in an XR's file. Null if it has none, as an XR from Git. */
-export function storedReferences(
-  { object }: KubernetesObject,
-  isLegacy: boolean,
-): JsonObject[] | null {
-  const { resourceRefs } = ownFieldsOf(object["spec"], isLegacy);
-  if (!Array.isArray(resourceRefs)) return null;
-  // Crossplane skips references without a name, which its former Resources mode wrote.
-  return resourceRefs.map(objectOrEmpty).filter(({ name }) => Boolean(name));
+/** An entry of an XR's `resourceRefs`. */
+export interface ResourceReference {
+  readonly apiVersion: string;
+  readonly kind: string;
+  readonly name: string;
+  /** Where Crossplane looks for the object. Empty if it is cluster-scoped, or the XR's file has none. */
+  readonly namespace: string;
+}
+
+/**
+ * The `resourceRefs` in an XR's file. Null if it has none, as an XR from Git.
+ * @throws FileError file-invalid
+ */
+export function storedReferences({
+  isLegacy,
+  xr,
+}: FoundXr): ResourceReference[] | null {
+  const own = path(xr.root, "spec", ...(isLegacy ? [] : ["crossplane"]));
+  const references = member(own, "resourceRefs");
+  if ((references.value ?? null) === null) return null;
+  return (
+    list(references)
+      .map((reference) => {
+        const field = (name: string) => optionalText(member(reference, name));
+        return {
+          apiVersion: field("apiVersion"),
+          kind: field("kind"),
+          name: field("name"),
+          namespace: xr.namespace || field("namespace"),
+        };
+      })
+      // Crossplane skips references without a name, which its former Resources mode wrote.
+      .filter(({ name }) => name !== "")
+  );
 }
 
 export function isReferenceTo(
-  reference: JsonObject,
-  resource: JsonObject,
+  reference: ResourceReference,
+  { apiVersion, kind, name, namespace }: KubernetesObject,
 ): boolean {
-  const { name, namespace } = objectOrEmpty(resource["metadata"]);
-  const namespaces = [reference["namespace"], namespace].map(textOrEmpty);
   return (
-    isSameKind(reference, resource) &&
-    reference["name"] === name &&
-    (namespaces.includes("") || namespaces[0] === namespaces[1])
+    reference.name === name &&
+    reference.kind === kind &&
+    groupOf(reference.apiVersion) === groupOf(apiVersion) &&
+    (reference.namespace === namespace || !reference.namespace || !namespace)
   );
 }
 

@@ -4,17 +4,66 @@
  */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { objectOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty, optionalText, path } from "../../files/fields.js";
+import type { KubernetesObject } from "../../files/kubernetes-object.js";
+
+export const OWN_FIELDS = [
+  "compositionRef",
+  "compositionSelector",
+  "compositionRevisionRef",
+  "compositionRevisionSelector",
+  "compositionUpdatePolicy",
+  "resourceRefs",
+];
 
 /** Crossplane's default `compositionUpdatePolicy`. */
 export const DEFAULT_UPDATE_POLICY = "Automatic";
 
+/** Whether an XR is a legacy one, as in Crossplane 1, which may have a claim and connection details. */
+export interface XrStyle {
+  readonly isLegacy: boolean;
+  /** Also true if nothing tells, as for a cluster-scoped XR from Git without its XRD. */
+  readonly mayBeLegacy: boolean;
+}
+
+/** An XR or an Operation, with its style. */
+export interface FoundXr extends XrStyle {
+  readonly xr: KubernetesObject;
+}
+
+/** @param definition the XRD; without it, the location of Crossplane's fields decides */
+export function styleOf(
+  xr: JsonObject,
+  definition: KubernetesObject | null = null,
+): XrStyle {
+  if (definition !== null) {
+    const isLegacy = isLegacyDefinition(definition);
+    return { isLegacy, mayBeLegacy: isLegacy };
+  }
+  const spec = objectOrEmpty(xr["spec"]);
+  if ("crossplane" in spec) return { isLegacy: false, mayBeLegacy: false };
+  const isLegacy = [...OWN_FIELDS, "claimRef"].some((name) => name in spec);
+  const { namespace } = objectOrEmpty(xr["metadata"]);
+  return { isLegacy, mayBeLegacy: isLegacy || !namespace };
+}
+
+export function isLegacyDefinition(definition: KubernetesObject): boolean {
+  return scopeOf(definition) === "LegacyCluster";
+}
+
+/** The `spec.scope` of an XRD. */
+export function scopeOf({ apiVersion, root }: KubernetesObject): string {
+  const implied = apiVersion.endsWith("/v1") ? "LegacyCluster" : "Namespaced";
+  return optionalText(path(root, "spec", "scope")) || implied;
+}
+
+/** @param style by default, the style that the XR's own fields show */
 export function ownFieldsOf(
-  spec: JsonValue | undefined,
-  isLegacy: boolean,
+  xr: JsonObject,
+  { isLegacy }: Pick<XrStyle, "isLegacy"> = styleOf(xr),
 ): JsonObject {
-  const all = objectOrEmpty(spec);
-  return isLegacy ? all : objectOrEmpty(all["crossplane"]);
+  const spec = objectOrEmpty(xr["spec"]);
+  return isLegacy ? spec : objectOrEmpty(spec["crossplane"]);
 }
 
 export function withOwnFields(
@@ -22,6 +71,7 @@ export function withOwnFields(
   isLegacy: boolean,
   fields: JsonObject,
 ): JsonObject {
-  const own = { ...ownFieldsOf(spec, isLegacy), ...fields };
-  return isLegacy ? own : { ...objectOrEmpty(spec), crossplane: own };
+  const all = objectOrEmpty(spec);
+  const own = { ...ownFieldsOf({ spec: all }, { isLegacy }), ...fields };
+  return isLegacy ? own : { ...all, crossplane: own };
 }

@@ -1,4 +1,4 @@
-import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+import type { JsonObject } from "@bufbuild/protobuf";
 
 import {
   objectOrEmpty,
@@ -16,13 +16,18 @@ import {
   withConditions,
 } from "./conditions.js";
 import { COMPOSITE_LABEL } from "../../../function/index.js";
-import { referencesTo, rootNameOf, uidOf } from "./identity.js";
+import {
+  referencesTo,
+  rootNameOf,
+  storedReferences,
+  uidOf,
+} from "./identity.js";
 import {
   DEFAULT_UPDATE_POLICY,
+  type FoundXr,
   ownFieldsOf,
   withOwnFields,
 } from "./own-fields.js";
-import type { FoundXr } from "../../pipeline/read-xr.js";
 
 const FINALIZER = "composite.apiextensions.crossplane.io";
 const PAUSED_ANNOTATION = "crossplane.io/paused";
@@ -66,25 +71,25 @@ export function observedXr(inputs: XrInputs): JsonObject {
       },
     },
     ...(composition !== null && {
-      spec: withComposition(stored["spec"], composition, isLegacy, uidOf(xr)),
+      spec: withComposition(stored, composition, isLegacy, uidOf(xr)),
     }),
   };
 }
 
 /** Adds the fields that Crossplane sets when it has selected a Composition. */
 function withComposition(
-  spec: JsonValue | undefined,
+  xr: JsonObject,
   { name, root }: KubernetesObject,
   isLegacy: boolean,
   uid: string,
 ): JsonObject {
-  const own = ownFieldsOf(spec, isLegacy);
+  const own = ownFieldsOf(xr, { isLegacy });
   const namespace = optionalText(
     path(root, "spec", "writeConnectionSecretsToNamespace"),
   );
   const needsSecret =
     isLegacy && namespace !== "" && !own["writeConnectionSecretToRef"];
-  return withOwnFields(spec, isLegacy, {
+  return withOwnFields(xr["spec"], isLegacy, {
     compositionRef: { name },
     compositionUpdatePolicy:
       own["compositionUpdatePolicy"] ?? DEFAULT_UPDATE_POLICY,
@@ -143,7 +148,8 @@ export function idleXr(inputs: XrInputs): IdleXr | null {
 }
 
 /** Returns the XR as a cluster stores it at the start of a reconcile. */
-function storedXr({ xr, isLegacy, observed }: XrInputs): JsonObject {
+function storedXr(inputs: XrInputs): JsonObject {
+  const { xr, isLegacy, observed } = inputs;
   const { object } = xr;
   const metadata = objectOrEmpty(object["metadata"]);
   const status = objectOrEmpty(object["status"]);
@@ -154,11 +160,12 @@ function storedXr({ xr, isLegacy, observed }: XrInputs): JsonObject {
     ...object,
     // `crossplane render` uses the same placeholder resourceVersion.
     metadata: { ...metadata, uid: uidOf(xr), resourceVersion: "999" },
-    ...(existing.length > 0 && {
-      spec: withOwnFields(object["spec"], isLegacy, {
-        resourceRefs: referencesTo(existing, xr),
+    ...(existing.length > 0 &&
+      storedReferences(inputs) === null && {
+        spec: withOwnFields(object["spec"], isLegacy, {
+          resourceRefs: referencesTo(existing, xr),
+        }),
       }),
-    }),
     status: { ...status, conditions: storedConditions(object) },
   };
 }

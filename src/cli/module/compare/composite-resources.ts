@@ -2,6 +2,17 @@ import { locationOf } from "../../../common/describe-source.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import type { Pair } from "../../common/options.js";
+import { identityOf, isSameKind } from "../../crossplane/kinds.js";
+import { versionGap } from "../../crossplane/observed.js";
+import { assignObjects } from "../../crossplane/ownership.js";
+import { candidateOf } from "../../crossplane/selection.js";
+import {
+  boundXrName,
+  claimRefusal,
+  isClaimOf,
+} from "../../crossplane/xr/claim.js";
+import { storedReferences } from "../../crossplane/xr/identity.js";
+import { styleOf } from "../../crossplane/xr/own-fields.js";
 import { FileError } from "../../files/error.js";
 import { list, path } from "../../files/fields.js";
 import {
@@ -14,10 +25,9 @@ import { filterByXr } from "../../files/recorded-requests.js";
 import { isWasmInput } from "../../files/steps.js";
 import {
   chooseComposition,
-  matchesType,
-  matchesXr,
   readPipeline,
   readSteps,
+  serves,
   type Step,
 } from "../../pipeline/composition.js";
 import {
@@ -33,7 +43,7 @@ import {
 } from "../../pipeline/functions.js";
 import { inputsOf } from "../../pipeline/inputs.js";
 import {
-  type FoundXr,
+  type ExportedXr,
   isNamed,
   withDefinition,
 } from "../../pipeline/read-xr.js";
@@ -43,7 +53,7 @@ import { findStep, matchesModule, sourceOf } from "./find-step.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
-import { groupByXr, type NamedXr, readXrs } from "./xr-files.js";
+import { type NamedXr, readXrs } from "./xr-files.js";
 
 /** Options for building requests from XRs and a Composition instead of a recording. */
 export interface CompositionOptions extends SampleChoice {
@@ -56,6 +66,7 @@ export interface CompositionOptions extends SampleChoice {
 
 /** State shared by all XRs. */
 interface Shared {
+  readonly compositions: readonly KubernetesObject[];
   readonly options: CompositionOptions;
   readonly files: RequestFiles;
   readonly functions: FunctionsFile | null;
@@ -82,40 +93,31 @@ export async function compositionSamples(
   const notes = new Set<string>();
   const note = (line: string): void => void notes.add(line);
   const functions = await readFunctions(options.functions);
-  const shared = { options, files, functions, modules, compareContext, note };
+  const shared = {
+    compositions,
+    options,
+    files,
+    functions,
+    modules,
+    compareContext,
+    note,
+  };
   const all = await withFlagPrefix("--xrs", () => readXrs(options.xrs));
-  const composed = await withFlagPrefix("--observed", () =>
-    Promise.resolve(
-      groupByXr(
-        files.observed,
-        all.map(({ xr }) => xr),
-        note,
-      ),
-    ),
+  const exported = await withFlagPrefix("--observed", () =>
+    Promise.resolve(withObjects(all, shared)),
   );
   const samples: Sample[] = [];
   const unusable: Unusable[] = [];
   const unaffected: Unaffected[] = [];
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
-  for (const { name, xr } of selected(all, options)) {
-    const observed = composed.get(xr) ?? [];
-    // The XRD can default or enforce the Composition, so apply the XRD before choosing a
-    // Composition.
-    const found = compositions.some((one) => matchesType(one, xr))
-      ? withDefinition(xr, { ...files, observed })
-      : null;
-    if (!found || !compositions.some((one) => matchesXr(one, found.xr))) {
-      otherComposition.push(name);
-      continue;
-    }
-    const composition = chooseComposition(
-      compositions,
-      options.composition,
-      found.xr,
-    );
-    const result = await sampleOf(name, found, composition, observed, shared);
-    if (result === null) withoutStep.push(name);
+  const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
+  for (const { name, ...found } of selected(exported, options)) {
+    const result =
+      unexportedXr(found.xr, names, compositions) ??
+      (await sampleOf(name, found, shared));
+    if (result.kind === "other-composition") otherComposition.push(name);
+    else if (result.kind === "other-module") withoutStep.push(name);
     else if (result.kind === "sample") samples.push(result.sample);
     else
       (result.kind === "unusable" ? unusable : unaffected).push({
@@ -126,7 +128,7 @@ export async function compositionSamples(
   const skipped = [
     ...skippedNote(
       otherComposition,
-      `${namesOf(compositions)} does not match their apiVersion and kind, or they select another`,
+      `${namesOf(compositions)} does not match their API group and kind, or they select another`,
     ),
     ...skippedNote(
       withoutStep,
@@ -148,19 +150,94 @@ export async function compositionSamples(
 
 type SampleResult =
   | { readonly kind: "sample"; readonly sample: Sample }
+  | { readonly kind: "other-composition" }
+  | { readonly kind: "other-module" }
   | { readonly kind: "unaffected" | "unusable"; readonly reason: string };
 
-/** Returns null if no step runs the old module for this XR. */
+/**
+ * Gives each XR its observed objects. Of an XR that was exported in several API versions, only the
+ * copy in a Composition's version is kept.
+ * @throws FileError file-invalid if the objects are those of other XRs
+ */
+function withObjects(
+  all: readonly NamedXr[],
+  { compositions, files, note }: Shared,
+): (NamedXr & ExportedXr)[] {
+  const types = compositions.map((one) => candidateOf(one).type);
+  const copies = new Map<string, NamedXr>();
+  for (const one of all) {
+    const { apiVersion, object } = one.xr;
+    const isWanted = types.some((type) => type.apiVersion === apiVersion);
+    if (isWanted || !copies.has(identityOf(object)))
+      copies.set(identityOf(object), one);
+  }
+  const xrs = [...copies.values()].map((one) => {
+    const { object } = one.xr;
+    const isDefined = types.some((type) => isSameKind({ ...type }, object));
+    return { ...one, ...styleOf(object, isDefined ? files.definition : null) };
+  });
+  const { assigned, ignored } = assignObjects(xrs, files.observed ?? [], note);
+  const isUnrelated = xrs.every(
+    (one) => storedReferences(one) === null && assigned.get(one)?.length === 0,
+  );
+  if (isUnrelated && ignored.length > 0)
+    throw new FileError(
+      "file-invalid",
+      `expected composed resources of the XRs in --xrs, got only ${listed(ignored, 3)}: check their metadata.ownerReferences`,
+    );
+  return xrs.map((one) => ({ ...one, assigned: assigned.get(one) ?? [] }));
+}
+
+/**
+ * Returns a result for a claim whose XR is of a Composition's kind, and is not in the files.
+ * @param names `kind/name` of all objects in the files
+ */
+function unexportedXr(
+  claim: KubernetesObject,
+  names: ReadonlySet<string>,
+  compositions: readonly KubernetesObject[],
+): SampleResult | null {
+  const type = compositions
+    .map((one) => candidateOf(one).type)
+    .find((one) => isClaimOf(claim, one));
+  const name = boundXrName(claim);
+  if (type === undefined || name === "" || names.has(`${type.kind}/${name}`))
+    return null;
+  return { kind: "unusable", reason: claimRefusal(claim, type.kind).message };
+}
+
 async function sampleOf(
   name: string,
-  found: FoundXr,
-  composition: KubernetesObject,
-  composed: readonly KubernetesObject[],
+  given: ExportedXr,
   shared: Shared,
-): Promise<SampleResult | null> {
-  const { compareContext, files, functions, modules, note, options } = shared;
+): Promise<SampleResult> {
+  const {
+    compareContext,
+    compositions,
+    files,
+    functions,
+    modules,
+    note,
+    options,
+  } = shared;
+  const types = compositions.map((one) => candidateOf(one).type);
+  if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
+    return { kind: "other-composition" };
+  // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
+  const found = withDefinition(given, files);
+  if (!compositions.some((one) => serves(one, found)))
+    return { kind: "other-composition" };
   const { xr } = found;
-  const written = readPipeline(composition, xr);
+  const composition = chooseComposition(
+    compositions,
+    options.composition,
+    found,
+  );
+  const { apiVersion } = candidateOf(composition).type;
+  if (apiVersion !== xr.apiVersion)
+    return { kind: "unusable", reason: versionGap(xr, apiVersion).message };
+
+  const written = readPipeline(composition, found, files.pool.diagnostics);
   const routes = new Map(findRoutes(written, { ...options, functions }, note));
   // function-wasm steps always run locally, regardless of the Functions file.
   for (const { functionName, input } of written)
@@ -176,11 +253,16 @@ async function sampleOf(
     options,
     compareContext,
   );
-  if (step === undefined) return null;
+  if (step === "none") return { kind: "other-module" };
+  if (step === "unknown")
+    return {
+      kind: "unusable",
+      reason: `cannot tell which step of ${namesOf([composition])} runs ${escaped(compareContext.versions.old.name, 1_000)}: select one with --step or --module`,
+    };
   const input = step.input ?? {};
   const reason = isExplicit(options)
     ? null
-    : whyUnaffected(xr.object, input, composition);
+    : whyUnaffected(xr.object, input, composition, found);
   if (reason !== null) return { kind: "unaffected", reason };
   if (convertedOf(step) === undefined) await noteOtherModule(step, xr, shared);
 
@@ -211,7 +293,7 @@ async function sampleOf(
   ];
   missing.forEach(note);
 
-  const inputs = inputsOf(found, { composition, steps }, files, composed);
+  const inputs = inputsOf(found, { composition, steps }, files);
   const unknown = step.credentials.filter(
     (one) => !inputs.credentialData.has(one),
   );
@@ -232,7 +314,16 @@ async function sampleOf(
   const { where } = xr.root;
   return {
     kind: "sample",
-    sample: { name, where, request, atUnixMs, leftOut, missing, outcome: null },
+    sample: {
+      name,
+      where,
+      request,
+      style: found,
+      atUnixMs,
+      leftOut,
+      missing: [...missing, ...inputs.gaps.map(({ message }) => message)],
+      outcome: null,
+    },
   };
 }
 
@@ -241,10 +332,10 @@ function isExplicit({ only, xrName }: CompositionOptions): boolean {
   return only !== undefined || xrName !== undefined;
 }
 
-function selected(
-  all: readonly NamedXr[],
+function selected<T extends NamedXr>(
+  all: readonly T[],
   { only = [], xrName }: CompositionOptions,
-): readonly NamedXr[] {
+): readonly T[] {
   const named = all.filter(({ xr }) => isNamed(xr, xrName ?? null));
   if (xrName === undefined || named.length > 0) return filterByXr(named, only);
   throw new FileError(

@@ -16,7 +16,7 @@ import {
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import { severityName } from "../../pipeline/pipeline.js";
-import { compare } from "../../pipeline/requirements.js";
+import { compare } from "../../common/compare-strings.js";
 import { isJsonObject } from "../../../util/formats/json.js";
 
 /** One difference between two responses. */

@@ -16,14 +16,17 @@ import type { CompareContext } from "./rounds.js";
 import type { SampleChoice } from "./samples.js";
 import type { Version } from "./versions.js";
 
-/** Finds the step that runs the old module for an XR, or undefined if there is none. */
+/**
+ * Finds the step that runs the old module for an XR. Returns `none` if the XR runs only other
+ * modules, and `unknown` if a step may run it under another name.
+ */
 export async function findStep(
   pipeline: readonly Step[],
   convertedOf: (step: Step) => Version | undefined,
   xr: KubernetesObject,
   { module, step: name }: SampleChoice,
   compareContext: CompareContext,
-): Promise<Step | undefined> {
+): Promise<Step | "none" | "unknown"> {
   const { old } = compareContext.versions;
   const namesOfSteps = (steps: readonly Step[]) =>
     listed(steps.map((step) => quoted(step.name)));
@@ -45,11 +48,12 @@ export async function findStep(
     );
   const isOnlyOne = candidates.length === 1 && module === undefined;
   const found: Step[] = [];
+  let mayRunOld = false;
   for (const step of candidates) {
     // Accept a sole candidate step without `module.from`, because the Composition may already name
     // the new module at another location.
-    if (isOnlyOne && !objectOrEmpty(step.input?.["module"])["from"])
-      return step;
+    const isStatic = !objectOrEmpty(step.input?.["module"])["from"];
+    if (isOnlyOne && isStatic) return step;
     if (convertedOf(step) !== undefined) {
       found.push(step);
       continue;
@@ -57,10 +61,14 @@ export async function findStep(
     const source = await sourceOf(step.input ?? {}, xr, compareContext);
     if (source === null) continue;
     // If <old> is a file, its registry is unknown, so any OCI source may refer to the same module.
-    const isUnknown = isOnlyOne && old.ref === null && source.type === "OCI";
-    if (isUnknown || matchesModule(source, old, module)) found.push(step);
+    const isUnknown = old.ref === null && source.type === "OCI";
+    if ((isOnlyOne && isUnknown) || matchesModule(source, old, module))
+      found.push(step);
+    // A copy of a module file may have any name.
+    if (module === undefined)
+      mayRunOld ||= isUnknown || (isStatic && source.type === "Path");
   }
-  if (found.length < 2) return found[0];
+  if (found.length < 2) return found[0] ?? (mayRunOld ? "unknown" : "none");
   throw new FileError(
     "file-invalid",
     `--composition: expected one step that runs ${old.name}, got ${namesOfSteps(found)}: choose one with --step`,

@@ -3,14 +3,19 @@ import { isDeepStrictEqual } from "node:util";
 
 import { listed, quoted } from "../../../common/errors.js";
 import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
-import { isSameKind } from "../../crossplane/kinds.js";
+import { describeResource } from "../../crossplane/kinds.js";
 import {
   crossplaneOverrides,
   pathText,
   serverOverrides,
-  valueAt,
 } from "../../crossplane/overrides.js";
-import { describeResource } from "../../crossplane/plan.js";
+import {
+  describeEntry,
+  nestedDeletion,
+  planOf,
+} from "../../crossplane/plan.js";
+import type { ResourcesByName } from "../../crossplane/reconcile.js";
+import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import { SYSTEM_CONDITIONS } from "../../crossplane/xr/conditions.js";
 import {
   type ComparedResponse,
@@ -24,7 +29,7 @@ type Observed = RunFunctionRequest["observed"];
 
 export interface EffectiveChanges {
   readonly differences: readonly Difference[];
-  /** About the differences that were removed, and about resources that would be left behind. */
+  /** About the differences that were removed, and about effects on objects that the response does not name. */
   readonly notes: readonly string[];
 }
 
@@ -37,14 +42,15 @@ export function effectiveChanges(
   all: readonly Difference[],
   observed: Observed,
   next: ComparedResponse,
+  style: XrStyle,
 ): EffectiveChanges {
   const differences: Difference[] = [];
   const ignored: string[] = [];
   for (const one of all) {
-    if (isIgnored(one, observed)) ignored.push(fieldLabel(one));
+    if (isIgnored(one, observed, style)) ignored.push(fieldLabel(one));
     else if (!isEmptyMetadata(one)) differences.push(one);
   }
-  const notes = leftBehindNotes(differences, observed, next);
+  const notes = planNotes(differences, observed, next);
   if (ignored.length > 0)
     notes.push(`Crossplane ignores the change of ${listed(ignored, 5)}`);
   return { differences, notes };
@@ -53,6 +59,7 @@ export function effectiveChanges(
 function isIgnored(
   { field, name, part }: Difference,
   observed: Observed,
+  { mayBeLegacy }: XrStyle,
 ): boolean {
   const xr = observed?.composite?.resource;
   const isBelow = (parent: string): boolean =>
@@ -78,11 +85,7 @@ function isIgnored(
   if (part !== "composite") return false;
   if (!isBelow(CONNECTION_DETAILS))
     return !isBelow("status") && field !== READY;
-  // An XR from Git that is cluster-scoped may be a legacy one, which has connection details.
-  return [
-    ["metadata", "namespace"],
-    ["spec", "crossplane", "compositionRevisionRef"],
-  ].some((path) => valueAt(xr, path) !== undefined);
+  return !mayBeLegacy;
 }
 
 /** Crossplane adds labels and annotations to every resource, so empty ones equal absent ones. */
@@ -94,18 +97,30 @@ function isEmptyMetadata({ field, new: next, old, part }: Difference): boolean {
   );
 }
 
-function leftBehindNotes(
+function planNotes(
   differences: readonly Difference[],
   observed: Observed,
   { desired }: ComparedResponse,
 ): string[] {
   const names = new Set(differences.flatMap(({ name }) => name ?? []));
-  return [...names].flatMap((name) => {
-    const existing = observed?.resources[name]?.resource;
-    const wanted = desired?.resources[name]?.resource;
-    if (!existing || !wanted || isSameKind(existing, wanted)) return [];
-    return [
-      `${quoted(name)} changes its kind, so Crossplane leaves ${describeResource(existing)} behind without a reference`,
-    ];
-  });
+  return planOf(resourcesOf(observed), resourcesOf(desired))
+    .filter(({ name }) => names.has(name))
+    .flatMap((entry) => {
+      const { action, name, resource } = entry;
+      if (action === "leave behind")
+        return `${quoted(name)} changes its kind, so Crossplane leaves ${describeResource(resource)} behind without a reference`;
+      const nested = action === "delete" ? nestedDeletion(resource) : null;
+      return nested === null
+        ? []
+        : `Crossplane deletes ${describeEntry(entry)}: ${nested}`;
+    });
+}
+
+function resourcesOf(state: Observed): ResourcesByName {
+  return new Map(
+    Object.entries(state?.resources ?? {}).map(([name, { resource = {} }]) => [
+      name,
+      resource,
+    ]),
+  );
 }

@@ -8,6 +8,7 @@ import {
   gapText,
   isGap,
 } from "../../files/current-requests.js";
+import { ownFieldsOf, styleOf } from "../../crossplane/xr/own-fields.js";
 import { FileError } from "../../files/error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../../files/fields.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
@@ -23,11 +24,7 @@ import {
 import { sourceOf } from "./find-step.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
-import {
-  crossplaneFields,
-  type Unaffected,
-  whyUnaffected,
-} from "./unaffected.js";
+import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import type { Version } from "./versions.js";
 import { type NamedXr, readXrs } from "./xr-files.js";
 
@@ -83,6 +80,7 @@ export async function recordedSamples(
         ...entry,
         step,
         missing: [],
+        style: styleOf(xrOf(entry.request)),
         atUnixMs: Date.parse(entry.time),
       });
   }
@@ -208,7 +206,7 @@ function xrOf(request: JsonObject): JsonObject {
 }
 
 function compositionOf(xr: JsonObject): string {
-  const { name } = objectOrEmpty(crossplaneFields(xr)["compositionRef"]);
+  const { name } = objectOrEmpty(ownFieldsOf(xr)["compositionRef"]);
   return `${textOrEmpty(xr["kind"])} ${textOrEmpty(name)}`;
 }
 

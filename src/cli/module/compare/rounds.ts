@@ -109,7 +109,7 @@ export function createRoundRunner(
       old,
       new: next,
       given: { context, desired },
-      ...effectiveChanges(differences, observed, next.response),
+      ...effectiveChanges(differences, observed, next.response, sample.style),
     };
   };
 }

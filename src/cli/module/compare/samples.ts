@@ -1,5 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
+import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../files/recorded-requests.js";
 import type { Unaffected } from "./unaffected.js";
 
@@ -13,6 +14,7 @@ export interface Sample {
   readonly where: string;
   /** The request in protojson. */
   readonly request: JsonObject;
+  readonly style: XrStyle;
   readonly atUnixMs: number;
   /** Paths in `request` whose values are redacted or missing. */
   readonly leftOut: readonly string[];

@@ -4,6 +4,8 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { printable } from "../../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { unmatchedLabel } from "../../crossplane/selection.js";
+import { ownFieldsOf, type XrStyle } from "../../crossplane/xr/own-fields.js";
 import { idleState } from "../../crossplane/xr/stored-xr.js";
 
 /** An XR that is listed in the report but not compared. */
@@ -22,11 +24,12 @@ export function whyUnaffected(
   xr: JsonObject,
   input: JsonObject,
   composition: KubernetesObject | null,
+  style?: XrStyle,
 ): string | null {
   const state = idleState(xr);
   if (state !== null) return state === "paused" ? "paused" : "being deleted";
   if (!isChosenByRevision(input)) return null;
-  const fields = crossplaneFields(xr);
+  const fields = ownFieldsOf(xr, style);
   const revision = textOrEmpty(
     objectOrEmpty(fields["compositionRevisionRef"])["name"],
   );
@@ -39,19 +42,13 @@ export function whyUnaffected(
     ...composition.labels,
     ["crossplane.io/composition-name", composition.name],
   ]);
-  const { matchLabels } = objectOrEmpty(fields["compositionRevisionSelector"]);
-  const unmatched = Object.entries(objectOrEmpty(matchLabels)).find(
-    ([name, value]) => labels.get(name) !== value,
+  const unmatched = unmatchedLabel(
+    objectOrEmpty(fields["compositionRevisionSelector"]),
+    labels,
   );
-  return unmatched === undefined
+  return unmatched === null
     ? null
-    : `selects revisions with ${printable(`${unmatched[0]}=${textOrEmpty(unmatched[1])}`, 400)}, a label that the Composition lacks`;
-}
-
-/** `spec.crossplane`, or the spec itself of a legacy XR. */
-export function crossplaneFields(xr: JsonObject): JsonObject {
-  const spec = objectOrEmpty(xr["spec"]);
-  return objectOrEmpty(spec["crossplane"] ?? spec);
+    : `selects revisions with ${printable(`${unmatched.name}=${unmatched.value}`, 400)}, a label that the Composition lacks`;
 }
 
 /** With `module.from` or an unpinned tag, the module changes without a new revision. */

@@ -14,9 +14,9 @@ import { objectOrEmpty } from "../../files/fields.js";
 import {
   RENDER_API,
   RESOURCE_NAME_ANNOTATION,
-} from "../../crossplane/observed.js";
+} from "../../crossplane/ownership.js";
 import { severityName } from "../../pipeline/pipeline.js";
-import { compare } from "../../pipeline/requirements.js";
+import { compare } from "../../common/compare-strings.js";
 import { writeYaml } from "../../files/write-yaml.js";
 import type { LoggedLine } from "../../common/guest-log.js";
 

@@ -18,7 +18,7 @@ import { readFileText } from "../../files/text.js";
 import type { Step } from "../../pipeline/composition.js";
 import { inputsOf } from "../../pipeline/inputs.js";
 import { firstRequest } from "../../pipeline/pipeline.js";
-import { readXr, withDefinition } from "../../pipeline/read-xr.js";
+import { exportedXr, readXr } from "../../pipeline/read-xr.js";
 import {
   readRequestFiles,
   type RequestFiles,
@@ -27,10 +27,18 @@ import type { RequestOptions } from "../../pipeline/request-options.js";
 import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
 import { idleXr } from "../../crossplane/xr/stored-xr.js";
-import type { Print } from "../../common/exit-code.js";
+import type { Diagnostics } from "../../common/diagnostics.js";
+import type { Reconcile } from "../../crossplane/reconcile.js";
+import { warnAboutXr } from "../../crossplane/warnings/inputs.js";
+import {
+  type KindOptions,
+  type KnownKinds,
+  readKinds,
+} from "../../pipeline/known-kinds.js";
+import { reconcileOf } from "./reconcile.js";
 
 /** The options that describe the module's request. */
-export interface RunRequestOptions extends RequestOptions {
+export interface RunRequestOptions extends RequestOptions, KindOptions {
   readonly xr?: string;
   readonly config?: string;
   /** The file of a complete request, recorded or hand-written. */
@@ -41,6 +49,20 @@ export interface RunRequestOptions extends RequestOptions {
   readonly compositionPolicy?: string;
 }
 
+/** A request, and what is known about the cluster that would send it. */
+export interface ModuleRequest {
+  readonly request: RunFunctionRequest;
+  /** The resources that the module can require. */
+  readonly pool: Pool;
+  readonly reconcile: Reconcile;
+  readonly kinds: KnownKinds;
+  /** Whether the XR is a placeholder, because no option gave one. */
+  readonly isPlaceholder: boolean;
+}
+
+/** The name of the module's step in messages. */
+export const STEP_NAME = "run";
+
 /**
  * The default policy for the restricted profile, under which a step without a policy is denied
  * every change.
@@ -49,17 +71,16 @@ const ADD_ONLY_POLICY =
   'permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };';
 
 /**
- * Builds the request that the options describe, and the pool of resources that the module can
- * require.
+ * Builds the request that the options describe.
  * @param module the Input's `module` field
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequest(
   module: JsonObject,
   options: RunRequestOptions,
-  print: Print,
-): Promise<{ request: RunFunctionRequest; pool: Pool }> {
-  const files = await readRequestFiles(options, print);
+  diagnostics: Diagnostics,
+): Promise<ModuleRequest> {
+  const files = await readRequestFiles(options, diagnostics);
   const { compositionPolicy: policyFile, namePrefix, profile } = options;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
@@ -73,18 +94,34 @@ export async function readRequest(
       ),
     }),
   };
-  const request = await (options.request === undefined
+  const { request, reconcile } = await (options.request === undefined
     ? buildRequest(input, options, files)
-    : readRequestFile(options.request, print));
+    : replayRequest(options.request, files.pool));
   request.input = { ...asWasmInput(request.input), ...input };
   if (profile !== undefined && !("compositionPolicy" in request.input)) {
     request.input["compositionPolicy"] = ADD_ONLY_POLICY;
-    print(
+    diagnostics.note(
       "--profile: assuming a policy that permits only adding resources; pass the step's with --composition-policy",
     );
   }
   addCredentials(request, files.credentials);
-  return { request, pool: { ...files.pool, keepsGiven: true } };
+  return {
+    request,
+    reconcile,
+    pool: { ...files.pool, keepsGiven: true },
+    kinds: await readKinds(options, files),
+    isPlaceholder: (options.xr ?? options.request) === undefined,
+  };
+}
+
+type RequestAndState = Pick<ModuleRequest, "request" | "reconcile">;
+
+async function replayRequest(
+  file: string,
+  pool: Pool,
+): Promise<RequestAndState> {
+  const given = await readRequestFile(file, pool.diagnostics);
+  return { request: given.request, reconcile: reconcileOf(given, pool) };
 }
 
 /** The input of another function becomes the `config` of its converted module, as in a migration. */
@@ -98,17 +135,17 @@ async function buildRequest(
   input: JsonObject,
   { config: configText, profile, xr: file, xrName }: RunRequestOptions,
   files: RequestFiles,
-): Promise<RunFunctionRequest> {
+): Promise<RequestAndState> {
   const { definition, pool } = files;
   if (file === undefined && (xrName !== undefined || definition !== null))
     throw new FileError("file-invalid", "--xr-name and --xrd need --xr");
   const xr =
     file === undefined
-      ? withDefinition(placeholderXr(profile !== undefined), files)
+      ? exportedXr(placeholderXr(profile !== undefined), files)
       : await withFlagPrefix("--xr", () => readXr(file, xrName, files));
   const config = await readConfig(configText);
   const step: Step = {
-    name: "run",
+    name: STEP_NAME,
     functionName: "",
     credentials: [],
     input: { ...input, ...(config !== null && { config }) },
@@ -116,10 +153,13 @@ async function buildRequest(
     requiredSchemas: new Map(),
   };
   const inputs = inputsOf(xr, { composition: null, steps: [step] }, files);
+  warnAboutXr(inputs.xr, pool.diagnostics);
   const idle = idleXr(inputs);
   if (idle !== null)
-    pool.print(`${idle.reason}: Crossplane would not run the module for it`);
-  return firstRequest(inputs, step);
+    pool.diagnostics.note(
+      `${idle.reason}: Crossplane would not run the module for it`,
+    );
+  return { request: firstRequest(inputs, step), reconcile: inputs };
 }
 
 /**

@@ -1,0 +1,73 @@
+/** The warnings and notes of the commands that preview a pipeline. */
+import type { Print } from "./exit-code.js";
+import { printOnce } from "./print-once.js";
+
+/** The warning codes, which are documented in `docs/render.md`. */
+export const WARNING_CODES = [
+  "composition-mismatch",
+  "config-from",
+  "export-incomplete",
+  "export-version",
+  "field-ignored",
+  "field-pruned",
+  "file-empty",
+  "integer-rounded",
+  "module-source",
+  "object-duplicate",
+  "object-ignored",
+  "output-partial",
+  "owner-unknown",
+  "request-invalid",
+  "requirement-invalid",
+  "requirement-unmatched",
+  "resource-invalid",
+  "resource-left-behind",
+  "resource-missing",
+  "resource-recreated",
+  "resource-rejected",
+  "results-dropped",
+  "schema-missing",
+  "scope-mismatch",
+  "status-rejected",
+  "step-invalid",
+  "xr-invalid",
+] as const;
+
+export type WarningCode = (typeof WARNING_CODES)[number];
+
+/** Something that a cluster would ignore or reject, or that makes the preview unreliable. */
+export interface Warning {
+  readonly code: WarningCode;
+  /** One line, escaped. */
+  readonly message: string;
+}
+
+/** Prints each distinct line once. */
+export interface Diagnostics {
+  readonly warn: (warning: Warning) => void;
+  /** Prints information that needs no action, which `--fail-on-warning` ignores. */
+  readonly note: Print;
+  /** The codes of the warnings so far. */
+  readonly codes: ReadonlySet<WarningCode>;
+}
+
+export function createDiagnostics(print: Print): Diagnostics {
+  const printNew = printOnce(print);
+  const codes = new Set<WarningCode>();
+  return {
+    warn({ code, message }) {
+      codes.add(code);
+      printNew(`warning: ${message} [${code}]`);
+    },
+    note: printNew,
+    codes,
+  };
+}
+
+/** Makes a warning of each message. */
+export function withCode(
+  code: WarningCode,
+  messages: readonly string[],
+): Warning[] {
+  return messages.map((message) => ({ code, message }));
+}

@@ -1,0 +1,206 @@
+/** The warnings, the plan and the CI checks that `render` and `module run` print after a pipeline. */
+import { type Command, InvalidArgumentError } from "commander";
+
+import { listed, quoted } from "../../common/errors.js";
+import {
+  type Diagnostics,
+  WARNING_CODES,
+  type WarningCode,
+} from "../common/diagnostics.js";
+import type { Print } from "../common/exit-code.js";
+import { append } from "../common/options.js";
+import { RenderError } from "../crossplane/error.js";
+import {
+  ACTIONS,
+  describeEntry,
+  isNested,
+  keepsExternalResource,
+  nestedDeletion,
+  type PlanEntry,
+  planOf,
+  planWarnings,
+} from "../crossplane/plan.js";
+import type {
+  PipelineOutput,
+  Reconcile,
+  ResourcesByName,
+} from "../crossplane/reconcile.js";
+import { warnAboutComposite } from "../crossplane/warnings/composite.js";
+import { warnAboutResources } from "../crossplane/warnings/resources.js";
+import { warnAboutResponses } from "../crossplane/warnings/responses.js";
+import { storedReferences } from "../crossplane/xr/identity.js";
+import { FileError } from "../files/error.js";
+import type { KindOptions, KnownKinds } from "./known-kinds.js";
+import { hasObserved, type RequestOptions } from "./request-options.js";
+
+export interface PreviewOptions extends RequestOptions, KindOptions {
+  readonly failOnDelete?: true;
+  readonly failOnWarning?: true;
+  readonly allowWarning?: readonly WarningCode[];
+}
+
+/** A completed pipeline. */
+export interface Preview {
+  readonly reconcile: Reconcile;
+  readonly output: PipelineOutput;
+  /** The desired resources as Crossplane sends them to the API server. */
+  readonly sent: ResourcesByName;
+  readonly kinds: KnownKinds;
+  /** Explains why a resource is not in the desired state. */
+  readonly whyDeleted: (name: string) => string;
+}
+
+export function addPreviewOptions(command: Command): Command {
+  return command
+    .option(
+      "--crds <path>",
+      "YAML file or directory of the CRDs and XRDs to check the desired resources against; repeatable",
+      append,
+    )
+    .option(
+      "--fail-on-delete",
+      "exit with 1 if Crossplane would delete an observed resource, and with 2 if the files cannot tell",
+    )
+    .option("--fail-on-warning", "exit with 1 if there is a warning")
+    .option(
+      "--allow-warning <code>",
+      "exempt a warning code from --fail-on-warning; repeatable",
+      appendWarningCode,
+    );
+}
+
+/**
+ * Prints the warnings, and the plan if there are observed resources. Enforces `--fail-on-delete`.
+ * @throws RenderError resource-deleted; FileError file-invalid if the plan may be wrong
+ */
+export function reportPreview(
+  preview: Preview,
+  options: PreviewOptions,
+  diagnostics: Diagnostics,
+  print: Print,
+): void {
+  const { kinds, output, reconcile, sent } = preview;
+  warnAboutResponses(output, reconcile, kinds, diagnostics);
+  warnAboutComposite(output.desired.composite, reconcile, diagnostics);
+  warnAboutResources(output.desired, sent, reconcile, kinds, diagnostics);
+  kinds.reportUnchecked(diagnostics);
+  // An Operation deletes nothing.
+  if (reconcile.isOperation) return;
+
+  const { observed } = reconcile;
+  const existing = new Map(
+    [...observed].map(([name, { object }]) => [name, object]),
+  );
+  const plan = planOf(existing, sent);
+  planWarnings(plan, reconcile).forEach(diagnostics.warn);
+  if (observed.size > 0 || hasObserved(options))
+    printPlan(plan, preview.whyDeleted, print);
+  if (options.failOnDelete) enforceFailOnDelete(plan, reconcile);
+}
+
+/** @throws RenderError warning-found */
+export function enforceFailOnWarning(
+  { codes }: Diagnostics,
+  { allowWarning = [], failOnWarning }: PreviewOptions,
+): void {
+  const failing = [...codes].filter((code) => !allowWarning.includes(code));
+  if (!failOnWarning || failing.length === 0) return;
+  throw new RenderError(
+    "warning-found",
+    `--fail-on-warning: expected no warnings, got ${listed(failing, WARNING_CODES.length)}`,
+  );
+}
+
+/** @throws FileError file-invalid if `--fail-on-delete` has no export to check */
+export function requireObserved(options: PreviewOptions): void {
+  if (options.failOnDelete && !hasObserved(options))
+    throw nothingObservedError();
+}
+
+/** The error for `--fail-on-delete` without resources to check, as after a failed export. */
+export function nothingObservedError(): FileError {
+  return new FileError(
+    "file-invalid",
+    "--fail-on-delete: expected the XR's composed resources in --observed-resources, got none",
+  );
+}
+
+function enforceFailOnDelete(
+  plan: readonly PlanEntry[],
+  reconcile: Reconcile,
+): void {
+  const { gaps, observed } = reconcile;
+  const deleted = plan.filter(({ action }) => action === "delete");
+  // A function that gets another API version may omit a resource that it returns in the cluster.
+  const versionGap = gaps.find(({ code }) => code === "export-version");
+  if (deleted.length > 0 && versionGap === undefined)
+    throw new RenderError(
+      "resource-deleted",
+      `--fail-on-delete: Crossplane would delete ${listed(deleted.map(describeEntry))}`,
+    );
+  const gap = versionGap ?? gaps[0];
+  if (gap !== undefined)
+    throw new FileError(
+      "file-invalid",
+      `--fail-on-delete: cannot tell what Crossplane would delete: ${gap.message}`,
+    );
+  if (observed.size === 0 && storedReferences(reconcile) === null)
+    throw nothingObservedError();
+}
+
+function printPlan(
+  plan: readonly PlanEntry[],
+  whyDeleted: Preview["whyDeleted"],
+  print: Print,
+): void {
+  for (const entry of plan) {
+    const detail = detailsOf(entry, whyDeleted).join("; ");
+    print(
+      `plan: ${entry.action} ${describeEntry(entry)}${detail && `: ${detail}`}`,
+    );
+  }
+  const counts = ACTIONS.flatMap((action) => {
+    const { length } = plan.filter((entry) => entry.action === action);
+    return length === 0 ? [] : [`${action} ${length}`];
+  });
+  const deletesNested = plan.some(
+    ({ action, resource }) => action === "delete" && isNested(resource),
+  );
+  print(
+    `plan: Crossplane would ${counts.join(", ") || "compose nothing"}${deletesNested ? ", and also delete the resources of nested XRs" : ""}`,
+  );
+}
+
+function detailsOf(
+  { action, name, resource }: PlanEntry,
+  whyDeleted: Preview["whyDeleted"],
+): string[] {
+  switch (action) {
+    case "create":
+      return [];
+    case "keep":
+      return isNested(resource)
+        ? ["it is a nested XR, whose own pipeline was not run"]
+        : [];
+    case "leave behind":
+      return ["the desired resource is of another kind"];
+    case "delete": {
+      const nested = nestedDeletion(resource);
+      if (nested !== null) return [whyDeleted(name), nested];
+      return keepsExternalResource(resource)
+        ? [whyDeleted(name), "its policy keeps the external resource"]
+        : [whyDeleted(name)];
+    }
+  }
+}
+
+function appendWarningCode(
+  text: string,
+  previous: readonly WarningCode[] = [],
+): WarningCode[] {
+  const code = WARNING_CODES.find((one) => one === text);
+  if (code !== undefined) return [...previous, code];
+  throw new InvalidArgumentError(
+    `expected one of ${WARNING_CODES.join(", ")}, got ${quoted(text)}`,
+  );
+}
