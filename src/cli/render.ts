@@ -269,7 +269,14 @@ function report(
   const whyDeleted = (name: string): string =>
     droppedBy(name, outcome) + proviso;
   reportPreview(
-    { kinds, output: outcome, reconcile: inputs, sent, whyDeleted },
+    {
+      kinds,
+      output: outcome,
+      reconcile: inputs,
+      sent,
+      unmet: outcome.unmet,
+      whyDeleted,
+    },
     options,
     diagnostics,
     print,

@@ -1,12 +1,7 @@
 import type { JsonObject } from "../admission/index.js";
 import { printable } from "../common/errors.js";
 import { createRunFunction, type Explanation } from "../function/index.js";
-import type {
-  Resources,
-  RunFunctionRequest,
-  RunFunctionResponse,
-  Schema,
-} from "../gen/run_function_pb.js";
+import type { RunFunctionResponse } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type { Replay, RunEgress } from "../common/ports.js";
 import { isJsonObject, member } from "../util/formats/json.js";
@@ -115,52 +110,6 @@ export async function replay(
   if (explanation === undefined)
     throw new Error("the request was not explained");
   return { response, explanation, calls: [...calls] };
-}
-
-/**
- * Returns the names of the resources and schemas that a response requires but the request lacks.
- * The cluster's data for them is unknown.
- * @param completed the request plus resources found in local files; a resource missing from those
- * files may still exist in the cluster
- */
-export function unmetRequirements(
-  request: RunFunctionRequest,
-  { requirements }: RunFunctionResponse,
-  completed = request,
-): string[] {
-  const missing = (
-    given: object,
-    required: object = {},
-    found: Record<
-      string,
-      Partial<Pick<Resources, "items"> & Pick<Schema, "openapiV3">>
-    > = {},
-  ) =>
-    Object.keys(required).filter(
-      (name) =>
-        !Object.hasOwn(given, name) &&
-        !found[name]?.items?.length &&
-        !found[name]?.openapiV3,
-    );
-  return [
-    ...missing(
-      request.requiredResources,
-      requirements?.resources,
-      completed.requiredResources,
-    ),
-    /* eslint-disable @typescript-eslint/no-deprecated -- functions still use these fields */
-    ...missing(
-      request.extraResources,
-      requirements?.extraResources,
-      completed.extraResources,
-    ),
-    /* eslint-enable @typescript-eslint/no-deprecated */
-    ...missing(
-      request.requiredSchemas,
-      requirements?.schemas,
-      completed.requiredSchemas,
-    ),
-  ];
 }
 
 /**

@@ -48,6 +48,7 @@ import {
 import {
   addRequestOptions,
   functionModuleOption,
+  hasRequired,
   REQUEST_CONTENT_OPTIONS,
   type RequestOptions,
 } from "../pipeline/request-options.js";
@@ -176,10 +177,9 @@ async function compare(
     moduleDir: given.moduleDir ?? process.cwd(),
   };
   const files = await readRequestFiles(options, createDiagnostics(print));
-  const { extraResources, requiredResources, requiredSchemas } = options;
-  const hasPool =
-    (requiredResources ?? extraResources ?? requiredSchemas) !== undefined;
-  const pool = hasPool ? { ...files.pool, keepsGiven: true } : null;
+  const pool = hasRequired(options)
+    ? { ...files.pool, keepsGiven: true }
+    : null;
   const parts = await openRunRuntime(
     settings,
     host,

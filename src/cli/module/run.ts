@@ -12,7 +12,10 @@ import {
 } from "../../gen/run_function_pb.js";
 import { callFunction } from "../../runtime/call.js";
 import type { RuntimeHost } from "../../runtime/create.js";
-import { callUntilStable } from "../pipeline/requirements.js";
+import {
+  callUntilStable,
+  unmetRequirements,
+} from "../pipeline/requirements.js";
 import {
   addRequestOptions,
   REQUEST_CONTENT_OPTIONS,
@@ -43,12 +46,11 @@ import {
 } from "../common/guest-log.js";
 import {
   isInline,
-  type ModuleRequest,
   readRequest,
   type RunRequestOptions,
 } from "./run/request.js";
 import { requestOutput, saveWarmUpRequest } from "../pipeline/save-request.js";
-import { reportModulePreview } from "./run/preview.js";
+import { reportModulePreview, type Round } from "./run/preview.js";
 import { createDiagnostics } from "../common/diagnostics.js";
 import {
   addPreviewOptions,
@@ -258,11 +260,6 @@ function chooseModuleFile(
   );
 }
 
-/** A request, and the response to it. */
-interface Round extends ModuleRequest {
-  readonly response: RunFunctionResponse;
-}
-
 interface ReportContext {
   /** The runtime's error, if it refused or failed the request. */
   readonly failure: unknown;
@@ -287,7 +284,7 @@ async function report(
   const fatal = fatalMessage(response);
   if (fatal === null) {
     if (saved !== null) await saveWarmUpRequest(request, saved, print);
-    reportModulePreview(round, response, options, print);
+    reportModulePreview(round, options, print);
     enforceFailOnWarning(pool.diagnostics, options);
     return;
   }
@@ -308,12 +305,14 @@ async function run(
   print: Print,
 ): Promise<Round> {
   const read = await readRequest(module, options, createDiagnostics(print));
+  const first = { ...read.request };
   const response = await callUntilStable(
     (next) => call(toBinary(RunFunctionRequestSchema, next)),
     read.request,
     read.pool,
   );
-  return { ...read, response };
+  const unmet = unmetRequirements(first, response, read.request);
+  return { ...read, response, unmet };
 }
 
 /**

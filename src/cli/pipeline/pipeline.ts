@@ -28,6 +28,7 @@ import type { RenderInputs } from "./inputs.js";
 import {
   callUntilStable,
   find,
+  unmetRequirements,
   warnAboutRounding,
   schemaFor,
 } from "./requirements.js";
@@ -38,6 +39,8 @@ export interface PipelineOutcome extends PipelineOutput {
   /** Undefined if the last step returned no context. */
   readonly context: JsonObject | undefined;
   readonly conditions: readonly Condition[];
+  /** The names of the requirements that nothing in the files matched. */
+  readonly unmet: readonly string[];
   /** The final request of the last step that ran. Null if the pipeline is empty. */
   readonly last: StepRequest | null;
   /** Why the pipeline stopped early, or null if it completed. */
@@ -71,6 +74,7 @@ export async function runPipeline(
   const results: StepResult[] = [];
   const conditions: Condition[] = [];
   const responses: StepResponse[] = [];
+  const unmet: string[] = [];
   let last: StepRequest | null = null;
   let desired: State | undefined = create(StateSchema);
   let context: JsonObject | undefined = inputs.context;
@@ -91,6 +95,16 @@ export async function runPipeline(
       context = response.context;
       conditions.push(...response.conditions);
       responses.push({ step: step.name, response });
+      unmet.push(
+        ...[...step.requiredResources.keys()].filter(
+          (name) => request.requiredResources[name]?.items.length === 0,
+        ),
+        ...unmetRequirements(
+          create(RunFunctionRequestSchema),
+          response,
+          request,
+        ),
+      );
       failure = collectResults(step.name, response.results, results);
     } catch (thrown) {
       failure = failedStep(step.name, thrown);
@@ -102,6 +116,7 @@ export async function runPipeline(
     results,
     conditions,
     responses,
+    unmet,
     last,
     failure,
     desired: desired ?? create(StateSchema),

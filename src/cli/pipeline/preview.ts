@@ -31,7 +31,11 @@ import { warnAboutResponses } from "../crossplane/warnings/responses.js";
 import { storedReferences } from "../crossplane/xr/identity.js";
 import { FileError } from "../files/error.js";
 import type { KindOptions, KnownKinds } from "./known-kinds.js";
-import { hasObserved, type RequestOptions } from "./request-options.js";
+import {
+  hasObserved,
+  hasRequired,
+  type RequestOptions,
+} from "./request-options.js";
 
 export interface PreviewOptions extends RequestOptions, KindOptions {
   readonly failOnDelete?: true;
@@ -46,6 +50,8 @@ export interface Preview {
   /** The desired resources as Crossplane sends them to the API server. */
   readonly sent: ResourcesByName;
   readonly kinds: KnownKinds;
+  /** The names of the requirements that nothing in the files matched. */
+  readonly unmet: readonly string[];
   /** Explains why a resource is not in the desired state. */
   readonly whyDeleted: (name: string) => string;
 }
@@ -95,7 +101,12 @@ export function reportPreview(
   planWarnings(plan, reconcile).forEach(diagnostics.warn);
   if (observed.size > 0 || hasObserved(options))
     printPlan(plan, preview.whyDeleted, print);
-  if (options.failOnDelete) enforceFailOnDelete(plan, reconcile);
+  if (options.failOnDelete)
+    enforceFailOnDelete(
+      plan,
+      reconcile,
+      hasRequired(options) ? [] : preview.unmet,
+    );
 }
 
 /** @throws RenderError warning-found */
@@ -125,9 +136,11 @@ export function nothingObservedError(): FileError {
   );
 }
 
+/** @param unknown the requirements whose resources may exist in the cluster */
 function enforceFailOnDelete(
   plan: readonly PlanEntry[],
   reconcile: Reconcile,
+  unknown: readonly string[],
 ): void {
   const { gaps, observed } = reconcile;
   const deleted = plan.filter(({ action }) => action === "delete");
@@ -139,13 +152,20 @@ function enforceFailOnDelete(
       `--fail-on-delete: Crossplane would delete ${listed(deleted.map(describeEntry))}`,
     );
   const gap = versionGap ?? gaps[0];
-  if (gap !== undefined)
-    throw new FileError(
-      "file-invalid",
-      `--fail-on-delete: cannot tell what Crossplane would delete: ${gap.message}`,
+  if (gap !== undefined) throw inconclusiveError(gap.message);
+  if (unknown.length > 0)
+    throw inconclusiveError(
+      `the pipeline requires ${listed(unknown.map((name) => quoted(name)))}, which the files lack: pass --required-resources or --required-schemas, even if the cluster has no match`,
     );
   if (observed.size === 0 && storedReferences(reconcile) === null)
     throw nothingObservedError();
+}
+
+function inconclusiveError(reason: string): FileError {
+  return new FileError(
+    "file-invalid",
+    `--fail-on-delete: cannot tell what Crossplane would delete: ${reason}`,
+  );
 }
 
 function printPlan(

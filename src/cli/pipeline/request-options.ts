@@ -35,6 +35,12 @@ export function hasObserved(options: RequestOptions): boolean {
   return (options.observedResources ?? options.observed) !== undefined;
 }
 
+/** Whether the options say what functions get for their requirements, even if that is nothing. */
+export function hasRequired(options: RequestOptions): boolean {
+  const { extraResources, requiredResources, requiredSchemas } = options;
+  return (requiredResources ?? extraResources ?? requiredSchemas) !== undefined;
+}
+
 /** The files and directories that the options name. */
 export function requestFiles(options: RequestOptions): string[] {
   return [

@@ -114,6 +114,52 @@ export async function callUntilStable(
   );
 }
 
+/**
+ * Returns the names of the resources and schemas that a response requires but the request lacks.
+ * The cluster's data for them is unknown.
+ * @param completed the request plus resources found in local files; a resource missing from those
+ * files may still exist in the cluster
+ */
+export function unmetRequirements(
+  request: RunFunctionRequest,
+  { requirements }: RunFunctionResponse,
+  completed = request,
+): string[] {
+  const missing = (
+    given: object,
+    required: object = {},
+    found: Record<
+      string,
+      Partial<Pick<Resources, "items"> & Pick<Schema, "openapiV3">>
+    > = {},
+  ) =>
+    Object.keys(required).filter(
+      (name) =>
+        !Object.hasOwn(given, name) &&
+        !found[name]?.items?.length &&
+        !found[name]?.openapiV3,
+    );
+  return [
+    ...missing(
+      request.requiredResources,
+      requirements?.resources,
+      completed.requiredResources,
+    ),
+    /* eslint-disable @typescript-eslint/no-deprecated -- functions still use these fields */
+    ...missing(
+      request.extraResources,
+      requirements?.extraResources,
+      completed.extraResources,
+    ),
+    /* eslint-enable @typescript-eslint/no-deprecated */
+    ...missing(
+      request.requiredSchemas,
+      requirements?.schemas,
+      completed.requiredSchemas,
+    ),
+  ];
+}
+
 /** Returns the objects that match a selector, sorted by namespace and name. */
 export function find(selector: Selector, pool: Pool): Resources {
   const { apiVersion } = selector;

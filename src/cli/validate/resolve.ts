@@ -23,7 +23,8 @@ import { createRequestScope } from "../../common/request-scope.js";
 import type { Runtime } from "../../runtime/create.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText, warningText } from "../common/error-text.js";
-import { replay, unmetRequirements } from "../../runtime/replay.js";
+import { replay } from "../../runtime/replay.js";
+import { unmetRequirements } from "../pipeline/requirements.js";
 import type { Findings } from "./finding.js";
 import { withheldWarnings } from "./warning.js";
 

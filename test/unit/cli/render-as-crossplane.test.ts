@@ -175,7 +175,7 @@ describe("cli/render parity with Crossplane", () => {
     ];
     expect(inCluster.stderr).toBe("");
     expect(inNamespace.stderr).toContain(
-      'render: warning: Crossplane ignores metadata.namespace "other" of the resource "a": a namespaced XR composes only in its own namespace, "team-a"\n',
+      'render: warning: Crossplane ignores metadata.namespace "other" of the resource "a": a namespaced XR composes only in its own namespace, "team-a" [field-ignored]\n',
     );
     expect(inNamespace.documents[0]).toHaveProperty("spec", {
       crossplane: { resourceRefs: references },

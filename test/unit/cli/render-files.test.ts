@@ -178,7 +178,7 @@ describe("cli/render files", () => {
 
         expect(await run("-e", file)).toMatchObject({
           code: 0,
-          stderr: `render: ${file}, line 1: the pipeline requires this EnvironmentConfig in version ${group}/v1beta1, and the file has it in ${group}/v1alpha1: change its apiVersion\n`,
+          stderr: `render: warning: ${file}, line 1: the pipeline requires this EnvironmentConfig in version ${group}/v1beta1, and the file has it in ${group}/v1alpha1: change its apiVersion [requirement-unmatched]\n`,
         });
       },
     );
@@ -257,7 +257,7 @@ spec:
   unsigned: 18446744073709551615
 `);
       expect(stderr).toBe(
-        `render: ${join(rig.dir, "xr.yaml")}, line 2: spec.large: functions see 9007199254740993 as 9007199254740992, and 4 more, in a cluster too: use a string to keep every digit\n`,
+        `render: warning: ${join(rig.dir, "xr.yaml")}, line 2: spec.large: functions see 9007199254740993 as 9007199254740992, and 4 more, in a cluster too: use a string to keep every digit [integer-rounded]\n`,
       );
     });
 
@@ -291,7 +291,10 @@ spec:
       const locations = stderr
         .split("\n")
         .filter((line) => line.includes("functions see"))
-        .map((line) => /^render: \S*\/(.*): functions see/u.exec(line)?.[1]);
+        .map(
+          (line) =>
+            /^render: warning: \S*\/(.*): functions see/u.exec(line)?.[1],
+        );
       expect(locations).toEqual([
         "composition.yaml, line 2: spec.pipeline[0].input.size",
         "observed.yaml, line 1: size",

@@ -170,9 +170,9 @@ export function withoutPlan(stderr: string): string {
   return stderr.replace(/^render: plan: .*\n/gmu, "");
 }
 
-/** The warnings on stderr, without their prefix. */
+/** The warnings on stderr, without their prefix and code. */
 export function warningsIn(stderr: string): string[] {
-  return [...stderr.matchAll(/^render: warning: (.*)$/gmu)].map(
+  return [...stderr.matchAll(/^render: warning: (.*) \[[a-z-]+\]$/gmu)].map(
     ([, text]) => text,
   );
 }

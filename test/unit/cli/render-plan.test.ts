@@ -226,7 +226,9 @@ describe("cli/render plan", () => {
 
       expect(warned.code).toBe(0);
       expect(warningsIn(warned.stderr)).toEqual([
-        expect.stringContaining("resourceRefs list Instance forgotten, which"),
+        expect.stringContaining(
+          "resourceRefs list Instance team-a/forgotten, which",
+        ),
       ]);
       expect(failed.code).toBe(2);
     });
@@ -255,7 +257,7 @@ describe("cli/render --skip-function", () => {
     );
 
     const notice =
-      'the output is partial: it lacks the resources, readiness and status from the skipped step "ready" ("function-auto-ready")';
+      'the output is partial: it lacks the resources, readiness and status from the skipped step "ready" ("function-auto-ready"), and a deletion may be missed, because a skipped step can remove resources';
     expect({ code, calls: requests.length }).toEqual({ code: 0, calls: 1 });
     expect(documents).toMatchObject([{ kind: "XThing" }, configMap]);
     expect(stdout.split("\n", 2)).toEqual(["---", `# ${notice}`]);

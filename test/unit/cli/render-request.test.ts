@@ -58,11 +58,6 @@ describe("cli/render request", () => {
   describe("observed resources", () => {
     it.each([
       [
-        "whose controller is another XR",
-        controlledBy("XChild", "child", "other"),
-        "XChild child, not the XR",
-      ],
-      [
         "whose controller has the XR's name but another UID",
         controlledBy("XThing", "thing", "other"),
         'has the UID "other"',
@@ -85,6 +80,17 @@ describe("cli/render request", () => {
       expect(xr.spec.crossplane.resourceRefs).toHaveLength(1);
       expect(stderr).toMatch(/^render: warning: .*ignoring ConfigMap.*\n$/u);
       expect(stderr).toContain(reason);
+    });
+
+    it("exclude another XR's resource without a warning", async () => {
+      const other = composed(controlledBy("XChild", "child", "other"));
+
+      const { request, stderr } = await rendered(
+        ...["-o", await file("o.yaml", other)],
+      );
+
+      expect(request.observed.resources).toEqual({});
+      expect(stderr).toMatch(/^render: ignored 1 observed resource .*\n$/u);
     });
 
     it("are matched to an XR without a UID by kind and name, and inherit its namespace", async () => {

@@ -144,7 +144,7 @@ describe("cli/render --crds", () => {
     const definition = crd({}, { schema: { openAPIV3Schema: rules } });
 
     expect(await stderrOf(bucket({}), await withCrd(definition))).toBe(
-      "render: the CEL rules of s3.example.org/v1 Bucket were not evaluated: pipe the output into crossplane resource validate\n",
+      "render: unchecked: the CEL rules of s3.example.org/v1 Bucket were not evaluated: pipe the output of render into crossplane resource validate\n",
     );
   });
 
@@ -171,24 +171,6 @@ describe("cli/render --crds", () => {
     expect(
       await stderrOf(resource, await withCrd(crd({}, { subresources: {} }))),
     ).toBe("");
-  });
-
-  it("warns when an update empties an object", async () => {
-    const observed = await writeList(
-      "o.yaml",
-      observedAs("a", bucket({ tags: { a: "b" } })),
-    );
-
-    const stderr = await stderrOf(
-      bucket({ tags: {} }),
-      await withCrd(),
-      "-o",
-      observed,
-    );
-
-    expect(warningsIn(stderr)).toEqual([
-      expect.stringContaining("spec.forProvider.tags: removing the last field"),
-    ]);
   });
 
   it("checks a nested XR against its XRD", async () => {

@@ -145,7 +145,9 @@ describe("cli/render warnings", () => {
     });
 
     expect(warnings).toEqual([
-      expect.stringMatching(/"a": stringData\["pin"\]: expected a string$/u),
+      expect.stringMatching(
+        /"a": stringData\["pin"\]: expected a string \[[a-z-]+\]$/u,
+      ),
     ]);
   });
 
@@ -225,7 +227,7 @@ describe("cli/render warnings", () => {
     const file = await write("empty.yaml", "# nothing\n");
 
     expect(await warningsOf({}, {}, flag + file)).toEqual([
-      expect.stringMatching(/empty\.yaml is empty$/u),
+      expect.stringMatching(/empty\.yaml is empty \[file-empty\]$/u),
     ]);
   });
 

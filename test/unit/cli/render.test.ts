@@ -69,7 +69,7 @@ describe("cli/render", () => {
     expect({ code, stderr }).toEqual({
       code: 0,
       stderr:
-        "render: warning: Crossplane ignores the desired XR's spec.ignored: a function can set only the XR's status\n",
+        "render: warning: Crossplane ignores the desired XR's spec.ignored: a function can set only the XR's status [field-ignored]\n",
     });
     expect(stdout).toBe(`---
 apiVersion: example.org/v1
@@ -1068,7 +1068,7 @@ metadata: {name: top}
 
       expect(code).toBe(0);
       expect(stderr).toContain(
-        `render: ${file}, line 2: the pipeline requires this ConfigMap in no namespace, and it is in the namespace "b": a cluster would not find it either\n`,
+        `render: warning: ${file}, line 2: the pipeline requires this ConfigMap in no namespace, and it is in the namespace "b": a cluster would not find it either [requirement-unmatched]\n`,
       );
       expect(requests).toHaveLength(2);
       const [first, second] = requests;
@@ -1862,7 +1862,7 @@ metadata:
 
     restore();
     expect(written.stdout).toMatch(
-      /\nExit codes:\n {2}0 {2}success\n {2}1 {2}the pipeline failed.*\n {2}2 {2}invalid file or flag/u,
+      /\nExit codes:\n {2}0 {2}success\n {2}1 {2}the pipeline failed.*\n.*\n {2}2 {2}invalid file or flag/u,
     );
   });
 

@@ -45,9 +45,7 @@ jobs:
       - name: Render against the CRDs
         run: |
           function-wasm render xr.yaml composition.yaml --module-dir out --xrd xrd.yaml --crds crds \
-            --observed-resources observed.yaml --fail-on-delete 2>&1 >/dev/null | tee out/render.log
-          # A warning does not change the exit code of render.
-          if grep --quiet '^render: warning:' out/render.log; then exit 1; fi
+            --observed-resources observed.yaml --fail-on-delete --fail-on-warning >/dev/null
       - name: Log in to the registry
         run: printenv TOKEN | docker login "${MODULE%%/*}" --username "$GITHUB_ACTOR" --password-stdin
         env:

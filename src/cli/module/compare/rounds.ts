@@ -11,12 +11,12 @@ import {
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/recorded-requests.js";
 import type { Runtime } from "../../../runtime/create.js";
-import { callUntilStable, type Pool } from "../../pipeline/requirements.js";
 import {
-  replay,
-  type ReplayOptions,
+  callUntilStable,
+  type Pool,
   unmetRequirements,
-} from "../../../runtime/replay.js";
+} from "../../pipeline/requirements.js";
+import { replay, type ReplayOptions } from "../../../runtime/replay.js";
 import { fatalMessage } from "../run/report.js";
 import {
   type ComparedResponse,

@@ -16,10 +16,16 @@ import {
 } from "../../pipeline/preview.js";
 import { type ModuleRequest, STEP_NAME } from "./request.js";
 
+/** The module's last request, and the response to it. */
+export interface Round extends ModuleRequest {
+  readonly response: RunFunctionResponse;
+  /** The names of the requirements that neither the first request nor the files satisfy. */
+  readonly unmet: readonly string[];
+}
+
 /** @throws the errors of reportPreview */
 export function reportModulePreview(
-  { isPlaceholder, kinds, pool, reconcile }: ModuleRequest,
-  response: RunFunctionResponse,
+  { isPlaceholder, kinds, pool, reconcile, response, unmet }: Round,
   options: PreviewOptions,
   print: Print,
 ): void {
@@ -40,7 +46,7 @@ export function reportModulePreview(
   const whyDeleted = (): string =>
     "the module does not return it, so another step must";
   reportPreview(
-    { kinds, output, reconcile, sent, whyDeleted },
+    { kinds, output, reconcile, sent, unmet, whyDeleted },
     options,
     diagnostics,
     print,
