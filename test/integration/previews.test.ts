@@ -102,8 +102,12 @@ describe("module run", () => {
       },
     };
 
-    const text = parseAllDocuments(await run(`${MODULE} run a.wasm`));
-    const json = JSON.parse(await run(`${MODULE} run a.wasm --output json`));
+    const text = parseAllDocuments(
+      await run(`${MODULE} run a.wasm 2>/dev/null`),
+    );
+    const json = JSON.parse(
+      await run(`${MODULE} run a.wasm --output json 2>/dev/null`),
+    );
 
     expect(text.at(0).toJS()).toMatchObject(result);
     expect(text.at(-1).toJS()).toMatchObject({ kind: "Response", ...expected });

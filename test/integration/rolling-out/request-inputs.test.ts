@@ -281,7 +281,9 @@ describe("render, module run and module compare", () => {
       );
 
       expect(stdout).toMatch(/a\/one +the same\nXBucket\/a\/two +changes/u);
-      expect(stdout).toContain("belong to no XR in --xrs: Instance a/stray");
+      expect(stdout).toContain(
+        "does not observe for these XRs: Instance a/stray",
+      );
     });
 
     it.each([

@@ -105,7 +105,9 @@ describe("pipelines with other functions", () => {
         await render(`${files} --function-module function-other=other/fn.wasm`),
       ).toMatchObject({
         code: 0,
-        stderr: expect.stringMatching(/^.* without apiVersion and kind\n$/u),
+        stderr: expect.stringMatching(
+          /^.* without apiVersion and kind \[step-invalid\]\n$/u,
+        ),
         stdout: expect.stringContaining("saw: other"),
       });
       expect(await render(files)).toMatchObject({

@@ -183,6 +183,27 @@ describe("cli/render predicts the API server's verdict", () => {
     },
   );
 
+  it("for a dropped object that has a required and a defaulted field", async () => {
+    const block = object(
+      { a: STRING, b: { ...STRING, default: "b" } },
+      { required: ["a"] },
+    );
+    const existing = stored(
+      TYPE,
+      { field: { block: { a: "a" }, c: "c" } },
+      undefined,
+    );
+    const field = { block: { a: "a", b: "b" }, c: "c" };
+
+    const stderr = await stderrOf(
+      { ...TYPE, field: { c: "c" } },
+      [{ ...existing, field }],
+      object({ block, c: STRING }),
+    );
+
+    expect(verdictOf(stderr)).toBe("accepted");
+  });
+
   const long = { key: "a", value: "long" };
   it.each([
     [

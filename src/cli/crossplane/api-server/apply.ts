@@ -61,31 +61,10 @@ export interface Prediction {
 }
 
 export function predictApply(apply: Apply): Prediction {
-  const { definition, existing, isPatch, sent } = apply;
-  const alone = checkSchema(sent, apply);
+  const alone = checkSchema(apply.sent, apply);
   const status = checkDiscardedStatus(apply);
   const unknown = [...alone.unknown, ...status.unknown];
-  const contentErrors = (object: JsonObject, checked: Checked): string[] => [
-    ...builtInErrors(object, existing),
-    ...allErrors(checked),
-  ];
-  const errorsBeside = (remaining: JsonObject): string[] => {
-    const schema = definition?.schema ?? {};
-    const merged = objectOrEmpty(applyTo(remaining, sent, schema));
-    return contentErrors(merged, checkSchema(merged, apply));
-  };
-
-  let errors = contentErrors(sent, alone);
-  let possibleErrors: string[] = [];
-  const remaining = remainingFields(apply);
-  if (remaining !== null) errors = errorsBeside(remaining);
-  else if (existing !== undefined || isPatch) {
-    const persistent = existing
-      ? new Set(errorsBeside(existing))
-      : new Set(errors.filter((error) => !isAboutMissingField(error)));
-    possibleErrors = errors.filter((error) => !persistent.has(error));
-    errors = errors.filter((error) => persistent.has(error));
-  }
+  const { errors, possibleErrors } = contentErrors(apply, alone);
   return {
     errors: [
       ...requestErrors(apply),
@@ -101,15 +80,40 @@ export function predictApply(apply: Apply): Prediction {
   };
 }
 
-/** The existing fields that stay beside the applied ones, or null if they are unknown. */
-function remainingFields({
-  existing,
-  isPatch,
-  sent,
-}: Apply): JsonObject | null {
-  if (existing === undefined || existing["apiVersion"] !== sent["apiVersion"])
-    return null;
-  return isPatch ? existing : fieldsOfOthers(existing);
+/**
+ * The API server validates the applied fields together with those of other writers, which can make
+ * an incomplete resource valid.
+ * @param alone the result of checking the applied fields alone
+ */
+function contentErrors(
+  apply: Apply,
+  alone: Checked,
+): Pick<Prediction, "errors" | "possibleErrors"> {
+  const { definition, existing, isPatch, sent } = apply;
+  const own = [...builtInErrors(sent, existing), ...allErrors(alone)];
+  if (existing === undefined) {
+    const possibleErrors = isPatch ? own.filter(isAboutMissingField) : [];
+    const errors = own.filter((error) => !possibleErrors.includes(error));
+    return { errors, possibleErrors };
+  }
+  const errorsBeside = (remaining: JsonObject): string[] => {
+    const schema = definition?.schema ?? {};
+    const merged = objectOrEmpty(applyTo(remaining, sent, schema));
+    return [
+      ...builtInErrors(merged, existing),
+      ...allErrors(checkSchema(merged, apply)),
+    ];
+  };
+  const isSameVersion = existing["apiVersion"] === sent["apiVersion"];
+  if (isPatch && isSameVersion)
+    return { errors: errorsBeside(existing), possibleErrors: [] };
+  const others = isSameVersion ? fieldsOfOthers(existing) : null;
+  const persistent = new Set(errorsBeside(others ?? existing));
+  return {
+    errors: own.filter((error) => persistent.has(error)),
+    possibleErrors:
+      others === null ? own.filter((error) => !persistent.has(error)) : [],
+  };
 }
 
 function isAboutMissingField(error: string): boolean {

@@ -11,8 +11,8 @@ import { itemKeyOf } from "./value-validation.js";
 const COMPOSED_MANAGER = "apiextensions.crossplane.io/composed";
 
 /**
- * Returns the fields of a composed resource that stay when Crossplane stops applying them. Returns
- * null if the file does not tell, as without `kubectl get --show-managed-fields`.
+ * Returns the fields of a composed resource that may stay when Crossplane stops applying them.
+ * Returns null if the file does not tell, as without `kubectl get --show-managed-fields`.
  */
 export function fieldsOfOthers(existing: JsonObject): JsonObject | null {
   const entries = valueAt(existing, ["metadata", "managedFields"]);

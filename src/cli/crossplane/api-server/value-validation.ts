@@ -9,8 +9,9 @@ import {
 } from "../../../admission/index.js";
 import { quoted } from "../../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { valueAt } from "../overrides.js";
 
-export type Validation =
+type Validation =
   | { readonly kind: "valid" }
   /** The message follows the value's path, so it starts with a colon or a JSON pointer. */
   | { readonly kind: "invalid"; readonly message: string }
@@ -66,11 +67,13 @@ export function itemKeyOf(
   schema: JsonObject,
 ): ((item: JsonValue) => string) | null {
   const names = schema["x-kubernetes-list-map-keys"];
-  if (Array.isArray(names))
+  if (Array.isArray(names)) {
+    const fieldOf = (item: JsonValue, name: string): JsonValue | undefined =>
+      objectOrEmpty(item)[name] ??
+      valueAt(schema, ["items", "properties", name, "default"]);
     return (item) =>
-      JSON.stringify(
-        names.map((name) => objectOrEmpty(item)[textOrEmpty(name)]),
-      );
+      JSON.stringify(names.map((name) => fieldOf(item, textOrEmpty(name))));
+  }
   return schema["x-kubernetes-list-type"] === "set"
     ? (item) => JSON.stringify(item)
     : null;

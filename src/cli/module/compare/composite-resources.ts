@@ -2,17 +2,9 @@ import { locationOf } from "../../../common/describe-source.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import type { Pair } from "../../common/options.js";
-import { identityOf, isSameKind } from "../../crossplane/kinds.js";
+import { isSameKind, type SchemaSelector } from "../../crossplane/kinds.js";
 import { versionGap } from "../../crossplane/observed.js";
-import { assignObjects } from "../../crossplane/ownership.js";
 import { candidateOf } from "../../crossplane/selection.js";
-import {
-  boundXrName,
-  claimRefusal,
-  isClaimOf,
-} from "../../crossplane/xr/claim.js";
-import { storedReferences } from "../../crossplane/xr/identity.js";
-import { styleOf } from "../../crossplane/xr/own-fields.js";
 import { FileError } from "../../files/error.js";
 import { list, path } from "../../files/fields.js";
 import {
@@ -53,7 +45,12 @@ import { findStep, matchesModule, sourceOf } from "./find-step.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
-import { type NamedXr, readXrs } from "./xr-files.js";
+import {
+  missingXrOfClaim,
+  type NamedXr,
+  readXrs,
+  withObjects,
+} from "./xr-files.js";
 
 /** Options for building requests from XRs and a Composition instead of a recording. */
 export interface CompositionOptions extends SampleChoice {
@@ -67,6 +64,8 @@ export interface CompositionOptions extends SampleChoice {
 /** State shared by all XRs. */
 interface Shared {
   readonly compositions: readonly KubernetesObject[];
+  /** The XR types of the Compositions. */
+  readonly types: readonly SchemaSelector[];
   readonly options: CompositionOptions;
   readonly files: RequestFiles;
   readonly functions: FunctionsFile | null;
@@ -93,8 +92,10 @@ export async function compositionSamples(
   const notes = new Set<string>();
   const note = (line: string): void => void notes.add(line);
   const functions = await readFunctions(options.functions);
+  const types = compositions.map((one) => candidateOf(one).type);
   const shared = {
     compositions,
+    types,
     options,
     files,
     functions,
@@ -104,7 +105,7 @@ export async function compositionSamples(
   };
   const all = await withFlagPrefix("--xrs", () => readXrs(options.xrs));
   const exported = await withFlagPrefix("--observed", () =>
-    Promise.resolve(withObjects(all, shared)),
+    Promise.resolve(withObjects(all, types, files, note)),
   );
   const samples: Sample[] = [];
   const unusable: Unusable[] = [];
@@ -113,9 +114,11 @@ export async function compositionSamples(
   const withoutStep: string[] = [];
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
   for (const { name, ...found } of selected(exported, options)) {
-    const result =
-      unexportedXr(found.xr, names, compositions) ??
-      (await sampleOf(name, found, shared));
+    const reason = missingXrOfClaim(found.xr, names, types);
+    const result: SampleResult =
+      reason === null
+        ? await sampleOf(name, found, shared)
+        : { kind: "unusable", reason };
     if (result.kind === "other-composition") otherComposition.push(name);
     else if (result.kind === "other-module") withoutStep.push(name);
     else if (result.kind === "sample") samples.push(result.sample);
@@ -154,58 +157,6 @@ type SampleResult =
   | { readonly kind: "other-module" }
   | { readonly kind: "unaffected" | "unusable"; readonly reason: string };
 
-/**
- * Gives each XR its observed objects. Of an XR that was exported in several API versions, only the
- * copy in a Composition's version is kept.
- * @throws FileError file-invalid if the objects are those of other XRs
- */
-function withObjects(
-  all: readonly NamedXr[],
-  { compositions, files, note }: Shared,
-): (NamedXr & ExportedXr)[] {
-  const types = compositions.map((one) => candidateOf(one).type);
-  const copies = new Map<string, NamedXr>();
-  for (const one of all) {
-    const { apiVersion, object } = one.xr;
-    const isWanted = types.some((type) => type.apiVersion === apiVersion);
-    if (isWanted || !copies.has(identityOf(object)))
-      copies.set(identityOf(object), one);
-  }
-  const xrs = [...copies.values()].map((one) => {
-    const { object } = one.xr;
-    const isDefined = types.some((type) => isSameKind({ ...type }, object));
-    return { ...one, ...styleOf(object, isDefined ? files.definition : null) };
-  });
-  const { assigned, ignored } = assignObjects(xrs, files.observed ?? [], note);
-  const isUnrelated = xrs.every(
-    (one) => storedReferences(one) === null && assigned.get(one)?.length === 0,
-  );
-  if (isUnrelated && ignored.length > 0)
-    throw new FileError(
-      "file-invalid",
-      `expected composed resources of the XRs in --xrs, got only ${listed(ignored, 3)}: check their metadata.ownerReferences`,
-    );
-  return xrs.map((one) => ({ ...one, assigned: assigned.get(one) ?? [] }));
-}
-
-/**
- * Returns a result for a claim whose XR is of a Composition's kind, and is not in the files.
- * @param names `kind/name` of all objects in the files
- */
-function unexportedXr(
-  claim: KubernetesObject,
-  names: ReadonlySet<string>,
-  compositions: readonly KubernetesObject[],
-): SampleResult | null {
-  const type = compositions
-    .map((one) => candidateOf(one).type)
-    .find((one) => isClaimOf(claim, one));
-  const name = boundXrName(claim);
-  if (type === undefined || name === "" || names.has(`${type.kind}/${name}`))
-    return null;
-  return { kind: "unusable", reason: claimRefusal(claim, type.kind).message };
-}
-
 async function sampleOf(
   name: string,
   given: ExportedXr,
@@ -219,8 +170,8 @@ async function sampleOf(
     modules,
     note,
     options,
+    types,
   } = shared;
-  const types = compositions.map((one) => candidateOf(one).type);
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
     return { kind: "other-composition" };
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
