@@ -1,7 +1,6 @@
 /** The composed resources that Crossplane observes for an XR, and whether an export shows them all. */
 import { escaped, listed, quoted } from "../../common/errors.js";
 import type { Diagnostics, Warning } from "../common/diagnostics.js";
-import { groupBy } from "../common/group-by.js";
 import { FileError } from "../files/error.js";
 import { path, text } from "../files/fields.js";
 import {
@@ -14,7 +13,7 @@ import { describeReference, storedUid } from "./kinds.js";
 import { isControllableBy, RESOURCE_NAME_ANNOTATION } from "./ownership.js";
 import { referenceableVersion } from "./xr/definition.js";
 import {
-  isReferenceTo,
+  createReferenceLookup,
   type ResourceReference,
   storedReferences,
 } from "./xr/identity.js";
@@ -127,13 +126,11 @@ function resolveReferences(
   objects: readonly KubernetesObject[],
   gaps: Gap[],
 ): KubernetesObject[] {
-  const byName = groupBy(objects, ({ name }) => name);
+  const objectsOf = createReferenceLookup(objects);
   const resolved = new Set<KubernetesObject>();
   const missing: string[] = [];
   for (const reference of references) {
-    const matches = (byName.get(reference.name) ?? []).filter((object) =>
-      isReferenceTo(reference, object),
-    );
+    const matches = objectsOf(reference);
     // An XR's file may omit its namespace, and another namespace may have an object of this name.
     const own = matches.filter((object) => isControllableBy(object, xr));
     const copies = own.length > 0 ? own : matches;

@@ -12,7 +12,7 @@ import {
 import { connectionSecretOf, isSecret } from "./connection-secret.js";
 import { identityOf, storedUid } from "./kinds.js";
 import {
-  isReferenceTo,
+  createReferenceLookup,
   rootNameOf,
   storedReferences,
   uidOf,
@@ -44,17 +44,12 @@ export function assignObjects(
   note: Print,
 ): Assignment {
   const assigned = new Map<FoundXr, KubernetesObject[]>();
-  const byName = groupBy(exported, ({ name }) => name);
+  const objectsOf = createReferenceLookup(exported);
   const withoutReferences: FoundXr[] = [];
   for (const found of xrs) {
     const references = storedReferences(found);
     if (references === null) withoutReferences.push(found);
-    const referenced = (references ?? []).flatMap((reference) =>
-      (byName.get(reference.name) ?? []).filter((object) =>
-        isReferenceTo(reference, object),
-      ),
-    );
-    assigned.set(found, [...new Set(referenced)]);
+    assigned.set(found, [...new Set(references?.flatMap(objectsOf))]);
   }
 
   const referenced = new Set([...assigned.values()].flat());

@@ -4,6 +4,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { COMPOSITE_LABEL } from "../../../function/index.js";
 import { compare } from "../../common/compare-strings.js";
+import { groupBy } from "../../common/group-by.js";
 import {
   list,
   member,
@@ -112,16 +113,24 @@ export function storedReferences({
   );
 }
 
-export function isReferenceTo(
-  reference: ResourceReference,
-  { apiVersion, kind, name, namespace }: KubernetesObject,
-): boolean {
-  return (
-    reference.name === name &&
-    reference.kind === kind &&
-    groupOf(reference.apiVersion) === groupOf(apiVersion) &&
-    (reference.namespace === namespace || !reference.namespace || !namespace)
-  );
+/**
+ * Returns a function that finds the objects that a reference may mean, in any API version. A
+ * reference or an object without a namespace matches any namespace.
+ */
+export function createReferenceLookup(
+  objects: readonly KubernetesObject[],
+): (reference: ResourceReference) => KubernetesObject[] {
+  const keyOf = ({ apiVersion, kind, name }: ResourceReference): string =>
+    JSON.stringify([groupOf(apiVersion), kind, name]);
+  const anywhere = groupBy(objects, keyOf);
+  const byNamespace = groupBy(objects, (one) => keyOf(one) + one.namespace);
+  return (reference) => {
+    const key = keyOf(reference);
+    if (reference.namespace === "") return anywhere.get(key) ?? [];
+    return [key + reference.namespace, key].flatMap(
+      (one) => byNamespace.get(one) ?? [],
+    );
+  };
 }
 
 function sortKey(reference: JsonObject): string {

@@ -245,6 +245,10 @@ async function sampleOf(
   missing.forEach(note);
 
   const inputs = inputsOf(found, { composition, steps }, files);
+  if (inputs.gaps.length > 0)
+    note(
+      "the export differs from what Crossplane observes for some XRs, so their differences may be wrong: see the warnings on stderr",
+    );
   const unknown = step.credentials.filter(
     (one) => !inputs.credentialData.has(one),
   );
