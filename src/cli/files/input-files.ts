@@ -1,5 +1,6 @@
 /** Selects the files of a repository in which `pin`, `validate` and `module compile` look for Inputs. */
 import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
 import { relative, resolve } from "node:path";
 
 import { Option } from "commander";
@@ -12,7 +13,14 @@ import { yamlFilesBelow } from "./text.js";
 
 /** Markers of an Input, or of a pipeline into which a template could insert one. */
 const INPUT_MARKERS =
-  /wasm\.fn\.crossplane\.io\\?\/v\d|functionRef|\bkind\W{1,9}(?:Input|Composition(?:Revision)?|(?:Cron|Watch)?Operation)\b/u;
+  /wasm\.fn\.crossplane\.io\\?\/v\d|functionRef|\bkind\W{1,9}(?:Composition(?:Revision)?|(?:Cron|Watch)?Operation)\b/u;
+/** Also a marker, except beside CRDs: providers define kinds named Input. */
+const INPUT_KIND = /\bkind\W{1,9}Input\b/u;
+const CRD_KIND = /\bkind\W{1,9}CustomResourceDefinition\b/u;
+/** Any Input that `isWasmInput` accepts, even one without a valid version. */
+const INPUT_GROUP = /wasm\.fn\.crossplane\.io/u;
+/** A smaller file without CRDs is parsed anyway, so that the summary lists the kinds in it. */
+const BULK_BYTES = 256 * 1024;
 const MAX_SIGN_CHARS = 64;
 
 /** Whether a path is excluded. A directory's path ends with a slash. */
@@ -56,8 +64,9 @@ export function inputFilesAt(
 }
 
 /**
- * Reads a file of {@link inputFilesAt}. An invalid file in a directory, such as a Helm template, is
- * skipped if it cannot hold an Input. A file that the user named is never skipped.
+ * Reads a file of {@link inputFilesAt}. A file in a directory that cannot hold an Input is skipped
+ * if it is invalid, such as a Helm template, or slow to parse, such as a provider's CRDs. A file
+ * that the user named is never skipped.
  * @throws FileError
  */
 export async function readUnlessUnrelated<T>(
@@ -66,24 +75,39 @@ export async function readUnlessUnrelated<T>(
   skipped: SkipCounter,
   read: () => Promise<T[]>,
 ): Promise<T[]> {
+  if (file === location) return await read();
+  // `read` reports a file that cannot be read.
+  const content = await classify(file).catch(() => "may-hold-input" as const);
   try {
-    return await read();
+    if (content !== "unrelated-bulk") return await read();
   } catch (thrown) {
     const isInvalid =
       thrown instanceof FileError && thrown.code === "file-invalid";
-    if (!isInvalid || file === location || (await mayHoldInput(file)))
-      throw thrown;
-    skipped.path("files that cannot hold an Input");
-    return [];
+    if (!isInvalid || content === "may-hold-input") throw thrown;
   }
+  skipped.path("files that cannot hold an Input");
+  return [];
 }
 
 /** Searches a file of any size and encoding. Removing NUL bytes makes UTF-16 searchable. */
-async function mayHoldInput(file: string): Promise<boolean> {
+async function classify(
+  file: string,
+): Promise<"may-hold-input" | "unrelated" | "unrelated-bulk"> {
+  const stats = await stat(file);
+  // A pipe can be read only once.
+  if (!stats.isFile()) return "may-hold-input";
+  let hasCrd = false;
+  let hasInputKind = false;
+  let hasInputGroup = false;
   let text = "";
   for await (const chunk of createReadStream(file, "latin1")) {
     text = text.slice(-MAX_SIGN_CHARS) + (chunk as string).replaceAll("\0", "");
-    if (INPUT_MARKERS.test(text)) return true;
+    if (INPUT_MARKERS.test(text)) return "may-hold-input";
+    hasCrd ||= CRD_KIND.test(text);
+    hasInputKind ||= INPUT_KIND.test(text);
+    hasInputGroup ||= INPUT_GROUP.test(text);
   }
-  return false;
+  if (hasInputKind && !hasCrd) return "may-hold-input";
+  const isBulk = hasCrd || stats.size > BULK_BYTES;
+  return isBulk && !hasInputGroup ? "unrelated-bulk" : "unrelated";
 }

@@ -14,8 +14,9 @@ import {
   without,
 } from "./fields.js";
 import { unpackLists } from "./lists.js";
-import { readFileText, yamlFiles } from "./text.js";
-import { readYaml, UNRENDERED } from "./yaml.js";
+import { openExport } from "./read-export.js";
+import { readExportText, yamlFiles } from "./text.js";
+import { UNRENDERED } from "./yaml.js";
 
 /** A Kubernetes object that came from a file. */
 export interface KubernetesObject {
@@ -47,25 +48,26 @@ export async function readObjects(
 }
 
 /**
- * Reads the objects of each YAML file. Files are parsed in order, so the first error is stable.
+ * Reads the objects of each YAML file. Files are read one at a time, so the first error is stable
+ * and only one file is open.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readFiles(
   files: readonly string[],
 ): Promise<KubernetesObject[][]> {
-  const streams = await Promise.all(files.map(readFileText));
-  return streams.map((stream, i) => {
-    const rounded = new Map<string, bigint>();
-    const documents = readYaml(
-      stream,
-      files[i] ?? "",
-      undefined,
-      (where, written) => rounded.set(where, written),
+  const contents: KubernetesObject[][] = [];
+  for (const file of files) {
+    const { documents, rounded } = openExport(
+      await readExportText(file),
+      file,
+    ).read();
+    contents.push(
+      documents.flatMap((document) =>
+        [...unpackLists(document)].map((root) => parseManifest(root, rounded)),
+      ),
     );
-    return documents.flatMap((document) =>
-      [...unpackLists(document)].map((root) => parseManifest(root, rounded)),
-    );
-  });
+  }
+  return contents;
 }
 
 /**

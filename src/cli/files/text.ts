@@ -1,4 +1,4 @@
-import { createReadStream } from "node:fs";
+import { createReadStream, readFileSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import { extname, join } from "node:path";
 
@@ -8,6 +8,11 @@ import { FileError } from "./error.js";
 
 /** Maximum size of an input file: ten times the size limit of a Kubernetes object. */
 export const maxFileBytes = 16 * 1024 * 1024;
+/** Maximum size of an export of many objects: just below the maximum length of a string. */
+const maxExportBytes = 500 * 1024 * 1024;
+/** What to do about an export that exceeds a limit of the whole file. */
+export const SPLIT_ADVICE =
+  "export each kind or namespace to its own file, and pass their directory";
 /**
  * Maximum size of a `module recorded` output file: ten times the size of the recordings that a
  * server retains.
@@ -108,10 +113,46 @@ export async function readStreamText(
   name: string,
 ): Promise<string> {
   const bytes = await readStreamBytes(stream, maxFileBytes, name);
+  const advice = "check that this is the right file, or split it into several";
+  return decodeText(bytes, name, maxFileBytes, advice);
+}
+
+/**
+ * Like {@link readFileText}, with a higher size limit, for a file that `openExport` parses.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function readExportText(location: string): Promise<string> {
+  const stream = createReadStream(location);
+  const bytes = await readStreamBytes(stream, maxExportBytes, location);
+  return decodeText(bytes, location, maxExportBytes, SPLIT_ADVICE);
+}
+
+/**
+ * Synchronously reads a regular file that {@link readExportText} has read before.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export function rereadExportText(location: string): string {
+  let bytes: Buffer;
+  try {
+    bytes = readFileSync(location);
+  } catch (thrown) {
+    throw unreadableError(location, thrown);
+  }
+  return decodeText(bytes, location, maxExportBytes, SPLIT_ADVICE);
+}
+
+/** @param advice what to do if the file is larger than `maxBytes` */
+function decodeText(
+  bytes: Buffer,
+  name: string,
+  maxBytes: number,
+  advice: string,
+): string {
   const invalid = (problem: string) =>
     new FileError("file-invalid", `${escaped(name, 4096)}: ${problem}`);
-  if (bytes.length > maxFileBytes) {
-    throw invalid(`expected at most ${maxFileBytes} bytes (16 MiB), got more`);
+  if (bytes.length > maxBytes) {
+    const size = `${maxBytes} bytes (${maxBytes / 1024 / 1024} MiB)`;
+    throw invalid(`expected at most ${size}, got more: ${advice}`);
   }
   const text = asUtf8(bytes);
   try {
@@ -175,7 +216,8 @@ async function filesIn(
       name !== "node_modules" &&
       !isExcluded?.(`${path}/`)
     ) {
-      files.push(...(await filesIn(path, extensions, isRecursive, isExcluded)));
+      const below = await filesIn(path, extensions, isRecursive, isExcluded);
+      for (const file of below) files.push(file);
     }
   }
   return files;

@@ -18,14 +18,14 @@ import { readPlainScalar, roundedInteger, type ScalarValue } from "./scalar.js";
 /** Maximum nesting depth of a document. An Input's `config` alone may be 128 levels deep. */
 export const maxLevels = 256;
 
-/**
- * Maximum number of values that a file's aliases may expand to. The file size bounds all other
- * values.
- */
+/** Maximum number of values that a file's aliases may expand to. */
 const MAX_REPEATED_VALUES = 1_000_000;
 
-/** Counts the values that a file's aliases have expanded to so far. */
-export interface AliasBudget {
+/** Counts the values of a file so far. */
+export interface ValueBudget {
+  /** The keys and values that are written in the file. */
+  writtenValues: number;
+  /** The values that aliases have expanded to. */
   repeatedValues: number;
 }
 
@@ -50,30 +50,39 @@ export type OnRounded = (
 /** Creates the error for a problem at an offset. */
 export type Refuse = (offset: number, problem: string) => FileError;
 
-/**
- * Converts a YAML node to JSON, resolving aliases and merge keys. Duplicate keys are refused.
- * @param root nested at most {@link maxLevels} deep
- * @param onObject called once per object, even if aliases repeat it
- * @param onRounded called for every occurrence of a rounded integer
- * @throws the error that `refuse` creates
- */
-export function readYamlNode(
-  root: ParsedNode | null,
-  budget: AliasBudget,
-  refuse: Refuse,
-  onObject: OnObject = () => undefined,
-  onRounded: OnRounded = () => undefined,
-): JsonValue {
-  const state = {
-    refuse,
-    budget,
-    onObject,
-    anchors: new Anchors<Value>(),
-    hasLarge: false,
+/** Converts the nodes of one document to JSON. They share its anchors. */
+export interface ValueReader {
+  /**
+   * Converts a node, resolving aliases and merge keys. Duplicate keys are refused. The result is
+   * valid JSON only after {@link finish}.
+   * @param root nested at most {@link maxLevels} deep
+   * @param onObject called once per object, even if aliases repeat it
+   * @throws the error that `refuse` creates
+   */
+  read(root: ParsedNode | null, refuse: Refuse, onObject?: OnObject): JsonValue;
+  /**
+   * Rounds the large integers of the whole document.
+   * @param onRounded called for every occurrence of a rounded integer
+   */
+  finish(document: JsonValue, onRounded: OnRounded): JsonValue;
+}
+
+export function createValueReader(budget: ValueBudget): ValueReader {
+  const anchors = new Anchors<Value>();
+  let hasLarge = false;
+  return {
+    read(root, refuse, onObject = () => undefined) {
+      const state = { refuse, budget, onObject, anchors, hasLarge };
+      const value = read(state, root);
+      hasLarge = state.hasLarge;
+      return value as JsonValue;
+    },
+    finish(document, onRounded) {
+      const value = { root: document };
+      if (hasLarge) round(value, onRounded);
+      return value.root;
+    },
   };
-  const value = { root: read(state, root) };
-  if (state.hasLarge) round(value, onRounded);
-  return value.root as JsonValue;
 }
 
 /** A JSON value in which integers too large for a `number` are bigints. */
@@ -84,7 +93,7 @@ interface ValueObject {
 
 interface ReadState {
   readonly refuse: Refuse;
-  readonly budget: AliasBudget;
+  readonly budget: ValueBudget;
   readonly onObject: OnObject;
   readonly anchors: Anchors<Value>;
   /** Whether any parsed value is a bigint. */
@@ -125,6 +134,7 @@ function read(state: ReadState, node: ParsedNode | null): Value {
     countRepeated(state, anchored.valueCount, node.range[0]);
     return anchored.value;
   }
+  state.budget.writtenValues += 1;
   return state.anchors.read(node, () => readContent(state, node));
 }
 
@@ -143,7 +153,7 @@ function countRepeated(state: ReadState, count: number, offset: number): void {
   if (state.budget.repeatedValues <= MAX_REPEATED_VALUES) return;
   throw state.refuse(
     offset,
-    `the aliases repeat more than ${MAX_REPEATED_VALUES} values`,
+    `the aliases repeat more than ${MAX_REPEATED_VALUES} values: use fewer aliases, or split the file`,
   );
 }
 
@@ -153,10 +163,12 @@ function readMap(state: ReadState, map: YAMLMap.Parsed): ValueObject {
   const object: ValueObject = {};
   // Uses less memory than a Map.
   const keys: Record<string, number> = {};
-  let merged = NOTHING;
+  let merged: JsonObject[] | undefined;
   for (const { key, value } of map.items) {
     if (key.tag === undefined && isMergeKey(key)) {
-      merged = [...merged, ...merge(state, object, value ?? key)];
+      merged ??= [];
+      for (const source of merge(state, object, value ?? key))
+        merged.push(source);
       continue;
     }
     const name = readKey(state, key);
@@ -166,7 +178,11 @@ function readMap(state: ReadState, map: YAMLMap.Parsed): ValueObject {
     keys[name] = offset;
     object[name] = read(state, value);
   }
-  state.onObject(object as JsonObject, { map, keys, merged });
+  state.onObject(object as JsonObject, {
+    map,
+    keys,
+    merged: merged ?? NOTHING,
+  });
   return object;
 }
 

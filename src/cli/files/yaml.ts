@@ -2,15 +2,17 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { type Document, LineCounter } from "yaml";
 
 import { escaped, quoted } from "../../common/errors.js";
+import { countLineBreaks } from "../../util/formats/utf8.js";
 import { yamlDocuments } from "../../util/formats/yaml-documents.js";
 import { FileError } from "./error.js";
 import { childPath } from "./fields.js";
 import { splitJsonStream } from "./json-stream.js";
 import {
-  type AliasBudget,
+  createValueReader,
   maxLevels,
   type ObjectNode,
-  readYamlNode,
+  type Refuse,
+  type ValueBudget,
 } from "./yaml-value.js";
 
 /** One document of a YAML stream, with its location for error messages. */
@@ -90,66 +92,96 @@ const TEMPLATE = /^[^"'#]*\{\{/u;
 export const UNRENDERED =
   "a Helm chart template ({{ … }}), expected the output of `helm template`";
 
+/** @throws FileError file-invalid if the text is clearly not YAML */
+export function requireYaml(text: string, fileName: string): void {
+  const nonYaml = NON_YAML_CONTENT.find(({ beginning }) =>
+    beginning.test(text),
+  );
+  if (nonYaml !== undefined)
+    throw refusal(`${escaped(fileName, 4096)}, line 1`, nonYaml.problem);
+}
+
+/** Removes the byte order marks that follow document separators. */
+export function withoutInnerMarks(text: string): string {
+  return text.includes("\uFEFF")
+    ? text.replace(INNER_MARK, "$<separator>")
+    : text;
+}
+
 function* readStream(
   text: string,
   fileName: string,
   onObject: OnObjectSource,
   onRounded: OnRoundedNumber,
 ): Generator<YamlDocument> {
-  const nonYaml = NON_YAML_CONTENT.find(({ beginning }) =>
-    beginning.test(text),
-  );
-  if (nonYaml !== undefined)
-    throw refusal(`${escaped(fileName, 4096)}, line 1`, nonYaml.problem);
-  const source = text.replace(INNER_MARK, "$<separator>");
-  const budget: AliasBudget = { repeatedValues: 0 };
-  const marks = innerMarks(text);
-  let firstLine = 1;
+  requireYaml(text, fileName);
+  const source = withoutInnerMarks(text);
+  const budget: ValueBudget = { writtenValues: 0, repeatedValues: 0 };
+  const marksUpTo = innerMarkCounter(text);
+  let linesBefore = 0;
   let start = 0;
   for (const part of splitJsonStream(source) ?? [source]) {
-    const partStart = start;
-    const offsetOf = (offset: number) => {
-      const at = partStart + offset;
-      return at + marks.filter((mark) => mark <= at).length;
-    };
-    yield* readPart(
-      part,
-      budget,
-      fileName,
-      firstLine,
-      offsetOf,
-      onObject,
-      onRounded,
-    );
-    firstLine += part.split("\n").length - 1;
+    const [partStart, partLinesBefore] = [start, linesBefore];
+    const offsetOf = (offset: number) =>
+      partStart + offset + marksUpTo(partStart + offset);
+    const trees = parseTrees(part, fileName, (line) => partLinesBefore + line);
+    for (const { document, where, lineOf, refuse } of trees) {
+      const reader = createValueReader(budget);
+      const value = reader.finish(
+        reader.read(
+          document.contents,
+          refuse,
+          (object, { map, keys, merged }) =>
+            onObject(object, { map, keys, merged, document, offsetOf, lineOf }),
+        ),
+        (path, written) => onRounded(path.reduce(childPath, where), written),
+      );
+      if (value !== null) yield { where, value };
+    }
+    linesBefore += countLineBreaks(part);
     start += part.length;
   }
 }
 
 /**
- * Returns the offsets of the byte order marks that {@link INNER_MARK} removes, in the text without
- * them.
+ * Returns a function that counts the byte order marks that {@link INNER_MARK} removes up to an
+ * offset in the text without them.
  */
-function innerMarks(text: string): readonly number[] {
-  return [...text.matchAll(INNER_MARK)].map(
-    ({ index, groups }, before) =>
-      index + (groups?.["separator"] ?? "").length - before,
-  );
+function innerMarkCounter(text: string): (offset: number) => number {
+  // A LineCounter does a binary search in any ascending offsets.
+  const marks = new LineCounter();
+  for (const { index, groups } of text.matchAll(INNER_MARK)) {
+    const separator = groups?.["separator"] ?? "";
+    marks.addNewLine(index + separator.length - marks.lineStarts.length);
+  }
+  return (offset) => marks.linePos(offset).line;
 }
 
-function* readPart(
+/** The syntax tree of a document, with its location. */
+export interface DocumentTree
+  extends
+    Pick<ObjectSource, "document" | "lineOf">,
+    Pick<YamlDocument, "where"> {
+  readonly refuse: Refuse;
+}
+
+/** A document exceeds the token limit. */
+export class TooManyTokensError extends FileError {}
+
+/**
+ * Lazily parses a part of a file into syntax trees.
+ * @param fileLineOf converts a one-based line of the part to that of the file
+ * @throws FileError file-invalid, with the line number
+ */
+export function* parseTrees(
   source: string,
-  budget: AliasBudget,
   fileName: string,
-  firstLine: number,
-  offsetOf: ObjectSource["offsetOf"],
-  onObject: OnObjectSource,
-  onRounded: OnRoundedNumber,
-): Generator<YamlDocument> {
+  fileLineOf: (line: number) => number,
+): Generator<DocumentTree> {
   const lines = new LineCounter();
   lines.addNewLine(0);
   for (const { index } of source.matchAll(/\n/gu)) lines.addNewLine(index + 1);
-  const lineOf = (offset: number) => firstLine + lines.linePos(offset).line - 1;
+  const lineOf = (offset: number) => fileLineOf(lines.linePos(offset).line);
   const at = (offset: number) =>
     `${escaped(fileName, 4096)}, line ${lineOf(offset)}`;
   const refuse = (offset: number, problem: string) => {
@@ -180,21 +212,19 @@ function* readPart(
     maxLevels,
     refuse: (offset, problem) => refuse(offset, escaped(problem, 300)),
     tooLong: (offset) =>
-      refuse(offset, `the document has more than ${MAX_LEXEMES} tokens`),
+      new TooManyTokensError(
+        "file-invalid",
+        `${at(offset)}: the document has more than ${MAX_LEXEMES} tokens: split it into smaller documents, such as one for each item of a List`,
+      ),
     tooDeep: (offset) =>
-      refuse(offset, `the document is nested deeper than ${maxLevels} levels`),
+      refuse(
+        offset,
+        `the document is nested deeper than ${maxLevels} levels: reduce the nesting, or store the nested data as a string`,
+      ),
   });
   for (const document of documents) {
     const where = at(document.contents?.range[0] ?? 0);
-    const value = readYamlNode(
-      document.contents,
-      budget,
-      refuse,
-      (object, { map, keys, merged }) =>
-        onObject(object, { map, keys, merged, document, offsetOf, lineOf }),
-      (path, written) => onRounded(path.reduce(childPath, where), written),
-    );
-    if (value !== null) yield { where, value };
+    yield { document, where, lineOf, refuse };
   }
 }
 

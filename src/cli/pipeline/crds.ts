@@ -1,4 +1,6 @@
 /** Finds the definition of a kind among CRDs and XRDs. */
+import { statSync } from "node:fs";
+
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
@@ -16,8 +18,13 @@ import {
   parseManifest,
 } from "../files/kubernetes-object.js";
 import { unpackLists } from "../files/lists.js";
-import { readFileText, yamlFilesBelow } from "../files/text.js";
-import { readYaml } from "../files/yaml.js";
+import { type Export, openExport } from "../files/read-export.js";
+import {
+  readExportText,
+  rereadExportText,
+  yamlFilesBelow,
+} from "../files/text.js";
+import type { YamlDocument } from "../files/yaml.js";
 import {
   type FindKind,
   groupOf,
@@ -30,26 +37,24 @@ import { scopeOf } from "../crossplane/xr/own-fields.js";
 const CRD = "CustomResourceDefinition";
 const XRD = "CompositeResourceDefinition";
 
-interface SchemaFile {
-  readonly path: string;
-  readonly text: string;
-  objects?: readonly KubernetesObject[];
-}
+/** Parses those objects of a file that may define a kind. */
+type SearchFile = (group: string, kind: string) => readonly YamlDocument[];
 
 /**
  * Reads files and directories of CRDs and XRDs, and ignores their other objects. A provider has
- * hundreds of large CRDs, so a file is parsed only if it mentions a kind that is looked up.
+ * thousands of large CRDs, so only those that mention a kind are parsed, when it is looked up.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readCrds(
   locations: readonly string[],
 ): Promise<FindKind> {
-  const files: SchemaFile[] = [];
+  const files: SearchFile[] = [];
   for (const location of locations) {
     const before = files.length;
     for (const path of await yamlFilesBelow(location)) {
-      const text = await readFileText(path);
-      if (text.includes(CRD) || text.includes(XRD)) files.push({ path, text });
+      const text = await readExportText(path);
+      if (text.includes(CRD) || text.includes(XRD))
+        files.push(indexFile(path, text));
     }
     if (files.length === before)
       throw new FileError(
@@ -57,17 +62,72 @@ export async function readCrds(
         `${escaped(location, 4096)}: expected a ${CRD} or a ${XRD}, got none`,
       );
   }
+  const candidates = new Map<string, readonly KubernetesObject[]>();
   return (selector) => {
-    const words = [groupOf(selector.apiVersion), selector.kind];
-    const objects = files
-      .filter(({ text }) => words.every((word) => text.includes(word)))
-      .flatMap((file) => (file.objects ??= parseDefinitions(file)));
-    return findDefinition(objects, selector);
+    const group = groupOf(selector.apiVersion);
+    // A CRD cannot define a kind of the core group.
+    if (group === "") return null;
+    const key = `${group}/${selector.kind}`;
+    const definitions =
+      candidates.get(key) ??
+      definitionsIn(files.flatMap((search) => search(group, selector.kind)));
+    candidates.set(key, definitions);
+    return findDefinition(definitions, selector);
   };
 }
 
-function parseDefinitions({ path, text }: SchemaFile): KubernetesObject[] {
-  return readYaml(text, path)
+function indexFile(path: string, text: string): SearchFile {
+  const file = openExport(text, path);
+  // A pipe cannot be read again, and a file of many CRDs would be read again for most kinds.
+  const isRegular = statSync(path, { throwIfNoEntry: false })?.isFile();
+  return file.objects.length === 1 && isRegular === true
+    ? searchOnDisk(path, mentionsOf(text, text))
+    : searchInMemory(file, text);
+}
+
+/** Does not keep the file's text. */
+function searchOnDisk(path: string, mentions: Mentions): SearchFile {
+  return (group, kind) =>
+    mentions(group) && mentions(kind)
+      ? openExport(rereadExportText(path), path).read().documents
+      : [];
+}
+
+function searchInMemory(file: Export, text: string): SearchFile {
+  const index = file.objects.map((object) => ({
+    object,
+    mentions: mentionsOf(object.text, text),
+  }));
+  return (group, kind) => {
+    const selected = index
+      .filter(({ mentions }) => mentions(group) && mentions(kind))
+      .map(({ object }) => object);
+    return selected.length === 0 ? [] : file.read(new Set(selected)).documents;
+  };
+}
+
+/** Whether a name may be the value of a `group` or `kind` key. */
+type Mentions = (name: string) => boolean;
+
+/** A `group` or `kind` key, and its value if that is a plain or quoted name. */
+const NAME_FIELD = /(?:group|kind)["']?\s*:\s*["']?(?<name>[\w.-]+)/g;
+/** Such a key whose value follows a tag, a comment or a block scalar header. */
+const INDIRECT_NAME = /(?:group|kind)["']?\s*:\s*[!#>|]/;
+const ANCHOR_OR_ALIAS = /[&*](?<=[:-]\s+.|[,[{]\s*.(?!\d))\w/;
+
+function mentionsOf(objectText: string, fileText: string): Mentions {
+  if (INDIRECT_NAME.test(objectText) || ANCHOR_OR_ALIAS.test(objectText))
+    return fileText.includes.bind(fileText);
+  const matches = objectText.matchAll(NAME_FIELD);
+  // Copy the names, because a substring keeps its whole text in memory.
+  const names = structuredClone(
+    new Set(Array.from(matches, ({ groups }) => groups?.["name"])),
+  );
+  return (name) => names.has(name);
+}
+
+function definitionsIn(documents: readonly YamlDocument[]): KubernetesObject[] {
+  return documents
     .flatMap((document) => [...unpackLists(document)])
     .filter(({ value }) => isDefinition(objectOrEmpty(value)))
     .map((root) => parseManifest(root));

@@ -88,7 +88,8 @@ export async function validateFiles(
         readUnlessUnrelated(file, location, skipped, () =>
           readContainers(file, skipped, lines, options),
         );
-      containers.push(...(await reportErrors(nameOfFile(file), read)));
+      for (const container of await reportErrors(nameOfFile(file), read))
+        containers.push(container);
     }
   }
   // Read all files first, because step selection depends on all of them.

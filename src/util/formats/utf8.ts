@@ -35,12 +35,13 @@ export function whyNotUtf8(bytes: Uint8Array): string {
   const other = MAGIC_NUMBERS.find((each) => head.startsWith(each.bytes));
   if (other !== undefined) return `it is ${other.kind}`;
   const [before = ""] = new TextDecoder().decode(bytes).split("\uFFFD", 1);
-  let line = 1;
-  for (
-    let at = before.indexOf("\n");
-    at >= 0;
-    at = before.indexOf("\n", at + 1)
-  )
-    line += 1;
+  const line = countLineBreaks(before) + 1;
   return `line ${line} has a character in another encoding, save it as UTF-8`;
+}
+
+export function countLineBreaks(text: string): number {
+  let count = 0;
+  for (let at = text.indexOf("\n"); at >= 0; at = text.indexOf("\n", at + 1))
+    count += 1;
+  return count;
 }
