@@ -8,6 +8,7 @@ import { besideSpinners } from "./beside-spinners.js";
 import { deadline } from "./deadline.js";
 import { editLoop } from "./edit-loop.js";
 import { egress } from "./egress.js";
+import { exportsCase } from "./exports.js";
 import { failingStep, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
@@ -40,6 +41,7 @@ export const cases: readonly Case[] = [
   requestHash,
   ...incremental,
   ...editLoop,
+  exportsCase,
   start,
   warm,
   throughput,

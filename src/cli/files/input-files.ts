@@ -1,6 +1,5 @@
 /** Selects the files of a repository in which `pin`, `validate` and `module compile` look for Inputs. */
-import { createReadStream } from "node:fs";
-import { stat } from "node:fs/promises";
+import { createReadStream, readFileSync } from "node:fs";
 import { relative, resolve } from "node:path";
 
 import { Option } from "commander";
@@ -9,7 +8,7 @@ import ignore from "ignore";
 import { append } from "../common/options.js";
 import { FileError } from "./error.js";
 import type { SkipCounter } from "./skipped.js";
-import { yamlFilesBelow } from "./text.js";
+import { maxFileBytes, regularFileSize, yamlFilesBelow } from "./text.js";
 
 /** Markers of an Input, or of a pipeline into which a template could insert one. */
 const INPUT_MARKERS =
@@ -93,14 +92,17 @@ export async function readUnlessUnrelated<T>(
 async function classify(
   file: string,
 ): Promise<"may-hold-input" | "unrelated" | "unrelated-bulk"> {
-  const stats = await stat(file);
-  // A pipe can be read only once.
-  if (!stats.isFile()) return "may-hold-input";
+  const size = regularFileSize(file);
+  if (size === null) return "may-hold-input";
   let hasCrd = false;
   let hasInputKind = false;
   let hasInputGroup = false;
   let text = "";
-  for await (const chunk of createReadStream(file, "latin1")) {
+  const chunks =
+    size > maxFileBytes
+      ? createReadStream(file, "latin1")
+      : [readFileSync(file, "latin1")];
+  for await (const chunk of chunks) {
     text = text.slice(-MAX_SIGN_CHARS) + (chunk as string).replaceAll("\0", "");
     if (INPUT_MARKERS.test(text)) return "may-hold-input";
     hasCrd ||= CRD_KIND.test(text);
@@ -108,6 +110,6 @@ async function classify(
     hasInputGroup ||= INPUT_GROUP.test(text);
   }
   if (hasInputKind && !hasCrd) return "may-hold-input";
-  const isBulk = hasCrd || stats.size > BULK_BYTES;
+  const isBulk = hasCrd || size > BULK_BYTES;
   return isBulk && !hasInputGroup ? "unrelated-bulk" : "unrelated";
 }

@@ -1,4 +1,4 @@
-import { createReadStream, readFileSync } from "node:fs";
+import { createReadStream, readFileSync, statSync } from "node:fs";
 import { readdir, stat } from "node:fs/promises";
 import { extname, join } from "node:path";
 
@@ -8,11 +8,25 @@ import { FileError } from "./error.js";
 
 /** Maximum size of an input file: ten times the size limit of a Kubernetes object. */
 export const maxFileBytes = 16 * 1024 * 1024;
-/** Maximum size of an export of many objects: just below the maximum length of a string. */
-const maxExportBytes = 500 * 1024 * 1024;
 /** What to do about an export that exceeds a limit of the whole file. */
 export const SPLIT_ADVICE =
   "export each kind or namespace to its own file, and pass their directory";
+
+interface SizeLimit {
+  readonly maxBytes: number;
+  /** What to do about a larger file. */
+  readonly advice: string;
+}
+
+const FILE_LIMIT: SizeLimit = {
+  maxBytes: maxFileBytes,
+  advice: "check that this is the right file, or split it into several",
+};
+/** An export of many objects may be almost as large as the longest string. */
+const EXPORT_LIMIT: SizeLimit = {
+  maxBytes: 500 * 1024 * 1024,
+  advice: SPLIT_ADVICE,
+};
 /**
  * Maximum size of a `module recorded` output file: ten times the size of the recordings that a
  * server retains.
@@ -100,7 +114,7 @@ export async function readRecordingBytes(location: string): Promise<Buffer> {
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readFileText(location: string): Promise<string> {
-  return await readStreamText(createReadStream(location), location);
+  return await readText(location, FILE_LIMIT);
 }
 
 /**
@@ -111,10 +125,10 @@ export async function readFileText(location: string): Promise<string> {
 export async function readStreamText(
   stream: AsyncIterable<Uint8Array>,
   name: string,
+  limit = FILE_LIMIT,
 ): Promise<string> {
-  const bytes = await readStreamBytes(stream, maxFileBytes, name);
-  const advice = "check that this is the right file, or split it into several";
-  return decodeText(bytes, name, maxFileBytes, advice);
+  const bytes = await readStreamBytes(stream, limit.maxBytes, name);
+  return decodeText(bytes, name, limit);
 }
 
 /**
@@ -122,9 +136,7 @@ export async function readStreamText(
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readExportText(location: string): Promise<string> {
-  const stream = createReadStream(location);
-  const bytes = await readStreamBytes(stream, maxExportBytes, location);
-  return decodeText(bytes, location, maxExportBytes, SPLIT_ADVICE);
+  return await readText(location, EXPORT_LIMIT);
 }
 
 /**
@@ -132,34 +144,61 @@ export async function readExportText(location: string): Promise<string> {
  * @throws FileError file-unreadable, file-invalid
  */
 export function rereadExportText(location: string): string {
+  return readRegularFile(location, EXPORT_LIMIT);
+}
+
+async function readText(location: string, limit: SizeLimit): Promise<string> {
+  const size = regularFileSize(location);
+  if (size === null)
+    return await readStreamText(createReadStream(location), location, limit);
+  requireSize(size, location, limit);
+  // For thousands of small files, asynchronous calls take several times as long.
+  return readRegularFile(location, limit);
+}
+
+/** Returns null for a pipe, which can be read only once, and for a file that cannot be found. */
+export function regularFileSize(location: string): number | null {
+  try {
+    const stats = statSync(location);
+    return stats.isFile() ? stats.size : null;
+  } catch {
+    return null;
+  }
+}
+
+function readRegularFile(location: string, limit: SizeLimit): string {
   let bytes: Buffer;
   try {
     bytes = readFileSync(location);
   } catch (thrown) {
     throw unreadableError(location, thrown);
   }
-  return decodeText(bytes, location, maxExportBytes, SPLIT_ADVICE);
+  return decodeText(bytes, location, limit);
 }
 
-/** @param advice what to do if the file is larger than `maxBytes` */
-function decodeText(
-  bytes: Buffer,
+function requireSize(
+  size: number,
   name: string,
-  maxBytes: number,
-  advice: string,
-): string {
-  const invalid = (problem: string) =>
-    new FileError("file-invalid", `${escaped(name, 4096)}: ${problem}`);
-  if (bytes.length > maxBytes) {
-    const size = `${maxBytes} bytes (${maxBytes / 1024 / 1024} MiB)`;
-    throw invalid(`expected at most ${size}, got more: ${advice}`);
-  }
+  { maxBytes, advice }: SizeLimit,
+): void {
+  if (size <= maxBytes) return;
+  throw new FileError(
+    "file-invalid",
+    `${escaped(name, 4096)}: expected at most ${maxBytes} bytes (${maxBytes / 1024 / 1024} MiB), got more: ${advice}`,
+  );
+}
+
+function decodeText(bytes: Buffer, name: string, limit: SizeLimit): string {
+  requireSize(bytes.length, name, limit);
   const text = asUtf8(bytes);
   try {
     const decoder = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
     return decoder.decode(text);
   } catch {
-    throw invalid(`expected UTF-8 text: ${whyNotUtf8(text)}`);
+    throw new FileError(
+      "file-invalid",
+      `${escaped(name, 4096)}: expected UTF-8 text: ${whyNotUtf8(text)}`,
+    );
   }
 }
 

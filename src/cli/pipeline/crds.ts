@@ -1,6 +1,4 @@
 /** Finds the definition of a kind among CRDs and XRDs. */
-import { statSync } from "node:fs";
-
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
@@ -21,6 +19,7 @@ import { unpackLists } from "../files/lists.js";
 import { type Export, openExport } from "../files/read-export.js";
 import {
   readExportText,
+  regularFileSize,
   rereadExportText,
   yamlFilesBelow,
 } from "../files/text.js";
@@ -79,8 +78,7 @@ export async function readCrds(
 function indexFile(path: string, text: string): SearchFile {
   const file = openExport(text, path);
   // A pipe cannot be read again, and a file of many CRDs would be read again for most kinds.
-  const isRegular = statSync(path, { throwIfNoEntry: false })?.isFile();
-  return file.objects.length === 1 && isRegular === true
+  return file.objects.length === 1 && regularFileSize(path) !== null
     ? searchOnDisk(path, mentionsOf(text, text))
     : searchInMemory(file, text);
 }

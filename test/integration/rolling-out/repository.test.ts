@@ -361,6 +361,31 @@ describe("a GitOps repository with other tools", () => {
       expect((await run(`${command} ${BASE} repo/mkdocs.yml`)).code).toBe(2);
     });
 
+    it("skips CRDs without parsing them, even of a kind named Input", async () => {
+      const crd =
+        "kind: CustomResourceDefinition\nspec: {names: {kind: Input}}";
+      add({ "crds/inputs.yaml": crd, "crds/broken.yaml": `${crd}\n[` });
+
+      expect(await run(`${command} repo`)).toMatchObject({
+        code,
+        stderr: expect.stringContaining("files that cannot hold an Input: 2"),
+      });
+    });
+
+    it("reads an Input in a file of CRDs", async () => {
+      add({
+        "bundle.yaml": `kind: CustomResourceDefinition
+---
+apiVersion: wasm.fn.crossplane.io/v1
+kind: Input
+module: {type: OCI, oci: {ref: "not a reference"}}`,
+      });
+
+      const { stdout, stderr } = await run(`${command} repo`);
+
+      expect(stdout + stderr).toMatch(/bundle\.yaml:5: .*module\.oci\.ref/u);
+    });
+
     it("refuses a broken file that may hold an Input, unless it is excluded", async () => {
       add({
         "old/a/broken.yaml": utf16(

@@ -430,7 +430,7 @@ describe("cli/files/yaml", () => {
     {
       name: "a single document that exceeds the per-document token limit",
       text: `a: 1${"\n".repeat(1_000)}---\n[${"\n".repeat(2_000_000)}`,
-      want: "line 2001000: the document has more than 2000000 tokens",
+      want: "line 2001000: the document has more than 2000000 tokens: split it",
     },
   ])("refuses $name", ({ text, want }) => {
     const refusal = refusalOf(text);

@@ -74,7 +74,9 @@ describe("cli/files/text", () => {
     expect(text).toHaveLength(maxFileBytes);
     await expect(
       readStreamText(streamOf(...four, Uint8Array.of(0x61)), "f"),
-    ).rejects.toThrow("f: expected at most 16777216 bytes (16 MiB), got more");
+    ).rejects.toThrow(
+      "f: expected at most 16777216 bytes (16 MiB), got more: check that this is the right file, or split it",
+    );
   });
 
   it("stops reading an endless stream at the size limit", async () => {
