@@ -80,7 +80,7 @@ function splitDocuments(
 }
 
 /** Anchors and tag directives outside the items can change the meaning of an item. */
-const SHARED_DEFINITION = /&|%TAG/;
+const SHARED_DEFINITION = /&[^ ]|%TAG/;
 
 function splitList(
   { text, firstLine }: Excerpt,
