@@ -57,7 +57,7 @@ export function initFilesStamp(root) {
  * @param {string} root
  * @returns {string[]} below examples/, sorted
  */
-function initFiles(root) {
+export function initFiles(root) {
   const examples = path.join(root, "examples");
   const files =
     trackedFiles(root) ??

@@ -66,6 +66,14 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     });
   }
 
+  it("records its adapter's version", async () => {
+    const args = [program, "module", "inspect", `out/${NAME}.wasm`];
+
+    const { stdout } = await run(process.execPath, ...args);
+
+    expect(stdout).toMatch(/^adapter: typescript \d+$/mu);
+  });
+
   it("builds the module, with its manifest beside it", async () => {
     expect(built).toMatchObject({ code: 0 });
 

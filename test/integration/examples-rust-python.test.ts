@@ -131,6 +131,14 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         },
       );
 
+      it("records its adapter's version", async () => {
+        const { output } = await run(
+          `node ${program} module inspect out/${NAME}.wasm`,
+        );
+
+        expect(output).toMatch(new RegExp(`^adapter: ${language} \\d+$`, "mu"));
+      });
+
       it("renders with its Composition", async () => {
         const { code, output } = await run(
           `node ${program} render xr.yaml composition.yaml --xrd xrd.yaml --module-dir out`,

@@ -53,6 +53,19 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     expect(stdout).toContain("default-region scheme feature=true");
   });
 
+  it("records its adapter's version once, also after a rebuild", async () => {
+    expect(await build()).toMatchObject({ code: 0 });
+
+    const bytes = readFileSync(at("out/function-greeter.wasm"));
+    const sections = WebAssembly.Module.customSections(
+      new WebAssembly.Module(bytes),
+      "wasmfn.adapter",
+    );
+    expect(sections.map((text) => `${Buffer.from(text)}\n`)).toEqual([
+      readFileSync(at("wasmfn/VERSION"), "utf8"),
+    ]);
+  });
+
   it("logs no debug lines, and can have a snapshot", async () => {
     const { stderr } = await call();
 

@@ -16,6 +16,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { committedFiles, root, textOf } from "../repo/committed-files.js";
 
 const LANGUAGES = ["go", "rust", "typescript", "python"];
+const UNCHANGED = /^module init: all files already exist.*\n$/u;
 
 describe("integration/module init", () => {
   let dir = "";
@@ -134,7 +135,7 @@ describe("integration/module init", () => {
     );
     expect(init("Function Hello", "--lang", "go")).toMatchObject({
       code: 0,
-      stderr: "module init: all files already exist\n",
+      stderr: expect.stringMatching(UNCHANGED),
     });
     expect(filesIn(folder)).toEqual(before);
   });
@@ -230,9 +231,7 @@ describe("integration/module init", () => {
     it("does not warn about the template, whose main is only for native builds", () => {
       expect(init("served", "--lang", "go").code).toBe(0);
 
-      expect(init("served").stderr).toBe(
-        "module init: all files already exist\n",
-      );
+      expect(init("served").stderr).toMatch(UNCHANGED);
     });
 
     it.each([

@@ -9,6 +9,7 @@ package main
 import (
 	"bytes"
 	"cmp"
+	"encoding/binary"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -81,6 +82,9 @@ func build(mainPackage, output string) error {
 		return err
 	}
 	if err := b.compile(packages, output); err != nil {
+		return err
+	}
+	if err := recordAdapterVersion(output); err != nil {
 		return err
 	}
 	if err := b.warn(packages, output); err != nil {
@@ -360,6 +364,31 @@ func (b *builder) relocate(o overlay, dependency goModule, packages []goPackage)
 	}
 	o.Replace[main.GoMod] = filepath.Join(b.work, "edited.mod")
 	return root, os.WriteFile(o.Replace[main.GoMod], goMod, 0o600)
+}
+
+// recordAdapterVersion appends the custom section that `function-wasm module inspect` shows.
+func recordAdapterVersion(output string) error {
+	const name = "wasmfn.adapter"
+	version, err := os.ReadFile("wasmfn/VERSION")
+	if err != nil {
+		return err
+	}
+	module, err := os.ReadFile(output)
+	if err != nil {
+		return err
+	}
+	// `go build` keeps an output that is up to date, which then still ends with the section of the last build.
+	sizedName := append([]byte{byte(len(name))}, name...)
+	if at := bytes.LastIndex(module, sizedName); at >= 2 && int(module[at-1]) == len(module)-at {
+		module = module[:at-2]
+	}
+	content := append(sizedName, bytes.TrimSpace(version)...)
+	module = append(binary.AppendUvarint(append(module, 0), uint64(len(content))), content...)
+	// `module run --watch` must never read half a module.
+	if err := os.WriteFile(output+".partial", module, 0o666); err != nil {
+		return err
+	}
+	return os.Rename(output+".partial", output)
 }
 
 // warn reports where the module will behave differently from the container.

@@ -1,9 +1,10 @@
 /** Usage: node build.js <entry> <module.wasm> */
-import { writeFile } from "node:fs/promises";
+import { readFile, writeFile } from "node:fs/promises";
 import path from "node:path";
 
 import { bundle } from "./bundle.js";
 import { componentize } from "./componentize.js";
+import { customSection } from "./sections.js";
 import { mapStack } from "./stack.js";
 
 const [entry = "", output = ""] = process.argv.slice(2);
@@ -16,7 +17,10 @@ try {
       throw new Error(mapStack(error.message, table));
     },
   );
-  await writeFile(output, component);
+  // `function-wasm module inspect` shows this section.
+  const version = await readFile(new URL("VERSION", import.meta.url), "utf8");
+  const marker = customSection("wasmfn.adapter", version.trim());
+  await writeFile(output, Buffer.concat([component, marker]));
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
   process.exitCode = 1;

@@ -1,8 +1,9 @@
-/** Reads and replaces the sections of WebAssembly modules and components. */
+/** Reads, replaces and creates the sections of WebAssembly modules and components. */
 
 /** @typedef {{ id: number, content: Uint8Array }} Section */
 
 const HEADER_BYTES = 8;
+const CUSTOM = 0;
 const CORE_MODULE = 1;
 /** The memory, global, data and data count sections: what initialization changes in a core module. */
 const STATE = new Set([5, 6, 11, 12]);
@@ -37,20 +38,39 @@ export function withStateOf(component, snapshot) {
 }
 
 /**
+ * @param {string} name
+ * @param {string} text
+ * @returns {Uint8Array} a section that can be appended to a module or component
+ */
+export function customSection(name, text) {
+  const content = Buffer.concat([
+    ...sized(Buffer.from(name)),
+    Buffer.from(text),
+  ]);
+  return Buffer.concat([Uint8Array.of(CUSTOM), ...sized(content)]);
+}
+
+/**
  * @param {Uint8Array} binary
  * @param {(section: Section) => Uint8Array} newContent
  * @returns {Uint8Array}
  */
 function mapSections(binary, newContent) {
   const chunks = [binary.subarray(0, HEADER_BYTES)];
-  for (const section of readSections(binary)) {
-    const content = newContent(section);
-    const header = [section.id];
-    let size = content.length;
-    for (; size > 0x7f; size >>>= 7) header.push((size & 0x7f) | 0x80);
-    chunks.push(Uint8Array.of(...header, size), content);
-  }
+  for (const section of readSections(binary))
+    chunks.push(Uint8Array.of(section.id), ...sized(newContent(section)));
   return Buffer.concat(chunks);
+}
+
+/**
+ * @param {Uint8Array} content
+ * @returns {Uint8Array[]} its size as LEB128, and the content
+ */
+function sized(content) {
+  const prefix = [];
+  let size = content.length;
+  for (; size > 0x7f; size >>>= 7) prefix.push((size & 0x7f) | 0x80);
+  return [Uint8Array.of(...prefix, size), content];
 }
 
 /**

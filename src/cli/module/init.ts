@@ -1,22 +1,23 @@
-import { mkdir, rm, writeFile } from "node:fs/promises";
-import { basename, dirname, join, relative, resolve } from "node:path";
+import { mkdir, rm } from "node:fs/promises";
+import { basename, dirname, relative, resolve } from "node:path";
 
 import { type Command, Option } from "commander";
 
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import type { Additions } from "./init/conversion.js";
-import { convert } from "./init/convert.js";
+import { addition, applyChanges, type Change } from "./init/changes.js";
+import { convert, detectLanguage } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
-import { type NewFile, readSchemas, readTemplate } from "./init/template.js";
+import { readSchemas, readTemplate } from "./init/template.js";
+import { hasAdapter, planUpgrade } from "./init/upgrade.js";
 import { exists } from "./shared/manifest-file.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 
-/** Adds `module init`, which scaffolds a module project. */
+/** Adds `module init`, which creates, converts or upgrades a module project. */
 export function addInitCommand(group: Command): void {
   group
     .command("init")
-    .summary("create a module project, or convert an existing function")
+    .summary("create or upgrade a module project, or convert a function")
     .description(
       "Create a directory with a working module: source, unit test, build script and sample inputs.",
     )
@@ -27,7 +28,7 @@ export function addInitCommand(group: Command): void {
     .addOption(
       new Option(
         "--lang <language>",
-        "language of the module; detected in an existing function",
+        "language of the module; detected in an existing project",
       ).choices(LANGUAGES),
     )
     .addHelpText("after", HELP)
@@ -40,7 +41,11 @@ export function addInitCommand(group: Command): void {
 
 const HELP = `
 In the directory of a function that uses Crossplane's Go, Python or TypeScript SDK, the command
-adds the files needed to build the function as a module. It does not modify existing files.
+adds the files needed to build the function as a module. It does not modify the function's files.
+
+In a module project, the command upgrades the adapter: wasmfn/ (in Rust, src/wasmfn.rs, src/wasmfn/
+and src/fnv1.rs), build and .schemas/. It first copies adapter files that you edited to
+.wasmfn-backup/, and never downgrades.
 
 Examples:
   function-wasm module init greeter --lang go
@@ -59,12 +64,7 @@ async function init(
   if (path === "") requireName(path);
   const folder = resolve(path);
   if (await exists(folder)) {
-    await addToFunction(
-      await convert(folder, shown(path), lang),
-      folder,
-      path,
-      print,
-    );
+    await initExisting(folder, path, lang, print);
     return;
   }
   const name = basename(folder);
@@ -76,26 +76,50 @@ async function init(
     );
   const files = [...(await readTemplate(lang, name)), ...(await readSchemas())];
   await makeFolder(folder, path);
-  await write(files, folder, path, [folder]);
+  try {
+    await applyChanges(files.map(addition), folder, shown(path));
+  } catch (thrown) {
+    await rm(folder, { recursive: true, force: true });
+    throw thrown;
+  }
   print(`${shown(path)} created with ${files.length} files`);
   process.stdout.write(`${cdCommand(folder)}./build
 function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hello}'
 `);
 }
 
-async function addToFunction(
-  { files, name, notes = [] }: Additions,
+/** Adds the files that a project lacks, and installs or upgrades its adapter. */
+async function initExisting(
   folder: string,
   path: string,
+  lang: string | undefined,
   print: Print,
 ): Promise<void> {
-  await write(files, folder, path, []);
-  for (const file of files) print(`added ${file.path}`);
-  if (files.length === 0) print("all files already exist");
+  const language = await detectLanguage(folder, shown(path), lang);
+  const hadAdapter = await hasAdapter(folder, language);
+  const { files, name, notes = [] } = await convert(folder, language);
+  const upgrade = await planUpgrade(folder, language);
+  const changes = [...files.map(addition), ...upgrade.changes];
+  await applyChanges(changes, folder, shown(path));
+
+  for (const change of changes) print(`${verbOf(change)} ${change.path}`);
+  const adapter = `the ${language} adapter`;
+  if (changes.length === 0)
+    print(
+      `all files already exist, and ${adapter} is up to date (version ${upgrade.version})`,
+    );
+  if (hadAdapter && upgrade.changes.length > 0)
+    print(`${adapter} is now version ${upgrade.version}; rebuild the module`);
+  for (const warning of upgrade.warnings) print(`warning: ${warning}`);
   for (const note of notes) print(note);
   process.stdout.write(`${cdCommand(folder)}./build
-function-wasm module run out/${name}.wasm
+function-wasm module run out/${upgrade.name ?? name}.wasm
 `);
+}
+
+function verbOf({ before, after }: Change): string {
+  if (before === null) return "added";
+  return after === null ? "removed" : "updated";
 }
 
 /**
@@ -123,34 +147,6 @@ async function makeFolder(folder: string, path: string): Promise<void> {
       alreadyExists
         ? `${shown(path)} already exists: choose another name, or move it`
         : `cannot create ${shown(path)}: ${errorText(thrown)}`,
-      { cause: thrown },
-    );
-  }
-}
-
-/**
- * Writes new files without overwriting any, and removes them all if one fails.
- * @param created further paths to remove on failure
- */
-async function write(
-  files: readonly NewFile[],
-  folder: string,
-  path: string,
-  created: readonly string[],
-): Promise<void> {
-  const undo = [...created];
-  try {
-    for (const file of files) {
-      const target = join(folder, file.path);
-      await mkdir(dirname(target), { recursive: true });
-      await writeFile(target, file.text, { mode: file.mode, flag: "wx" });
-      undo.push(target);
-    }
-  } catch (thrown) {
-    for (const each of undo) await rm(each, { recursive: true, force: true });
-    throw new FileError(
-      "file-unreadable",
-      `cannot write to ${shown(path)}: ${errorText(thrown)}`,
       { cause: thrown },
     );
   }

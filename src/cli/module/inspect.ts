@@ -12,6 +12,7 @@ import { failureText } from "../common/error-text.js";
 import { readSettings, type Settings } from "../../runtime/settings.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
+import { readAdapterMarker } from "./inspect/adapter-marker.js";
 import {
   artifactReport,
   fileReport,
@@ -31,7 +32,7 @@ export function addInspectCommand(group: Command, host: ModuleHost): void {
     .command("inspect")
     .summary("show a module's digest, ABI and requirements")
     .description(
-      "Show a module's digest, ABI and requirements. Validates the structure of a local file, or reads metadata from a registry without pulling the module.",
+      "Show a module's digest, ABI, adapter version and requirements. Validates the structure of a local file, or reads metadata from a registry without pulling the module.",
     )
     .argument(
       "<file-or-reference>",
@@ -108,7 +109,11 @@ async function inspect(
             output,
             print,
           )
-        : fileReport(local, output),
+        : fileReport(
+            local,
+            await readAdapterMarker(local.file.filePath),
+            output,
+          ),
     );
     return;
   }

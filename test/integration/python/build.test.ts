@@ -74,8 +74,8 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(await readFile(join(dir, "wasmfn.yaml"), "utf8")).toBe(
         'abi: 2\nname: "my-function"\nversion: 0.1.0\n',
       );
-      expect((await shell(INIT, dir)).output).toBe(
-        "module init: all files already exist\n./build\nfunction-wasm module run out/my-function.wasm\n",
+      expect((await shell(INIT, dir)).output).toMatch(
+        /^module init: all files already exist.*\n\.\/build\nfunction-wasm module run out\/my-function\.wasm\n$/u,
       );
     });
 

@@ -10,6 +10,7 @@ from typing import Any
 
 from . import binary, environment, extensions, interpreter, lazy_extensions, sources
 from .errors import BuildError, run
+from .files import read_text
 
 
 def build(venv: Path, output: Path, package: str | None) -> None:
@@ -31,7 +32,14 @@ def build(venv: Path, output: Path, package: str | None) -> None:
             installed.bytecode_stamp.touch()
         _print_report(installed, report)
         memory = (work / "memory").read_bytes()
-    _write(binary.with_memory(base.wasm.read_bytes(), memory), output)
+    module = binary.with_memory(base.wasm.read_bytes(), memory)
+    _write(module + _adapter_version(), output)
+
+
+def _adapter_version() -> bytes:
+    """Returns the custom section that `function-wasm module inspect` shows."""
+    version = read_text(interpreter.SUPPORT / "VERSION").strip()
+    return binary.custom_section("wasmfn.adapter", version.encode())
 
 
 def _initialize(

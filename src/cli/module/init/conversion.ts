@@ -1,6 +1,6 @@
 import type { NewFile } from "./template.js";
 
-/** The files that turn an existing function into a module. */
+/** The files that an existing function needs to become a module, besides the adapter's sources. */
 export interface Additions {
   /** The build writes `out/<name>.wasm`. */
   readonly name: string;

@@ -5,14 +5,18 @@ import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { exists } from "../shared/manifest-file.js";
+import { BUILD_SCRIPT } from "./build-script.js";
 import type { Additions, Conversion } from "./conversion.js";
 import { missingInGoFunction } from "./go-function.js";
 import { pythonFunction } from "./python-function.js";
+import { rustProject } from "./rust-project.js";
 import { typeScriptConversion } from "./typescript-function.js";
+import { hasAdapter } from "./upgrade.js";
 
 const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   go: { markers: ["go.mod"], additions: missingInGoFunction },
   python: pythonFunction,
+  rust: rustProject,
   typescript: typeScriptConversion,
 };
 
@@ -20,18 +24,18 @@ const ATTRIBUTES = ".gitattributes";
 const LINE_ENDINGS = "/build text eol=lf";
 
 /**
- * Returns the files that turn the function in an existing folder into a module.
+ * Returns the language of the project in an existing folder.
  * @param shown the folder's name in errors
- * @param lang by default, the language of the project in the folder
+ * @param lang the value of `--lang`
  * @throws FileError
  */
-export async function convert(
+export async function detectLanguage(
   folder: string,
   shown: string,
   lang: string | undefined,
-): Promise<Additions> {
+): Promise<string> {
   const found = await languagesIn(folder);
-  const [language = "", ...others] = found.filter(
+  const [language, ...others] = found.filter(
     (one) => lang === undefined || one === lang,
   );
   if (others.length > 0)
@@ -39,17 +43,42 @@ export async function convert(
       "file-invalid",
       `${shown} has project files of ${found.join(" and ")}: choose one with --lang`,
     );
-  const conversion = CONVERSIONS[language];
-  if (conversion === undefined)
+  if (language === undefined)
     throw new FileError(
       "file-invalid",
       `${shown} ${await whyNotConvertible(folder, found)}`,
     );
-  return await withLineEndings(await conversion.additions(folder), folder);
+  return language;
 }
 
+/**
+ * Returns the missing files of the function in an existing folder. If the project already builds a
+ * module, a failure is only a warning, because it must not block the adapter's upgrade.
+ * @throws FileError
+ */
+export async function convert(
+  folder: string,
+  language: string,
+): Promise<Additions> {
+  const conversion = CONVERSIONS[language];
+  if (conversion === undefined) throw new Error(`cannot convert ${language}`);
+  try {
+    return await withLineEndings(await conversion.additions(folder), folder);
+  } catch (thrown) {
+    const isConverted =
+      (await hasAdapter(folder, language)) &&
+      (await exists(join(folder, BUILD_SCRIPT)));
+    if (!(thrown instanceof FileError) || !isConverted) throw thrown;
+    return { name: "<name>", files: [], notes: [`warning: ${thrown.message}`] };
+  }
+}
+
+/** An adapter decides the language, because a project may have files of other languages' tools. */
 async function languagesIn(folder: string): Promise<string[]> {
   const files = await entriesOf(folder);
+  if (files.length === 0) return [];
+  for (const language of Object.keys(CONVERSIONS))
+    if (await hasAdapter(folder, language)) return [language];
   return Object.entries(CONVERSIONS)
     .filter(([, { markers }]) => markers.some((file) => files.includes(file)))
     .map(([language]) => language);

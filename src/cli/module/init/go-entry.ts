@@ -58,7 +58,7 @@ async function entryForMain(
   if (older !== undefined) {
     // As in the template, the project's other `main` is then only for native builds.
     const hasOwnMain = /^func main\(/mu.test(sources.get(older) ?? "");
-    const warning = `warning: ${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older}, build and wasmfn/, and repeat this command`;
+    const warning = `warning: ${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older} and build, and repeat this command`;
     return {
       file: { ...file, path: older },
       notes: hasOwnMain ? [] : [warning],

@@ -9,8 +9,8 @@ import { entryPoint, WARM_UP_FILE } from "./go-entry.js";
 import { GO_SDK, readGoSources } from "./go-main.js";
 import { readTemplate } from "./template.js";
 
-/** The template's files that a conversion adds. */
-const ADDED = /^(?:wasmfn\/|build$|wasmfn\.yaml$)/u;
+/** The template's files that a conversion adds, besides the adapter's sources. */
+const ADDED = /^(?:build$|wasmfn\.yaml$)/u;
 /** The Go module path of the template. */
 const TEMPLATE_PATH = /example\.com\/function-[a-z0-9-]+/gu;
 

@@ -7,8 +7,8 @@ import { exists } from "../shared/manifest-file.js";
 import type { Additions, Conversion } from "./conversion.js";
 import { type NewFile, readTemplate } from "./template.js";
 
-/** The template's files that turn a function into a module. */
-const ADDED = /^(?:wasmfn\/|module\.py$|build$|wasmfn\.yaml$)/u;
+/** The template's files that turn a function into a module, besides the adapter's sources. */
+const ADDED = /^(?:module\.py$|build$|wasmfn\.yaml$)/u;
 
 /** Folders that hold no function: tests, environments, generated code and build output. */
 const SKIPPED = /^(?:tests?|v?env|node_modules|wasmfn|proto|build|dist|out)$/u;

@@ -13,10 +13,11 @@ export interface NewFile {
 }
 
 /** The module name that the templates use in file contents and paths. */
-const TEMPLATE_NAME = "greeter";
+export const TEMPLATE_NAME = "greeter";
 
 const SCHEMAS = "package/schemas/";
-const PROJECT_SCHEMAS = ".schemas/";
+/** The folder in which a project has its copies of the schemas. */
+export const PROJECT_SCHEMAS = ".schemas/";
 
 /** Reads the JSON Schemas that a template's YAML files refer to. */
 export async function readSchemas(): Promise<NewFile[]> {

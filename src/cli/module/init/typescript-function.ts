@@ -9,8 +9,8 @@ import { type NewFile, readTemplate } from "./template.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 const ENTRY = "module.mjs";
-/** The template's files that an existing function needs. */
-const ADDED = /^(?:wasmfn\/|module\.mjs$|build$|wasmfn\.yaml$)/u;
+/** The template's files that an existing function needs, besides the adapter's sources. */
+const ADDED = /^(?:module\.mjs$|build$|wasmfn\.yaml$)/u;
 const SOURCE = /(?<!\.(?:test|spec|d))\.m?[jt]s$/u;
 
 const HANDLER_CLASS =
@@ -79,7 +79,9 @@ async function moduleName(folder: string): Promise<string> {
   if (!lists.some((list) => SDK in Object(list)))
     throw new FileError(
       "file-invalid",
-      `${file}: expected ${SDK} among the dependencies of an existing function`,
+      (await exists(join(folder, "src/wasmfn.ts")))
+        ? `${folder} has src/wasmfn.ts, the private SDK of an earlier template: expected a function that uses ${SDK}; see the upgrade steps in CHANGELOG.md`
+        : `${file}: expected ${SDK} among the dependencies of an existing function`,
     );
   const { name } = fields;
   return (

@@ -10,15 +10,27 @@ import { declaredLines, declaredFields } from "../shared/declarations.js";
 import { jsonLine, jsonLines } from "../../common/json-line.js";
 import type { LocalModule } from "../shared/local-module.js";
 import { pinnedText } from "../../common/references.js";
+import { adapters, parseMarker } from "../init/adapter.js";
+import { ADAPTER_ANNOTATION } from "./adapter-marker.js";
 
 type Format = "text" | "json";
 
 const MAX_TEXT_CHARS = 300;
 const MAX_ANNOTATIONS = 50;
 
-/** Formats the report for a module file. */
+const UPGRADE_HINT =
+  "to upgrade, run `function-wasm module init .` in the project and rebuild";
+const NO_MARKER = `not recorded; if the module is from a template, its adapter is outdated: ${UPGRADE_HINT}`;
+const NO_ANNOTATION =
+  "not recorded in the artifact; to check the module itself, use `module pull` and inspect the file";
+
+/**
+ * Formats the report for a module file.
+ * @param marker the module's untrusted adapter marker; null = none
+ */
 export function fileReport(
   { abi, file, manifest }: LocalModule,
+  marker: string | null,
   format: Format,
 ): string {
   const read = manifest?.manifest ?? null;
@@ -27,11 +39,13 @@ export function fileReport(
       moduleDigest: file.digest,
       sizeBytes: file.sizeBytes,
       abi,
+      adapter: adapterObject(marker),
       ...manifestFields(read),
     });
   }
   return text([
     `module: ${file.digest} (${file.sizeBytes} bytes)`,
+    `adapter: ${marker === null ? NO_MARKER : adapterText(marker)}`,
     `abi: ${abi}`,
     ...manifestLines(read),
   ]);
@@ -52,6 +66,7 @@ export function artifactReport(
 ): string {
   const { config, digest, image, layers, mediaType, sizeBytes } = artifact;
   const pinned = pinnedText(ref, digest);
+  const marker = artifact.annotations.get(ADAPTER_ANNOTATION) ?? null;
   if (format === "json") {
     return jsonLine({
       ref: pinned,
@@ -66,6 +81,7 @@ export function artifactReport(
       })),
       annotations: Object.fromEntries(artifact.annotations),
       abi: manifest?.abi ?? null,
+      adapter: adapterObject(marker),
       ...manifestFields(manifest),
       compiledCode: code.map((one) => ({ ...one })),
     });
@@ -79,6 +95,7 @@ export function artifactReport(
       (layer) => `layer: ${descriptorText(layer)}${ROLE_TEXTS[layer.role]}`,
     ),
     ...annotationLines(artifact.annotations),
+    `adapter: ${marker === null ? NO_ANNOTATION : adapterText(marker)}`,
     `abi: ${manifest?.abi ?? "unknown, the module has no manifest"}`,
     ...manifestLines(manifest),
     ...code.map(
@@ -154,6 +171,23 @@ function annotationLines(
     ),
     ...(others > 0 ? [`annotation: ${others} more`] : []),
   ];
+}
+
+function adapterObject(marker: string | null): JsonObject | null {
+  const adapter = parseMarker(marker ?? "");
+  if (adapter === null) return null;
+  const cliVersion = adapters.get(adapter.language)?.version ?? null;
+  return { ...adapter, cliVersion };
+}
+
+function adapterText(marker: string): string {
+  const adapter = parseMarker(marker);
+  if (adapter === null) return `invalid marker ${quoted(marker, 60)}`;
+  const cliVersion = adapters.get(adapter.language)?.version;
+  if (cliVersion === undefined || cliVersion === adapter.version) return marker;
+  return adapter.version < cliVersion
+    ? `${marker}, older than this CLI's version ${cliVersion}: ${UPGRADE_HINT}`
+    : `${marker}, newer than this CLI's version ${cliVersion}`;
 }
 
 function manifestFields(manifest: ModuleManifest | null): JsonObject {

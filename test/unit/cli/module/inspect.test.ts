@@ -2,6 +2,8 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { customSection } from "../../../../examples/typescript/wasmfn/sections.js";
+import { adapters } from "../../../../src/cli/module/init/adapter.js";
 import { EngineError } from "../../../../src/engine/index.js";
 import {
   type ScriptedRegistry,
@@ -34,6 +36,7 @@ describe("cli/module/inspect", () => {
       code: 0,
       stdout: `\
 module: ${sha256(WASM)} (${WASM.length} bytes)
+adapter: not recorded; if the module is from a template, its adapter is outdated: to upgrade, run \`function-wasm module init .\` in the project and rebuild
 abi: 1
 name: greeter
 requires:
@@ -52,6 +55,7 @@ requires:
       moduleDigest: sha256(WASM),
       sizeBytes: WASM.length,
       abi: 1,
+      adapter: null,
       hasManifest: false,
       name: null,
       version: null,
@@ -61,6 +65,65 @@ requires:
       hasConfigSchema: false,
       requires: null,
       declares: null,
+    });
+  });
+
+  const { version } = adapters.get("go");
+  const go = (number: number) => ({
+    language: "go",
+    version: number,
+    cliVersion: version,
+  });
+
+  describe.each([
+    { marker: `go ${version}`, text: `go ${version}\n`, json: go(version) },
+    {
+      marker: "go 0",
+      text: `go 0, older than this CLI's version ${version}: to upgrade, run \`function-wasm module init .\``,
+      json: go(0),
+    },
+    { marker: "go 99999", text: "go 99999, newer than", json: go(99999) },
+    {
+      marker: "constructor 2",
+      text: "constructor 2\n",
+      json: { language: "constructor", version: 2, cliVersion: null },
+    },
+    {
+      marker: "go 1\n\u001b[2J",
+      text: String.raw`invalid marker "go 1\u000a\u001b[2J"`,
+      json: null,
+    },
+    {
+      marker: `go ${"1".repeat(200)}`,
+      text: `invalid marker "go ${"1".repeat(57)}…"\n`,
+      json: null,
+    },
+  ])("with the adapter marker $marker", ({ marker, text, json }) => {
+    async function expectMarker(subject: string) {
+      const { stdout } = await inspect([subject]);
+      const object = await inspect([subject, "--output=json"]);
+
+      expect(stdout).toContain(`\nadapter: ${text}`);
+      expect(JSON.parse(object.stdout).adapter).toEqual(json);
+    }
+
+    it("shows the custom section of a file", async () => {
+      const dir = await dirOf({
+        "a.wasm": Buffer.concat([
+          WASM.subarray(0, 8),
+          customSection("wasmfn.another", "go 7"),
+          customSection("wasmfn.adapter", marker),
+        ]),
+      });
+
+      await expectMarker(join(dir, "a.wasm"));
+    });
+
+    it("shows the annotation of a reference", async () => {
+      const annotations = { "io.crossplane.fn.wasm.adapter": marker };
+      publishImage({ annotations });
+
+      await expectMarker(`${registry.authority}/a/b:v1`);
     });
   });
 
@@ -75,7 +138,7 @@ requires: {resources: [{kind: core/ConfigMap, by: [name]}]}
 
     const { stdout } = await inspect([join(dir, "a.wasm")]);
 
-    expect(stdout.split("\n").slice(2).join("\n")).toBe(`\
+    expect(stdout.split("\n").slice(3).join("\n")).toBe(`\
 requires nothing: the operator has nothing to grant
 composes: policy/PodDisruptionBudget (add)
 required resource: core/ConfigMap (by name)
@@ -148,6 +211,7 @@ compositionPolicy: |
           `config: ${sha256("{}")} application/vnd\\.wasm\\.config\\.v0\\+json \\(2 bytes\\)`,
           `layer: ${layerDigest} application/wasm \\(${WASM.length} bytes\\), the module`,
           `layer: ${sha256(MANIFEST)} application/vnd\\.wasmfn\\.manifest\\.v1\\+json \\(${MANIFEST.length} bytes\\), the manifest of the module`,
+          "adapter: not recorded in the artifact; .*`module pull`.*",
           "abi: 2",
           "name: greeter",
           "config: has a schema",
@@ -174,7 +238,7 @@ compositionPolicy: |
 
     expect(code).toBe(0);
     expect(stdout).toMatch(
-      /vnd\.guestfn\.manifest\.v1\+json \(\d+ bytes\), the manifest of the module\nabi: 2\nrequires:\n {2}credentials:\n {4}- db\n$/,
+      /vnd\.guestfn\.manifest\.v1\+json \(\d+ bytes\), the manifest of the module\nadapter: .*\nabi: 2\nrequires:\n {2}credentials:\n {4}- db\n$/,
     );
   });
 
@@ -239,6 +303,7 @@ compositionPolicy: |
       ],
       annotations: {},
       abi: null,
+      adapter: null,
       hasManifest: false,
       name: null,
       version: null,
