@@ -12,6 +12,7 @@ import {
 import type { Digest, OciReference, Parsed } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
+import { readAdapterMarker } from "./inspect/adapter-marker.js";
 import { annotationsOf, parseAnnotations } from "./push/annotations.js";
 import {
   moduleBlock,
@@ -177,6 +178,7 @@ async function push(
           created,
           wasmFile,
           manifest: local.manifest,
+          marker: await readAdapterMarker(local.file.filePath),
         }),
         givenAnnotations: given,
         created,

@@ -3,6 +3,8 @@ import { basename } from "node:path";
 import type { ManifestLayer } from "../../../admission/index.js";
 import { quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
+import { parseMarker } from "../init/adapter.js";
+import { ADAPTER_ANNOTATION } from "../inspect/adapter-marker.js";
 
 const PREFIX = "org.opencontainers.image.";
 const CREATED = `${PREFIX}created`;
@@ -36,16 +38,19 @@ export function parseAnnotations(
 }
 
 /**
- * Builds an artifact's annotations: the creation time, and the manifest's name, description,
- * version and source, which registries display. Values from `--annotation` take precedence.
+ * Builds an artifact's annotations: the creation time, the adapter's version, and the manifest's
+ * name, description, version and source, which registries display. Values from `--annotation` take
+ * precedence.
  */
 export function annotationsOf(options: {
   readonly given: ReadonlyMap<string, string>;
   readonly created: Date;
   readonly wasmFile: string;
   readonly manifest: ManifestLayer | null;
+  /** The module's untrusted adapter marker; null = none. */
+  readonly marker: string | null;
 }): ReadonlyMap<string, string> {
-  const { created, given, manifest, wasmFile } = options;
+  const { created, given, manifest, marker, wasmFile } = options;
   const {
     name = null,
     version = null,
@@ -61,6 +66,7 @@ export function annotationsOf(options: {
     ),
     ...optional(`${PREFIX}version`, version),
     ...optional(`${PREFIX}source`, source),
+    ...optional(ADAPTER_ANNOTATION, parseMarker(marker ?? "") && marker),
     ...given,
   ]);
 }

@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { CommanderError } from "commander";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
+import { customSection } from "../../../../examples/typescript/wasmfn/sections.js";
 import {
   type Engine,
   EngineError,
@@ -64,6 +65,23 @@ describe("cli/module/push", () => {
     expect(result).toMatchObject({ code: 2, stdout: "" });
     expect(result.stderr).toMatch(/--cpu .*--compiled-code-key/u);
   });
+
+  it.each([
+    { marker: "zig 7", want: "adapter: zig 7\n" },
+    { marker: "not a marker", want: "adapter: not recorded" },
+  ])(
+    "publishes the adapter marker $marker only if it is valid",
+    async ({ marker, want }) => {
+      const section = customSection("wasmfn.adapter", marker);
+      const wasm = Buffer.concat([WASM.subarray(0, 8), section]);
+      const dir = await dirOf({ "greeter.wasm": wasm });
+
+      await push([join(dir, "greeter.wasm"), target("v1")]);
+
+      const { stdout } = await runModule(["inspect", target("v1")]);
+      expect(stdout).toContain(want);
+    },
+  );
 
   it("publishes a module with its wasmfn.yaml, and prints the Input snippet", async () => {
     const dir = await dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
