@@ -184,7 +184,7 @@ function setup(build) {
     contents:
       name === "server"
         ? SERVER_STUB
-        : "export default process; export const { env, nextTick } = process;",
+        : "export default process; export const { env, exit, nextTick } = process;",
   }));
 }
 

@@ -4,6 +4,7 @@ import { to } from "@crossplane-org/function-sdk-typescript";
 import { decodeRequest, encodeResponse } from "./codec.js";
 import { startRun } from "./globals.js";
 import { Logger } from "./logger.js";
+import { failOnUncaughtError, toError } from "./uncaught.js";
 
 /** @import * as sdk from "@crossplane-org/function-sdk-typescript" */
 
@@ -24,19 +25,23 @@ export function component(fn, { logLevel = "debug" } = {}) {
       const request = decodeRequest(new Uint8Array(buffer, byteOffset, length));
       // The rest of the step's input is addressed to the runtime.
       request.input = request.input?.["config"];
-      return encodeResponse(await respond(handler, request, logger));
+      return await failOnUncaughtError(
+        respond(handler, request, logger).then(encodeResponse),
+      );
     } catch (thrown) {
-      const error =
-        thrown instanceof Error ? thrown : new Error(String(thrown));
-      // componentize-js returns `payload` as the error of `run`.
-      throw Object.assign(error, { payload: error.message });
+      const error = toError(thrown);
+      const { message, stack } = error;
+      logger.error({ error: message, stack }, "Function invocation failed");
+      // componentize-js returns `payload` as the error of `run`. The runtime turns it into a fatal result, and
+      // withholds its text if the request contains secrets.
+      throw Object.assign(error, { payload: message });
     }
   };
 }
 
 /**
- * Logs an exception and rethrows it. The runtime turns it into a fatal result, and withholds its text if the
- * request contains secrets.
+ * The response is encoded after as many microtasks as in the SDK's server, so it has the same part of any work that
+ * the function does not await. Keep that number when you change this function or `toHandler`.
  *
  * @param {sdk.FunctionHandler} handler
  * @param {sdk.RunFunctionRequest} request
@@ -44,20 +49,11 @@ export function component(fn, { logLevel = "debug" } = {}) {
  * @returns {Promise<sdk.RunFunctionResponse>}
  */
 async function respond(handler, request, logger) {
-  try {
-    const response = await handler.RunFunction(request, logger);
-    if (typeof response === "object" && response !== null) return response;
-    throw new TypeError(
-      `expected the function to return a response, got ${String(response)}`,
-    );
-  } catch (thrown) {
-    const { message, stack } =
-      thrown instanceof Error
-        ? thrown
-        : { message: String(thrown), stack: undefined };
-    logger.error({ error: message, stack }, "Function invocation failed");
-    throw thrown;
-  }
+  const response = await handler.RunFunction(request, logger);
+  if (typeof response === "object" && response !== null) return response;
+  throw new TypeError(
+    `expected the function to return a response, got ${String(response)}`,
+  );
 }
 
 /**
@@ -68,7 +64,11 @@ function toHandler(fn) {
   if (typeof fn === "function") {
     return {
       RunFunction: async (request, logger) =>
-        fn(request, /** @type {sdk.ComposeResponse} */ (to(request)), logger),
+        await fn(
+          request,
+          /** @type {sdk.ComposeResponse} */ (to(request)),
+          logger,
+        ),
     };
   }
   if (typeof fn?.RunFunction === "function") return fn;

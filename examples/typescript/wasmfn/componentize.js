@@ -23,6 +23,9 @@ const OPTIONS = {
   // `http` stays on for `fetch`. The module still runs without an egress grant.
   disableFeatures: /** @type {"fetch-event"[]} */ (["fetch-event"]),
 };
+/** rejections.js ends the build with a trap, whose report does not help the function's author. */
+const TRAP_AFTER_REJECTION =
+  /(never handled: .*)\n\nError: the `componentize\.wizer` function trapped.*/s;
 
 /**
  * @param {string} sourcePath a bundle
@@ -54,8 +57,10 @@ export async function componentize(sourcePath) {
     const { component } = await componentizeJs.componentize(options);
     return write(componentFile, component);
   } catch (error) {
-    if (rebuilt === undefined) throw error;
-    return rebuilt;
+    if (rebuilt !== undefined) return rebuilt;
+    if (error instanceof Error)
+      error.message = error.message.replace(TRAP_AFTER_REJECTION, "$1");
+    throw error;
   } finally {
     Object.assign(splicer, { spliceBindings, stubWasi });
   }

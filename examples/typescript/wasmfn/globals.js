@@ -6,6 +6,7 @@ import { Buffer } from "buffer/index.js";
 
 import { getEnvironment } from "./host.js";
 import "./node-parity.js";
+import { exit } from "./uncaught.js";
 
 let isBuilding = true;
 
@@ -28,7 +29,13 @@ const setImmediate = (callback, ...args) =>
 Object.assign(globalThis, {
   Buffer,
   global: globalThis,
-  process: { env, argv: [], nextTick },
+  process: {
+    env,
+    argv: [],
+    nextTick,
+    exit: (code = 0) => exit(`process.exit(${code})`),
+    abort: () => exit("process.abort()"),
+  },
   setImmediate,
   clearImmediate: clearTimeout,
 });

@@ -3,6 +3,7 @@ import { Buffer } from "buffer/index.js";
 
 import { collate } from "./parity/collation.js";
 import "./parity/date.js";
+import "./parity/fetch.js";
 import "./parity/regexp.js";
 import "./parity/sort.js";
 import { wrap } from "./parity/wrap.js";

@@ -69,11 +69,11 @@ function withTabs(text: string): string {
 }
 
 /**
- * Matches the first line of a crash report from Go, Rust, Python or `env.abort`. Other log lines
- * may precede it.
+ * Matches the first line of a crash report from Go, Rust, Python, componentize-js or `env.abort`.
+ * Other log lines may precede it.
  */
 const CRASH =
-  /^(?:abort|panic|fatal error): |^thread .* panicked at |^Traceback \(/;
+  /^(?:abort|panic|fatal error|Promise rejected but never handled): |^thread .* panicked at |^Traceback \(/;
 const MAX_CRASH_CHARS = 200;
 
 /**
