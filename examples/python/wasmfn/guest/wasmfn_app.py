@@ -3,6 +3,7 @@
 import gc
 import inspect
 import traceback
+from collections.abc import Awaitable
 from typing import Any
 
 import grpc
@@ -31,9 +32,24 @@ def run(data: bytes) -> bytes:
 def _call(runner: Any, data: bytes) -> bytes:
     request = _fnv1.RunFunctionRequest.FromString(data)
     _use_config_as_input(request)
-    response = runner.RunFunction(request, grpc.ServicerContext())
+    context = grpc.ServicerContext()
+    response = runner.RunFunction(request, context)
     if inspect.isawaitable(response):
-        response = _loop.run_until_complete(response)
+        return _loop.run_until_complete(_await_response(response, context))
+    return _serialize(response, context)
+
+
+async def _await_response(call: Awaitable[Any], context: grpc.ServicerContext) -> bytes:
+    """Serializes the response before other tasks continue, as a gRPC server does."""
+    response = await call
+    await _loop.run_executor_jobs()
+    data = _serialize(response, context)
+    await _loop.run_due_callbacks()
+    return data
+
+
+def _serialize(response: Any, context: grpc.ServicerContext) -> bytes:
+    context.raise_for_status()
     if type(response).__name__ != "RunFunctionResponse":
         raise TypeError(
             f"RunFunction returned {type(response).__name__}, "

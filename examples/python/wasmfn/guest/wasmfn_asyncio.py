@@ -1,9 +1,13 @@
 """An asyncio event loop that needs neither sockets nor threads."""
 
 import asyncio
+import logging
 import time
 from collections.abc import Callable
 from typing import Any
+
+# A gRPC server takes a few iterations of its loop to send a response.
+_MAX_FINAL_ITERATIONS = 5
 
 
 class EventLoop(asyncio.BaseEventLoop):
@@ -12,6 +16,7 @@ class EventLoop(asyncio.BaseEventLoop):
     def __init__(self) -> None:
         super().__init__()
         self._selector = self
+        self._waiting_jobs = 0
 
     def select(self, timeout: float | None) -> None:
         if timeout is None:
@@ -31,19 +36,39 @@ class EventLoop(asyncio.BaseEventLoop):
         future = self.create_future()
 
         def call() -> None:
+            self._waiting_jobs -= 1
             if future.cancelled():
                 return
             # As on another thread, the function sees no loop and may run its own.
             asyncio._set_running_loop(None)
             try:
                 future.set_result(function(*arguments))
-            except Exception as error:
+            except BaseException as error:
                 future.set_exception(error)
             finally:
                 asyncio._set_running_loop(self)
 
         self.call_soon(call)
+        self._waiting_jobs += 1
         return future
+
+    async def run_executor_jobs(self) -> None:
+        """Runs the jobs that a thread would have started by now."""
+        if self._waiting_jobs:
+            await asyncio.sleep(0)
+
+    async def run_due_callbacks(self) -> None:
+        """Runs what could still end a server while it responds, such as `sys.exit`."""
+        if unfinished := len(asyncio.all_tasks(self)) - 1:
+            logging.warning(
+                "RunFunction returned before %d of its tasks finished; "
+                "the response lacks their later changes",
+                unfinished,
+            )
+        for _ in range(_MAX_FINAL_ITERATIONS):
+            if not (self._ready or self._scheduled or self._stopping):  # type: ignore[attr-defined]
+                return
+            await asyncio.sleep(0)
 
 
 def install() -> None:

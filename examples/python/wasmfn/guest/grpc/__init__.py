@@ -32,8 +32,30 @@ class ServerCredentials:
 class ServicerContext:
     """The second argument of RunFunction."""
 
+    def __init__(self) -> None:
+        self._code = StatusCode.OK
+        self._details = ""
+        self._is_aborted = False
+
     def abort(self, code: StatusCode, details: str = "") -> NoReturn:
-        raise AbortError(f"{code.name}: {details}")
+        self._code = code
+        self._details = details or self._details
+        self._is_aborted = True
+        raise self._error()
+
+    def set_code(self, code: StatusCode) -> None:
+        self._code = code
+
+    def set_details(self, details: str) -> None:
+        self._details = details
+
+    def raise_for_status(self) -> None:
+        """Raises if a gRPC server would discard the function's response."""
+        if self._is_aborted or self._code is not StatusCode.OK:
+            raise self._error()
+
+    def _error(self) -> AbortError:
+        return AbortError(f"{self._code.name}: {self._details}")
 
     def invocation_metadata(self) -> tuple[()]:
         return ()
