@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime"
 	"strings"
 
 	"google.golang.org/protobuf/types/known/structpb"
@@ -45,7 +46,8 @@ func answer(request []byte) ([]byte, error) {
 	}
 	req.Input = config(req.GetInput())
 
-	rsp, err := function.RunFunction(context.Background(), req)
+	ctx, cancel := context.WithCancel(context.Background())
+	rsp, err := function.RunFunction(ctx, req)
 	if err != nil {
 		// Without a TTL, as no error is kept that a server returns.
 		rsp = &fnv1.RunFunctionResponse{
@@ -60,7 +62,22 @@ func answer(request []byte) ([]byte, error) {
 			result.Message += " (a module has no files, except a granted /tmp: embed them with go:embed)"
 		}
 	}
-	return encodeResponse(rsp)
+	response, err := encodeResponse(rsp)
+	// As in a gRPC server, the context ends with the call.
+	cancel()
+	runGoroutines()
+	return response, err
+}
+
+// finalYields is a limit, because some goroutines never block, such as that of os/signal.
+const finalYields = 32
+
+// runGoroutines runs the goroutines and timers that are ready. A module has one thread, so they may not have started
+// yet. In a server they would have, and a panic in one of them would fail the call.
+func runGoroutines() {
+	for range finalYields {
+		runtime.Gosched()
+	}
 }
 
 // isFileError reports whether a message contains an error that WASI returns for a path outside its file system.
