@@ -36,12 +36,17 @@ import {
 } from "../../src/gen/run_function_pb.js";
 import { root } from "../repo/committed-files.js";
 import {
+  describeBackgroundWork,
+  expectModuleOutcome,
+} from "../support/background-work.js";
+import {
   type EgressServers,
   startEgressServers,
 } from "../support/egress-server.js";
 import { moduleRun } from "../support/module-run.js";
 import { missingTool } from "../support/tools.js";
 import { requestBytes } from "../unit/function/fixtures.js";
+import { GO_CASES, RUST_CASES } from "./background-cases.js";
 
 const TIMEOUT_MS = 900_000;
 const MiB = 1024 * 1024;
@@ -346,8 +351,18 @@ describe("integration/examples-http", () => {
       await copyGuest("go/http_fn.go", at("go", "fn.go"));
       await mkdir(at("go", "early"));
       await copyGuest("go/early.go", at("go", "early/early.go"));
+      await copyGuest("go/background.go", at("go", "background.go"));
       await build("go", "go");
+      await exec("go", "go", "build", "-o", "out/server");
     }, TIMEOUT_MS);
+
+    describeBackgroundWork(GO_CASES, {
+      callModule: (config) => call("go", config),
+      nativeCommand: (address) => ({
+        cwd: at("go", "out"),
+        argv: ["./server", "--insecure", "--address", address],
+      }),
+    });
 
     itRunsEarlierProjects(
       "go",
@@ -489,6 +504,7 @@ describe("integration/examples-http", () => {
       await copyFile(join(root, "examples/rust/src/wasmfn/abi.rs"), abiFile);
       await writeFile(file, current);
       await copyGuest("rust/http_lib.rs", at("rust", "src/lib.rs"));
+      await copyGuest("rust/background.rs", at("rust", "src/background.rs"));
       await build("rust", "rust");
     }, TIMEOUT_MS);
 
@@ -496,6 +512,10 @@ describe("integration/examples-http", () => {
       "rust",
       "rust/abi.rs",
       "9f85a04beebe7c8c35430cf9960feef0dc73f03d5881d6ad9dc668514b6ec65c",
+    );
+
+    it.each(RUST_CASES)("fails the run on %s", (background, want) =>
+      expectModuleOutcome(call("rust", { background }), want),
     );
 
     const send = itSendsRequests("rust");

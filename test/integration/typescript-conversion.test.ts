@@ -27,6 +27,7 @@ import {
   StateSchema,
 } from "../../src/gen/run_function_pb.js";
 import { root } from "../repo/committed-files.js";
+import { describeBackgroundWork } from "../support/background-work.js";
 import {
   type EgressServers,
   startEgressServers,
@@ -36,12 +37,14 @@ import {
   createLogCollector,
   HOUR_MS,
   MiB,
+  refusal,
   startEngine,
   type TestEngine,
 } from "../support/engine.js";
 import { moduleRun } from "../support/module-run.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import { linkInstalled } from "../support/typescript-example.js";
+import { TYPESCRIPT_CASES } from "./background-cases.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 const FIXTURE = join(root, "test/guests/typescript/function");
@@ -109,14 +112,17 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     await engine?.close();
   });
 
-  async function callModule({ input, ...request }, options: CallOptions = {}) {
-    const response = await engine.run(lease, {
+  async function callModule(request, options?: CallOptions) {
+    return decode(await runModule(request, options));
+  }
+
+  function runModule({ input, ...request }, options?: CallOptions) {
+    return engine.run(lease, {
       request: encode({ ...request, input: { config: input } }),
       memoryBytes: 128 * MiB,
       timeoutMs: HOUR_MS,
       ...options,
     });
-    return decode(response);
   }
 
   async function callNative(request: object) {
@@ -182,6 +188,26 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       /run returned an error; [^:]* log$/u,
     );
   });
+
+  describeBackgroundWork(TYPESCRIPT_CASES, {
+    callModule: async (input) =>
+      fromBinary(RunFunctionResponseSchema, await runModule({ input })).results,
+    nativeCommand: (address) => ({
+      cwd: project,
+      argv: [process.execPath, "dist/main.js", address],
+    }),
+  });
+
+  it.each(["asyncFunction", "listener"])(
+    "logs the source position of the uncaught error in %s",
+    async (background) => {
+      const { lines, logger } = createLogCollector();
+
+      await refusal(callModule({ input: { background } }, { logger }));
+
+      expect(JSON.stringify(lines)).toContain("@src/background.ts:5");
+    },
+  );
 
   it("omits undefined, and writes a Date as text", async () => {
     expect(await probe("optionalValues")).toEqual({
@@ -335,6 +361,13 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       expect(servers.requests).toEqual([]);
     });
 
+    it("responds after a request has timed out", async () => {
+      const result = await runProbe("timedOutFetch", `${servers.http}/hang`);
+
+      expect(result.code, result.stderr).toBe(0);
+      expect(result.stdout).toContain("value: TimeoutError");
+    });
+
     it("includes the runtime's reason in the fatal result when nothing catches the error", async () => {
       const { code, stdout } = await runProbe("fetch", servers.denied);
 
@@ -435,6 +468,20 @@ export const compose: ComposeFunction = () => {};`,
 
     expect(code).toBe(1);
     expect(stderr).toContain(message);
+  });
+
+  it("fails on an unhandled rejection in top-level code", async () => {
+    const project = await writeProject({
+      "function.ts": `export const compose: ComposeFunction = () => {};
+        async function load() { throw new Error("no region"); }
+        load();`,
+    });
+
+    const { code, stderr } = await convertAndBuild(project);
+
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/no region\nStack:\n *load@function\.ts:2\n/u);
+    expect(stderr).not.toContain("wizer");
   });
 
   async function convertAndBuild(project: string) {

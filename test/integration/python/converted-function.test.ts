@@ -32,6 +32,7 @@ import {
 } from "../../../src/gen/run_function_pb.js";
 import { WORKLOADS } from "../../../src/runtime/profiles.js";
 import { root } from "../../repo/committed-files.js";
+import { describeBackgroundWork } from "../../support/background-work.js";
 import {
   type CallOptions,
   createLogCollector,
@@ -45,6 +46,7 @@ import { missingPythonTools } from "../../support/python-project.js";
 import { shell } from "../../support/shell.js";
 import { rule, useRigs } from "../../unit/egress/rig.js";
 import { createCertificateAuthorities } from "../../unit/loader/transport/certificates.js";
+import { PYTHON_CASES } from "../background-cases.js";
 
 const TIMEOUT_MS = 900_000;
 const SOURCE = join(root, "test/guests/python-sdk");
@@ -195,6 +197,25 @@ describe.skipIf(missingPythonTools())(
       expect(response.results).toMatchObject([
         { message: "logs: ready at 2026-01-05 10:11:12+00:00" },
       ]);
+    });
+
+    describeBackgroundWork(PYTHON_CASES, {
+      callModule: async (config) => (await callModule(config)).results,
+      nativeCommand: (address) => ({
+        cwd: project,
+        argv: [".venv-module/bin/python", "-m", "function.main", address],
+      }),
+    });
+
+    it.each([
+      ["failed_task", "Task exception was never retrieved"],
+      ["unfinished_tasks", "returned before 3 of its tasks finished"],
+    ])("logs the lost work of %s", async (background, want) => {
+      const { lines, logger } = createLogCollector();
+
+      await callModule({ background }, { logger });
+
+      expect(JSON.stringify(lines)).toContain(want);
     });
 
     it.each([

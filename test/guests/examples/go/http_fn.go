@@ -40,6 +40,8 @@ type Config struct {
 	Propagate bool `json:"propagate"`
 	// Variant selects a client or a way to use it.
 	Variant string `json:"variant"`
+	// Background selects a case of background.go instead of a request.
+	Background string `json:"background"`
 }
 
 type Outcome struct {
@@ -66,6 +68,9 @@ func (f *Function) RunFunction(ctx context.Context, req *fnv1.RunFunctionRequest
 		return nil, err
 	}
 	rsp := response.To(req, response.DefaultTTL)
+	if config.Background != "" {
+		return runBackgroundCase(ctx, config.Background, rsp)
+	}
 	// The runtime's warm-up request has no config.
 	if config.URL == "" {
 		return rsp, nil

@@ -1,6 +1,7 @@
 //! Replaces src/lib.rs of examples/rust. It sends the request that its config describes, and
 //! returns the outcome as JSON.
 
+mod background;
 pub mod fnv1;
 pub mod wasmfn;
 
@@ -25,6 +26,8 @@ struct Config {
     no_redirects: bool,
     /// Returns a request's error from the function.
     propagate: bool,
+    /// Selects a case of background.rs, which runs before the request.
+    background: String,
 }
 
 pub fn compose(
@@ -32,6 +35,7 @@ pub fn compose(
     response: &mut RunFunctionResponse,
 ) -> wasmfn::Result<()> {
     let config: Config = request.config()?;
+    background::run(&config.background);
     let mut body = BASE64_STANDARD.decode(config.body)?;
     body.resize(body.len() + config.zero_bytes, 0);
     let mut request = match config.method {

@@ -1,6 +1,7 @@
 """Composes buckets, or runs the probe that its input names."""
 
 import asyncio
+import functools
 from typing import Literal
 
 import grpc
@@ -9,7 +10,7 @@ from crossplane.function import logging, resource, response
 from crossplane.function.proto.v1 import run_function_pb2 as fnv1
 from crossplane.function.proto.v1 import run_function_pb2_grpc as grpcv1
 
-from function import probes
+from function import background, probes
 
 
 class Bucket(pydantic.BaseModel):
@@ -23,7 +24,7 @@ class Runner(grpcv1.FunctionRunnerService):
         self.log = logging.get_logger()
 
     async def RunFunction(
-        self, req: fnv1.RunFunctionRequest, _: grpc.aio.ServicerContext
+        self, req: fnv1.RunFunctionRequest, context: grpc.aio.ServicerContext
     ) -> fnv1.RunFunctionResponse:
         self.log.bind(tag=req.meta.tag).info("Running function")
         rsp = response.to(req)
@@ -32,6 +33,13 @@ class Runner(grpcv1.FunctionRunnerService):
         if name := arguments.pop("probe", None):
             result = await asyncio.to_thread(getattr(probes, name), **arguments)
             rsp.context["result"] = result
+            return rsp
+
+        if name := arguments.get("background"):
+            if name == "no_response":
+                return None
+            add = functools.partial(response.normal, rsp)
+            await getattr(background, name)(add, context)
             return rsp
 
         region = req.observed.composite.resource["spec"]["region"]

@@ -3,6 +3,7 @@ import * as sdk from "@crossplane-org/function-sdk-typescript";
 import ipaddr from "ipaddr.js";
 import { Service } from "kubernetes-models/v1";
 
+import { background } from "./background.js";
 import { probes } from "./probes.js";
 
 export class Function implements sdk.FunctionHandler {
@@ -12,6 +13,10 @@ export class Function implements sdk.FunctionHandler {
   ): Promise<sdk.RunFunctionResponse> {
     const rsp = sdk.to(req);
     const input = (sdk.getInput(req) ?? {}) as Record<string, string>;
+    if (input.background) {
+      await background[input.background]((text) => sdk.normal(rsp, text));
+      return rsp;
+    }
     if (input.probe) {
       const value = await probes[input.probe](input, req, logger);
       return sdk.setDesiredResources(rsp, { probe: { value } });

@@ -12,6 +12,7 @@ const server = newGrpcServer(
   new FunctionRunner(new Function(), logger),
   logger,
 );
-server.bindAsync("127.0.0.1:0", ServerCredentials.createInsecure(), (_, port) =>
+const [address = "127.0.0.1:0"] = process.argv.slice(2);
+server.bindAsync(address, ServerCredentials.createInsecure(), (_, port) =>
   console.log(port),
 );

@@ -78,6 +78,10 @@ export const probes: Record<string, Probe> = {
     const response = await fetch(url, { method: "POST", body: "grüezi" });
     return `${response.status} ${await response.text()}`;
   },
+  async timedOutFetch({ url }) {
+    const signal = AbortSignal.timeout(20);
+    return await fetch(url, { signal }).catch(({ name }) => name);
+  },
   async caughtFetch({ url }) {
     return await fetch(url).then(
       () => "fetched",
