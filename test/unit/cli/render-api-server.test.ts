@@ -394,6 +394,27 @@ describe("cli/render predicts the API server's verdict", () => {
     expect(verdictOf(stderr)).toBe(verdict);
   });
 
+  it.each(["", null])(
+    "for the resourceVersion %j, which only built-in kinds accept",
+    async (resourceVersion) => {
+      const metadata = { resourceVersion };
+      const { desired } = desiring({
+        custom: { ...TYPE, metadata },
+        builtIn: { ...configMap, metadata },
+      });
+      await serve(() => ({
+        desired: { ...desired, composite: { resource: { metadata } } },
+      }));
+
+      expect(warningsIn((await run()).stderr)).toEqual([
+        expect.stringContaining("rejects the XR's metadata.resourceVersion"),
+        expect.stringContaining(
+          'rejects the resource "custom": metadata.resourceVersion',
+        ),
+      ]);
+    },
+  );
+
   it("for an Operation's Role with any name, and its patch of an object that the files lack", async () => {
     const metadata = { name: "Admin_Role", namespace: "a" };
     await serve(() =>

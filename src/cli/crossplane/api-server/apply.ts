@@ -18,6 +18,7 @@ import {
 import { allErrors } from "./embedded-resource.js";
 import { applyTo, fieldsOfOthers } from "./field-ownership.js";
 import {
+  emptyVersionErrors,
   finalizerErrors,
   metadataErrors,
   metadataFieldErrors,
@@ -121,7 +122,12 @@ function isAboutMissingField(error: string): boolean {
 }
 
 /** The errors that do not depend on the other fields of the stored object. */
-function requestErrors({ definition, existing, sent }: Apply): string[] {
+function requestErrors({
+  definition,
+  existing,
+  isPatch,
+  sent,
+}: Apply): string[] {
   const apiVersion = textOrEmpty(sent["apiVersion"]);
   const kind = textOrEmpty(sent["kind"]);
   const metadata = objectOrEmpty(sent["metadata"]);
@@ -132,6 +138,10 @@ function requestErrors({ definition, existing, sent }: Apply): string[] {
     ...finalizerErrors(metadata, needsFinalizerPrefix(apiVersion)),
     ...preconditionErrors(metadata, objectOrEmpty(existing?.["metadata"])),
   ];
+  // Crossplane updates a composed resource on every reconcile.
+  const isUpdated = existing !== undefined || !isPatch;
+  if (isUpdated && !isBuiltInGroup(apiVersion))
+    errors.push(...emptyVersionErrors(metadata));
   if (!API_VERSION.test(apiVersion))
     errors.push(
       `apiVersion: expected a version or group/version, got ${quoted(apiVersion)}`,

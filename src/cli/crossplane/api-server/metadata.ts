@@ -124,6 +124,15 @@ export function preconditionErrors(
   );
 }
 
+/** Returns the error for an update of a custom resource, which needs a version if it has the key. */
+export function emptyVersionErrors({ resourceVersion }: JsonObject): string[] {
+  return resourceVersion === "" || resourceVersion === null
+    ? [
+        "metadata.resourceVersion: an empty value fails every update; omit the field",
+      ]
+    : [];
+}
+
 /** @param needsPrefix most built-in kinds accept only the standard finalizers without a DNS prefix */
 export function finalizerErrors(
   { finalizers }: JsonObject,

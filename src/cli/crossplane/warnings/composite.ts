@@ -21,6 +21,7 @@ import { connectionSecretOf } from "../connection-secret.js";
 import { checkStatus } from "../xr/definition.js";
 import { dataKeyErrors } from "../api-server/built-in-kinds.js";
 import {
+  emptyVersionErrors,
   metadataFieldErrors,
   preconditionErrors,
 } from "../api-server/metadata.js";
@@ -68,6 +69,7 @@ function fieldWarnings(desired: JsonObject, observed: JsonObject): Warning[] {
   );
   const errors = [
     ...metadataFieldErrors(metadata),
+    ...emptyVersionErrors(metadata),
     ...preconditionErrors(metadata, objectOrEmpty(observed["metadata"])),
   ];
   return [...withCode("field-ignored", warnings), ...errors.map(rejection)];
