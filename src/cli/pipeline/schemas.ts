@@ -5,7 +5,11 @@ import { FileError } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import { jsonFilesBelow, readFileText } from "../files/text.js";
 import { isJsonObject } from "../../util/formats/json.js";
-import type { FindKind, KindDefinition, SchemaSelector } from "../crossplane/kinds.js";
+import type {
+  FindKind,
+  KindDefinition,
+  SchemaSelector,
+} from "../crossplane/kinds.js";
 
 /** Returns the OpenAPI schema of a kind with all references inlined, or null if there is none. */
 export type FindSchema = (selector: SchemaSelector) => JsonObject | null;
