@@ -251,6 +251,14 @@ const CASES = [
     warnings: ["export-incomplete"],
   },
   {
+    name: "a legacy XR with an XRD of another scope",
+    xr: xrWith({ resourceRefs: REFERENCES }),
+    xrd: xrd("v1"),
+    objects: [FILES],
+    want: { plan: [], exit: 2, compare: 2 },
+    prints: "scope Namespaced, got spec.resourceRefs",
+  },
+  {
     name: "references that are not a list",
     xr: xrWith({ crossplane: { resourceRefs: "none" } }),
     objects: [FILES, DATA],

@@ -13,7 +13,7 @@ import {
   storedUid,
 } from "./kinds.js";
 import type { Reconcile, ResourcesByName } from "./reconcile.js";
-import { ownFieldsOf } from "./xr/own-fields.js";
+import { OWN_FIELDS, ownFieldsOf } from "./xr/own-fields.js";
 
 export const ACTIONS = ["create", "keep", "leave behind", "delete"] as const;
 
@@ -85,8 +85,8 @@ export function describeEntry({ name, resource }: PlanEntry): string {
 
 /** Whether a composed resource is an XR or a claim, which has composed resources of its own. */
 export function isNested(resource: JsonObject): boolean {
-  const { compositionRef, resourceRefs } = ownFieldsOf(resource);
-  return compositionRef !== undefined || Array.isArray(resourceRefs);
+  const own = ownFieldsOf(resource);
+  return OWN_FIELDS.some((name) => name in own);
 }
 
 /** Says what else is deleted with a nested XR or claim. Null for any other resource. */

@@ -62,6 +62,7 @@ export function applyDefinition(
     versionOf(given, definition),
     definition,
   );
+  requireReferencesInPlace(given, definition);
   const xr = inScope(given, definition, namespace, diagnostics);
   const { spec: givenSpec = null, status } = xr.object;
   const warn = (problem: string): void => {
@@ -128,6 +129,25 @@ export function compositeSchema(
   const { spec } = schemasOf(version, definition);
   const metadata = { properties: { name: { maxLength: MAX_XR_NAME_CHARS } } };
   return { required: ["spec"], properties: { metadata, spec, status: OPEN } };
+}
+
+/** With the XRD of the other style, an exported XR would seem to have no references. */
+function requireReferencesInPlace(
+  xr: KubernetesObject,
+  definition: KubernetesObject,
+): void {
+  const hasReferences = (isLegacy: boolean): boolean =>
+    "resourceRefs" in ownFieldsOf(xr.object, { isLegacy });
+  const isLegacy = isLegacyDefinition(definition);
+  const isExported = storedUid(xr.object) !== "";
+  if (!isExported || hasReferences(isLegacy) || !hasReferences(!isLegacy))
+    return;
+  const pathIn = (legacy: boolean): string =>
+    legacy ? "spec.resourceRefs" : "spec.crossplane.resourceRefs";
+  throw new FileError(
+    "file-invalid",
+    `${xr.root.where}: expected ${pathIn(isLegacy)} for an XRD of scope ${printable(scopeOf(definition), 60)}, got ${pathIn(!isLegacy)}: pass the XRD that the cluster has`,
+  );
 }
 
 function inScope(
