@@ -1,12 +1,17 @@
 /**
- * Gives randomly generated responses to both `render` and Crossplane, without the restricted
- * profile. See CONTRIBUTING.md.
+ * Gives randomly generated responses to `render`, `module run` and Crossplane, without the
+ * restricted profile. See CONTRIBUTING.md.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { maskPlantedSecrets } from "../support/planted-secret.js";
 import { type Api, connect } from "./api.js";
-import { type Case, generateCase } from "./generative-render/cases.js";
+import {
+  type Case,
+  generateCase,
+  MOVE_FIXED_NAME,
+} from "./generative-render/cases.js";
+import { DAMAGE } from "./generative-render/exports.js";
 import {
   CONNECTIONS,
   defineKinds,
@@ -20,7 +25,7 @@ import { runOptions } from "./options.js";
 
 const { seed, responseNumbers } = runOptions();
 const cases = responseNumbers.map((number) => generateCase(seed, number));
-const results: CaseResult[] = [];
+const results: (Case & CaseResult)[] = [];
 /** Sites are reused, because namespaces are slow to delete. */
 const idle: Site[] = [];
 let api: Api;
@@ -39,7 +44,7 @@ afterAll(async () => {
   await api?.close();
 });
 
-describe(`render warns, or the cluster follows the response and the plan (seed ${seed})`, () => {
+describe(`the commands predict what Crossplane does, and pass no deletion (seed ${seed})`, () => {
   for (const testCase of cases) {
     const { after, number, scope } = testCase;
     it.concurrent(
@@ -51,10 +56,11 @@ describe(`render warns, or the cluster follows the response and the plan (seed $
         try {
           const result = await site.run(testCase);
 
-          results.push(result);
+          results.push({ ...testCase, ...result });
           expect(result.violations, report(testCase, result)).toEqual([]);
-          // Exit code 2 would count as a warning, but usually means that the test's files are invalid.
-          expect(result.rendered.stderr).not.toMatch(/planned\/.*expected/u);
+          // An invalid file of the test would make the commands fail for the wrong reason.
+          for (const { stderr } of [...result.complete, ...result.damaged])
+            expect(stderr).not.toMatch(/planned\/.*expected/u);
         } finally {
           await site.clear();
           idle.push(site);
@@ -64,31 +70,55 @@ describe(`render warns, or the cluster follows the response and the plan (seed $
   }
 });
 
-describe("the generated responses", () => {
-  // Skipped for small runs, in which all responses can have the same outcome by chance.
-  it.skipIf(cases.length < 200)(
-    "include many with and without warnings, and few needless warnings",
-    () => {
-      const warned = results.filter(({ hasWarned }) => hasWarned);
-      const differing = warned.filter(({ unmet }) => unmet.length > 0);
-      console.log(
-        `seed ${seed}: ${results.length} responses; render warned about ${warned.length}, and the cluster differed for ${differing.length} of those`,
-      );
+// Skipped for small runs, in which all responses can have the same outcome by chance.
+describe.skipIf(cases.length < 200)("the generated responses", () => {
+  it("include many with and without warnings, and few needless warnings", () => {
+    const warned = results.filter(
+      ({ complete: [{ hasFailed, warnings }] }) =>
+        hasFailed || warnings.length > 0,
+    );
+    const differing = warned.filter(({ differs }) => differs);
+    console.log(
+      `seed ${seed}: ${results.length} responses; render warned about ${warned.length}, and the cluster differed for ${differing.length} of those`,
+    );
 
-      expect(warned.length / results.length).toBeGreaterThan(0.25);
-      expect(warned.length / results.length).toBeLessThan(0.75);
-      // The oracle cannot see an ignored TTL or an unknown protobuf field, for example.
-      expect(differing.length / warned.length).toBeGreaterThan(0.7);
-    },
-  );
+    expect(warned.length / results.length).toBeGreaterThan(0.25);
+    expect(warned.length / results.length).toBeLessThan(0.75);
+    // The oracle cannot see an ignored TTL or an unknown protobuf field, for example.
+    expect(differing.length / warned.length).toBeGreaterThan(0.7);
+  });
+
+  it("include many with and without a deletion, and deletions with every damage", () => {
+    const xrs = results.filter(({ scope }) => scope !== "Operation");
+    const deleting = xrs.filter(({ deleted }) => deleted.length > 0);
+    const counts = Object.fromEntries(
+      [...Object.keys(DAMAGE), MOVE_FIXED_NAME].map((name) => [
+        name,
+        deleting.filter(({ after, exports }) =>
+          [...after.mutations, ...exports.damaged].includes(name),
+        ).length,
+      ]),
+    );
+    console.log(
+      `seed ${seed}: Crossplane deleted something for ${deleting.length} of ${xrs.length} XRs`,
+      counts,
+    );
+
+    expect(deleting.length / xrs.length).toBeGreaterThan(0.25);
+    expect(deleting.length / xrs.length).toBeLessThan(0.75);
+    expect(Object.values(counts)).not.toContain(0);
+  });
 });
 
-function report({ after, number }: Case, { rendered }: CaseResult): string {
+function report({ after, exports, number }: Case, result: CaseResult): string {
   const response = JSON.stringify(after.response).replace(/x{100,}/gu, "x…");
   return maskPlantedSecrets(
     [
       response,
-      rendered.stderr,
+      ...(["complete", "damaged"] as const).flatMap((label) => [
+        `The ${label} export (${exports[label].join(", ")}):`,
+        ...result[label].map(({ stderr }) => stderr),
+      ]),
       `To run only this response, add: generative-render --seed ${seed} --case ${number}`,
     ].join("\n"),
   );

@@ -13,16 +13,20 @@ import {
 import { Random } from "../generative/random.js";
 import { RESOURCE_MUTATORS } from "../generative/resource-mutators.js";
 import { RESPONSE_MUTATORS } from "../generative/response-mutators.js";
+import { ADDITIONS, DAMAGE } from "./exports.js";
 import { GADGET, type Scope, SCOPES } from "./kinds.js";
 
 export interface Case {
+  seed: number;
   number: number;
   scope: Scope;
-  /** Whether `render` gets the custom kinds as CRDs, or as OpenAPI documents. */
+  /** Whether the commands get the custom kinds as CRDs, or as OpenAPI documents. */
   usesCrds: boolean;
   /** The response that creates the existing resources. */
   before: Hook;
   after: Hook;
+  /** The faults of an XR's two exports: keys of ADDITIONS, and for the second also of DAMAGE. */
+  exports: { complete: string[]; damaged: string[] };
 }
 
 const resourcesOf = ({ response }: Hook) => response.desired.resources;
@@ -54,24 +58,38 @@ function typedResources() {
   };
 }
 
-/** Changes that authors make on purpose. Most have the effect that they seem to have. */
-const EDITS: Record<string, Mutator> = {
-  "add a resource"(hook, { random }) {
-    const type = random.pick(CONFIG_MAP, WIDGET);
-    resourcesOf(hook)["added"] = wellFormed(type, "added");
-  },
+function move(hook: Hook, name: string): void {
+  const resources = resourcesOf(hook);
+  if (!(name in resources)) return;
+  resources["moved"] = resources[name];
+  Reflect.deleteProperty(resources, name);
+}
+
+/** The object is deleted, although the response still has its kind and name. */
+export const MOVE_FIXED_NAME = "move a resource with a fixed metadata.name";
+
+/** Changes that make Crossplane delete an object. */
+const DELETIONS: Record<string, Mutator> = {
   "drop a resource"(hook, { random }) {
     Reflect.deleteProperty(resourcesOf(hook), anyName(hook, random));
   },
+  "move a resource to another name in the pipeline"(hook, { random }) {
+    move(hook, anyName(hook, random));
+  },
+  [MOVE_FIXED_NAME](hook) {
+    move(hook, "settings");
+  },
+};
+
+/** Changes that authors make on purpose. Most have the effect that they seem to have. */
+const EDITS: Record<string, Mutator> = {
+  ...DELETIONS,
   "drop every resource"(hook) {
     hook.response.desired.resources = {};
   },
-  "move a resource to another name in the pipeline"(hook, { random }) {
-    const resources = resourcesOf(hook);
-    const name = anyName(hook, random);
-    if (name === undefined) return;
-    resources["moved"] = resources[name];
-    Reflect.deleteProperty(resources, name);
+  "add a resource"(hook, { random }) {
+    const type = random.pick(CONFIG_MAP, WIDGET);
+    resourcesOf(hook)["added"] = wellFormed(type, "added");
   },
   "change the API version"(hook) {
     restore(hook, "gadget").apiVersion += "beta1";
@@ -198,11 +216,18 @@ const MISTAKES: Record<string, Mutator> = {
   },
 };
 
-const MUTATORS = {
+const MUTATORS: Record<string, Mutator> = {
   ...MISTAKES,
   ...RESPONSE_MUTATORS,
   ...RESOURCE_MUTATORS,
   ...EDITS,
+  // Without a namespace, they match the objects of concurrent cases, which can exceed the request size limit.
+  "many selectors"(hook, situation) {
+    RESPONSE_MUTATORS["many selectors"](hook, situation);
+    const { extraResources, resources } = hook.response.requirements;
+    for (const selector of Object.values({ ...extraResources, ...resources }))
+      selector.namespace = TENANT;
+  },
 };
 /** Each mutator in turn is a case's focus. Mistakes are repeated, because each has many variants. */
 const FOCUSES = [
@@ -250,12 +275,22 @@ export function generateCase(seed: number, number: number): Case {
     return hook;
   };
   const edits = random.chance(60) ? [random.pick(...Object.keys(EDITS))] : [];
+  if (scope !== "Operation" && random.chance(40))
+    edits.unshift(random.pick(...Object.keys(DELETIONS)));
+  const some = (table: object, percent: number) =>
+    Object.keys(table).filter(() => random.chance(percent));
+  const damage = [random.pick(...Object.keys(DAMAGE)), ...some(DAMAGE, 10)];
   return {
+    seed,
     number,
     scope,
     usesCrds: random.chance(50),
     before: respond("Before", []),
     after: respond("After", [...edits, FOCUSES[index]]),
+    exports: {
+      complete: some(ADDITIONS, 30),
+      damaged: [...new Set(damage), ...some(ADDITIONS, 30)],
+    },
   };
 }
 

@@ -1,4 +1,4 @@
-/** The kinds that the generated responses compose, and the files that describe them to `render`. */
+/** The kinds that the generated responses compose, and the files that describe them to the commands. */
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -29,6 +29,7 @@ export const KINDS: Record<Scope, string> = {
 
 /** A kind with a strict schema and two versions, like a managed resource. */
 export const GADGET = { apiVersion: API_VERSION, kind: "Gadget" };
+export const OTHER_GADGET_VERSION = `${GROUP}/v1beta1`;
 export const CONNECTIONS = "function-wasm-test-planned-connections";
 
 const object = (properties: object, required?: string[]) => ({

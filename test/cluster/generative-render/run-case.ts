@@ -1,12 +1,6 @@
-/** Gives one response to both `render` and Crossplane, and compares what they make of it. */
-import { execFile } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+/** Gives one response to both the commands and Crossplane, and compares what they make of it. */
 import { setTimeout as delay } from "node:timers/promises";
 
-import { parseAllDocuments } from "yaml";
-
-import { root } from "../../repo/committed-files.js";
 import type { Api } from "../api.js";
 import { API_VERSION } from "../definitions.js";
 import { type Hook, hookScript } from "../generative/hook.js";
@@ -18,28 +12,21 @@ import {
   TENANT,
   WIDGET,
 } from "../generative/platform.js";
+import { Random } from "../generative/random.js";
 import { labelled } from "../kubectl.js";
-import { runOptions } from "../options.js";
-import { inWorkspace } from "../workspace.js";
 import { type Case, MARKER } from "./cases.js";
-import { definitionFile, GADGET, KINDS, pipeline } from "./kinds.js";
+import { preview } from "./commands.js";
 import {
   composedOf,
-  type Rendered,
+  conditionOf,
   type State,
-  unmetPlan,
   unmetRequests,
-} from "./oracle.js";
+} from "./differences.js";
+import { copyOf, exportOf, type Source } from "./exports.js";
+import { GADGET, KINDS, OTHER_GADGET_VERSION, pipeline } from "./kinds.js";
+import { evaluate, type Previews, type Verdict } from "./oracle.js";
 
-export interface CaseResult {
-  rendered: Rendered;
-  /** Whether `render` printed a warning or failed. */
-  hasWarned: boolean;
-  /** Where the cluster differs from the response. */
-  unmet: string[];
-  /** Where the cluster differs from the response or the plan, without a warning. */
-  violations: string[];
-}
+export type CaseResult = Previews & Verdict;
 
 const LISTED_KINDS = [
   CONFIG_MAP,
@@ -50,7 +37,7 @@ const LISTED_KINDS = [
   { apiVersion: "v1", kind: "ServiceAccount" },
 ];
 /** A violation is reported only if it persists this long, because the garbage collector is asynchronous. */
-const SETTLE_MS = 30_000;
+const SETTLE_MS = 60_000;
 /** The first XRs also wait for Crossplane's controllers and for the module to compile. */
 const START_MS = 180_000;
 
@@ -94,33 +81,73 @@ export class Site {
 
     const { after: hook, scope } = testCase;
     let owner = first;
-    let rendered: Rendered;
+    let previews: Previews;
     if (scope === "Operation") {
       const operation = this.#owner(testCase, "after", hook);
-      rendered = await render(testCase, operation, before);
+      const exported = { owner: operation, observed: [] };
+      previews = {
+        complete: await preview(testCase, "complete", exported, before.objects),
+        damaged: [],
+      };
       owner = await this.#create(testCase, "after", hook);
     } else {
       const { script } = this.#owner(testCase, "before", hook).spec;
-      const spec = { ...before.owner.spec, script };
-      rendered = await render(testCase, { ...before.owner, spec }, before);
+      previews = await this.#previewXr(testCase, before, script);
+      // The oracle must also notice if Crossplane deletes a leaked object.
+      before.objects = await this.#objects();
       await this.#api.patch(first, { spec: { script } });
     }
 
-    const { code, stderr } = rendered;
-    const hasWarned = code !== 0 || stderr.includes("render: warning: ");
     const { response } = this.#resolve(hook);
     const settled = AbortSignal.timeout(SETTLE_MS);
     // A result must be seen twice, because the second reconcile can fail where the first did not.
     for (let passes = 0; ; await delay(1_000)) {
       const after = await this.#reconciled(owner, "After");
-      const unmet = unmetRequests(response, before, after);
-      const violations = hasWarned
-        ? []
-        : [...unmet, ...unmetPlan(rendered, before, after)];
-      passes = violations.length === 0 ? passes + 1 : 0;
+      const verdict = evaluate(testCase, previews, { response, before, after });
+      passes = verdict.violations.length === 0 ? passes + 1 : 0;
       if (passes === 2 || after.isStuck || (passes === 0 && settled.aborted))
-        return { rendered, hasWarned, unmet, violations };
+        return { ...previews, ...verdict };
     }
+  }
+
+  /** Leaks some objects, and runs the commands on two exports of the XR with its next script. */
+  async #previewXr(testCase: Case, before: State, script): Promise<Previews> {
+    const { after, exports, number, seed } = testCase;
+    const random = new Random("export", seed, number);
+    const byName = composedOf(before);
+    const composed = [...byName.values()];
+    const omitted = [...byName]
+      .filter(([name]) => !(name in after.response.desired.resources))
+      .map(([, object]) => object);
+    const standalone = before.objects.filter((one) => !composed.includes(one));
+    const leaked = await Promise.all(
+      [
+        copyOf(omitted[0] ?? random.pick(...composed), "-leaked"),
+        // Responses use the last two names for new resources.
+        copyOf(
+          random.pick(...composed),
+          "-forgotten",
+          random.pick("forgotten", "added", "moved"),
+        ),
+      ].map((copy) => this.#api.create(copy)),
+    );
+    const converted = await this.#api.get({
+      ...byName.get("gadget"),
+      apiVersion: OTHER_GADGET_VERSION,
+    });
+    const source: Source = {
+      owner: { ...before.owner, spec: { ...before.owner.spec, script } },
+      composed,
+      omitted,
+      leaked,
+      standalone,
+      converted: [converted],
+    };
+    const run = (label: keyof Previews) => {
+      const exported = exportOf(source, exports[label], random);
+      return preview(testCase, label, exported, standalone);
+    };
+    return { complete: await run("complete"), damaged: await run("damaged") };
   }
 
   /** Deletes the case's objects, including those that were left behind or have finalizers. */
@@ -224,46 +251,4 @@ export class Site {
       text = text.replaceAll(placeholder, name);
     return JSON.parse(text);
   }
-}
-
-function conditionOf(owner, type: string) {
-  return owner.status?.conditions?.find((one) => one.type === type);
-}
-
-/** Runs the built `render` on the exported state. */
-function render(
-  { number, scope, usesCrds }: Case,
-  owner: object,
-  before: State,
-): Promise<Rendered> {
-  const dir = inWorkspace("planned", `case-${number}`);
-  mkdirSync(dir, { recursive: true });
-  const save = (name: string, content: object) => {
-    writeFileSync(join(dir, name), JSON.stringify(content));
-    return join(dir, name);
-  };
-  const saveList = (name: string, items: Iterable<object>) =>
-    save(name, { apiVersion: "v1", kind: "List", items: [...items] });
-  const args = ["dist/main.js", "render", save("owner.yaml", owner)];
-  if (scope !== "Operation")
-    args.push(
-      definitionFile(`${KINDS[scope]}-composition.yaml`),
-      `--xrd=${definitionFile(`${KINDS[scope]}-xrd.yaml`)}`,
-      `--observed-resources=${saveList("observed.yaml", composedOf(before).values())}`,
-    );
-  args.push(
-    `--required-resources=${saveList("existing.yaml", before.objects)}`,
-    `--required-schemas=${definitionFile(usesCrds ? "core" : "all")}`,
-  );
-  if (usesCrds) args.push(`--crds=${definitionFile("crds.yaml")}`);
-  const { insecureHost } = runOptions();
-  if (insecureHost) args.push(`--insecure-registry=${insecureHost}`);
-  const env = { ...process.env, XDG_CACHE_HOME: inWorkspace("cache") };
-  return new Promise((resolve) => {
-    const options = { cwd: root, env, maxBuffer: 2 ** 26 };
-    execFile(process.execPath, args, options, (error, stdout, stderr) => {
-      const documents = parseAllDocuments(stdout).map((one) => one.toJS());
-      resolve({ code: Number(error?.code ?? 0), stderr, documents });
-    });
-  });
 }
