@@ -103,13 +103,13 @@ describe("integration/validate", () => {
       name: "an alias bomb",
       argv: ["-"],
       stdin: bomb(),
-      want: /^validate: <stdin>, line \d: the aliases repeat more than 1000000 values\n$/,
+      want: /^validate: <stdin>, line \d: the aliases repeat more than 1000000 values: use fewer .*\n$/,
     },
     {
       name: "a flow list 5000 levels deep",
       argv: ["-"],
       stdin: "[".repeat(5000) + "]".repeat(5000),
-      want: /^validate: <stdin>, line 1: .* 256 levels\n$/,
+      want: /^validate: <stdin>, line 1: .* 256 levels: reduce .*\n$/,
     },
     {
       name: "a duplicate key",

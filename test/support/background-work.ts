@@ -87,7 +87,8 @@ async function expectNativeOutcome(
     await Promise.allSettled([call]);
     await expect.poll(() => server.isRunning()).toBe(false);
   } else if (want === "hangs") {
-    const code = status.DEADLINE_EXCEEDED;
+    // A Go server resets the stream at the deadline, and the client may see that first.
+    const code = expect.toBeOneOf([status.DEADLINE_EXCEEDED, status.CANCELLED]);
     await expect(call).rejects.toMatchObject({ code });
   } else if (want === "fails") {
     await expect(call).rejects.not.toMatchObject({ code: status.UNAVAILABLE });

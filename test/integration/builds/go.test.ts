@@ -9,6 +9,7 @@ function goProject(files, requires = "") {
   return project({
     build: textOf("examples/go/build"),
     "wasmfn/build.go": textOf("examples/go/wasmfn/build.go"),
+    "wasmfn/VERSION": textOf("examples/go/wasmfn/VERSION"),
     "wasmfn.yaml": "abi: 1\n",
     "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
     ...files,
