@@ -1,12 +1,16 @@
 import {
+  appendFileSync,
   cpSync,
+  mkdirSync,
   mkdtempSync,
   readFileSync,
+  renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { WASI } from "node:wasi";
 
 import { fromBinary } from "@bufbuild/protobuf";
@@ -19,6 +23,8 @@ import { moduleRun } from "../support/module-run.js";
 import { missingTool } from "../support/tools.js";
 
 const FIXTURE = join(root, "test/guests/go-function");
+/** Go never replaces a version in its module cache, so change this path when the library changes. */
+const LIBRARY = "example.com/function-wasm-test/server";
 
 describe.skipIf(missingTool("go"))("a converted Go function", () => {
   let dir = "";
@@ -151,4 +157,64 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
       output: expect.stringContaining("never calls Serve"),
     });
   });
+
+  it.each([
+    ["a local directory", "=> ../shared"],
+    ["the module cache", ""],
+  ])(
+    "runs a main whose Serve is in a library in %s",
+    async (_name, replacement) => {
+      const project = mkdtempSync(join(dir, "shared-"));
+      const fn = join(project, "fn");
+      cpSync(FIXTURE, fn, { recursive: true });
+      const library = join(project, "shared");
+      renameSync(join(fn, "internal/server"), library);
+      writeFileSync(join(library, "go.mod"), `module ${LIBRARY}\n\ngo 1.24\n`);
+      const main = join(fn, "cmd/function/main.go");
+      writeFileSync(
+        main,
+        readFileSync(main, "utf8").replace(
+          "example.com/function-greeter/internal/server",
+          LIBRARY,
+        ),
+      );
+      appendFileSync(join(fn, "go.mod"), `\nrequire ${LIBRARY} v1.0.0\n`);
+      if (replacement === "") await download(library, fn);
+      else
+        appendFileSync(
+          join(fn, "go.mod"),
+          `replace ${LIBRARY} ${replacement}\n`,
+        );
+      const goMod = readFileSync(join(fn, "go.mod"), "utf8");
+
+      const init = [join(root, "dist/main.js"), "module", "init", fn];
+      expect(await run(process.execPath, init)).toMatchObject({ code: 0 });
+      const built = await run(join(fn, "build"), []);
+
+      expect(built.code, built.output).toBe(0);
+      expect(readFileSync(join(fn, "go.mod"), "utf8")).toBe(goMod);
+      const ran = await moduleRun([join(fn, "out/function-greeter.wasm")], {
+        XDG_CACHE_HOME: join(dir, "cache"),
+      });
+      expect(ran).toMatchObject({
+        code: 0,
+        stdout: expect.stringContaining("default-region"),
+      });
+    },
+  );
+
+  /** Puts the library into Go's module cache, from a module proxy on disk. */
+  async function download(library: string, project: string): Promise<void> {
+    const proxy = mkdtempSync(join(dir, "proxy-"));
+    const versions = join(proxy, LIBRARY, "@v");
+    mkdirSync(versions, { recursive: true });
+    cpSync(join(library, "go.mod"), join(versions, "v1.0.0.mod"));
+    writeFileSync(join(versions, "v1.0.0.info"), '{"Version": "v1.0.0"}');
+    const script = `cd "$1" && git init --quiet && git add . &&
+      git archive --prefix=${LIBRARY}@v1.0.0/ --output "$2/v1.0.0.zip" "$(git write-tree)" &&
+      cd "$3" && GOPROXY=$4 GOSUMDB=off go mod download ${LIBRARY}`;
+    const args = [library, versions, project, pathToFileURL(proxy).href];
+    const { code, output } = await run("sh", ["-c", script, "sh", ...args]);
+    expect(code, output).toBe(0);
+  }
 });

@@ -212,6 +212,31 @@ describe("integration/module init", () => {
       },
     );
 
+    it.each(["main.go", "cmd/function/main.go"])(
+      "runs a %s that calls Serve through a shared library",
+      (file) => {
+        const shared =
+          'package main\n\nimport "example.com/shared"\n\nfunc main() { shared.Run() }\n';
+        const folder = project({ [file]: shared });
+
+        expect(init(folder).stderr).not.toContain("warning");
+
+        const entry = join(folder, dirname(file), "module.go");
+        expect(readFileSync(entry, "utf8")).toContain("wasmfn.Main(main");
+      },
+    );
+
+    it("does not run a main that starts its own gRPC server", () => {
+      const folder = project({
+        "main.go":
+          "package main\n\nfunc main() { fnv1.RegisterFunctionRunnerServiceServer(s, &Function{}) }\n",
+        "fn.go":
+          "package main\n\ntype Function struct {\n\tfnv1.UnimplementedFunctionRunnerServiceServer\n}\n",
+      });
+
+      expect(init(folder).stderr).toContain("the module does not run main");
+    });
+
     it("keeps an earlier conversion, and warns that it does not run main", () => {
       const earlier =
         "package main\n\nfunc init() { wasmfn.Run(&Function{}) }\n";

@@ -15,6 +15,7 @@ import (
 	"fmt"
 	"io"
 	"maps"
+	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -156,7 +157,7 @@ func (b *builder) list(env []string, args ...string) ([]goPackage, error) {
 }
 
 func (b *builder) compile(packages []goPackage, output string) error {
-	edits, err := b.requiredOverlay(packages[len(packages)-1])
+	edits, err := b.requiredOverlay(packages)
 	if err != nil {
 		return err
 	}
@@ -203,7 +204,8 @@ func (b *builder) goBuild(edits overlay, packages []goPackage, output string) er
 }
 
 // requiredOverlay combines the overlay in GOFLAGS with those for main and for net/http.
-func (b *builder) requiredOverlay(main goPackage) (overlay, error) {
+func (b *builder) requiredOverlay(packages []goPackage) (overlay, error) {
+	main := packages[len(packages)-1]
 	combined := overlay{Replace: map[string]string{}}
 	if own := b.flags["overlay"]; own != "" {
 		if err := combined.include(own); err != nil {
@@ -218,6 +220,9 @@ func (b *builder) requiredOverlay(main goPackage) (overlay, error) {
 			return overlay{}, errors.New("cannot redirect the SDK's Serve to the runtime")
 		}
 		if err := combined.include(filepath.Join(b.work, "overlay.json")); err != nil {
+			return overlay{}, err
+		}
+		if err := b.relocateEdited(combined, packages); err != nil {
 			return overlay{}, err
 		}
 	}
@@ -325,25 +330,38 @@ func (b *builder) withRegisterEdits(edits overlay, packages []goPackage) (overla
 		if err != nil {
 			return overlay{}, err
 		}
-		if b.isInModuleCache(path) {
-			root, err := b.relocate(o, pkg.Module, packages)
-			if err != nil {
-				return overlay{}, err
-			}
-			path = filepath.Join(root, strings.TrimPrefix(path, pkg.Module.Dir))
-		}
 		o.Replace[path] = filepath.Join(b.work, filepath.Base(pkg.Dir)+"-register.go")
 		if err := os.WriteFile(o.Replace[path], []byte(edit(string(source))), 0o600); err != nil {
 			return overlay{}, err
 		}
 	}
-	return o, nil
+	return o, b.relocateEdited(o, packages)
 }
 
-// relocate makes a dependency editable, because overlays cannot replace files in the module cache. It replaces the
-// dependency with a directory that exists only in the overlay, and returns that directory.
-func (b *builder) relocate(o overlay, dependency goModule, packages []goPackage) (string, error) {
+// relocateEdited relocates each dependency that has an edited file in the module cache, where overlays cannot replace
+// files.
+func (b *builder) relocateEdited(o overlay, packages []goPackage) error {
+	for _, pkg := range packages {
+		isEdited := slices.ContainsFunc(pkg.GoFiles, func(name string) bool {
+			return o.Replace[filepath.Join(pkg.Dir, name)] != ""
+		})
+		if !isEdited || !b.isInModuleCache(pkg.Dir) {
+			continue
+		}
+		if err := b.relocate(o, pkg.Module, packages); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// relocate replaces a dependency with a directory that exists only in the overlay, and moves its edits there.
+func (b *builder) relocate(o overlay, dependency goModule, packages []goPackage) error {
 	main := packages[len(packages)-1].Module
+	if b.isWorkspace || b.flags["modfile"] != "" {
+		return fmt.Errorf("the build must edit a copy of %s, and cannot with go.work or -modfile: "+
+			"set GOWORK=off, or replace that dependency with a local checkout", dependency.Path)
+	}
 	// The path is relative because Go stores it in the module, and builds must be reproducible.
 	relative := "./wasmfn/_overlay/" + dependency.Path
 	root := filepath.Join(main.Dir, relative)
@@ -354,16 +372,18 @@ func (b *builder) relocate(o overlay, dependency goModule, packages []goPackage)
 		}
 		for _, name := range slices.Concat(pkg.GoFiles, pkg.EmbedFiles) {
 			file := filepath.Join(pkg.Dir, name)
-			o.Replace[filepath.Join(root, strings.TrimPrefix(file, dependency.Dir))] = file
+			o.Replace[filepath.Join(root, strings.TrimPrefix(file, dependency.Dir))] = cmp.Or(o.Replace[file], file)
+			delete(o.Replace, file)
 		}
 	}
 	replacement := fmt.Sprintf("-replace=%s@%s=%s", dependency.Path, dependency.Version, relative)
 	goMod, err := b.command(nil, "mod", "edit", "-print", replacement, cmp.Or(o.Replace[main.GoMod], main.GoMod)).Output()
 	if err != nil {
-		return "", fmt.Errorf("go mod edit: %w", err)
+		return fmt.Errorf("go mod edit: %w", err)
 	}
-	o.Replace[main.GoMod] = filepath.Join(b.work, "edited.mod")
-	return root, os.WriteFile(o.Replace[main.GoMod], goMod, 0o600)
+	// Each edit has its own file, because an earlier overlay may be used again.
+	o.Replace[main.GoMod] = filepath.Join(b.work, url.PathEscape(dependency.Path)+".mod")
+	return os.WriteFile(o.Replace[main.GoMod], goMod, 0o600)
 }
 
 // recordAdapterVersion appends the custom section that `function-wasm module inspect` shows.

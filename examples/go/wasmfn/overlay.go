@@ -13,6 +13,7 @@ import (
 	"go/ast"
 	"go/parser"
 	"go/token"
+	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -32,6 +33,13 @@ const (
 type goPackage struct {
 	Dir, ImportPath  string
 	GoFiles, Imports []string
+}
+
+// edits are the edited sources of some packages, by path.
+type edits struct {
+	sources map[string][]byte
+	// Whether one of them calls Serve.
+	serves bool
 }
 
 func main() {
@@ -55,7 +63,7 @@ func writeOverlay(mainPackage, tags, out string) error {
 		return err
 	}
 
-	sources, serves := map[string][]byte{}, false
+	own, cached := edits{sources: map[string][]byte{}}, edits{sources: map[string][]byte{}}
 	var pkg goPackage
 	for decoder := json.NewDecoder(strings.NewReader(listing)); decoder.More(); {
 		pkg = goPackage{}
@@ -63,10 +71,12 @@ func writeOverlay(mainPackage, tags, out string) error {
 			return err
 		}
 		usesSDK := slices.Contains(pkg.Imports, sdk) || slices.Contains(pkg.Imports, sdkLogging)
-		// Go refuses overlays in the module cache.
-		isCached := strings.HasPrefix(pkg.Dir, moduleCache+string(filepath.Separator))
-		if !usesSDK || isCached || pkg.ImportPath == adapter || strings.HasPrefix(pkg.ImportPath+"/", sdk+"/") {
+		if !usesSDK || pkg.ImportPath == adapter || strings.HasPrefix(pkg.ImportPath+"/", sdk+"/") {
 			continue
+		}
+		target := &own
+		if strings.HasPrefix(pkg.Dir, moduleCache+string(filepath.Separator)) {
+			target = &cached
 		}
 		for _, name := range pkg.GoFiles {
 			path := filepath.Join(pkg.Dir, name)
@@ -75,13 +85,18 @@ func writeOverlay(mainPackage, tags, out string) error {
 				return err
 			}
 			if source != nil {
-				sources[path] = source
+				target.sources[path] = source
 			}
-			serves = serves || hasServe
+			target.serves = target.serves || hasServe
 		}
 	}
-	if !serves {
-		return fmt.Errorf("package %s never calls Serve of %s in this project's code: call wasmfn.Run in module.go instead of wasmfn.Main", mainPackage, sdk)
+	sources := own.sources
+	// build.go must relocate a dependency to edit it, so the module cache is edited only if necessary.
+	if !own.serves {
+		maps.Copy(sources, cached.sources)
+	}
+	if !own.serves && !cached.serves {
+		return fmt.Errorf("package %s never calls Serve of %s: call wasmfn.Run in module.go instead of wasmfn.Main", mainPackage, sdk)
 	}
 	// The main package is listed after its dependencies.
 	start := fmt.Sprintf("package main\n\nimport %s %q\n\nfunc init() { %[1]s.StartMain() }\n", alias, adapter)

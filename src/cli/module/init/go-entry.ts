@@ -11,7 +11,7 @@ import {
   type SetField,
   withoutLiterals,
 } from "./go-fields.js";
-import { findMainPackage } from "./go-main.js";
+import { findMainPackage, type GoModule } from "./go-main.js";
 import type { NewFile } from "./template.js";
 
 const MODULE_FILE = "module.go";
@@ -24,16 +24,17 @@ export interface Entry {
 }
 
 /**
- * Generates the entry point. It runs `main` if the project calls the SDK's `Serve`, and otherwise
+ * Generates the entry point. It runs `main` if that calls the SDK's `Serve`, and otherwise
  * instantiates the function's type.
  * @throws FileError file-invalid
  */
 export async function entryPoint(
-  modulePath: string,
+  goModule: GoModule,
   sources: ReadonlyMap<string, string>,
   folder: string,
 ): Promise<Entry> {
-  const mainPackage = findMainPackage(modulePath, sources);
+  const modulePath = goModule.path;
+  const mainPackage = findMainPackage(goModule, sources);
   return mainPackage === null
     ? entryForType(modulePath, sources, folder)
     : await entryForMain(modulePath, sources, folder, mainPackage);
@@ -87,7 +88,7 @@ async function findConflict(
 }
 
 /**
- * For a project that does not call `Serve` itself, the entry point instantiates the function's
+ * For a project that does not use `Serve`, the entry point instantiates the function's
  * type.
  */
 function entryForType(

@@ -27,7 +27,8 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   const name = nameOf(path);
   const sources = await readGoSources(folder);
   requireSupportedSdk(file, goMod, sources);
-  const entry = await entryPoint(path, sources, folder);
+  const requiresSdk = goMod.includes(GO_SDK);
+  const entry = await entryPoint({ path, requiresSdk }, sources, folder);
   const files = sources.has(entry.file.path) ? [] : [entry.file];
   const mainPackage = posix.dirname(entry.file.path);
   const warmUp = posix.join(mainPackage, WARM_UP_FILE);

@@ -18,6 +18,16 @@ const SDK_IMPORT =
   /^\s*(?:import\s+)?(?<alias>\w+\s+)?"github\.com\/crossplane\/function-sdk-go"/mu;
 const IGNORED_FILE = /^\/\/go:build (?:ignore|generate|tools)\b/mu;
 
+/** A project that starts its own gRPC server registers the function with this. */
+const OWN_SERVER = "RegisterFunctionRunnerServiceServer";
+
+/** What a project's go.mod says. */
+export interface GoModule {
+  readonly path: string;
+  /** Whether it requires the SDK, directly or for a dependency. */
+  readonly requiresSdk: boolean;
+}
+
 /** The sources of a Go module by their relative paths, without tests and nested modules. */
 export async function readGoSources(
   root: string,
@@ -44,7 +54,7 @@ export async function readGoSources(
  * @throws FileError file-invalid if there are several, and none is the root
  */
 export function findMainPackage(
-  modulePath: string,
+  { path: modulePath, requiresSdk }: GoModule,
   sources: ReadonlyMap<string, string>,
 ): string | null {
   const files = [...sources]
@@ -53,6 +63,10 @@ export function findMainPackage(
   const serving = new Set(
     files.filter(({ text }) => callsServe(text)).map(({ folder }) => folder),
   );
+  // Otherwise a shared library must call it, which the build verifies.
+  const hasOwnServer = files.some(({ text }) => text.includes(OWN_SERVER));
+  if (serving.size === 0 && requiresSdk && !hasOwnServer)
+    for (const { folder } of files) serving.add(folder);
   // Iterating over a Set also visits the folders that are added during the loop.
   for (const folder of serving)
     for (const file of files)
