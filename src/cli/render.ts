@@ -10,9 +10,11 @@ import { FileError } from "./files/error.js";
 import { RenderError, type RenderErrorCode } from "./crossplane/error.js";
 import {
   checkFunctionModules,
+  checkTargets,
   findRoutes,
   parseTarget,
   type Route,
+  type Target,
 } from "./pipeline/functions.js";
 import type { LocalClient } from "./render/local-client.js";
 import {
@@ -96,9 +98,9 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
       appendPairs,
     )
     .option(
-      "--target <host:port>",
-      "call every function at this address, overriding the Functions file",
-      target,
+      "--target <[name=]host:port>",
+      "call one function, or else every function, at this address, overriding the Functions file; repeatable",
+      appendTarget,
     )
     .option(
       "-r, --include-function-results",
@@ -220,6 +222,7 @@ async function render(
   const read = await readRender(files, options, diagnostics);
   const { functions, inputs } = read;
   checkFunctionModules(inputs.steps, options.functionModule);
+  checkTargets(inputs.steps, options);
   const routes = findRoutes(inputs.steps, { ...options, functions }, print);
   for (const route of routes.values())
     if (route.kind === "unavailable")
@@ -326,7 +329,7 @@ const EXIT = {
 
 interface Options extends RenderFileOptions, OutputOptions {
   readonly saveRequest?: string;
-  readonly target?: string;
+  readonly target?: readonly Target[];
   readonly quiet?: true;
   readonly timeout: Timeout;
 }
@@ -338,10 +341,18 @@ function appendPairs(text: string, previous: readonly Pair[] = []): Pair[] {
     .reduce<Pair[]>((pairs, pair) => appendPair(pair, pairs), [...previous]);
 }
 
-function target(text: string): string {
-  const parsed = parseTarget(text);
-  if (parsed !== null) return parsed;
-  throw new InvalidArgumentError("expected host:port or dns:///host:port");
+function appendTarget(
+  text: string,
+  previous: readonly Target[] = [],
+): Target[] {
+  const separator = text.lastIndexOf("=");
+  const address = parseTarget(text.slice(separator + 1));
+  if (address === null || separator === 0)
+    throw new InvalidArgumentError(
+      "expected host:port or dns:///host:port, after an optional function name and =",
+    );
+  const name = separator === -1 ? null : text.slice(0, separator);
+  return [...previous, { name, address }];
 }
 
 function timeout(text: string): Timeout {

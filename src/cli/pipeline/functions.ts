@@ -31,10 +31,16 @@ export interface FunctionsFile {
   readonly manifests: readonly KubernetesObject[];
 }
 
+/** A value of `--target`. */
+export interface Target {
+  /** Null for every function that no other flag names. */
+  readonly name: string | null;
+  readonly address: string;
+}
+
 export interface RouteOptions {
   readonly functions: FunctionsFile | null;
-  /** The address of every function that has no `--function-module`. */
-  readonly target?: string | undefined;
+  readonly target?: readonly Target[] | undefined;
   readonly functionModule?: readonly Pair[] | undefined;
 }
 
@@ -99,6 +105,22 @@ export function checkFunctionModules(
   }
 }
 
+/** @throws FileError file-invalid when a `--target` that names a function would have no effect */
+export function checkTargets(
+  steps: readonly Step[],
+  { functionModule = [], target = [] }: Omit<RouteOptions, "functions">,
+): void {
+  for (const { name } of target) {
+    if (name === null) continue;
+    requireSteps("--target", name, steps);
+    if (functionModule.some(([other]) => other === name))
+      throw new FileError(
+        "file-invalid",
+        `--target: ${quoted(name)} is in --function-module too, expected one`,
+      );
+  }
+}
+
 /**
  * Returns the steps that call the function that a flag names.
  * @throws FileError file-invalid if there are none
@@ -124,11 +146,16 @@ export function functionModuleHint(name: string): string {
 function routeOf(
   name: string,
   steps: readonly Step[],
-  { functions, functionModule = [], target }: RouteOptions,
+  { functions, functionModule = [], target: targets = [] }: RouteOptions,
   print: Print,
 ): Route {
   const module = functionModule.find(([given]) => matchesFunction(given, name));
   if (module !== undefined) return { kind: "module", name: module[0] };
+  const own = targets.findLast(
+    (one) => one.name !== null && matchesFunction(one.name, name),
+  );
+  if (own !== undefined) return { kind: "remote", target: own.address };
+  const target = targets.findLast((one) => one.name === null)?.address;
   const isLocal = steps.some(hasWasmInput);
   const unavailable = (problem: string): Route => {
     const hints = steps.map(({ input }) => guestfnHint(input ?? {}));

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 import { Command } from "commander";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 import { type Document, parseAllDocuments } from "yaml";
 
 import { addRenderCommand } from "../../../src/cli/render.js";
@@ -20,6 +20,7 @@ import {
 import { freePort } from "../../support/free-port.js";
 import { captureWrites } from "../../support/captured-writes.js";
 import { fakeEngine, openScope, pipelineAround } from "../function/fixtures.js";
+import { serveFunction } from "./function-server.js";
 import {
   clock,
   compositionYaml,
@@ -450,6 +451,29 @@ stringData: {pass: hunter2}
 
     expect(await runWith(files)).toMatchObject({ code: 0, stderr: "" });
     expect(requests).toHaveLength(1);
+  });
+
+  it("calls a function that --target names at its own address", async () => {
+    await write(
+      "composition.yaml",
+      `${compositionYaml("")}  - {step: b, functionRef: {name: other}}\n`,
+    );
+    const requests = await serve(identity);
+    const other = await serveFunction(identity);
+    onTestFinished(() => other.close());
+    const target = `127.0.0.1:${other.port}`;
+
+    const named = await run(`--target=other=${target}`);
+    const misspelled = await run(`--target=ohter=${target}`);
+
+    expect(named).toMatchObject({ code: 0, stderr: "" });
+    expect([requests.length, other.requests.length]).toEqual([1, 1]);
+    expect(misspelled).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(
+        '--target: no step calls the function "ohter"',
+      ),
+    });
   });
 
   it("fails with a hint when a function other than function-wasm has no target", async () => {
