@@ -143,6 +143,32 @@ describe("module run --native", () => {
     );
   });
 
+  it("names the address that it waits for if the command drops its flags", async () => {
+    const { dir } = setUp();
+    const args = ["module", "run", "--native", "sleep 600; true"];
+    const child = spawn(
+      process.execPath,
+      [join(root, "dist/main.js"), ...args],
+      {
+        cwd: dir,
+        env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
+        stdio: ["ignore", "ignore", "pipe"],
+      },
+    );
+    const closed = once(child, "close");
+    let stderr = "";
+    child.stderr.on("data", (chunk) => (stderr += chunk));
+
+    try {
+      await expect
+        .poll(() => stderr)
+        .toMatch(/to listen on 127\.0\.0\.1:\d+; .* --address/u);
+    } finally {
+      child.kill("SIGINT");
+      await closed;
+    }
+  });
+
   it("stops the server when it is interrupted", async () => {
     const { dir, isServerRunning } = setUp();
     const args = ["module", "run", "--native", "sh start.sh hang"];

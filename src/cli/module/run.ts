@@ -196,15 +196,16 @@ async function runCommand(
     const onFailure = (thrown: unknown): void => {
       failure = thrown;
     };
-    const once = async (call: Call): Promise<void> => {
+    const once = async (
+      call: Call,
+      describeWait?: () => string,
+    ): Promise<void> => {
       log.length = 0;
       failure = undefined;
       const round = await withProgress(
         print,
         run(found.module, options, call, print),
-        native === undefined
-          ? undefined
-          : () => "waiting for --native's server",
+        describeWait,
       );
       last.hasEndedPipeline = fatalMessage(round.response) !== null;
       await report(round, { failure, log, options, saved }, print);
@@ -220,9 +221,10 @@ async function runCommand(
           host.env,
           onFailure,
         );
-        await once((request) => server.call(request)).finally(() =>
-          server.close(),
-        );
+        await once(
+          (request) => server.call(request),
+          server.describeWait,
+        ).finally(() => server.close());
         return;
       }
       const engine = withSnapshotNote(runtime.engine(), print);

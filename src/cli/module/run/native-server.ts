@@ -22,14 +22,17 @@ const SIGNALS = ["SIGHUP", "SIGINT", "SIGTERM"] as const;
 /**
  * Runs the command with the flags that the servers of Crossplane's SDKs take, and waits until it
  * listens. The command may compile first, so there is no time limit. Its output goes to stderr.
+ * @param onStart called with the address that the command must serve
  * @throws ConfigError flag-invalid if the command ends first
  */
 export async function startNativeServer(
   command: string,
   env: Environment,
+  onStart: (address: string) => void,
 ): Promise<NativeServer> {
   const port = await freePort();
   const address = `${HOST}:${port}`;
+  onStart(address);
   const child = spawn(
     "/bin/sh",
     ["-c", `${command.trimEnd()} --insecure --address ${address}`],

@@ -35,6 +35,8 @@ export interface NativeFunction {
    * @throws ConfigError flag-invalid if the server does not start
    */
   call(request: Uint8Array): Promise<RunFunctionResponse>;
+  /** Says what a call is waiting for. */
+  readonly describeWait: () => string;
   close(): Promise<void>;
 }
 
@@ -66,16 +68,24 @@ export async function openNativeFunction(
     readModuleManifest: () => Promise.resolve(manifest),
   };
 
+  let waitingFor = "--native's server";
   let server: Promise<NativeServer> | undefined;
   async function run(request: RunRequest): Promise<Uint8Array> {
     const granted = request.env.map(
       ({ name, value }) => [name, value] as const,
     );
-    server ??= startNativeServer(command, {
-      ...env,
-      ...Object.fromEntries(granted),
-    });
+    server ??= startNativeServer(
+      command,
+      {
+        ...env,
+        ...Object.fromEntries(granted),
+      },
+      (address) => {
+        waitingFor = `--native's server to listen on ${address}; the command must pass --insecure and --address on to it`;
+      },
+    );
     const { address } = await server;
+    waitingFor = `the response of --native's server on ${address}`;
     return await send(address, withConfigAsInput(request.bytes));
   }
 
@@ -100,6 +110,7 @@ export async function openNativeFunction(
       await server;
       return response;
     },
+    describeWait: () => `waiting for ${waitingFor}`,
     async close() {
       const started = await server?.catch(() => undefined);
       await started?.stop();
