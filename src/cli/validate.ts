@@ -108,8 +108,8 @@ function addOtherFlags(command: Command): void {
 
 const HELP = `
 Without --resolve, only the Input is checked, not whether its module exists or loads; a missing Path
-file is a warning. To check what a module returns, use render. Compiled modules are kept only with
---resolve and --cache-dir.
+file is a warning. To check what a module returns, use render. With --resolve, pulled modules and
+compiled code are cached in $XDG_CACHE_HOME/function-wasm.
 
 Pass the flag values that your server uses. Flags of serve that are not listed here are accepted
 and have no effect on the result.
@@ -155,7 +155,7 @@ async function validate(
       : null;
     const audited: AdmissionError[] = [];
     const runtime = await openRuntime(config, host, {
-      cache: resolves ? "temporary" : "none",
+      cache: resolves ? "user" : "none",
       audit: (refusal) => audited.push(refusal),
     });
     try {
