@@ -28,11 +28,11 @@ const SIGNALS = ["SIGHUP", "SIGINT", "SIGTERM"] as const;
 export async function startNativeServer(
   command: string,
   env: Environment,
-  onStart: (address: string) => void,
+  onStart?: (address: string) => void,
 ): Promise<NativeServer> {
   const port = await freePort();
   const address = `${HOST}:${port}`;
-  onStart(address);
+  onStart?.(address);
   const child = spawn(
     "/bin/sh",
     ["-c", `${command.trimEnd()} --insecure --address ${address}`],
