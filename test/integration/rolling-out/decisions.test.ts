@@ -221,8 +221,11 @@ describe("integration/module explain", () => {
   });
 
   it("reports the cache tier in JSON, using only documented fields", async () => {
+    // A custom section gives it a digest that no other test has put into the shared cache.
+    const section = Buffer.from("\x00\x05\x04tier");
+    write("uncached.wasm", Buffer.concat([await guest("v1/empty"), section]));
     record("one.json", {
-      module: "other.wasm",
+      module: "uncached.wasm",
       input: { limits: { timeout: "2s" } },
     });
     const json = async (args = "") =>
