@@ -79,16 +79,21 @@ export async function startWithBudget(
   });
 }
 
-/** Writes a manifest that grants requests to the API, and returns its name. */
+/**
+ * Writes a module's manifest, which grants requests to the API, and returns its file name. Modules do not share one,
+ * because the server refuses a file that is rewritten while it reads it.
+ */
 export async function writeManifest(
   moduleDir: string,
+  name: string,
   abi: 1 | 2,
   { port }: Api,
 ): Promise<string> {
   const rule = { host: "127.0.0.1", scheme: "http", port, methods: ["GET"] };
   const manifest = { abi, requires: { egress: { http: [rule] } } };
-  await writeFile(join(moduleDir, `api-${abi}.yaml`), JSON.stringify(manifest));
-  return `api-${abi}.yaml`;
+  const path = `${name}.yaml`;
+  await writeFile(join(moduleDir, path), JSON.stringify(manifest));
+  return path;
 }
 
 /**
@@ -124,7 +129,7 @@ export async function writeStep(
   const path = `${name}.wasm`;
   await writeFile(join(moduleDir, path), wasm);
   if (get === undefined) return { path };
-  return { path, manifestPath: await writeManifest(moduleDir, 1, api) };
+  return { path, manifestPath: await writeManifest(moduleDir, name, 1, api) };
 }
 
 /** A request of at least `sizeBytes` for a step. */

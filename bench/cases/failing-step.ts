@@ -69,7 +69,7 @@ export const waitingStep: Case = {
       rows.push(
         await waitingRow(client, "a small module", stepRequest(small), 4),
       );
-      const manifestPath = await writeManifest(bench.moduleDir, 2, api);
+      const manifestPath = await writeManifest(bench.moduleDir, "api", 2, api);
       const config = { url: `http://127.0.0.1:${api.port}/1000` };
       const request = stepRequest({ path, manifestPath }, 1_000, config);
       rows.push(
