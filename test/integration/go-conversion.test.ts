@@ -1,7 +1,6 @@
 import {
   appendFileSync,
   cpSync,
-  mkdirSync,
   mkdtempSync,
   readFileSync,
   renameSync,
@@ -10,7 +9,6 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import { WASI } from "node:wasi";
 
 import { fromBinary } from "@bufbuild/protobuf";
@@ -19,11 +17,11 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { RunFunctionRequestSchema } from "../../src/gen/run_function_pb.js";
 import { root } from "../repo/committed-files.js";
 import { run } from "../support/examples.js";
+import { local, requireFromModuleCache } from "../support/go-project.js";
 import { moduleRun } from "../support/module-run.js";
 import { missingTool } from "../support/tools.js";
 
 const FIXTURE = join(root, "test/guests/go-function");
-/** Go never replaces a version in its module cache, so change this path when the library changes. */
 const LIBRARY = "example.com/function-wasm-test/server";
 
 describe.skipIf(missingTool("go"))("a converted Go function", () => {
@@ -158,12 +156,9 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     });
   });
 
-  it.each([
-    ["a local directory", "=> ../shared"],
-    ["the module cache", ""],
-  ])(
+  it.each(["a local directory", "the module cache"])(
     "runs a main whose Serve is in a library in %s",
-    async (_name, replacement) => {
+    async (location) => {
       const project = mkdtempSync(join(dir, "shared-"));
       const fn = join(project, "fn");
       cpSync(FIXTURE, fn, { recursive: true });
@@ -178,13 +173,9 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
           LIBRARY,
         ),
       );
-      appendFileSync(join(fn, "go.mod"), `\nrequire ${LIBRARY} v1.0.0\n`);
-      if (replacement === "") await download(library, fn);
-      else
-        appendFileSync(
-          join(fn, "go.mod"),
-          `replace ${LIBRARY} ${replacement}\n`,
-        );
+      if (location === "the module cache")
+        await requireFromModuleCache(LIBRARY, library, fn);
+      else appendFileSync(join(fn, "go.mod"), local(LIBRARY, "../shared"));
       const goMod = readFileSync(join(fn, "go.mod"), "utf8");
 
       const init = [join(root, "dist/main.js"), "module", "init", fn];
@@ -202,19 +193,4 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
       });
     },
   );
-
-  /** Puts the library into Go's module cache, from a module proxy on disk. */
-  async function download(library: string, project: string): Promise<void> {
-    const proxy = mkdtempSync(join(dir, "proxy-"));
-    const versions = join(proxy, LIBRARY, "@v");
-    mkdirSync(versions, { recursive: true });
-    cpSync(join(library, "go.mod"), join(versions, "v1.0.0.mod"));
-    writeFileSync(join(versions, "v1.0.0.info"), '{"Version": "v1.0.0"}');
-    const script = `cd "$1" && git init --quiet && git add . &&
-      git archive --prefix=${LIBRARY}@v1.0.0/ --output "$2/v1.0.0.zip" "$(git write-tree)" &&
-      cd "$3" && GOPROXY=$4 GOSUMDB=off go mod download ${LIBRARY}`;
-    const args = [library, versions, project, pathToFileURL(proxy).href];
-    const { code, output } = await run("sh", ["-c", script, "sh", ...args]);
-    expect(code, output).toBe(0);
-  }
 });

@@ -4,6 +4,7 @@ import {
   mkdtempSync,
   readdirSync,
   readFileSync,
+  renameSync,
   rmSync,
   statSync,
   writeFileSync,
@@ -225,6 +226,31 @@ describe("integration/module init", () => {
         expect(readFileSync(entry, "utf8")).toContain("wasmfn.Main(main");
       },
     );
+
+    it("keeps the entry point in the function's own main package, beside a binary with subcommands", () => {
+      const folder = project({ "main.go": main, "cmd/function/main.go": main });
+      expect(init(folder).code).toBe(0);
+      for (const file of ["module.go", "warmup.json"])
+        renameSync(join(folder, file), join(folder, "cmd/function", file));
+
+      expect(init(folder).stderr).toMatch(UNCHANGED);
+    });
+
+    it.each([
+      ["storage-fn", "storage-fn"],
+      ["function-template-go", "function-hello"],
+    ])("with the Crossplane package %s names the module %s", (name, want) => {
+      const folder = project({
+        "main.go": main,
+        "package/crossplane.yaml": `kind: Function\r\nmetadata:\r\n  name: ${name}\r\n`,
+      });
+
+      expect(init(folder).code).toBe(0);
+
+      expect(readFileSync(join(folder, "build"), "utf8")).toContain(
+        `out/${want}.wasm`,
+      );
+    });
 
     it("does not run a main that starts its own gRPC server", () => {
       const folder = project({

@@ -1,21 +1,17 @@
 //go:build ignore
 
 // This program builds the module. It adds its own settings to those in GOFLAGS, routes every http.Transport through the
-// runtime, omits unused Kubernetes API types, and explains build failures.
+// runtime, omits controller code and unused Kubernetes API types, and explains build failures.
 //
-//	go run wasmfn/build.go <main package> <module.wasm>
+//	go run wasmfn/build.go wasmfn/build_*.go <main package> <module.wasm>
 package main
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
-	"maps"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -29,11 +25,8 @@ var moduleTags = []string{"timetzdata", "grpcnotrace"}
 
 var wasi = []string{"GOOS=wasip1", "GOARCH=wasm"}
 
-// An overlay is the JSON file of `go build -overlay`.
-type overlay struct{ Replace map[string]string }
-
 type goPackage struct {
-	Dir, ImportPath                        string
+	Dir, ImportPath, Name                  string
 	GoFiles, CgoFiles, EmbedFiles, Imports []string
 	Module                                 goModule
 	Error                                  *struct{ Err string }
@@ -42,13 +35,14 @@ type goPackage struct {
 type goModule struct {
 	Path, Version, Dir, GoMod string
 	Main                      bool
+	Replace                   *goModule
 }
 
 // A builder runs one Go toolchain with the project's settings.
 type builder struct {
 	work, goroot, moduleCache, mainPackage, tags string
-	// Whether a go.work file is in effect.
-	isWorkspace bool
+	// The go.work file in effect, or "".
+	workspace string
 	// The flags in GOFLAGS, by name. The same flag on the command line would replace them.
 	flags map[string]string
 }
@@ -91,6 +85,9 @@ func build(mainPackage, output string) error {
 	if err := b.warn(packages, output); err != nil {
 		return err
 	}
+	if err := warnIfTooLarge(output); err != nil {
+		return err
+	}
 	manifest, err := os.ReadFile("wasmfn.yaml")
 	if err != nil {
 		return err
@@ -109,7 +106,9 @@ func newBuilder(work, mainPackage string) (*builder, error) {
 		return nil, err
 	}
 	b := &builder{work: work, goroot: env.GOROOT, moduleCache: env.GOMODCACHE, mainPackage: mainPackage, flags: map[string]string{}}
-	b.isWorkspace = env.GOWORK != "" && env.GOWORK != "off"
+	if env.GOWORK != "off" {
+		b.workspace = env.GOWORK
+	}
 	for _, field := range regexp.MustCompile(`"([^"]*)"|'([^']*)'|(\S+)`).FindAllStringSubmatch(env.GOFLAGS, -1) {
 		name, value, _ := strings.Cut(strings.TrimLeft(strings.Join(field[1:], ""), "-"), "=")
 		b.flags[name] = value
@@ -140,7 +139,7 @@ func (b *builder) command(env []string, args ...string) *exec.Cmd {
 
 // list runs `go list`. With -deps, a package follows its dependencies.
 func (b *builder) list(env []string, args ...string) ([]goPackage, error) {
-	fields := "-json=Dir,ImportPath,GoFiles,CgoFiles,EmbedFiles,Imports,Module,Error"
+	fields := "-json=Dir,ImportPath,Name,GoFiles,CgoFiles,EmbedFiles,Imports,Module,Error"
 	output, err := b.command(env, slices.Concat([]string{"list", "-e", fields, "-tags=" + b.tags}, args)...).Output()
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w", err)
@@ -161,9 +160,13 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	if err != nil {
 		return err
 	}
-	if b.canOmitAPITypes(packages) {
-		smaller, err := b.withRegisterEdits(edits, packages)
-		if err != nil {
+	packages, err = b.omitControllerCode(edits, packages)
+	if err != nil {
+		return err
+	}
+	if canOmitAPITypes(packages) {
+		smaller := edits.clone()
+		if err := b.omitAPITypes(smaller, packages); err != nil {
 			return err
 		}
 		if err := b.goBuild(smaller, packages, output); err != nil {
@@ -178,7 +181,11 @@ func (b *builder) compile(packages []goPackage, output string) error {
 }
 
 func (b *builder) goBuild(edits overlay, packages []goPackage, output string) error {
-	document, err := json.Marshal(edits)
+	relocated, err := b.relocateEdited(edits, packages)
+	if err != nil {
+		return err
+	}
+	document, err := json.Marshal(relocated)
 	if err != nil {
 		return err
 	}
@@ -194,196 +201,7 @@ func (b *builder) goBuild(edits overlay, packages []goPackage, output string) er
 	if command.Run() == nil {
 		return nil
 	}
-	var failures []error
-	for _, pkg := range packages {
-		if !pkg.Module.Main && strings.Contains(stderr.String(), "# "+pkg.ImportPath+"\n") {
-			failures = append(failures, refusal(packages, pkg, pkg.ImportPath+" does not compile for WASI", portingRemedy))
-		}
-	}
-	return errors.Join(append(failures, errors.New("go build failed"))...)
-}
-
-// requiredOverlay combines the overlay in GOFLAGS with those for main and for net/http.
-func (b *builder) requiredOverlay(packages []goPackage) (overlay, error) {
-	main := packages[len(packages)-1]
-	combined := overlay{Replace: map[string]string{}}
-	if own := b.flags["overlay"]; own != "" {
-		if err := combined.include(own); err != nil {
-			return overlay{}, err
-		}
-	}
-	runsMain := slices.ContainsFunc(main.GoFiles, func(name string) bool {
-		return fileContains(filepath.Join(main.Dir, name), "wasmfn.Main(")
-	})
-	if runsMain {
-		if b.command(nil, "run", "wasmfn/overlay.go", b.mainPackage, b.tags, b.work).Run() != nil {
-			return overlay{}, errors.New("cannot redirect the SDK's Serve to the runtime")
-		}
-		if err := combined.include(filepath.Join(b.work, "overlay.json")); err != nil {
-			return overlay{}, err
-		}
-		if err := b.relocateEdited(combined, packages); err != nil {
-			return overlay{}, err
-		}
-	}
-	return combined, b.routeTransports(combined)
-}
-
-func (o overlay) include(path string) error {
-	document, err := os.ReadFile(path)
-	if err != nil {
-		return err
-	}
-	var other overlay
-	if err := json.Unmarshal(document, &other); err != nil {
-		return fmt.Errorf("%s: %w", path, err)
-	}
-	for file := range other.Replace {
-		if _, isReplaced := o.Replace[file]; isReplaced {
-			return fmt.Errorf("-overlay in GOFLAGS replaces %s, which the build must edit", file)
-		}
-	}
-	maps.Copy(o.Replace, other.Replace)
-	return nil
-}
-
-// routeTransports adds a hook to http.Transport.RoundTrip. The file that sets the hook replaces the one that would only
-// reconfigure http.DefaultTransport.
-func (b *builder) routeTransports(o overlay) error {
-	const (
-		call = "return t.roundTrip(req)"
-		hook = `if WasmfnRoundTrip != nil && req.URL != nil && (req.URL.Scheme == "http" || req.URL.Scheme == "https") {
-			return WasmfnRoundTrip(t, req)
-		}; `
-		declaration = "\nvar WasmfnRoundTrip func(*Transport, *Request) (*Response, error)\n"
-		setter      = `package wasmfn; import "net/http"; func init() { http.WasmfnRoundTrip = roundTripWith }`
-	)
-	roundTrip := filepath.Join(b.goroot, "src/net/http/roundtrip.go")
-	source, err := os.ReadFile(roundTrip)
-	if err != nil || !bytes.Contains(source, []byte(call)) {
-		return fmt.Errorf("this Go version is not supported: expected %q in %s", call, roundTrip)
-	}
-	for path, text := range map[string]string{
-		roundTrip:                       strings.Replace(string(source), call, hook+call, 1) + declaration,
-		"wasmfn/http_default_wasip1.go": setter,
-	} {
-		o.Replace[path] = filepath.Join(b.work, filepath.Base(path))
-		if err := os.WriteFile(o.Replace[path], []byte(text), 0o600); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-const (
-	clientGo      = "k8s.io/client-go"
-	schemePackage = clientGo + "/kubernetes/scheme"
-)
-
-// clientPackages use client-go's scheme only to create a Kubernetes client. The SDK imports them indirectly.
-var clientPackages = []string{
-	clientGo + "/discovery",
-	"sigs.k8s.io/controller-runtime/pkg/client",
-	"sigs.k8s.io/controller-runtime/pkg/client/apiutil",
-}
-
-// registerEdits edit the register.go of packages whose initialization refers to every Kubernetes API type. The linker
-// can then drop the types that the function does not use, which halves the module.
-var registerEdits = map[string]func(source string) string{
-	// The scheme neither imports nor registers any API group.
-	schemePackage: func(source string) string {
-		return regexp.MustCompile(`(?m)^\t\w+(?: "k8s\.io/api/.*"|\.AddToScheme,)\r?$`).ReplaceAllString(source, "")
-	},
-	// The variables keep their values, but become static data, which is linked only if code uses it.
-	"k8s.io/api/core/v1": strings.NewReplacer(
-		"= runtime.NewSchemeBuilder(addKnownTypes)\n", "= runtime.SchemeBuilder{addKnownTypes}\n",
-		"= SchemeBuilder.AddToScheme\n", "= func(s *runtime.Scheme) error { return SchemeBuilder.AddToScheme(s) }\n",
-	).Replace,
-}
-
-// canOmitAPITypes reports whether only clientPackages use client-go's scheme, and whether the project is without
-// settings that could conflict with the edits.
-func (b *builder) canOmitAPITypes(packages []goPackage) bool {
-	if b.isWorkspace || b.flags["modfile"] != "" || b.flags["overlay"] != "" {
-		return false
-	}
-	hasScheme := false
-	for _, pkg := range packages {
-		if slices.Contains(pkg.Imports, schemePackage) && !slices.Contains(clientPackages, pkg.ImportPath) {
-			return false
-		}
-		hasScheme = hasScheme || pkg.ImportPath == schemePackage
-	}
-	return hasScheme
-}
-
-// withRegisterEdits returns a copy of the overlay that also has registerEdits.
-func (b *builder) withRegisterEdits(edits overlay, packages []goPackage) (overlay, error) {
-	o := overlay{Replace: maps.Clone(edits.Replace)}
-	for _, pkg := range packages {
-		edit := registerEdits[pkg.ImportPath]
-		if edit == nil || !slices.Contains(pkg.GoFiles, "register.go") {
-			continue
-		}
-		path := filepath.Join(pkg.Dir, "register.go")
-		source, err := os.ReadFile(path)
-		if err != nil {
-			return overlay{}, err
-		}
-		o.Replace[path] = filepath.Join(b.work, filepath.Base(pkg.Dir)+"-register.go")
-		if err := os.WriteFile(o.Replace[path], []byte(edit(string(source))), 0o600); err != nil {
-			return overlay{}, err
-		}
-	}
-	return o, b.relocateEdited(o, packages)
-}
-
-// relocateEdited relocates each dependency that has an edited file in the module cache, where overlays cannot replace
-// files.
-func (b *builder) relocateEdited(o overlay, packages []goPackage) error {
-	for _, pkg := range packages {
-		isEdited := slices.ContainsFunc(pkg.GoFiles, func(name string) bool {
-			return o.Replace[filepath.Join(pkg.Dir, name)] != ""
-		})
-		if !isEdited || !b.isInModuleCache(pkg.Dir) {
-			continue
-		}
-		if err := b.relocate(o, pkg.Module, packages); err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
-// relocate replaces a dependency with a directory that exists only in the overlay, and moves its edits there.
-func (b *builder) relocate(o overlay, dependency goModule, packages []goPackage) error {
-	main := packages[len(packages)-1].Module
-	if b.isWorkspace || b.flags["modfile"] != "" {
-		return fmt.Errorf("the build must edit a copy of %s, and cannot with go.work or -modfile: "+
-			"set GOWORK=off, or replace that dependency with a local checkout", dependency.Path)
-	}
-	// The path is relative because Go stores it in the module, and builds must be reproducible.
-	relative := "./wasmfn/_overlay/" + dependency.Path
-	root := filepath.Join(main.Dir, relative)
-	o.Replace[filepath.Join(root, "go.mod")] = dependency.GoMod
-	for _, pkg := range packages {
-		if pkg.Module.Path != dependency.Path {
-			continue
-		}
-		for _, name := range slices.Concat(pkg.GoFiles, pkg.EmbedFiles) {
-			file := filepath.Join(pkg.Dir, name)
-			o.Replace[filepath.Join(root, strings.TrimPrefix(file, dependency.Dir))] = cmp.Or(o.Replace[file], file)
-			delete(o.Replace, file)
-		}
-	}
-	replacement := fmt.Sprintf("-replace=%s@%s=%s", dependency.Path, dependency.Version, relative)
-	goMod, err := b.command(nil, "mod", "edit", "-print", replacement, cmp.Or(o.Replace[main.GoMod], main.GoMod)).Output()
-	if err != nil {
-		return fmt.Errorf("go mod edit: %w", err)
-	}
-	// Each edit has its own file, because an earlier overlay may be used again.
-	o.Replace[main.GoMod] = filepath.Join(b.work, url.PathEscape(dependency.Path)+".mod")
-	return os.WriteFile(o.Replace[main.GoMod], goMod, 0o600)
+	return compileError(packages, stderr.String())
 }
 
 // recordAdapterVersion appends the custom section that `function-wasm module inspect` shows.
@@ -409,114 +227,6 @@ func recordAdapterVersion(output string) error {
 		return err
 	}
 	return os.Rename(output+".partial", output)
-}
-
-// warn reports where the module will behave differently from the container.
-func (b *builder) warn(packages []goPackage, output string) error {
-	// The SDK imports this package too, but the linker keeps the function only if code creates a client.
-	if fileContains(output, "k8s.io/client-go/rest.HTTPClientFor") {
-		fmt.Fprintln(os.Stderr, "warning: the module contains a Kubernetes client, but has no kubeconfig: "+
-			"request resources from Crossplane with Requirements")
-	}
-	compiled := map[string][]string{}
-	for _, pkg := range packages {
-		if pkg.Module.Main && filepath.Base(pkg.Dir) != "wasmfn" {
-			compiled[pkg.ImportPath] = pkg.GoFiles
-		}
-	}
-	native, err := b.list([]string{"GOOS=linux"}, slices.Concat([]string{"-find"}, slices.Sorted(maps.Keys(compiled)))...)
-	if err != nil {
-		return err
-	}
-	for _, pkg := range native {
-		for _, name := range slices.Concat(pkg.GoFiles, pkg.CgoFiles) {
-			path := filepath.Join(pkg.Dir, name)
-			if !slices.Contains(compiled[pkg.ImportPath], name) && !fileContains(path, "!wasip1") {
-				fmt.Fprintf(os.Stderr, "note: the module omits %s, which is compiled for Linux but not for WASI\n", path)
-			}
-		}
-	}
-	return nil
-}
-
-// noteUnrequestedVariables lists the environment variables that the project's code reads by a literal name, and that the
-// manifest does not request.
-func noteUnrequestedVariables(packages []goPackage, manifest []byte) {
-	requested := regexp.MustCompile(`(?m)^[^#\n]*\bname["']?:\s*["']?(\w+)`)
-	read := regexp.MustCompile(`\bos\.(?:Getenv|LookupEnv)\("(\w+)"\)`)
-	// Only a native server needs certificates.
-	known := map[string]bool{"TLS_SERVER_CERTS_DIR": true}
-	for _, match := range requested.FindAllSubmatch(manifest, -1) {
-		known[string(match[1])] = true
-	}
-	for _, pkg := range packages {
-		if !pkg.Module.Main {
-			continue
-		}
-		for _, file := range pkg.GoFiles {
-			path := filepath.Join(pkg.Dir, file)
-			source, _ := os.ReadFile(path) // A file that only an overlay has is skipped.
-			for index, line := range strings.Split(string(source), "\n") {
-				if strings.HasPrefix(strings.TrimSpace(line), "//") {
-					continue
-				}
-				for _, match := range read.FindAllStringSubmatch(line, -1) {
-					if name := match[1]; !known[name] {
-						known[name] = true
-						fmt.Fprintf(os.Stderr, "note: %s:%d reads %s, which is unset in a module unless requires.env in wasmfn.yaml lists it\n",
-							path, index+1, name)
-					}
-				}
-			}
-		}
-	}
-}
-
-const portingRemedy = "Upgrade or replace the dependency, or move your import to a file that begins with //go:build !wasip1."
-
-// loadErrors explains each package that cannot be loaded.
-func loadErrors(packages []goPackage) error {
-	var failures []error
-	reported := map[string]bool{}
-	for _, pkg := range packages {
-		if pkg.Error == nil || reported[pkg.Error.Err] {
-			continue
-		}
-		reason, remedy := pkg.Error.Err, ""
-		reported[reason] = true
-		switch {
-		case strings.Contains(reason, "build constraints exclude"):
-			remedy = portingRemedy
-		case strings.Contains(reason, "replacement directory"):
-			remedy = "If it holds generated models, generate them first, for example with `crossplane project build`."
-		case strings.Contains(reason, "NUL"):
-			remedy = "If the file is UTF-16, save it as UTF-8."
-		default:
-			// The compiler reports other errors with their position.
-			continue
-		}
-		failures = append(failures, refusal(packages, pkg, reason, remedy))
-	}
-	return errors.Join(failures...)
-}
-
-// refusal describes a failed package, with the shortest import chain from the main package.
-func refusal(packages []goPackage, failed goPackage, reason, remedy string) error {
-	imports := map[string][]string{}
-	for _, pkg := range packages {
-		imports[pkg.ImportPath] = pkg.Imports
-	}
-	main := packages[len(packages)-1].ImportPath
-	chains := map[string]string{main: main}
-	for queue := []string{main}; len(queue) > 0; queue = queue[1:] {
-		for _, imported := range imports[queue[0]] {
-			if chains[imported] == "" {
-				chains[imported] = chains[queue[0]] + " -> " + imported
-				queue = append(queue, imported)
-			}
-		}
-	}
-	return fmt.Errorf("%s\n  import chain: %s\n  %s", reason, chains[failed.ImportPath], remedy)
 }
 
 func fileContains(path, text string) bool {

@@ -1,22 +1,9 @@
 import { describe, expect, it } from "vitest";
 
-import { textOf } from "../../repo/committed-files.js";
-import { project, utf16 } from "../../support/project.js";
+import { goProject, local } from "../../support/go-project.js";
+import { utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 
-/** The template's build around a program without the SDK, which builds in seconds. */
-function goProject(files, requires = "") {
-  return project({
-    build: textOf("examples/go/build"),
-    "wasmfn/build.go": textOf("examples/go/wasmfn/build.go"),
-    "wasmfn/VERSION": textOf("examples/go/wasmfn/VERSION"),
-    "wasmfn.yaml": "abi: 1\n",
-    "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
-    ...files,
-  });
-}
-const local = (name, path) =>
-  `require ${name} v0.0.0\nreplace ${name} => ${path}\n`;
 const mainImporting = (name) =>
   `package main\nimport _ "${name}"\nfunc main() {}\n`;
 
@@ -65,6 +52,39 @@ var region, _ = os.LookupEnv("REGION")`,
     ]);
   });
 
+  it("finds variables in struct tags, kingpin and viper, also in a local library", async () => {
+    const { run } = goProject(
+      {
+        "main.go": mainImporting("example.com/lib"),
+        "lib/go.mod": "module example.com/lib",
+        "lib/cli.go": `package lib
+type CLI struct {
+	Workspace string \`help:"The workspace." env:"WORKSPACE"\`
+	Region    string \`env:"REGION,AWS_REGION"\`
+	Port      int    \`env:"PORT,required" myenv:"OTHER"\`
+	Team      string \`envconfig:"TEAM"\`
+	Certs     string \`env:"TLS_SERVER_CERTS_DIR"\`
+}
+type settings interface { Envar(string); GetString(string) }
+func read(flag, viper settings) { flag.Envar("DEBUG"); viper.GetString("ZONE"); viper.GetString("a.key") }`,
+      },
+      local("example.com/lib", "./lib"),
+    );
+
+    const output = await run("bash build");
+
+    expect(output.match(/(?<=cli\.go:)\d+ reads \w+/gu)).toEqual([
+      "3 reads WORKSPACE",
+      "4 reads REGION",
+      "4 reads AWS_REGION",
+      "5 reads PORT",
+      "6 reads TEAM",
+      "10 reads DEBUG",
+      "10 reads ZONE",
+    ]);
+    expect(output).toContain("the step's env");
+  });
+
   it("edits net/http of a toolchain in the module cache", async () => {
     const { run } = goProject({
       "main.go":
@@ -95,8 +115,8 @@ var region, _ = os.LookupEnv("REGION")`,
       local("example.com/lib", "./lib"),
     );
 
-    expect(await run("bash build", 1)).toContain(
-      "import chain: example.com/fn -> example.com/lib -> example.com/lib/watch\n  Upgrade or replace",
+    expect(await run("bash build", 1)).toMatch(
+      /import chain: example.com\/fn -> example.com\/lib -> example.com\/lib\/watch\n.*its own main package:.*upgrade or replace/su,
     );
   });
 
@@ -118,6 +138,18 @@ var region, _ = os.LookupEnv("REGION")`,
   it.each([
     ["omits", "nothing uses the scheme", "", "0"],
     [
+      "omits",
+      "only the clientset and a manager use the scheme",
+      'import _ "sigs.k8s.io/controller-runtime/pkg/cluster"',
+      "0",
+    ],
+    [
+      "keeps",
+      "the function registers that group",
+      'import batchv1 "k8s.io/api/batch/v1"\nfunc init() { batchv1.AddToScheme(nil) }',
+      "1",
+    ],
+    [
       "keeps",
       "the function imports the scheme",
       'import _ "k8s.io/client-go/kubernetes/scheme"',
@@ -137,8 +169,24 @@ var region, _ = os.LookupEnv("REGION")`,
           "main.go": mainImporting("k8s.io/client-go/discovery"),
           "use.go": `package main\n${code}`,
           "api/go.mod": "module k8s.io/api",
-          "api/batch/v1/register.go":
-            'package v1\nfunc AddToScheme() { println("marker-batch") }',
+          "api/runtime/scheme.go": `package runtime
+type Scheme struct{}
+type SchemeBuilder []func(*Scheme) error
+func NewSchemeBuilder(all ...func(*Scheme) error) (b SchemeBuilder) { for _, f := range all { b = append(b, f) }; return }
+func (b *SchemeBuilder) AddToScheme(s *Scheme) error { return (*b)[0](s) }`,
+          "api/batch/v1/register.go": `package v1
+import "k8s.io/api/runtime"
+var (
+	SchemeBuilder      = runtime.NewSchemeBuilder(addKnownTypes)
+	localSchemeBuilder = &SchemeBuilder
+	AddToScheme        = localSchemeBuilder.AddToScheme
+)
+func addKnownTypes(*runtime.Scheme) error { println("marker-batch"); return nil }`,
+          "manager/go.mod": "module sigs.k8s.io/controller-runtime",
+          "manager/pkg/cluster/cluster.go":
+            'package cluster\nimport _ "k8s.io/client-go/kubernetes/typed/batch/v1"',
+          "client/kubernetes/typed/batch/v1/job.go":
+            'package v1\nimport (_ "k8s.io/api/batch/v1"; _ "k8s.io/client-go/kubernetes/scheme")',
           "client/go.mod": "module k8s.io/client-go",
           "client/discovery/client.go":
             'package discovery\nimport _ "k8s.io/client-go/kubernetes/scheme"',
@@ -147,13 +195,16 @@ var region, _ = os.LookupEnv("REGION")`,
           "client/kubernetes/scheme/register.go": `package scheme
 import (
 \tbatchv1 "k8s.io/api/batch/v1"
+\t"k8s.io/api/runtime"
 )
-var builders = []func(){
+var builders = runtime.SchemeBuilder{
 \tbatchv1.AddToScheme,
 }
-func init() { for _, add := range builders { add() } }`,
+func init() { for _, add := range builders { add(nil) } }`,
         },
-        local("k8s.io/client-go", "./client") + local("k8s.io/api", "./api"),
+        local("k8s.io/client-go", "./client") +
+          local("k8s.io/api", "./api") +
+          local("sigs.k8s.io/controller-runtime", "./manager"),
       );
 
       await run("bash build");

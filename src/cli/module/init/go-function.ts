@@ -24,7 +24,7 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   const path = /^module\s+"?([^\s"]+)/mu.exec(goMod)?.[1];
   if (path === undefined)
     throw new FileError("file-invalid", `${file} has no module directive`);
-  const name = nameOf(path);
+  const name = nameOf((await packageName(folder)) ?? path);
   const sources = await readGoSources(folder);
   requireSupportedSdk(file, goMod, sources);
   const requiresSdk = goMod.includes(GO_SDK);
@@ -74,6 +74,19 @@ function requireSupportedSdk(
 /** A folder as a relative Go package path, quoted for the build script. */
 function shellWord(folder: string): string {
   return folder === "." ? "." : `'./${folder.replaceAll("'", "'\\''")}'`;
+}
+
+/**
+ * The name of the function's Crossplane package, unless it still has the upstream template's. In a monorepo, several
+ * functions can share one Go module path.
+ */
+async function packageName(folder: string): Promise<string | undefined> {
+  const file = join(folder, "package/crossplane.yaml");
+  if (!(await exists(file))) return undefined;
+  const name = /^ {2}name: *["']?([a-z][\w-]*)["']?\s*$/mu.exec(
+    await readFileText(file),
+  )?.[1];
+  return name === "function-template-go" ? undefined : name;
 }
 
 /** The module name: the last element of a Go module path, without a major version suffix. */

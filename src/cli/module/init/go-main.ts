@@ -77,10 +77,13 @@ export function findMainPackage(
       (file) => file.folder === folder && /^func main\(/mu.test(file.text),
     ),
   );
+  // A binary with subcommands keeps its main, next to the one that was written for the module.
+  const chosen = mains.find((folder) =>
+    sources.get(posix.join(folder, "module.go"))?.includes("wasmfn."),
+  );
+  if (chosen !== undefined) return chosen;
   if (mains.includes(".")) return ".";
   if (mains.length <= 1) return mains[0] ?? null;
-  const chosen = mains.find((folder) => sources.has(`${folder}/module.go`));
-  if (chosen !== undefined) return chosen;
   throw new FileError(
     "file-invalid",
     `expected one main package that calls Serve, found ${escaped(mains.join(", "), 1000)}: add module.go to one of them (see docs/migration.md), and run this command again`,

@@ -1,0 +1,72 @@
+/** Go projects for tests of the template's build. */
+import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+
+import { expect } from "vitest";
+
+import { root, textOf } from "../repo/committed-files.js";
+import { run } from "./examples.js";
+import { project } from "./project.js";
+
+const BUILD_FILES = readdirSync(join(root, "examples/go/wasmfn"))
+  .filter((name) => name.startsWith("build") || name === "VERSION")
+  .map((name) => `wasmfn/${name}`);
+
+/** The template's build around a program without the SDK, which builds in seconds. */
+export function goProject(files: Record<string, unknown>, requires = "") {
+  const copied = ["build", ...BUILD_FILES].map((path) => [
+    path,
+    textOf(`examples/go/${path}`),
+  ]);
+  return project({
+    ...Object.fromEntries(copied),
+    "wasmfn.yaml": "abi: 1\n",
+    "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
+    ...files,
+  });
+}
+
+/** The lines of go.mod for a dependency in a local directory. */
+export const local = (name: string, path: string) =>
+  `require ${name} v0.0.0\nreplace ${name} => ${path}\n`;
+
+/**
+ * Puts a library into Go's module cache, from a module proxy on disk. Go never replaces a version in that cache, so
+ * the version is derived from the content.
+ * @param library the directory of the module `name`
+ * @param dependent the directory of the module that gets the requirement
+ */
+export async function requireFromModuleCache(
+  name: string,
+  library: string,
+  dependent: string,
+): Promise<void> {
+  const tree = await shellIn(
+    library,
+    "git init --quiet && git add . && git write-tree",
+  );
+  const version = `v1.0.0-tree${tree}`;
+  const proxy = join(library, ".git/proxy");
+  const files = join(proxy, name, "@v", version);
+  mkdirSync(join(proxy, name, "@v"), { recursive: true });
+  cpSync(join(library, "go.mod"), `${files}.mod`);
+  writeFileSync(`${files}.info`, JSON.stringify({ Version: version }));
+  await shellIn(
+    library,
+    `git archive --prefix=${name}@${version}/ --output "$1" ${tree}`,
+    `${files}.zip`,
+  );
+  await shellIn(
+    dependent,
+    `go mod edit -require=${name}@${version} && GOPROXY=$1 GOSUMDB=off go mod download ${name}`,
+    pathToFileURL(proxy).href,
+  );
+}
+
+async function shellIn(directory: string, script: string, argument = "") {
+  const args = ["-c", `cd "$2" && ${script}`, "sh", argument, directory];
+  const { code, output } = await run("sh", args);
+  expect(code, output).toBe(0);
+  return output.trim();
+}
