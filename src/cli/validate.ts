@@ -14,7 +14,6 @@ import { append, outputOption } from "./common/options.js";
 import { withFlagPrefix } from "./files/flag-prefix.js";
 import { readRecordings } from "./files/recorded-requests.js";
 import { refuseSecondStdin } from "./files/text.js";
-import { printOnce } from "./common/print-once.js";
 import {
   inputCeilings,
   readSettings,
@@ -166,9 +165,7 @@ async function validate(
           moduleDir: config.moduleDir,
           xr: await readObservedXr(options),
           unknownXr: compositeFromJson(undefined),
-          resolve: resolves
-            ? { runtime, onLoad: printOnce(showProgress) }
-            : null,
+          resolve: resolves ? { runtime, print: printToStderr } : null,
           logger: runtime.logger,
           takeAudited: () => audited.splice(0),
         },
@@ -194,9 +191,7 @@ async function readObservedXr(options: Options): Promise<ObservedXr | null> {
     throw new ConfigError("flag-invalid", "--xr-name and --xrd need --xr");
   }
   const definition = await readDefinition(options);
-  const diagnostics = createDiagnostics((line) => {
-    process.stderr.write(`validate: ${line}\n`);
-  });
+  const diagnostics = createDiagnostics(printToStderr);
   const found = await withFlagPrefix("--xr", () =>
     readXr(file, xrName, { definition, observed: null, pool: { diagnostics } }),
   );
@@ -220,8 +215,6 @@ function reportFor({ output }: Options, { env }: ValidateHost): Report {
   }
 }
 
-/** Prints progress only in a terminal, to keep CI logs clean. */
-function showProgress(moduleDescription: string): void {
-  if (!process.stderr.isTTY) return;
-  process.stderr.write(`validate: loading module ${moduleDescription}\n`);
+function printToStderr(line: string): void {
+  process.stderr.write(`validate: ${line}\n`);
 }

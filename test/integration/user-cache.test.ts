@@ -101,25 +101,38 @@ describe("integration/user-cache", () => {
     expect(messages).not.toContain("compiled");
   });
 
-  it("keeps the code that `validate --resolve` compiles, and reuses it", async () => {
-    const input = {
-      apiVersion: "wasm.fn.crossplane.io/v1",
-      kind: "Input",
-      module: { type: "Path", path: "hello.wasm" },
-    };
-    writeFileSync(at("input.yaml"), JSON.stringify(input));
-    const validate = () =>
-      run("validate", at("input.yaml"), "--resolve", "--module-dir", dir);
-    const inodes = () =>
-      compiled().map((name) => statSync(join(at("cache"), name)).ino);
+  it.each([
+    ["the user's cache", () => []],
+    ["--cache-dir", () => ["--cache-dir", at("cache/other")]],
+  ])(
+    "keeps the code that `validate --resolve` compiles in %s, and reuses it",
+    async (_, flags) => {
+      const input = {
+        apiVersion: "wasm.fn.crossplane.io/v1",
+        kind: "Input",
+        module: { type: "Path", path: "hello.wasm" },
+      };
+      writeFileSync(at("input.yaml"), JSON.stringify(input));
+      const validate = () =>
+        run(
+          "validate",
+          at("input.yaml"),
+          "--resolve",
+          "--module-dir",
+          dir,
+          ...flags(),
+        );
+      const inodes = () =>
+        compiled().map((name) => statSync(join(at("cache"), name)).ino);
 
-    expect(await validate()).toMatchObject({ code: 0 });
-    const before = inodes();
-    expect(await validate()).toMatchObject({ code: 0 });
+      expect(await validate()).toMatchObject({ code: 0 });
+      const before = inodes();
+      expect(await validate()).toMatchObject({ code: 0 });
 
-    expect(before).toHaveLength(1);
-    expect(inodes()).toEqual(before);
-  });
+      expect(before).toHaveLength(1);
+      expect(inodes()).toEqual(before);
+    },
+  );
 
   it("reuses a server's compiled code after a restart, and binds HTTP endpoints to loopback", async () => {
     expect((await serveOnce()).messages).toContain("compiled");

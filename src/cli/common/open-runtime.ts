@@ -9,7 +9,11 @@ import {
   WORKLOADS,
 } from "../../runtime/profiles.js";
 import type { Settings } from "../../runtime/settings.js";
-import { openTemporaryCache, openUserCache } from "../../runtime/user-cache.js";
+import {
+  findUserCache,
+  openTemporaryCache,
+  openUserCache,
+} from "../../runtime/user-cache.js";
 import { printOnce } from "./print-once.js";
 import type { Print } from "./exit-code.js";
 import { logPrinter, moduleLogger } from "./guest-log.js";
@@ -34,7 +38,13 @@ export async function openRuntime(
       : options.cache === "user"
         ? await openUserCache(host.env, host.clock)
         : await openTemporaryCache();
-  const profile = cliProfile(settings, { ...options, cache });
+  const engine = {
+    ...(options.cache === "user" &&
+      cache === null &&
+      (await userKeyForCacheDir(settings, host))),
+    ...options.engine,
+  };
+  const profile = cliProfile(settings, { ...options, cache, engine });
   return await createRuntime(settings, profile, host);
 }
 
@@ -61,4 +71,17 @@ export function openRunRuntime(
         printNew(`${module} has precompiled code, but ${remedy}`),
     },
   });
+}
+
+/**
+ * Authenticates the compiled code in `--cache-dir` with the key of the user's cache, unless a flag
+ * specifies how. With a random key, every command would compile again.
+ */
+async function userKeyForCacheDir(
+  settings: Settings,
+  host: RuntimeHost,
+): Promise<{ readonly artifactKey: Uint8Array } | null> {
+  if (settings.artifactKeyFile !== null || settings.trustCacheDir) return null;
+  const cache = await findUserCache(host.env);
+  return cache && { artifactKey: cache.artifactKey };
 }

@@ -23,6 +23,8 @@ import { createRequestScope } from "../../common/request-scope.js";
 import type { Runtime } from "../../runtime/create.js";
 import { type Recording, requestOf } from "../files/recorded-requests.js";
 import { reasonText, warningText } from "../common/error-text.js";
+import type { Print } from "../common/exit-code.js";
+import { withProgress } from "../common/guest-log.js";
 import { replay } from "../../runtime/replay.js";
 import { unmetRequirements } from "../pipeline/requirements.js";
 import type { Findings } from "./finding.js";
@@ -31,8 +33,8 @@ import { withheldWarnings } from "./warning.js";
 /** The dependencies for resolving modules. */
 export interface ResolveParts {
   readonly runtime: Runtime;
-  /** Called before a module is loaded, which may take minutes. */
-  readonly onLoad: (moduleDescription: string) => void;
+  /** Prints the progress of loading a module, which may take minutes. */
+  readonly print: Print;
 }
 
 const scope = createRequestScope({ deadlineAtMs: Infinity });
@@ -175,10 +177,19 @@ async function checkModule(
           credentials: [...carried],
           env: env.map(({ name }) => name),
         };
-        parts.onLoad(module);
       },
     },
-    { admission, engine: { load: (...args) => engine().load(...args) } },
+    {
+      admission,
+      engine: {
+        load: (...args) =>
+          withProgress(
+            parts.print,
+            engine().load(...args),
+            () => `compiling module ${module}`,
+          ),
+      },
+    },
   );
   lease.release();
   if (

@@ -26,9 +26,9 @@ import type {
 } from "../../../common/ports.js";
 import { append } from "../../common/options.js";
 import { engineOptions, type Settings } from "../../../runtime/settings.js";
-import { noMetrics } from "../../../runtime/noop.js";
+import { noMetrics, silentLogger } from "../../../runtime/noop.js";
 import { type CacheUse, openUserCache } from "../../../runtime/user-cache.js";
-import { compileLogger } from "../../common/loggers.js";
+import { withProgress } from "../../common/guest-log.js";
 import type { ModuleHost } from "../../common/host.js";
 import { openPrecompiledCache } from "./cache.js";
 import type { Print } from "../../common/exit-code.js";
@@ -110,7 +110,7 @@ export async function openPrecompiler(
   const maker = createAotCompiler(
     { ...engineOptions(config), maxConcurrentCompiles: 1 },
     host.clock,
-    compileLogger(print),
+    silentLogger,
     noMetrics,
   );
   const cpus = chooseCpus(cpuNames, config);
@@ -129,8 +129,13 @@ export async function openPrecompiler(
           compiled.push(...cached);
           continue;
         }
-        print(`compiling ${module.description} for ${cpu.cpu}`);
-        const fresh = await maker.compile(module, cpu, directory, maySnapshot);
+        const activity = `compiling ${module.description} for ${cpu.cpu}`;
+        print(activity);
+        const fresh = await withProgress(
+          print,
+          maker.compile(module, cpu, directory, maySnapshot),
+          () => activity,
+        );
         await codeCache.store(code, fresh);
         compiled.push(...fresh);
       }

@@ -13,7 +13,7 @@ import type { ModuleFile, RequestScope } from "../../../common/ports.js";
 import { FileError } from "../../files/error.js";
 import { engineOptions, type Settings } from "../../../runtime/settings.js";
 import { noMetrics, silentLogger } from "../../../runtime/noop.js";
-import { compileLogger } from "../../common/loggers.js";
+import { withProgress } from "../../common/guest-log.js";
 import { LOCAL_CODE_KEY, localCodeSearch } from "../compile/precompile.js";
 import { readComponentNames } from "./component-names.js";
 import type { ModuleHost } from "../../common/host.js";
@@ -209,7 +209,6 @@ async function compiledAbi(
   const runtime = await openRuntime(config, host, {
     // Precompiled code is only validated here, so it is not added to the user's cache.
     cache: precompiled === null ? "user" : "temporary",
-    logger: compileLogger(print),
     engine: {
       ...(acceptsBaselineCode && { baselineOnDisk: "enough" }),
       trustedCodeKeys: precompiled && (() => new Set([LOCAL_CODE_KEY])),
@@ -222,7 +221,11 @@ async function compiledAbi(
       locate: () => Promise.resolve(file),
       ...(precompiled !== null && { findCode: localCodeSearch(precompiled) }),
     };
-    const lease = await engine.load(found, scope).catch((thrown: unknown) => {
+    const lease = await withProgress(
+      print,
+      engine.load(found, scope),
+      () => `compiling ${file.description}`,
+    ).catch((thrown: unknown) => {
       throw withModuleName(thrown, file.description);
     });
     lease.release();
