@@ -9,7 +9,7 @@ import {
   writeFile,
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import {
@@ -66,6 +66,16 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     });
   }
 
+  /** Writes files, given as lines, that exist until the end of the test. */
+  async function addFiles(files: Record<string, string[]>): Promise<void> {
+    for (const [name, lines] of Object.entries(files)) {
+      const file = join(folder, name);
+      await mkdir(dirname(file), { recursive: true });
+      await writeFile(file, lines.join("\n"));
+      onTestFinished(() => rm(file));
+    }
+  }
+
   it("records its adapter's version", async () => {
     const args = [program, "module", "inspect", `out/${NAME}.wasm`];
 
@@ -119,6 +129,79 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     const module = await moduleRun(`out/${NAME}.wasm`);
 
     expect(native).toMatchObject({ code: 0, stdout: module.stdout });
+  });
+
+  it.each(["", "async "])(
+    "prints the source line of an exception in a native %sfunction",
+    async (modifier) => {
+      await addFiles({
+        "throws.ts": [
+          'import { serve } from "@crossplane-org/function-sdk-typescript";',
+          "type Unused = string;",
+          `serve(${modifier}(): never => {`,
+          '  throw new Error("no such bucket");',
+          "});",
+        ],
+      });
+
+      const { code, stderr } = await run(
+        program,
+        ...["module", "run", "--native", "node wasmfn/serve.js throws.ts"],
+      );
+
+      expect(code).toBe(1);
+      expect(stderr).toMatch(/Error: no such bucket\n +at .*throws\.ts:4:/u);
+    },
+  );
+
+  it("warns about each variable that the project reads at startup, and not about those of libraries", async () => {
+    await addFiles({
+      "vendor/node_modules/settings/index.cjs": [
+        "const debug = process.env.DEBUG;",
+        "exports.get = (name) => process.env.SETTINGS_TRACE ?? process.env[name] ?? debug;",
+      ],
+      "shared/index.js": ["export const zone = process.env.ZONE;"],
+      "startup.mjs": [
+        'import { get } from "./vendor/node_modules/settings/index.cjs";',
+        'import { zone } from "./shared/index.js";',
+        'import { component } from "./wasmfn/component.js";',
+        "const { TEAM } = process.env;",
+        'const isDebug = "VERBOSE" in process.env || get("REGION");',
+        "const copy = { ...process.env };",
+        "export const run = component(() => [TEAM, isDebug, zone, copy, process.env.LATE, 'DEBUG']);",
+      ],
+      "server.ts": [
+        'import { serve } from "@crossplane-org/function-sdk-typescript";',
+        'import { owner } from "./server-config.ts";',
+        "const { LATE, TLS_SERVER_CERTS_DIR, WORKSPACE: workspace } = process.env;",
+        "serve(() => [LATE, TLS_SERVER_CERTS_DIR, workspace, owner]);",
+      ],
+      "server-config.ts": [
+        "// process.env.COMMENT",
+        'export const owner = process.env["OWNER"];',
+      ],
+    });
+
+    const { code, stderr } = await execute(
+      "node",
+      ["wasmfn/build.js", "startup.mjs", "out/startup.wasm"],
+      { cwd: folder, env: { ...process.env, TEAM: "hunter2" } },
+    );
+
+    expect(code, stderr).toBe(0);
+    expect(stderr.trim().split("\n")).toEqual(
+      [
+        "shared/index.js:1: top-level code reads process.env.ZONE ",
+        "startup.mjs:4: top-level code reads process.env.TEAM ",
+        "startup.mjs:5: top-level code reads process.env.VERBOSE ",
+        "startup.mjs:5: top-level code reads process.env.REGION ",
+        "startup.mjs:6: top-level code reads all of process.env ",
+        "server-config.ts:2: the gRPC server reads OWNER,",
+        "server.ts:3: the gRPC server reads WORKSPACE,",
+      ].map((text) => expect.stringContaining(`warning: ${text}`)),
+    );
+    const module = await readFile(join(folder, "out/startup.wasm"));
+    expect(module.includes("hunter2")).toBe(false);
   });
 
   it("rebuilds from its cache with the edited code", async () => {

@@ -84,7 +84,9 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     await linkInstalled(project);
     expect(await run(project, "./build")).toMatchObject({
       code: 0,
-      stderr: "",
+      stderr: expect.stringMatching(
+        /^warning: src\/probes\.ts:17: .*READ_AT_TOP_LEVEL.*\n$/u,
+      ),
     });
     after = await contents(project);
     wasm = join(project, "out/function-app.wasm");
@@ -300,8 +302,11 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       probe("env", {}, { env: [{ name, value: "eu" }] });
 
     expect(await withVariable("REGION")).toEqual({ REGION: "eu" });
+    await expect(withVariable("NODE_ENV")).rejects.toThrow(
+      'replaced process.env.NODE_ENV with "production"',
+    );
     await expect(withVariable("READ_AT_TOP_LEVEL")).rejects.toThrow(
-      "top-level code read process.env.READ_AT_TOP_LEVEL during the build",
+      "top-level code read process.env.READ_AT_TOP_LEVEL during the build, when it was not set (src/probes.ts:17)",
     );
   });
 

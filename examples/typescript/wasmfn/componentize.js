@@ -5,8 +5,10 @@
  * and (3) wraps the snapshot in a component. Snapshots differ only in their memory and globals, so a rebuild runs
  * step 2 and puts that state into the cached component.
  */
+import childProcess from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
 import * as fs from "node:fs";
+import { syncBuiltinESMExports } from "node:module";
 import path from "node:path";
 import { deserialize, serialize } from "node:v8";
 
@@ -29,9 +31,11 @@ const TRAP_AFTER_REJECTION =
 
 /**
  * @param {string} sourcePath a bundle
+ * @param {(read: import("./environment-check.js").Read) => void} onRead called for each read of `process.env`
  * @returns {Promise<Uint8Array>} the component
  */
-export async function componentize(sourcePath) {
+export async function componentize(sourcePath, onRead) {
+  const stopObserving = observeReads(onRead);
   const { spliceBindings, stubWasi } = splicer;
   splicer.spliceBindings = (engine, ...options) => {
     const file = cacheFile(engine);
@@ -63,7 +67,41 @@ export async function componentize(sourcePath) {
     throw error;
   } finally {
     Object.assign(splicer, { spliceBindings, stubWasi });
+    stopObserving();
   }
+}
+
+/**
+ * Takes the lines of environment.js out of step 2's stderr, which componentize-js shows only after a failure.
+ *
+ * @param {(read: import("./environment-check.js").Read) => void} onRead
+ * @returns {() => void} undoes it
+ */
+function observeReads(onRead) {
+  const { spawnSync } = childProcess;
+  /** @param {Function} replacement */
+  const install = (replacement) => {
+    Object.assign(childProcess, { spawnSync: replacement });
+    syncBuiltinESMExports();
+  };
+  install(
+    (
+      /** @type {string} */ file,
+      /** @type {string[]} */ args,
+      options = {},
+    ) => {
+      const result = spawnSync(file, args, { ...options, maxBuffer: Infinity });
+      const stderr = String(result.stderr ?? "").replace(
+        /^.*?wasmfn\.env (\{.*\})\n/gm,
+        (_, json) => {
+          onRead(JSON.parse(json));
+          return "";
+        },
+      );
+      return { ...result, stderr };
+    },
+  );
+  return () => install(spawnSync);
 }
 
 /**

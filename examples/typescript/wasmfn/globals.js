@@ -4,20 +4,11 @@
  */
 import { Buffer } from "buffer/index.js";
 
-import { getEnvironment } from "./host.js";
+import { env, loadEnvironment } from "./environment.js";
 import "./node-parity.js";
 import { exit } from "./uncaught.js";
 
 let isBuilding = true;
-
-/** @type {Set<string | symbol>} */
-const readDuringBuild = new Set();
-const env = new Proxy(/** @type {Record<string, string>} */ ({}), {
-  get(variables, name) {
-    if (isBuilding) readDuringBuild.add(name);
-    return Reflect.get(variables, name);
-  },
-});
 
 /** @typedef {(callback: (...args: unknown[]) => void, ...args: unknown[]) => unknown} Schedule */
 /** @type {Schedule} */
@@ -52,14 +43,7 @@ refuseDuringBuild(globalThis, "fetch", "fetch()");
  */
 export function startRun() {
   isBuilding = false;
-  for (const [name, value] of getEnvironment()) {
-    if (readDuringBuild.has(name)) {
-      throw new Error(
-        `top-level code read process.env.${name} during the build, when it was not set. Read it inside the function.`,
-      );
-    }
-    env[name] = value;
-  }
+  loadEnvironment();
 }
 
 /**

@@ -31,6 +31,7 @@ await esbuild
     banner: {
       js: 'import { createRequire as wasmfnCreateRequire } from "node:module"; const require = wasmfnCreateRequire(import.meta.url);',
     },
+    inject: [path.join(import.meta.dirname, "print-errors.js")],
     sourcemap: true,
     sourcesContent: false,
     logLevel: "warning",
