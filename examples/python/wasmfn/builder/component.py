@@ -8,7 +8,15 @@ import time
 from pathlib import Path
 from typing import Any
 
-from . import binary, environment, extensions, interpreter, lazy_extensions, sources
+from . import (
+    binary,
+    environment,
+    extensions,
+    interpreter,
+    lazy_extensions,
+    server_variables,
+    sources,
+)
 from .errors import BuildError, run
 from .files import read_text
 
@@ -53,6 +61,7 @@ def _initialize(
     (work / "wasmfn_build.py").write_text(
         f"VERSIONS = {environment.module_versions()!r}\n"
         f"SELECTED = {installed.selected_versions()!r}\n"
+        f"LOCAL_PACKAGES = {[each.stem for each in installed.local_modules()]!r}\n"
         f"GENERATORS = {generators!r}\n"
     )
     path = [
@@ -83,7 +92,8 @@ def _print_report(installed: environment.Environment, report: dict[str, Any]) ->
     lazy = lazy_extensions.warnings(
         installed.packages, set(report["imported"]), report["attempted"]
     )
-    for warning in [*report["warnings"], *lazy]:
+    server = server_variables.warnings(installed.local_modules(), report["variables"])
+    for warning in [*report["warnings"], *lazy, *server]:
         print(f"warning: {warning}", file=sys.stderr)
 
 

@@ -4,6 +4,7 @@ import hashlib
 import json
 import shutil
 import sys
+from collections.abc import Iterator
 from dataclasses import dataclass
 from importlib import metadata
 from pathlib import Path
@@ -50,14 +51,25 @@ class Environment:
 
     def local_packages(self) -> dict[Path, bool]:
         """Returns the source of each local package, and whether it is editable."""
-        found = {}
+        return {path: is_editable for _, path, is_editable in self._local_origins()}
+
+    def local_modules(self) -> list[Path]:
+        """Returns the top-level folders and files that local packages installed."""
+        names = {
+            file.parts[0]
+            for info, _, _ in self._local_origins()
+            for file in metadata.Distribution.at(info).files or ()
+            if file.suffix == ".py" and file.parts[0] != ".."
+        }
+        return [self.packages / name for name in sorted(names)]
+
+    def _local_origins(self) -> Iterator[tuple[Path, Path, bool]]:
         for file in self.packages.glob("*.dist-info/direct_url.json"):
             origin = json.loads(file.read_text())
             path = dependencies.local_path(origin["url"])
             if path and path.exists() and "vcs_info" not in origin:
                 is_editable = origin.get("dir_info", {}).get("editable", False)
-                found[path / origin.get("subdirectory", "")] = is_editable
-        return found
+                yield file.parent, path / origin.get("subdirectory", ""), is_editable
 
 
 def _versions(folder: Path) -> dict[str, str]:
@@ -131,6 +143,12 @@ def _install(environment: Environment, wanted: dependencies.Dependencies) -> Non
     for path, is_editable in environment.local_packages().items():
         if is_editable or wanted.lock or path in earlier:
             installers.install(python, wanted, "--no-deps", "--force-reinstall", path)
+
+    # gRPC discards the traceback of a native server's exception, unless it has a log
+    # handler. Python runs this file at startup.
+    (environment.packages / "wasmfn_tracebacks.pth").write_text(
+        'import logging; logging.getLogger("grpc").addHandler(logging.lastResort)\n'
+    )
 
     shutil.rmtree(environment.module_packages, ignore_errors=True)
     # zoneinfo needs this package where the system has no time zone files.

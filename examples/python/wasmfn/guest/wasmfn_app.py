@@ -8,6 +8,7 @@ from typing import Any
 
 import grpc
 import wasmfn_asyncio
+import wasmfn_environment
 import wasmfn_load
 import wasmfn_log
 import wasmfn_random
@@ -22,6 +23,7 @@ def run(data: bytes) -> bytes:
     """The export of wit/world.wit."""
     wasmfn_log.connect()
     try:
+        wasmfn_environment.check()
         wasmfn_random.reseed()
         return _call(_runner, data)
     except BaseException as error:

@@ -12,6 +12,7 @@ from typing import Any
 import wasmfn_asyncio
 import wasmfn_build
 import wasmfn_compatibility
+import wasmfn_environment
 import wasmfn_files
 import wasmfn_glibc
 import wasmfn_http
@@ -48,7 +49,9 @@ def load() -> tuple[Any, ModuleType]:
         return _load()
     except BaseException as error:
         report = str(error) if isinstance(error, _LoadError) else traceback.format_exc()
-        Path(wasmfn_build.__file__).with_name("error.txt").write_text(report)
+        # A missing variable may be the cause.
+        causes = "".join(f"warning: {each}\n" for each in wasmfn_environment.warnings())
+        Path(wasmfn_build.__file__).with_name("error.txt").write_text(causes + report)
         raise
 
 
@@ -63,7 +66,7 @@ def _load() -> tuple[Any, ModuleType]:
     _check_extensions()
     wasmfn_log.install()
 
-    with wasmfn_ssl.provided():
+    with wasmfn_ssl.provided(), wasmfn_environment.recording():
         module, problems = wasmfn_import_check.import_project("module")
         runner = getattr(module, "runner", None)
         unused = getattr(module, "UNUSED_EXTENSIONS", ())
@@ -117,8 +120,10 @@ def _report(warnings: list[str], unused: Collection[str]) -> None:
         if name in sys.modules
     ]
     warnings += wasmfn_compatibility.warnings()
+    warnings += wasmfn_environment.warnings()
     report = {
         "warnings": warnings,
+        "variables": wasmfn_environment.reported(),
         "imported": list(sys.modules),
         "attempted": [*wasmfn_imports.attempted_extensions(), *unused],
         "generators": wasmfn_random.classify(wasmfn_build.GENERATORS),

@@ -19,6 +19,11 @@ def connect() -> None:
     _is_connected = True
 
 
+def warn(message: str) -> None:
+    """Logs a warning of the adapter, whatever the project's logging settings are."""
+    _log(_LEVELS["warn"], message, {})
+
+
 def _log(level: int, message: object, fields: Mapping[str, Any]) -> None:
     if _is_connected:
         pairs = [(_text(name), _text(value)) for name, value in fields.items()]
