@@ -36,6 +36,8 @@ class _Read:
 
 _reads: dict[str, _Read] = {}
 _at_build: dict[str, str] = {}
+# The locations that list the variables, and so read each one that top-level code set.
+_listings: set[str] = set()
 
 
 @contextlib.contextmanager
@@ -44,10 +46,11 @@ def recording() -> Iterator[None]:
     kind: Any = type(os.environ)
     get, iterate, put = kind.__getitem__, kind.__iter__, kind.__setitem__
     interpreter_variables = set(os.environ)
+    assigned: set[str] = set()
 
     def get_item(self: Any, key: Any) -> Any:
         if (name := os.fsdecode(key)) not in interpreter_variables:
-            _record(name)
+            _record(name, is_set=name in assigned)
         return get(self, key)
 
     def iterate_keys(self: Any) -> Any:
@@ -56,7 +59,8 @@ def recording() -> Iterator[None]:
 
     def set_item(self: Any, key: Any, value: Any) -> None:
         put(self, key, value)
-        _forget_default(os.fsdecode(key))
+        assigned.add(name := os.fsdecode(key))
+        _forget_default(name)
 
     kind.__getitem__, kind.__iter__, kind.__setitem__ = get_item, iterate_keys, set_item
     try:
@@ -119,12 +123,14 @@ def _find(name: str) -> _Read | None:
     return _reads.get(name)
 
 
-def _record(name: str) -> None:
+def _record(name: str, *, is_set: bool) -> None:
     if name in _reads and _reads[name].is_own:
         return
     frames = _callers()
     own = next(filter(_own_path, frames), None)
     location = _location(own or frames[0])
+    if is_set and location in _listings:
+        return
     # A library reads either a variable that the project names, or one of its own.
     is_own = own is not None and (own is frames[0] or _is_named(name, frames))
     if name not in _reads or (is_own and location != _reads[name].location):
@@ -134,6 +140,7 @@ def _record(name: str) -> None:
 def _record_all() -> None:
     frames = _callers()
     own = next(filter(_own_path, frames), None)
+    _listings.add(_location(own or frames[0]))
     if not own or _record_settings(frames, _location(own)):
         return
     # The standard library lists the variables to find those for proxies.
