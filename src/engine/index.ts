@@ -22,4 +22,8 @@ export type { RunRequest } from "./run/run.js";
 export { createEngine, DEFAULT_CONCURRENT_RUNS } from "./engine.js";
 export { createModuleChecker } from "./compile/module-checker.js";
 export { exitProcess, returnMemory, tuneGarbageCollector } from "./process.js";
-export { type CompileBudget, NO_BUDGET } from "./compile/compile-memory.js";
+export {
+  type CompileBudget,
+  largestCompilableBytes,
+  NO_BUDGET,
+} from "./compile/compile-memory.js";

@@ -5,7 +5,11 @@
 import type { Logger } from "../common/ports.js";
 import { ConfigError, containerLimitBytes } from "../config/config.js";
 import type { FlagName } from "../config/flags.js";
-import { DEFAULT_CONCURRENT_RUNS, NO_BUDGET } from "../engine/index.js";
+import {
+  DEFAULT_CONCURRENT_RUNS,
+  largestCompilableBytes,
+  NO_BUDGET,
+} from "../engine/index.js";
 import type { Settings } from "./settings.js";
 
 const MIB = 1024 * 1024;
@@ -26,6 +30,8 @@ const MIN_RUN_BYTES = 64 * MIB;
 /** Enough for a module of a few megabytes. */
 const MIN_COMPILE_BYTES = 128 * MIB;
 const MIN_BUDGET_BYTES = 512 * MIB;
+/** The memory limit in the Helm chart's values. */
+export const DEFAULT_LIMIT_GIB = 4;
 
 /** The flags that the budget sets, unless the operator does. */
 const DERIVED = {
@@ -74,6 +80,14 @@ export function applyMemoryBudget(
       limitFor: (bytes) => limitForCompile(bytes, settings),
     },
   };
+}
+
+/** The size in MiB up to which a module is expected to compile at the default memory limit. */
+export function maxCompilableMiB(settings: Settings): number {
+  const { limits } = divide(DEFAULT_LIMIT_GIB * GIB, settings);
+  return Math.floor(
+    largestCompilableBytes(limits.maxTotalCompileMemoryBytes) / MIB,
+  );
 }
 
 /** Requests and caches get fixed fractions, runs a quarter, and compiles the rest. */

@@ -96,6 +96,7 @@ export function nestTypes(
 }
 
 export const op = {
+  nop: 0x01,
   block: 0x02,
   loop: 0x03,
   end: 0x0b,

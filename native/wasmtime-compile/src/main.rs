@@ -3,7 +3,7 @@
 //!
 //! Prints one line of JSON: `{"ok":true,"kind":…}`, or `{"ok":false,"code":…,"message":…}` with code
 //! `invalid` (the module), `changed` (its file), `write` (the artifact) or `io` (anything else). A check
-//! adds `fromGo` for a module of Go's, a compile `spared` where the artifact had to go to the spare path.
+//! adds `codeBytes`, and `fromGo` for a Go module. A compile adds `spared` if it used the spare path.
 //! When a snapshot is asked for, a second line follows: `{"snapshot":true}`, or
 //! `{"snapshot":false,"reason":…}`. What is compiled for other machines is packed, and both lines have
 //! `code` with the digest and size that it had before. A compile with the [`incremental`] cache adds
@@ -102,11 +102,16 @@ const SNAPSHOT_SUFFIX: &str = ".snapshot";
 #[derive(Serialize)]
 #[serde(untagged, rename_all_fields = "camelCase")]
 enum Outcome {
-    Done {
+    Checked {
         ok: bool,
         kind: &'static str,
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         from_go: bool,
+        code_bytes: u64,
+    },
+    Done {
+        ok: bool,
+        kind: &'static str,
         #[serde(skip_serializing_if = "Option::is_none")]
         spared: Option<String>,
         #[serde(skip_serializing_if = "Option::is_none")]
@@ -211,7 +216,6 @@ fn unpack(job: &Job, kind: &str, artifact_path: &Path) -> Result<(), Refusal> {
     say(&Outcome::Done {
         ok: true,
         kind: kind.name(),
-        from_go: false,
         spared: None,
         code: None,
         incremental: None,
@@ -226,13 +230,11 @@ fn check(job: &Job, module: &[u8], memory_limit_bytes: u64) -> Result<(), Refusa
         code: error.code(),
         message: error.message().to_owned(),
     })?;
-    say(&Outcome::Done {
+    say(&Outcome::Checked {
         ok: true,
         kind: checked.kind.name(),
         from_go: checked.is_from_go,
-        spared: None,
-        code: None,
-        incremental: None,
+        code_bytes: checked.code_bytes,
     });
     Ok(())
 }
@@ -295,7 +297,6 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
     say(&Outcome::Done {
         ok: true,
         kind: kind.name(),
-        from_go: false,
         spared,
         code,
         incremental: cache.map(|cache| cache.finish()),

@@ -11,7 +11,15 @@ import {
 } from "../../loader/index.js";
 import type { Digest, OciReference, Parsed } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
-import { readSettings, schemeOptions } from "../../runtime/settings.js";
+import {
+  DEFAULT_LIMIT_GIB,
+  maxCompilableMiB,
+} from "../../runtime/memory-budget.js";
+import {
+  readSettings,
+  schemeOptions,
+  type Settings,
+} from "../../runtime/settings.js";
 import { readAdapterMarker } from "./inspect/adapter-marker.js";
 import { annotationsOf, parseAnnotations } from "./push/annotations.js";
 import {
@@ -168,6 +176,7 @@ async function push(
             }),
         },
       );
+      if (precompiler === null) warnIfTooLarge(local, config, print);
       const publication = {
         ref,
         module: await describeForPublication(local),
@@ -211,6 +220,19 @@ async function push(
     await precompiler?.close();
     await publisher.close();
   }
+}
+
+function warnIfTooLarge(
+  { file }: LocalModule,
+  config: Settings,
+  print: Print,
+): void {
+  const sizeMiB = file.sizeBytes / 2 ** 20;
+  const maxMiB = maxCompilableMiB(config);
+  if (sizeMiB <= maxMiB) return;
+  print(
+    `warning: the module has ${Math.ceil(sizeMiB)} MiB, and a server with the default memory limit of ${DEFAULT_LIMIT_GIB}Gi may not compile more than ${maxMiB} MiB. Publish precompiled code with --compiled-code-key, raise the server's resources.limits.memory, or make the module smaller`,
+  );
 }
 
 const TARGET_FORM = "registry/repository[:tag]";

@@ -14,11 +14,17 @@ const ADDRESS_SPACE_PER_BYTE = 24;
  * `native/wasmtime-compile/src/limits.rs`.
  */
 const SNAPSHOT_ADDRESS_SPACE_BYTES = 512 * MEBIBYTE;
-/** Compiles really use 15 (Python) to 33 (TypeScript) times the module size. */
-const MIN_USED_PER_BYTE = 12;
-/** An upper estimate for the templates' languages, including a snapshot. */
+/** An upper estimate for TypeScript, Python and Rust. */
 const BASE_USED_BYTES = 250 * MEBIBYTE;
 const USED_PER_BYTE = 15;
+/** An upper estimate for large Go modules, which have a higher share of code. */
+const GO_USED_PER_BYTE = 20.4;
+/**
+ * wasmtime keeps every compiled function until it has linked them all. Go modules of 7 to 101 MiB
+ * need 28 to 34 bytes per byte of their code section with one thread, and no less with Winch or more
+ * threads. The exact figure depends on the number of functions, and on buffers that double.
+ */
+const GO_MIN_USED_PER_CODE_BYTE = 24;
 
 /**
  * The compiler's part of `--memory-budget`, besides `--max-total-compile-memory`. In a queue with
@@ -58,14 +64,20 @@ export function checkMemoryBytes(moduleBytes: number): number {
   return 24 * MEBIBYTE + moduleBytes;
 }
 
-/** Returns the failure for a module that is too large to attempt, otherwise null. */
-export function tooLargeToCompile(
-  moduleBytes: number,
-  maxBytes: number,
-  budget: CompileBudget,
-): CompileFailure | null {
-  const mayFit = MIN_USED_PER_BYTE * moduleBytes <= maxBytes;
-  return mayFit ? null : overBudget(moduleBytes, maxBytes, budget);
+/**
+ * A lower bound of the memory that compiling a Go module needs. Other modules have none, because
+ * their code may compile to almost nothing.
+ */
+export function minGoCompileBytes(codeBytes: number): number {
+  return GO_MIN_USED_PER_CODE_BYTE * codeBytes;
+}
+
+/** The size up to which a module is expected to compile with `maxBytes` of memory. */
+export function largestCompilableBytes(maxBytes: number): number {
+  return Math.min(
+    (maxBytes - BASE_USED_BYTES) / USED_PER_BYTE,
+    maxBytes / GO_USED_PER_BYTE,
+  );
 }
 
 /** The failure for a compile that does not fit into `maxBytes`. */
@@ -74,7 +86,10 @@ export function overBudget(
   maxBytes: number,
   budget: CompileBudget,
 ): CompileFailure {
-  const estimate = BASE_USED_BYTES + USED_PER_BYTE * moduleBytes;
+  const estimate = Math.max(
+    BASE_USED_BYTES + USED_PER_BYTE * moduleBytes,
+    GO_USED_PER_BYTE * moduleBytes,
+  );
   // If the estimate was too low, only the address space limit is certain to be enough.
   const bytes =
     estimate > maxBytes ? estimate : compileMemoryBytes(moduleBytes, false);

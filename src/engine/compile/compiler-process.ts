@@ -126,6 +126,8 @@ export type CompilerOutcome =
       readonly moduleKind: ModuleKind;
       /** Whether the check found that the module was built with Go. */
       readonly fromGo?: boolean;
+      /** The size of a Go module's code section. */
+      readonly goCodeBytes?: number;
       /** Set if the artifact was written to the spare path: the error from the primary path. */
       readonly spared?: string;
       /** Set if the job wrote precompiled code. */
@@ -281,14 +283,14 @@ function fieldsOf(line: string | undefined): Record<string, unknown> {
 /** Parses the compiler's first output line, which may quote names from the module. */
 function parseOutcome(line: string | undefined): CompilerOutcome | null {
   const fields = fieldsOf(line);
-  const { kind, fromGo, spared, code, message } = fields;
+  const { kind, fromGo, codeBytes, spared, code, message } = fields;
   if (kind === "core" || kind === "component" || kind === "inner") {
     const packed = parsePackedCode(fields);
     const incremental = parseIncrementalReport(fields);
     return {
       kind: "done",
       moduleKind: kind,
-      ...(fromGo === true && { fromGo }),
+      ...(fromGo === true && { fromGo, goCodeBytes: Number(codeBytes) }),
       ...(typeof spared === "string" && {
         spared: printable(spared, MAX_REASON_CHARS),
       }),

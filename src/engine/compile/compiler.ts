@@ -14,9 +14,9 @@ import {
   checkMemoryBytes,
   type CompileBudget,
   compileMemoryBytes,
+  minGoCompileBytes,
   NO_BUDGET,
   overBudget,
-  tooLargeToCompile,
 } from "./compile-memory.js";
 import { type CompileQueue, createCompileQueue } from "./compile-queue.js";
 import { createLauncher, type LaunchExtras } from "./compiler-launcher.js";
@@ -43,7 +43,7 @@ const CODE_BYTES_PER_BYTE = 4;
  * each fair per tenant.
  */
 export interface Compiler {
-  /** Runs the structural pre-check. */
+  /** Runs the structural pre-check, and refuses a module that cannot fit into the compile memory. */
   check(module: ModuleFile, demand?: Demand): Promise<CompilerOutcome>;
   /**
    * Writes the artifact to `artifactPath`, which must not exist. Resolves to `null` once the file
@@ -187,17 +187,17 @@ export function createCompiler(
       const task = { check: { memoryLimitBytes: options.memoryLimitBytes } };
       const memoryBytes = checkMemoryBytes(module.sizeBytes);
       const lane = memoryBytes <= checks.maxBytes ? checks : large;
-      if (lane === large) {
-        const refusal = tooLargeToCompile(
-          module.sizeBytes,
-          lane.maxBytes,
-          budget,
-        );
-        if (refusal !== null) return refusal;
-      }
-      return await jobs.run({ lane, demand, memoryBytes }, (control) =>
+      const outcome = await jobs.run({ lane, demand, memoryBytes }, (control) =>
         launcher.start(module, task, control),
       );
+      const isTooLarge =
+        outcome.kind === "done"
+          ? !isSmall(module) &&
+            minGoCompileBytes(outcome.goCodeBytes ?? 0) > large.maxBytes
+          : outcome.kind === "over-budget" && lane === large;
+      return isTooLarge
+        ? overBudget(module.sizeBytes, large.maxBytes, budget)
+        : outcome;
     },
     async compile(module, kind, artifactPath, extras = {}) {
       const request = { module, kind, artifactPath, extras };
@@ -211,9 +211,7 @@ export function createCompiler(
         // A small module with very large functions is retried with more memory.
         if (outcome?.kind !== "over-budget") return outcome;
       }
-      const outcome =
-        tooLargeToCompile(sizeBytes, large.maxBytes, budget) ??
-        (await compileIn(large, request));
+      const outcome = await compileIn(large, request);
       return outcome?.kind === "over-budget"
         ? overBudget(sizeBytes, large.maxBytes, budget)
         : outcome;

@@ -1,13 +1,18 @@
+import { readFileSync } from "node:fs";
 import os from "node:os";
 import { syncBuiltinESMExports } from "node:module";
 
 import { Command } from "commander";
 import fc from "fast-check";
 import { afterEach, describe, expect, it, vi } from "vitest";
+import { parse } from "yaml";
 
 import { addFlags } from "../../../src/config/config.js";
 import { overBudget } from "../../../src/engine/compile/compile-memory.js";
-import { applyMemoryBudget } from "../../../src/runtime/memory-budget.js";
+import {
+  applyMemoryBudget,
+  DEFAULT_LIMIT_GIB,
+} from "../../../src/runtime/memory-budget.js";
 import { readSettings } from "../../../src/runtime/settings.js";
 import { recordingLogger } from "../function/fixtures.js";
 
@@ -78,6 +83,17 @@ describe("memory budget", () => {
     );
 
     expect(text).toContain(`of ${limit},`);
+  });
+
+  it("knows the chart's default memory limit", () => {
+    const values = new URL(
+      "../../../charts/function-wasm/values.yaml",
+      import.meta.url,
+    );
+
+    const { resources } = parse(readFileSync(values, "utf8"));
+
+    expect(resources.limits.memory).toBe(`${DEFAULT_LIMIT_GIB}Gi`);
   });
 
   it("derives positive limits that fit any budget", () => {

@@ -36,6 +36,8 @@ pub struct Precheck {
     pub kind: ModuleKind,
     /// Whether Go made it, whose runtime takes long to start.
     pub is_from_go: bool,
+    /// The size of all code sections, which determines how much memory a compile needs.
+    pub code_bytes: u64,
 }
 
 /// Checks kind, counts, exports, imports and their types. May overflow the stack: never call it
@@ -60,6 +62,7 @@ pub fn precheck(
     let mut kind = ModuleKind::Core;
     let mut names = TopLevelNames::default();
     let mut is_from_go = false;
+    let mut code_bytes = 0;
     for payload in Parser::new(0).parse_all(bytes) {
         let payload = payload.map_err(|error| malformed(&error))?;
         if let Payload::Version { num, encoding, .. } = &payload {
@@ -67,6 +70,9 @@ pub fn precheck(
             if bounds.depth() == 0 && *encoding == Encoding::Component {
                 kind = ModuleKind::Component;
             }
+        }
+        if let Payload::CodeSectionStart { size, .. } = &payload {
+            code_bytes += u64::from(*size);
         }
         // Counts first: the validator allocates by them.
         bounds.check(&payload)?;
@@ -91,7 +97,11 @@ pub fn precheck(
                         }
                     }
                 }
-                return Ok(Precheck { kind, is_from_go });
+                return Ok(Precheck {
+                    kind,
+                    is_from_go,
+                    code_bytes,
+                });
             }
             _ => {}
         }

@@ -1,4 +1,4 @@
-import { readdir, symlink, writeFile } from "node:fs/promises";
+import { readdir, symlink, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { CommanderError } from "commander";
@@ -53,6 +53,20 @@ beforeEach(async () => {
 afterEach(() => registry.close());
 
 describe("cli/module/push", () => {
+  it("warns about a module that is too large for the default memory limit, and publishes it", async () => {
+    const dir = await dirOf({ "small.wasm": WASM, "large.wasm": WASM });
+    await truncate(join(dir, "large.wasm"), 105 * 2 ** 20);
+
+    const small = await push([join(dir, "small.wasm"), target("v1")]);
+    const large = await push([join(dir, "large.wasm"), target("v2")]);
+
+    expect(small.stderr).not.toContain("warning");
+    expect(large.code).toBe(0);
+    expect(large.stderr).toMatch(
+      /warning: .* 105 MiB, .* 4Gi .* 104 MiB\. .*--compiled-code-key/u,
+    );
+  });
+
   it("refuses --cpu without --compiled-code-key", async () => {
     const dir = await dirOf({ "greeter.wasm": WASM });
 

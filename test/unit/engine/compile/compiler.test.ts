@@ -14,11 +14,13 @@ import {
   vi,
 } from "vitest";
 
+import { customSection } from "../../../../examples/typescript/wasmfn/sections.js";
 import {
   createCompiler,
   type Compiler,
   type CompilerOptions,
 } from "../../../../src/engine/compile/compiler.js";
+import { NO_BUDGET } from "../../../../src/engine/compile/compile-memory.js";
 import { RequestDemand } from "../../../../src/common/demand.js";
 import type * as Native from "../../../../src/engine/native.js";
 import type { ModuleFile } from "../../../../src/common/ports.js";
@@ -30,6 +32,7 @@ import {
   type LogLine,
 } from "../../../support/engine.js";
 import { assembleText, guest } from "../../../support/guests.js";
+import { assembleCoreModule, op } from "../../../support/wasm-binary.js";
 import { recordingMetrics } from "../../function/fixtures.js";
 import {
   hasStarted,
@@ -165,6 +168,57 @@ describe("engine/compile/compiler with the real compiler", () => {
 
     expect(lines).toEqual([]);
     expect(counted).toEqual([]);
+  });
+
+  describe("with 100 MiB of compile memory", () => {
+    const limited = () =>
+      open({
+        maxTotalCompileMemoryBytes: 100 * MiB,
+        compileBudget: { ...NO_BUDGET, checkBytes: 0 },
+      }).compiler;
+    const GO = customSection("producers", "\x01\x08language\x01\x02Go\x00");
+    /** 6 MiB of code that compiles to nothing. */
+    const extraFunctions = Array(6).fill({
+      locals: 0,
+      code: new Uint8Array(MiB).fill(op.nop),
+    });
+    const write = (...parts: Uint8Array[]) =>
+      writeModule(dir, "Path m.wasm", Buffer.concat(parts));
+
+    it("refuses a Go module with too much code in the check, before any compile", async () => {
+      const file = await write(assembleCoreModule({ extraFunctions }), GO);
+
+      expect(await limited().check(file)).toEqual({
+        kind: "over-budget",
+        text: expect.stringMatching(
+          /more than the 100 MiB .* a --max-total-compile-memory of 341,/u,
+        ),
+      });
+    });
+
+    it("refuses a module that is larger than that memory in the check", async () => {
+      const file = await write(assembleCoreModule({ customBytes: 101 * MiB }));
+
+      expect(await limited().check(file)).toMatchObject({
+        kind: "over-budget",
+        text: expect.stringContaining("a --max-total-compile-memory of"),
+      });
+    });
+
+    it.each([
+      [
+        "a Go module that is mostly custom sections",
+        { customBytes: 9 * MiB },
+        [GO],
+      ],
+      ["another module with as much code", { extraFunctions }, []],
+    ])("compiles %s", async (_, parts, sections) => {
+      const compiler = limited();
+      const file = await write(assembleCoreModule(parts), ...sections);
+
+      expect(await compiler.check(file)).toMatchObject({ kind: "done" });
+      expect(await compiler.compile(file, "core", artifact())).toBeNull();
+    });
   });
 
   it("applies the operator's memory limit to checks", async () => {
@@ -503,17 +557,6 @@ describe("engine/compile/compiler tenants", () => {
     await finish("a");
 
     await until(() => hasStarted(artifact("c")));
-  });
-
-  it("refuses a module whose compile needs more than the total compile memory", async () => {
-    const { compiler } = open({ maxTotalCompileMemoryBytes: 100 * MiB });
-
-    expect(await start(compiler, "a", "a")).toEqual({
-      kind: "over-budget",
-      text: expect.stringMatching(
-        /more than the 100 MiB .* a --max-total-compile-memory of 400,/u,
-      ),
-    });
   });
 
   it("refuses a compile that does not fit the cache quota", async () => {
