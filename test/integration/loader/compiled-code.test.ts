@@ -193,7 +193,10 @@ describe.skipIf(!haveDockerRegistry())(
       writeFileSync(at("hello.wasm"), largeCustomSection(20e6));
       const ref = await push("large");
 
-      const program = await startTrusting("--memory-budget=1Gi");
+      const program = await startTrusting(
+        "--memory-budget=1Gi",
+        "--max-total-compile-memory=16",
+      );
 
       expect(await call(program, ref)).toEqual([]);
       await program.logged(USED);
