@@ -22,11 +22,13 @@ export {
   startHealthServer,
   startMetricsServer,
 } from "./metrics/index.js";
+export { findConfig } from "./config.js";
 export { RequestShare } from "./request-share.js";
 export { copyFromPeers, peerKey, startPeerServer } from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
 export { redactSecrets } from "./recording/redact.js";
+export { secretRedactor } from "./secrets/request-secrets.js";
 export { isSecretField, isSecretKind } from "./secrets/secret-fields.js";
 export {
   logXrOf,

@@ -40,6 +40,8 @@ export interface FoundRecording {
   /** For example `recorded.jsonl, line 12`. */
   readonly where: string;
   readonly recorded: Parsed<RecordedRequest | RecordingGap>;
+  /** The entry as written, if it is valid JSON. */
+  readonly value?: JsonValue | undefined;
 }
 
 /**
@@ -82,7 +84,7 @@ async function* readFile(file: string): AsyncGenerator<FoundRecording> {
     yield { file, where: name, recorded: { kind: "ok", value } };
   }
   for (const { line, text } of valuesIn(bytes))
-    yield { file, where: `${name}, line ${line}`, recorded: parse(text) };
+    yield { file, where: `${name}, line ${line}`, ...parse(text) };
 }
 
 /** Whether the file was deleted after the directory was listed. False for a dangling symlink. */
@@ -94,25 +96,29 @@ async function isGone(file: string, thrown: unknown): Promise<boolean> {
 
 /** A recorded request, and where it was found. */
 export interface Recording
-  extends RecordedRequest, Omit<FoundRecording, "recorded"> {
+  extends RecordedRequest, Pick<FoundRecording, "file" | "where"> {
   /** The name of the request's XR, which identifies the request in reports. */
   readonly name: string;
 }
 
 /** The merged recordings of several pods. */
 export interface Recordings {
-  /** Never empty. Sorted by name, then newest first. */
+  /** Sorted by name, then newest first. */
   readonly requests: readonly Recording[];
   /**
    * Markers for unrecorded requests, sorted like `requests`. Another pod may have recorded the
    * missing request: see `currentOf`.
    */
   readonly gaps: readonly Gap[];
-  /** Entries that could not be parsed. */
-  readonly unreadable: readonly {
-    readonly where: string;
-    readonly reason: string;
-  }[];
+  readonly unreadable: readonly UnreadableEntry[];
+}
+
+/** An entry that is neither a recorded request nor a gap. */
+export interface UnreadableEntry extends Pick<
+  FoundRecording,
+  "value" | "where"
+> {
+  readonly reason: string;
 }
 
 /**
@@ -122,15 +128,26 @@ export interface Recordings {
 export async function readRecordings(
   locations: readonly string[],
 ): Promise<Recordings> {
+  return requireRequests(await readEntries(locations), locations);
+}
+
+/** Like {@link readRecordings}, but the files need not have a recorded request. */
+export async function readEntries(
+  locations: readonly string[],
+): Promise<Recordings> {
   const newest = new Map<string, Recording>();
   const gaps: Gap[] = [];
-  const unreadable: { where: string; reason: string }[] = [];
+  const unreadable: UnreadableEntry[] = [];
   for (const location of locations)
-    for await (const { recorded, ...source } of readRecordedRequests(
+    for await (const { recorded, value, ...source } of readRecordedRequests(
       location,
     )) {
       if (recorded.kind === "error") {
-        unreadable.push({ where: source.where, reason: recorded.message });
+        unreadable.push({
+          where: source.where,
+          reason: recorded.message,
+          value,
+        });
         continue;
       }
       const name = nameOf(recorded.value);
@@ -146,7 +163,16 @@ export async function readRecordings(
     }
   gaps.sort(byNameAndAge);
   const requests = [...newest.values()].sort(byNameAndAge);
-  if (requests.length > 0) return { requests, gaps, unreadable };
+  return { requests, gaps, unreadable };
+}
+
+/** @throws FileError file-invalid if there is no recorded request */
+export function requireRequests(
+  found: Recordings,
+  locations: readonly string[],
+): Recordings {
+  const { gaps, requests, unreadable } = found;
+  if (requests.length > 0) return found;
   const [first] = unreadable;
   const [gap] = gaps;
   const expected = gap
@@ -299,15 +325,13 @@ function* valuesIn(
   }
 }
 
-function parse(text: string): FoundRecording["recorded"] {
+function parse(text: string): Pick<FoundRecording, "recorded" | "value"> {
   let value: JsonValue;
   try {
     value = JSON.parse(text) as JsonValue;
   } catch (thrown) {
-    return {
-      kind: "error",
-      message: `expected JSON: ${escaped(errorText(thrown), 200)}`,
-    };
+    const message = `expected JSON: ${escaped(errorText(thrown), 200)}`;
+    return { recorded: { kind: "error", message } };
   }
-  return parseRecordingLine(value);
+  return { recorded: parseRecordingLine(value), value };
 }

@@ -110,13 +110,19 @@ export function plainRequest(
       code: "request-invalid",
       message: `${where}: the request has no observed.composite.resource, as only an Operation's does`,
     });
-  const text = JSON.stringify(json);
-  for (const [marker, base64] of MARKERS)
-    if (text.includes(marker) || text.includes(base64))
-      note(
-        `the request has ${marker} in place of its secrets; --function-credentials supplies real credentials`,
-      );
+  for (const marker of markersIn(json))
+    note(
+      `the request has ${marker} in place of its secrets; --function-credentials supplies real credentials`,
+    );
   return request;
+}
+
+/** The placeholders for secrets that a request contains. */
+export function markersIn(request: JsonObject): string[] {
+  const text = JSON.stringify(request);
+  return MARKERS.filter((forms) => forms.some((one) => text.includes(one))).map(
+    ([marker]) => marker,
+  );
 }
 
 /** @param json a request that is valid, apart from unknown fields */

@@ -31,8 +31,16 @@ import { withheldCredentials } from "./compare/placeholders.js";
 import {
   compileVersions,
   newlyRequired,
-  type Side,
+  modulesOf,
+  serverOf,
 } from "./compare/versions.js";
+import type { Side } from "./compare/sides.js";
+import { createServerComparer } from "./compare/compare-with-server.js";
+import {
+  type FunctionServer,
+  isServerAddress,
+  openFunctionServer,
+} from "./compare/function-server.js";
 import {
   runCommandWithExitCode,
   type ExitCode,
@@ -59,22 +67,23 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     .command("compare")
     .summary("show what a new module version would change")
     .description(
-      "Run two versions of a module on recorded requests or exported XRs, and report the differences for each XR.",
+      "Run two versions of a module, or a module and the function's own server, on requests or exported XRs, and report the differences for each XR.",
     )
     .argument(
       "<old>",
-      "current module: a file, or registry/repository with a tag or digest",
+      "current version: a module file, registry/repository with a tag or digest, or a function's server as grpc://host:port",
     )
-    .argument("<new>", "new module: a file or a reference")
+    .argument("<new>", "new version: a file, a reference or a server")
     .addOption(
       new Option(
         "--requests <path>",
-        "file or directory of recorded requests (see `module recorded`); repeatable, once for each pod",
+        "file or directory of recorded requests (see `module recorded`), or of RunFunctionRequests in JSON; repeatable",
       )
         .argParser(append)
         .conflicts([
           "xrs",
           "composition",
+          "function",
           "functions",
           "functionModule",
           "functionCredentials",
@@ -104,7 +113,14 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
       "--xrs <paths...>",
       "instead of --requests: YAML files or directories of XRs, from kubectl get -o yaml",
     )
-    .option("--composition <file>", "with --xrs: YAML file of the Composition")
+    .option(
+      "--composition <file>",
+      "with --xrs: YAML file or directory of Compositions",
+    )
+    .option(
+      "--function <name>",
+      "with --xrs and a server: the function that it runs, as in functionRef.name; every step that calls it is compared",
+    )
     .option(
       "--step <name>",
       "step to compare if several run <old>: its name with --xrs, its ID with --requests",
@@ -140,14 +156,20 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
 }
 
 const HELP = `
-Both versions get the same request, clock and random numbers, and have no network access.
+Both versions get the same request. Two modules also get the same clock and random numbers.
+A module has no network access.
 Without --sandbox-policy-file, every capability that they request is granted.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 The signature flags apply to references, not files.
 
+A server must be started with --insecure. It has real network access and side effects, and gets the
+step's credentials. It is called 3 times for each request, and up to 32 times to confirm a difference.
+Fields that vary between one version's own responses are reported as unstable, which is inconclusive.
+
 Examples:
   function-wasm module compare ghcr.io/acme/greeter:v1 out/greeter.wasm --requests recorded.jsonl
   function-wasm module compare old.wasm new.wasm --xrs xrs.yaml --composition composition.yaml
+  function-wasm module compare grpc://127.0.0.1:9443 out/greeter.wasm --xrs xrs.yaml --composition composition.yaml
 
 Exit codes:
   0  no differences
@@ -156,7 +178,6 @@ Exit codes:
 
 interface Options
   extends RequestOptions, Partial<CompositionOptions & RecordingOptions> {
-  readonly allowRedacted?: true;
   readonly oldManifest?: string;
   readonly newManifest?: string;
   readonly output: keyof typeof REPORTS;
@@ -170,6 +191,14 @@ async function compare(
   print: Print,
 ): Promise<ExitCode> {
   const readSamples = chooseSampleReader(options);
+  if (
+    options.function !== undefined &&
+    ![oldText, newText].some(isServerAddress)
+  )
+    throw new ConfigError(
+      "flag-invalid",
+      "--function: expected <old> or <new> to be grpc://host:port; for two modules, use --function-module",
+    );
   const given = readSettings(command, host.env);
   const settings = {
     ...given,
@@ -188,21 +217,28 @@ async function compare(
     // /tmp is in memory.
     { engine: WORKLOADS.manyRuns, grantsAll: true, logger: silentLogger },
   );
-  try {
-    const findVersion = (side: Side, text: string, file: string | undefined) =>
-      findModule(
-        {
-          text,
-          label: `<${side}>`,
-          manifest: { flag: `--${side}-manifest`, file },
-        },
+  const servers: FunctionServer[] = [];
+  async function findVersion(side: Side, text: string, file?: string) {
+    const label = `<${side}>`;
+    const flag = `--${side}-manifest`;
+    if (!isServerAddress(text))
+      return await findModule(
+        { text, label, manifest: { flag, file } },
         settings,
         parts,
       );
-    const [old, next] = await Promise.all([
-      findVersion("old", oldText, options.oldManifest),
-      findVersion("new", newText, options.newManifest),
-    ]);
+    if (file !== undefined)
+      throw new ConfigError(
+        "flag-invalid",
+        `${flag} applies only to a file: a server has no manifest`,
+      );
+    const server = await openFunctionServer(text, label, parts.clock);
+    servers.push(server);
+    return server;
+  }
+  try {
+    const old = await findVersion("old", oldText, options.oldManifest);
+    const next = await findVersion("new", newText, options.newManifest);
     const compareContext = { versions: { old, new: next }, parts, pool };
     const { notes, samples, unaffected, unusable } = await withProgress(
       print,
@@ -227,8 +263,9 @@ async function compare(
         findings,
         unaffected,
         notes: [
-          ...old.warnings,
-          ...next.warnings,
+          ...modulesOf(compareContext.versions).flatMap(
+            ({ warnings }) => warnings,
+          ),
           ...notes,
           ...withheldCredentials(compareContext.versions, samples),
           ...(settings.sandboxPolicyFile === null
@@ -240,6 +277,7 @@ async function compare(
     );
     return exitCodeOf(findings);
   } finally {
+    for (const server of servers) server.close();
     await parts.close();
   }
 }
@@ -254,8 +292,12 @@ function chooseSampleReader(
 ) => Promise<Samples> {
   const { composition, functionModule = [], requests, xrs } = options;
   if (requests !== undefined)
-    return (compareContext) =>
-      recordedSamples({ ...options, requests }, compareContext);
+    return (compareContext, { pool }) =>
+      recordedSamples(
+        { ...options, requests },
+        compareContext,
+        pool.diagnostics,
+      );
   if (xrs !== undefined && composition !== undefined)
     return async (compareContext, files, settings) =>
       await compositionSamples(
@@ -283,8 +325,12 @@ async function compareAll(
   allowRedacted: boolean,
   print: Print,
 ): Promise<Finding[]> {
-  const compareSample = createComparer(compareContext);
-  const limit = pLimit(CONCURRENCY);
+  const hasServer = serverOf(compareContext.versions) !== undefined;
+  const compareSample = hasServer
+    ? createServerComparer(compareContext)
+    : createComparer(compareContext);
+  // A server gets one request at a time, so that a crash affects only the request that causes it.
+  const limit = pLimit(hasServer ? 1 : CONCURRENCY);
   const remaining = () => limit.activeCount + limit.pendingCount;
   try {
     return await withProgress(

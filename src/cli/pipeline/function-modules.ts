@@ -49,11 +49,18 @@ export function moduleOf(
  */
 export function convertStep(step: Step, module: FoundModule | undefined): Step {
   if (module === undefined) return step;
-  const input = {
+  return { ...step, input: convertedInput(step.input, module) };
+}
+
+/** The function-wasm Input that runs `module` with another function's input as its `config`. */
+export function convertedInput(
+  input: JsonObject | null,
+  module: FoundModule,
+): JsonObject {
+  return {
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
     module: module.source as JsonObject,
-    ...(step.input !== null && { config: step.input }),
+    ...(input !== null && { config: input }),
   };
-  return { ...step, input };
 }

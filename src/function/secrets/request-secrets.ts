@@ -58,6 +58,29 @@ export function redactQuotedSecrets(
   }
 }
 
+/**
+ * Returns a function that redacts a RunFunctionRequest's secrets in a text. It redacts the whole
+ * text when the request cannot be inspected. Neither throws. For commands only: it has no limits
+ * that protect the event loop.
+ */
+export function secretRedactor(request: Uint8Array): (text: string) => string {
+  let matcher: SecretMatcher | undefined;
+  const index = () => {
+    const created = createSecretMatcher();
+    for (const secret of secretsOf(request))
+      if (secret.kind !== "public") created.add(secret);
+    return created;
+  };
+  return (text) => {
+    try {
+      matcher ??= index();
+      return matcher.redact(text);
+    } catch {
+      return REDACTED;
+    }
+  };
+}
+
 function mayBeSecret(quotedText: string, secrets: SecretMatcher): boolean {
   const json = quotedText.startsWith('"') ? quotedText : `"${quotedText}"`;
   const text = JSON.parse(json) as string;

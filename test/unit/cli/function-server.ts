@@ -40,6 +40,7 @@ export interface FunctionServer {
 export async function serveFunction(
   script: Script,
   version: "v1" | "v1beta1" = "v1",
+  fixedPort = 0,
 ): Promise<FunctionServer> {
   const requests: RunFunctionRequest[] = [];
   const server = new Server();
@@ -57,7 +58,7 @@ export async function serveFunction(
   });
   const port = await new Promise<number>((resolve, reject) => {
     server.bindAsync(
-      "127.0.0.1:0",
+      `127.0.0.1:${fixedPort}`,
       ServerCredentials.createInsecure(),
       (error, bound) => {
         if (error === null) resolve(bound);

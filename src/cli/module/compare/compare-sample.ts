@@ -3,8 +3,12 @@ import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { FileError } from "../../files/error.js";
 import { redactedSettings, pathsText } from "../../files/recorded-requests.js";
 import { RenderError } from "../../crossplane/error.js";
-import { TOOL_FAILURES } from "../../validate/validation-errors.js";
-import { type Difference, except, fieldLabel } from "./differences.js";
+import {
+  type Difference,
+  except,
+  fieldLabel,
+  type UnstableField,
+} from "./differences.js";
 import {
   type CompareContext,
   driftOf,
@@ -19,7 +23,7 @@ import {
   ALTERNATE_PLACEHOLDER,
   withPlaceholder,
 } from "./placeholders.js";
-import { SIDES } from "./versions.js";
+import { SIDES } from "./sides.js";
 
 /** The result of comparing both modules for one XR. */
 export interface Finding extends Pick<Sample, "name" | "step"> {
@@ -31,6 +35,8 @@ export interface Finding extends Pick<Sample, "name" | "step"> {
   readonly resources: number;
   /** For an `unknown` verdict, only the differences that occurred in every round. */
   readonly differences: readonly Difference[];
+  /** Only with a server. An `unknown` verdict with unstable fields has no other cause. */
+  readonly unstable?: readonly UnstableField[];
   readonly notes: readonly string[];
 }
 
@@ -46,13 +52,18 @@ export function notCompared(name: string, reason: string): Finding {
   };
 }
 
+/** Whether both versions agree in all fields except those that vary between calls. */
+export function isOnlyUnstable({ unstable, verdict }: Finding): boolean {
+  return verdict === "unknown" && unstable !== undefined;
+}
+
 /** Turns a `same` verdict into `unknown` if the request lacks data that the modules may read. */
 export function unlessInconclusive(
   finding: Finding,
   { leftOut, missing }: Sample,
   allowRedacted: boolean,
 ): Finding {
-  if (finding.verdict !== "same") return finding;
+  if (finding.verdict !== "same" && !isOnlyUnstable(finding)) return finding;
   const redacted = allowRedacted ? [] : redactedSettings(leftOut);
   const reason =
     redacted.length > 0
@@ -95,7 +106,7 @@ export function createComparer(
     const blocker = inconclusiveReason(first, sample);
     if (blocker !== null) return notCompared(name, blocker);
     // Every further round would time out too.
-    if (SIDES.some((side) => first[side].explanation.code === "run-timeout"))
+    if (SIDES.some((side) => first[side].code === "run-timeout"))
       return findingOf(first, sample);
 
     const hasNewDifference = first.differences.some(
@@ -179,37 +190,34 @@ export function createComparer(
   }
 
   return (sample) =>
-    compareSample(sample, false).catch((thrown: unknown) => {
-      if (thrown instanceof FileError || thrown instanceof RenderError)
-        return notCompared(sample.name, thrown.message);
-      throw thrown;
-    });
+    compareSample(sample, false).catch((thrown: unknown) =>
+      orNotCompared(sample, thrown),
+    );
+}
+
+/** The finding for an error that affects only this request. Rethrows any other error. */
+export function orNotCompared({ name }: Sample, thrown: unknown): Finding {
+  if (thrown instanceof FileError || thrown instanceof RenderError)
+    return notCompared(name, thrown.message);
+  throw thrown;
 }
 
 /** Why the responses do not predict the behaviour in the cluster, or null if they do predict it. */
-function inconclusiveReason(
+export function inconclusiveReason(
   { old, new: next }: Round,
   { leftOut, outcome }: Sample,
 ): string | null {
   const calls = [...old.calls, ...next.calls];
   if (calls.length > 0) return `calls ${listed(calls)}`;
-  const broken = [old, next].find(({ explanation }) =>
-    TOOL_FAILURES.has(explanation.code ?? ""),
-  );
+  const broken = [old, next].find(({ isToolFailure }) => isToolFailure);
   if (broken !== undefined) return broken.failure;
   if (old.failure === null) return null;
   const secrets = secretsIn(leftOut);
   const lack =
     secrets.length === 0 ? "" : ` (redacted or missing: ${pathsText(secrets)})`;
-  if (
-    [old, next].every(
-      ({ explanation }) => explanation.stagesMs.run === undefined,
-    )
-  )
+  if (!old.hasRun && !next.hasRun)
     return `neither module is run: ${old.failure}${lack}`;
-  if (
-    [old, next].every(({ explanation }) => explanation.code === "run-timeout")
-  )
+  if ([old, next].every(({ code }) => code === "run-timeout"))
     return `both modules time out: ${old.failure}`;
   if (outcome === "ok")
     return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
@@ -226,13 +234,13 @@ function secretsIn(leftOut: readonly string[]): string[] {
 
 /** Whether the new module is refused before it runs, regardless of its credentials' values. */
 function isRefused(
-  { new: { explanation } }: Round,
+  { new: { code, hasRun } }: Round,
   { outcome }: Sample,
 ): boolean {
   return (
-    explanation.stagesMs.run === undefined &&
+    !hasRun &&
     // A recording keeps the credential keys, so a missing credential is a real refusal.
-    (outcome !== null || explanation.code !== "credential-missing")
+    (outcome !== null || code !== "credential-missing")
   );
 }
 
@@ -256,7 +264,7 @@ function driftIn(a: Round, b: Round): Difference[] {
 }
 
 /** Finds the redacted paths that a response depends on. */
-async function findNeeded(
+export async function findNeeded(
   { leftOut, request }: Sample,
   first: Round,
   placeholder: string,
@@ -312,7 +320,11 @@ function fieldsText(differences: readonly Difference[]): string {
   return listed(differences.map(fieldLabel), 3);
 }
 
-function findingOf(round: Round, { leftOut, name }: Sample): Finding {
+/** The finding for a round whose differences are known to be real. */
+export function findingOf(
+  round: Round,
+  { isSingleCall, leftOut, name }: Sample,
+): Finding {
   const { old, new: next } = round;
   const redactedPaths = hasFailure(round)
     ? secretsIn(leftOut)
@@ -344,7 +356,8 @@ function findingOf(round: Round, { leftOut, name }: Sample): Finding {
   const unmet = [...old.unmet, ...next.unmet].map((one) => quoted(one));
   if (unmet.length > 0) {
     const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources`;
-    if (differences.length === 0) return notCompared(name, lack);
+    if (differences.length === 0 && !isSingleCall)
+      return notCompared(name, lack);
     notes.push(lack);
     // A module that is waiting for required resources composes nothing yet, and Crossplane deletes
     // nothing until the requirements are met.

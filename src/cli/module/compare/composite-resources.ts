@@ -32,6 +32,8 @@ import {
   findRoutes,
   type FunctionsFile,
   functionsFile,
+  matchesFunction,
+  type Route,
 } from "../../pipeline/functions.js";
 import { inputsOf } from "../../pipeline/inputs.js";
 import {
@@ -44,7 +46,9 @@ import { lastRequest } from "./earlier-steps.js";
 import { findStep, matchesModule, sourceOf } from "./find-step.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
+import { findServerFunction } from "./server-steps.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
+import { modulesOf, serverOf } from "./versions.js";
 import {
   missingXrOfClaim,
   type NamedXr,
@@ -70,6 +74,8 @@ interface Shared {
   readonly files: RequestFiles;
   readonly functions: FunctionsFile | null;
   readonly modules: FunctionModules;
+  /** The function that a compared server runs, in steps that are not switched to function-wasm. */
+  readonly serverFunction: string | null;
   readonly compareContext: CompareContext;
   readonly note: (line: string) => void;
 }
@@ -93,7 +99,18 @@ export async function compositionSamples(
   const note = (line: string): void => void notes.add(line);
   const functions = await readFunctions(options.functions);
   const types = compositions.map((one) => candidateOf(one).type);
+  const { versions } = compareContext;
+  const serverFunction =
+    serverOf(versions) === undefined
+      ? null
+      : findServerFunction(
+          compositions.flatMap(stepsOf),
+          options,
+          modules,
+          versions,
+        );
   const shared = {
+    serverFunction,
     compositions,
     types,
     options,
@@ -115,18 +132,17 @@ export async function compositionSamples(
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
   for (const { name, ...found } of selected(exported, options)) {
     const reason = missingXrOfClaim(found.xr, names, types);
-    const result: SampleResult =
+    const results: SampleResult[] =
       reason === null
-        ? await sampleOf(name, found, shared)
-        : { kind: "unusable", reason };
-    if (result.kind === "other-composition") otherComposition.push(name);
-    else if (result.kind === "other-module") withoutStep.push(name);
-    else if (result.kind === "sample") samples.push(result.sample);
-    else
-      (result.kind === "unusable" ? unusable : unaffected).push({
-        name,
-        reason: result.reason,
-      });
+        ? await samplesOf(name, found, shared)
+        : [{ kind: "unusable", reason }];
+    for (const result of results)
+      if (result.kind === "other-composition") otherComposition.push(name);
+      else if (result.kind === "other-module") withoutStep.push(name);
+      else if (result.kind === "sample") samples.push(result.sample);
+      else if (result.kind === "unaffected")
+        unaffected.push({ name, reason: result.reason });
+      else unusable.push({ name, reason: result.reason, step: result.step });
   }
   const skipped = [
     ...skippedNote(
@@ -135,7 +151,9 @@ export async function compositionSamples(
     ),
     ...skippedNote(
       withoutStep,
-      `no step is known to run ${escaped(options.module ?? compareContext.versions.old.name, 1_000)} for them (select one with --step or --module)`,
+      serverFunction === null
+        ? `no step is known to run ${escaped(options.module ?? versions.old.name, 1_000)} for them (select one with --step or --module)`
+        : `their Composition has no ${options.step === undefined ? "step" : `step ${quoted(options.step)}`} that calls ${quoted(serverFunction)}`,
     ),
   ];
   if (samples.length + unusable.length + unaffected.length > 0)
@@ -155,29 +173,32 @@ type SampleResult =
   | { readonly kind: "sample"; readonly sample: Sample }
   | { readonly kind: "other-composition" }
   | { readonly kind: "other-module" }
-  | { readonly kind: "unaffected" | "unusable"; readonly reason: string };
+  | { readonly kind: "unaffected"; readonly reason: string }
+  | ({ readonly kind: "unusable" } & Omit<Unusable, "name">);
 
-async function sampleOf(
+/** An XR with its pipeline. */
+interface RoutedXr {
+  readonly name: string;
+  readonly found: ExportedXr;
+  readonly composition: KubernetesObject;
+  readonly pipeline: readonly Step[];
+  readonly routes: ReadonlyMap<string, Route>;
+}
+
+/** Returns one result for each compared step of the XR. */
+async function samplesOf(
   name: string,
   given: ExportedXr,
   shared: Shared,
-): Promise<SampleResult> {
-  const {
-    compareContext,
-    compositions,
-    files,
-    functions,
-    modules,
-    note,
-    options,
-    types,
-  } = shared;
+): Promise<SampleResult[]> {
+  const { compareContext, compositions, files, modules, note, options, types } =
+    shared;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
-    return { kind: "other-composition" };
+    return [{ kind: "other-composition" }];
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
   const found = withDefinition(given, files);
   if (!compositions.some((one) => serves(one, found)))
-    return { kind: "other-composition" };
+    return [{ kind: "other-composition" }];
   const { xr } = found;
   const composition = chooseComposition(
     compositions,
@@ -186,45 +207,91 @@ async function sampleOf(
   );
   const { apiVersion } = candidateOf(composition).type;
   if (apiVersion !== xr.apiVersion)
-    return { kind: "unusable", reason: versionGap(xr, apiVersion).message };
+    return [{ kind: "unusable", reason: versionGap(xr, apiVersion).message }];
 
   const written = readPipeline(composition, found, files.pool.diagnostics);
-  const routes = new Map(findRoutes(written, { ...options, functions }, note));
-  // function-wasm steps always run locally, regardless of the Functions file.
-  for (const { functionName, input } of written)
-    if (isWasmInput(input ?? undefined))
-      routes.set(functionName, { kind: "local" });
+  const routes = routesOf(written, shared);
   const convertedOf = (one: Step) =>
     moduleOf(routes.get(one.functionName), modules);
   const pipeline = written.map((one) => convertStep(one, convertedOf(one)));
-  const step = await findStep(
-    pipeline,
-    convertedOf,
-    xr,
-    options,
-    compareContext,
-  );
-  if (step === "none") return { kind: "other-module" };
-  if (step === "unknown")
-    return {
-      kind: "unusable",
-      reason: `cannot tell which step of ${namesOf([composition])} runs ${escaped(compareContext.versions.old.name, 1_000)}: select one with --step or --module`,
-    };
-  const input = step.input ?? {};
+  const serverSteps = pipeline.filter((one) => callsServer(one, shared));
+  const chosen =
+    shared.serverFunction === null
+      ? await findStep(pipeline, convertedOf, xr, options, compareContext)
+      : serverSteps.filter((one) => one.name === (options.step ?? one.name));
+  if (chosen === "unknown")
+    return [
+      {
+        kind: "unusable",
+        reason: `cannot tell which step of ${namesOf([composition])} runs ${escaped(compareContext.versions.old.name, 1_000)}: select one with --step or --module`,
+      },
+    ];
+  const steps = chosen === "none" ? [] : [chosen].flat();
+  const last = steps.at(-1);
+  if (last === undefined) return [{ kind: "other-module" }];
+  const isSwitched = serverSteps.length === 0;
+  const input = isSwitched ? (last.input ?? {}) : {};
   const reason = isExplicit(options)
     ? null
     : whyUnaffected(xr.object, input, composition, found);
-  if (reason !== null) return { kind: "unaffected", reason };
-  if (convertedOf(step) === undefined) await noteOtherModule(step, xr, shared);
+  if (reason !== null) return [{ kind: "unaffected", reason }];
+  if (isSwitched && convertedOf(last) === undefined)
+    await noteOtherModule(last, xr, shared);
 
-  const index = pipeline.indexOf(step);
-  for (const later of pipeline.slice(index + 1).filter(convertedOf))
+  for (const later of pipeline
+    .slice(pipeline.indexOf(last) + 1)
+    .filter(convertedOf))
     note(
       `the step ${quoted(later.name)} comes after the compared one, and was not run`,
     );
+  for (const other of serverSteps.filter((one) => !steps.includes(one)))
+    note(
+      `the step ${quoted(other.name)} calls the same function, and was not compared: omit --step to compare all`,
+    );
+  const routed = { name, found, composition, pipeline, routes };
+  const results: SampleResult[] = [];
+  for (const step of steps) {
+    const label = steps.length > 1 ? step.name : undefined;
+    results.push(await sampleOf(routed, step, label, shared));
+  }
+  return results;
+}
+
+function routesOf(steps: readonly Step[], shared: Shared): Map<string, Route> {
+  const { compareContext, functions, note, options } = shared;
+  const routes = new Map(findRoutes(steps, { ...options, functions }, note));
+  const server = serverOf(compareContext.versions);
+  for (const step of steps) {
+    // function-wasm steps always run locally, regardless of the Functions file.
+    if (isWasmInput(step.input ?? undefined))
+      routes.set(step.functionName, { kind: "local" });
+    // Both sides of a later step get the state that the server composes.
+    else if (server !== undefined && callsServer(step, shared))
+      routes.set(step.functionName, { kind: "remote", target: server.target });
+  }
+  return routes;
+}
+
+function callsServer(step: Step, { serverFunction }: Shared): boolean {
+  return (
+    serverFunction !== null &&
+    matchesFunction(serverFunction, step.functionName)
+  );
+}
+
+/**
+ * Builds a step's request by running the steps before it.
+ * @param label the step's name in the report, if the XR has several compared steps
+ */
+async function sampleOf(
+  { composition, found, name, pipeline, routes }: RoutedXr,
+  step: Step,
+  label: string | undefined,
+  { compareContext, files, modules, note }: Shared,
+): Promise<SampleResult> {
   const canRun = (one: Step) =>
     routes.get(one.functionName)?.kind !== "unavailable";
-  const earlier = pipeline.slice(0, index);
+  const earlier = pipeline.slice(0, pipeline.indexOf(step));
   const steps = [...earlier.filter(canRun), step];
   const missing = [
     ...earlier
@@ -262,15 +329,17 @@ async function sampleOf(
     { routes, modules, atUnixMs },
     compareContext.parts,
   );
-  if (typeof request === "string") return { kind: "unusable", reason: request };
+  if (typeof request === "string")
+    return { kind: "unusable", reason: request, step: label };
   const leftOut = unknown.map((one) =>
     appendFieldPath("credentials", one.name),
   );
-  const { where } = xr.root;
+  const { where } = found.xr.root;
   return {
     kind: "sample",
     sample: {
       name,
+      step: label,
       where,
       request,
       style: found,
@@ -308,10 +377,10 @@ async function noteOtherModule(
   const source = await sourceOf(step.input ?? {}, xr, compareContext).catch(
     () => null,
   );
-  const versions = Object.values(compareContext.versions);
+  const versions = modulesOf(compareContext.versions);
   if (source && !versions.some((one) => matchesModule(source, one, undefined)))
     note(
-      `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} is assumed to be the old module`,
+      `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} is assumed to be the ${serverOf(compareContext.versions) ? "server's function" : "old module"}`,
     );
 }
 

@@ -14,10 +14,18 @@ import {
   Target,
 } from "../../../gen/run_function_pb.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty } from "../../files/fields.js";
 import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../common/compare-strings.js";
 import { isJsonObject } from "../../../util/formats/json.js";
+import {
+  hasVaryingOrder,
+  isVaryingName,
+  kindOf,
+  sortedByContent,
+  withStableNames,
+} from "./alignment.js";
+import { type Both, mapSides, type Side, SIDES } from "./sides.js";
 
 /** One difference between two responses. */
 export interface Difference {
@@ -46,6 +54,20 @@ export interface Difference {
   readonly new: JsonValue | undefined;
   /** True for Secret data and connection details, which reports must mask. */
   readonly isSecret: boolean;
+}
+
+/** A field that differs between one side's own responses to the same request. */
+export interface UnstableField extends FieldLocation {
+  /** `name` is a composed resource's name in the pipeline, and `order` that of a list's items. */
+  readonly varies: "name" | "order" | "presence" | "value";
+  readonly sides: readonly Side[];
+}
+
+type FieldLocation = Pick<Difference, "field" | "kind" | "name" | "part">;
+
+interface Found {
+  readonly differences: Difference[];
+  readonly unstable: UnstableField[];
 }
 
 /**
@@ -80,7 +102,15 @@ export function differencesOf(
   old: ComparedResponse,
   next: ComparedResponse,
 ): Difference[] {
-  const found: Difference[] = [];
+  return compareResponses({ old: [old], new: [next] }).differences;
+}
+
+/**
+ * Compares several responses of each side. A difference holds in all of them, and has the values of
+ * the first ones.
+ */
+export function compareResponses(responses: Each<ComparedResponse>): Found {
+  const found: Found = { differences: [], unstable: [] };
   const partLocation = (part: Difference["part"]): DiffLocation => ({
     part,
     name: null,
@@ -88,35 +118,43 @@ export function differencesOf(
     field: "",
     isSecret: false,
   });
-  for (const [name, a, b] of membersOf(
-    old.desired?.resources ?? {},
-    next.desired?.resources ?? {},
-  )) {
-    const kind = textOrEmpty((b ?? a)?.resource?.["kind"]) || null;
+  const resources = mapEach(responses, (one) => one.desired?.resources ?? {});
+  for (const [name, each] of membersOf(withStableNames(resources))) {
+    const kind = kindOf([...each.new, ...each.old].find(Boolean)) || null;
     const location = { ...partLocation("resource"), name, kind };
-    if (a && b) walkResources(a, b, location, found);
+    if (reportVarying(mapEach(each, Boolean), "presence", location, found))
+      continue;
+    const [[a], [b]] = [each.old, each.new];
+    if (a && b) walkResources(each, location, found);
     else
-      found.push({
+      found.differences.push({
         ...location,
         change: changeOf(a, b),
         old: undefined,
         new: undefined,
       });
+    if (isVaryingName(name)) {
+      const sides = SIDES.filter((side) => each[side][0] !== undefined);
+      found.unstable.push({ ...location, varies: "name", sides });
+    }
   }
   walkResources(
-    old.desired?.composite,
-    next.desired?.composite,
+    mapEach(responses, (one) => one.desired?.composite),
     partLocation("composite"),
     found,
   );
-  const [before, after] = [restOf(old), restOf(next)];
-  for (const part of Object.keys(before) as (keyof typeof before)[])
-    walk(before[part], after[part], partLocation(part), found);
+  const rest = mapEach(responses, restOf);
+  for (const part of OTHER_PARTS)
+    walk(
+      mapEach(rest, (one) => one[part]),
+      partLocation(part),
+      found,
+    );
   return found;
 }
 
 /** A human-readable label for the object that differs, such as `bucket (Bucket)` or `context`. */
-export function subjectLabel({ kind, name, part }: Difference): string {
+export function subjectLabel({ kind, name, part }: FieldLocation): string {
   return `${name ?? part}${kind === null ? "" : ` (${kind})`}`;
 }
 
@@ -138,6 +176,22 @@ export function except(
 }
 
 type DiffLocation = Omit<Difference, "change" | "new" | "old">;
+
+/** One value for each response of each side. */
+type Each<T> = Both<readonly T[]>;
+
+function mapEach<T, U>(each: Each<T>, map: (one: T) => U): Each<U> {
+  return mapSides(each, (all) => all.map((one) => map(one)));
+}
+
+const OTHER_PARTS = [
+  "results",
+  "conditions",
+  "requirements",
+  "context",
+  "output",
+  "meta",
+] as const;
 
 function restOf(response: ComparedResponse) {
   const {
@@ -172,10 +226,9 @@ function restOf(response: ComparedResponse) {
 }
 
 function walkResources(
-  a: Resource | undefined,
-  b: Resource | undefined,
+  each: Each<Resource | undefined>,
   location: DiffLocation,
-  found: Difference[],
+  found: Found,
 ): void {
   const ready = (one?: Resource) =>
     one?.ready ? one.ready === Ready.TRUE : undefined;
@@ -186,11 +239,14 @@ function walkResources(
         Buffer.from(bytes).toString("base64"),
       ]),
     );
-  walk(a?.resource ?? {}, b?.resource ?? {}, location, found);
-  walk(ready(a), ready(b), { ...location, field: READY }, found);
   walk(
-    details(a),
-    details(b),
+    mapEach(each, (one) => one?.resource ?? {}),
+    location,
+    found,
+  );
+  walk(mapEach(each, ready), { ...location, field: READY }, found);
+  walk(
+    mapEach(each, details),
     { ...location, field: CONNECTION_DETAILS, isSecret: true },
     found,
   );
@@ -202,39 +258,64 @@ type Value = JsonValue | undefined;
  * Recurses to leaf values, even in added or removed subtrees, because a Secret can be nested
  * anywhere.
  */
-function walk(
-  a: Value,
-  b: Value,
-  location: DiffLocation,
-  found: Difference[],
-): void {
-  if (isDeepStrictEqual(a, b)) return;
+function walk(each: Each<Value>, location: DiffLocation, found: Found): void {
+  const all = [...each.old, ...each.new];
+  if (areEqual(all)) return;
+  const isPresent = mapEach(each, (one) => one !== undefined);
+  if (reportVarying(isPresent, "presence", location, found)) return;
   const child = (name: string | number): DiffLocation => ({
     ...location,
     field: appendFieldPath(location.field, name),
     isSecret:
       location.isSecret ||
       (typeof name === "string" &&
-        [a, b].some((one) => isSecretField(objectOrEmpty(one), name))),
+        all.some((one) => isSecretField(objectOrEmpty(one), name))),
   });
-  if (!hasMembers(a) && !hasMembers(b)) {
-    found.push({ ...location, change: changeOf(a, b), old: a, new: b });
-  } else if (
-    (a === undefined || isJsonObject(a)) &&
-    (b === undefined || isJsonObject(b))
-  ) {
-    for (const [name, x, y] of membersOf(a ?? {}, b ?? {}))
-      walk(x, y, child(name), found);
-  } else if (
-    (a === undefined || Array.isArray(a)) &&
-    (b === undefined || Array.isArray(b))
-  ) {
-    for (const [at, x, y] of itemsOf(a ?? [], b ?? []))
-      walk(x, y, child(at), found);
-  } else {
-    walk(a, undefined, location, found);
-    walk(undefined, b, location, found);
+  const present = all.filter((one) => one !== undefined);
+  const isLeaf = !all.some(hasMembers);
+  if (!isLeaf && present.every(isJsonObject)) {
+    for (const [name, member] of membersOf(mapEach(each, objectOrEmpty)))
+      walk(member, child(name), found);
+    return;
   }
+  if (!isLeaf && present.every(Array.isArray)) {
+    let lists = mapEach(each, (one) => (Array.isArray(one) ? one : []));
+    const sides = SIDES.filter((side) => hasVaryingOrder(lists[side]));
+    if (sides.length > 0) {
+      found.unstable.push({ ...location, varies: "order", sides });
+      lists = mapEach(lists, (list) => sortedByContent(list));
+    }
+    for (const [at, item] of itemsOf(lists).entries())
+      walk(item, child(at), found);
+    return;
+  }
+  // A value that only one side has is a difference, even if it varies.
+  const mayVary = isLeaf && present.length < all.length;
+  if (!mayVary && reportVarying(each, "value", location, found)) return;
+  const [[a], [b]] = [each.old, each.new];
+  if (isLeaf) {
+    const change = changeOf(a, b);
+    found.differences.push({ ...location, change, old: a, new: b });
+  } else {
+    walk({ ...each, new: [undefined] }, location, found);
+    walk({ ...each, old: [undefined] }, location, found);
+  }
+}
+
+/** Reports an unstable field, and returns true, if the values of a side are not all equal. */
+function reportVarying(
+  each: Each<unknown>,
+  varies: UnstableField["varies"],
+  location: DiffLocation,
+  found: Found,
+): boolean {
+  const sides = SIDES.filter((side) => !areEqual(each[side]));
+  if (sides.length > 0) found.unstable.push({ ...location, varies, sides });
+  return sides.length > 0;
+}
+
+function areEqual([first, ...others]: readonly unknown[]): boolean {
+  return others.every((one) => isDeepStrictEqual(first, one));
 }
 
 function hasMembers(value: Value): boolean {
@@ -246,26 +327,26 @@ function changeOf(a: unknown, b: unknown): Difference["change"] {
   return b === undefined ? "removed" : "changed";
 }
 
-function membersOf<T>(a: Record<string, T>, b: Record<string, T>) {
-  const own = (object: Record<string, T>, name: string) =>
-    Object.hasOwn(object, name) ? object[name] : undefined;
-  return [...new Set([...Object.keys(a), ...Object.keys(b)])]
+function membersOf<T>(each: Each<Readonly<Record<string, T>>>) {
+  const names = [...each.old, ...each.new].flatMap((one) => Object.keys(one));
+  const own = (name: string) =>
+    mapEach(each, (one) => (Object.hasOwn(one, name) ? one[name] : undefined));
+  return [...new Set(names)]
     .sort(compare)
-    .map((name) => [name, own(a, name), own(b, name)] as const);
+    .map((name) => [name, own(name)] as const);
 }
 
 /**
  * Pairs list items by index after dropping the common suffix, so that one insertion does not mark
  * every later item as changed.
  */
-function itemsOf(a: readonly JsonValue[], b: readonly JsonValue[]) {
-  const [left, right] = [[...a], [...b]];
-  while (left.length > 0 && isDeepStrictEqual(left.at(-1), right.at(-1))) {
-    left.pop();
-    right.pop();
-  }
-  return Array.from(
-    { length: Math.max(left.length, right.length) },
-    (_, at) => [at, left[at], right[at]] as const,
+function itemsOf(each: Each<readonly JsonValue[]>): Each<Value>[] {
+  const lists = mapEach(each, (list) => [...list]);
+  const all = [...lists.old, ...lists.new];
+  const longest = () => Math.max(...all.map(({ length }) => length));
+  while (longest() > 0 && areEqual(all.map((list) => list.at(-1))))
+    for (const list of all) list.pop();
+  return Array.from({ length: longest() }, (_, at) =>
+    mapEach(lists, (list) => list[at]),
   );
 }

@@ -6,6 +6,7 @@ import { AdmissionError, compositeFromJson } from "../../../admission/index.js";
 import { locationOf } from "../../../common/describe-source.js";
 import { listed, quoted } from "../../../common/errors.js";
 import type { ModuleSource } from "../../../common/ports.js";
+import type { FoundModule } from "../../common/find-module.js";
 import { FileError } from "../../files/error.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
@@ -14,7 +15,7 @@ import { isWasmInput } from "../../files/steps.js";
 import type { Step } from "../../pipeline/composition.js";
 import type { CompareContext } from "./rounds.js";
 import type { SampleChoice } from "./samples.js";
-import type { Version } from "./versions.js";
+import { modulesOf } from "./versions.js";
 
 /**
  * Finds the step that runs the old module for an XR. Returns `none` if the XR runs only other
@@ -22,17 +23,17 @@ import type { Version } from "./versions.js";
  */
 export async function findStep(
   pipeline: readonly Step[],
-  convertedOf: (step: Step) => Version | undefined,
+  convertedOf: (step: Step) => FoundModule | undefined,
   xr: KubernetesObject,
   { module, step: name }: SampleChoice,
   compareContext: CompareContext,
 ): Promise<Step | "none" | "unknown"> {
-  const { old } = compareContext.versions;
+  const modules = modulesOf(compareContext.versions);
+  // If <old> is a server, a switched step can only name the other side.
+  const [old] = modules;
   const namesOfSteps = (steps: readonly Step[]) =>
     listed(steps.map((step) => quoted(step.name)));
-  const digests = Object.values(compareContext.versions).map(
-    ({ found }) => found.module.digest,
-  );
+  const digests = modules.map(({ found }) => found.module.digest);
   const ours = pipeline.filter((step) => {
     const converted = convertedOf(step);
     if (converted === undefined) return isWasmInput(step.input ?? undefined);
@@ -61,7 +62,7 @@ export async function findStep(
     const source = await sourceOf(step.input ?? {}, xr, compareContext);
     if (source === null) continue;
     // If <old> is a file, its registry is unknown, so any OCI source may refer to the same module.
-    const isUnknown = old.ref === null && source.type === "OCI";
+    const isUnknown = !old?.ref && source.type === "OCI";
     if ((isOnlyOne && isUnknown) || matchesModule(source, old, module))
       found.push(step);
     // A copy of a module file may have any name.
@@ -71,17 +72,18 @@ export async function findStep(
   if (found.length < 2) return found[0] ?? (mayRunOld ? "unknown" : "none");
   throw new FileError(
     "file-invalid",
-    `--composition: expected one step that runs ${old.name}, got ${namesOfSteps(found)}: choose one with --step`,
+    `--composition: expected one step that runs ${(old ?? compareContext.versions.old).name}, got ${namesOfSteps(found)}: choose one with --step`,
   );
 }
 
 export function matchesModule(
   source: ModuleSource,
-  old: Version,
+  old: FoundModule | undefined,
   module: string | undefined,
 ): boolean {
   if (module !== undefined)
     return [module, packageName(module)].includes(locationOf(source));
+  if (old === undefined) return false;
   switch (source.type) {
     case "OCI":
       return source.ref.location === old.ref?.location;

@@ -13,7 +13,8 @@ import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { pathsText } from "../../files/recorded-requests.js";
 import type { Sample } from "./samples.js";
-import { type Both, SIDES, type Version } from "./versions.js";
+import { SIDES } from "./sides.js";
+import { isServer, type Version, type Versions } from "./versions.js";
 
 /** Differs from the recording's placeholder in length and character classes. */
 export const ALTERNATE_PLACEHOLDER = "0therValueThatWasLeft0utOfTheRecording7";
@@ -61,13 +62,15 @@ export function isPlaceholder(value: JsonValue | undefined): boolean {
 
 /**
  * The paths of credentials that a module's manifest requires and whose values are redacted or
- * missing.
+ * missing. A server may read any credential, but a recording's placeholders reveal whether it does.
  */
 export function missingCredentials(
-  { manifest }: Version,
-  { leftOut }: Sample,
+  version: Version,
+  { leftOut, outcome }: Sample,
 ): string[] {
-  const { credentials = [], env = [] } = manifest?.requires ?? {};
+  if (isServer(version))
+    return outcome === null ? credentialPaths(leftOut) : [];
+  const { credentials = [], env = [] } = version.manifest?.requires ?? {};
   if (credentials.includes(ANY_CREDENTIAL)) return credentialPaths(leftOut);
   return [...credentials, ...env.map(({ credential }) => credential)]
     .map((name) => appendFieldPath("credentials", name))
@@ -83,14 +86,14 @@ function credentialPaths(leftOut: readonly string[]): string[] {
  * get them in the cluster.
  */
 export function withheldCredentials(
-  versions: Both<Version>,
+  versions: Versions,
   samples: readonly Sample[],
 ): string[] {
   const paths = samples.flatMap(({ leftOut }) => credentialPaths(leftOut));
   if (paths.length === 0) return [];
-  return SIDES.filter(
-    (side) => versions[side].ref === null && versions[side].manifest === null,
-  ).map(
+  const lacksManifest = (one: Version) =>
+    !isServer(one) && one.ref === null && one.manifest === null;
+  return SIDES.filter((side) => lacksManifest(versions[side])).map(
     (side) =>
       `the ${side} module has no manifest, so it ran without ${pathsText(paths)}: if it has one in the cluster, give --${side}-manifest`,
   );

@@ -8,6 +8,7 @@ import {
   gapText,
   isGap,
 } from "../../files/current-requests.js";
+import type { Diagnostics } from "../../common/diagnostics.js";
 import { ownFieldsOf, styleOf } from "../../crossplane/xr/own-fields.js";
 import { FileError } from "../../files/error.js";
 import { objectOrEmpty, textOrEmpty, without } from "../../files/fields.js";
@@ -17,42 +18,52 @@ import {
   filterByModule,
   filterByStep,
   filterByXr,
-  readRecordings,
+  readEntries,
   type Recording,
   type Recordings,
+  requireRequests,
 } from "../../files/recorded-requests.js";
 import { sourceOf } from "./find-step.js";
+import {
+  hasPlainRequests,
+  type PlainOptions,
+  plainSamples,
+} from "./plain-samples.js";
 import type { CompareContext } from "./rounds.js";
-import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
+import type { Sample, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
-import type { Version } from "./versions.js";
+import { modulesOf, type Versions } from "./versions.js";
 import { type NamedXr, readXrs } from "./xr-files.js";
 
-export interface RecordingOptions extends SampleChoice {
+export interface RecordingOptions extends PlainOptions {
   readonly requests: readonly string[];
-  readonly liveXrs?: readonly string[];
 }
 
 type Entry = Recording | Gap;
 
 /**
- * Selects the newest recorded request for each XR and step that ran the old module.
+ * Selects the newest recorded request for each XR and step that ran the old module. Files of
+ * plain requests are used whole.
  * @throws FileError file-unreadable; file-invalid, also if no request matches
  */
 export async function recordedSamples(
   options: RecordingOptions,
   compareContext: CompareContext,
+  diagnostics: Diagnostics,
 ): Promise<Samples> {
   const { liveXrs = [], only = [] } = options;
-  const recordings = await withFlagPrefix("--requests", () =>
-    readRecordings(options.requests),
-  );
+  const recordings = await withFlagPrefix("--requests", async () => {
+    const found = await readEntries(options.requests);
+    return hasPlainRequests(found)
+      ? found
+      : requireRequests(found, options.requests);
+  });
+  if (hasPlainRequests(recordings)) {
+    const nowMs = compareContext.parts.clock.nowMs();
+    return plainSamples(recordings.unreadable, options, diagnostics, nowMs);
+  }
   const live = await withFlagPrefix("--live-xrs", () => readLiveXrs(liveXrs));
-  const chosen = choose(
-    recordings,
-    compareContext.versions.old,
-    options.module,
-  );
+  const chosen = choose(recordings, compareContext.versions, options.module);
   const stepCounts = new Map<string, number>();
   for (const { name } of chosen)
     stepCounts.set(name, (stepCounts.get(name) ?? 0) + 1);
@@ -111,7 +122,7 @@ export async function recordedSamples(
 
 function choose(
   { gaps, requests }: Recordings,
-  old: Version,
+  versions: Versions,
   module: string | undefined,
 ): Entry[] {
   if (module !== undefined)
@@ -119,7 +130,9 @@ function choose(
       ...filterByModule(requests, module),
       ...gaps.filter((one) => isOfModule(one, module)),
     ]);
-  const { digest } = old.found.module;
+  // If <old> is a server, the recorded requests can only have run the other side.
+  const [old] = modulesOf(versions);
+  const digest = old?.found.module.digest;
   const ranOld = (one: Entry) =>
     one.module === null || one.module.digest === digest;
   const chosen = currentOf([...requests, ...gaps].filter(ranOld));
@@ -129,7 +142,7 @@ function choose(
   );
   throw new FileError(
     "file-invalid",
-    `--requests: no recorded request ran ${old.name} (${digest}), they ran ${listed(modules, 50)}: give one of these as <old>, or choose its requests with --module <location>`,
+    `--requests: no recorded request ran ${old ? `${old.name} (${digest})` : versions.old.name}, they ran ${listed(modules, 50)}: give one of these as <old>, or choose its requests with --module <location>`,
   );
 }
 

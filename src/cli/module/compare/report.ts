@@ -4,13 +4,17 @@ import { listed, printable } from "../../../common/errors.js";
 import { jsonLine } from "../../common/json-line.js";
 import type { ExitCode } from "../../common/exit-code.js";
 import { escapeForTerminal } from "../../common/guest-log.js";
-import { type Difference, subjectLabel } from "./differences.js";
-import type { Finding } from "./compare-sample.js";
+import {
+  type Difference,
+  subjectLabel,
+  type UnstableField,
+} from "./differences.js";
+import { type Finding, isOnlyUnstable } from "./compare-sample.js";
 import type { Unaffected } from "./unaffected.js";
-import type { Both, Version } from "./versions.js";
+import { isServer, serverOf, type Version, type Versions } from "./versions.js";
 
 interface Comparison {
-  readonly versions: Both<Version>;
+  readonly versions: Versions;
   readonly findings: readonly Finding[];
   readonly unaffected?: readonly Unaffected[];
   readonly notes: readonly string[];
@@ -83,23 +87,28 @@ function jsonReport({
   unaffected = [],
   versions,
 }: Comparison): string {
-  const about = ({ found, name }: Version) => ({
-    name,
-    digest: found.module.digest,
+  const about = (one: Version) => ({
+    name: one.name,
+    digest: isServer(one) ? null : one.found.module.digest,
   });
+  const hasServer = serverOf(versions) !== undefined;
   return jsonLine({
     old: about(versions.old),
     new: about(versions.new),
-    summary: countOf(findings),
+    summary: {
+      ...countOf(findings),
+      ...(hasServer && { unstable: findings.filter(isOnlyUnstable).length }),
+    },
     notes,
     requests: findings.map(
-      ({ differences, name, reason, notes, step, verdict }) => ({
+      ({ differences, name, reason, notes, step, unstable = [], verdict }) => ({
         resource: name,
         step,
         verdict,
         reason,
         notes,
         differences: differences.map(withoutSecrets),
+        ...(hasServer && { unstable: unstable.map(unstableJson) }),
       }),
     ),
     ...(unaffected.length > 0 && {
@@ -111,8 +120,25 @@ function jsonReport({
   });
 }
 
+function unstableJson({
+  field,
+  kind,
+  name,
+  part,
+  sides,
+  varies,
+}: UnstableField) {
+  return { part, name, kind, field, varies, sides };
+}
+
 /** Verdicts in report order, most urgent first. */
-const URGENCY = ["fails", "unknown", "changed", "recovers", "same"];
+const URGENCY = ["fails", "unknown", "changed", "recovers", "unstable", "same"];
+
+function urgencyOf(finding: Finding): number {
+  return URGENCY.indexOf(
+    isOnlyUnstable(finding) ? "unstable" : finding.verdict,
+  );
+}
 
 function markdownReport(comparison: Comparison): string {
   const { findings, isInFull, notes, unaffected = [], versions } = comparison;
@@ -121,7 +147,7 @@ function markdownReport(comparison: Comparison): string {
       (one) =>
         one.verdict !== "same" || one.reason !== null || one.notes.length > 0,
     )
-    .sort((a, b) => URGENCY.indexOf(a.verdict) - URGENCY.indexOf(b.verdict));
+    .sort((a, b) => urgencyOf(a) - urgencyOf(b));
   const items = [
     ...notes.map((note) => `- note: ${code(note)}\n`),
     ...reported.map((finding) =>
@@ -177,6 +203,7 @@ function labelOf({ name, step }: Finding): string {
 
 function summaryOf({ findings, unaffected = [] }: Comparison): string {
   const { changed, fails, recovers, same, total, unknown } = countOf(findings);
+  const unstable = findings.filter(isOnlyUnstable).length;
   const some = (count: number, one: string, many = one) =>
     count === 0 ? [] : [`${count} ${count === 1 ? one : many}`];
   return [
@@ -190,16 +217,15 @@ function summaryOf({ findings, unaffected = [] }: Comparison): string {
     ...some(changed, "changed"),
     ...some(fails, "fails that ran before", "fail that ran before"),
     ...some(recovers, "runs that failed before", "run that failed before"),
-    ...some(unknown, "could not be compared"),
+    ...some(unstable, "inconclusive only in unstable fields"),
+    ...some(unknown - unstable, "could not be compared"),
     ...some(unaffected.length, NOT_REACHED),
   ].join(", ");
 }
 
 /** @param quote applied to text that comes from a module or tenant */
-function verdictText(
-  { differences, reason, resources, verdict }: Finding,
-  quote = (text: string) => text,
-): string {
+function verdictText(finding: Finding, quote = (text: string) => text): string {
+  const { differences, reason, resources, verdict } = finding;
   const why = quote(printable(reason ?? "", 1_000));
   switch (verdict) {
     case "same":
@@ -209,7 +235,7 @@ function verdictText(
     case "recovers":
       return `runs, and failed before: ${why}`;
     case "unknown":
-      return `could not be compared: ${why}`;
+      return `${isOnlyUnstable(finding) ? "inconclusive" : "could not be compared"}: ${why}`;
     case "changed": {
       if (reason !== null) return "fails for another reason than before";
       const { size } = new Set(differences.flatMap(({ name }) => name ?? []));
@@ -219,7 +245,10 @@ function verdictText(
   }
 }
 
-function detailsOf({ differences, notes }: Finding, isInFull: boolean): Row[] {
+function detailsOf(
+  { differences, notes, unstable = [] }: Finding,
+  isInFull: boolean,
+): Row[] {
   // Never omit a resource deletion when truncating the list.
   const reported = differences.filter(
     ({ change, field }, at) =>
@@ -227,17 +256,31 @@ function detailsOf({ differences, notes }: Finding, isInFull: boolean): Row[] {
       at < MAX_DIFFERENCES ||
       (field === "" && change === "removed"),
   );
-  const more = differences.length - reported.length;
+  const varying = unstable.filter(
+    ({ field }, at) => isInFull || at < MAX_DIFFERENCES || field === "",
+  );
+  const more =
+    differences.length - reported.length + unstable.length - varying.length;
   return [
     ...reported.map((one): Row => [
       printable(subjectLabel(one), 300),
       changeText(one, isInFull),
+    ]),
+    ...varying.map((one): Row => [
+      printable(subjectLabel(one), 300),
+      unstableText(one),
     ]),
     ...[
       ...(more === 0 ? [] : [`${more} more: --only shows all`]),
       ...notes,
     ].map((note): Row => ["note", note]),
   ];
+}
+
+/** Shows no values, because they are often generated passwords. */
+function unstableText({ field, sides, varies }: UnstableField): string {
+  const subject = field === "" ? "" : `${printable(field, 1_000)}: `;
+  return `${subject}unstable, its ${varies} varies in ${sides.join(" and ")}`;
 }
 
 function withoutSecrets({ isSecret, ...one }: Difference) {

@@ -7,6 +7,8 @@ import {
   ResultSchema,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
+  type RunFunctionResponse,
+  ResponseMetaSchema,
   Severity,
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/recorded-requests.js";
@@ -17,6 +19,8 @@ import {
   unmetRequirements,
 } from "../../pipeline/requirements.js";
 import { replay, type ReplayOptions } from "../../../runtime/replay.js";
+import type { FoundModule } from "../../common/find-module.js";
+import { TOOL_FAILURES } from "../../validate/validation-errors.js";
 import { fatalMessage } from "../run/report.js";
 import {
   type ComparedResponse,
@@ -26,36 +30,47 @@ import {
 } from "./differences.js";
 import { type EffectiveChanges, effectiveChanges } from "./ignored-changes.js";
 import type { Sample } from "./samples.js";
-import type { Both, Side, Version } from "./versions.js";
+import { type FunctionServer, ServerFailure } from "./function-server.js";
+import { moduleRequest, serverRequest } from "./side-requests.js";
+import type { Both, Side } from "./sides.js";
+import { isServer, type Versions } from "./versions.js";
 
-/** The two modules and the runtime that runs them. */
+/** The two versions, and the runtime that runs modules. */
 export interface CompareContext {
-  readonly versions: Both<Version>;
+  readonly versions: Versions;
   readonly parts: Runtime;
   /** The resources that modules can require; null = the cluster's resources are unknown. */
   readonly pool: Pool | null;
 }
 
-/** The result of running one module on a request. */
+/** The result of running one version on a request. */
 export interface Run {
   /** For a failed run, only the fatal result, because Crossplane applies nothing else. */
   readonly response: ComparedResponse;
   /** The fatal message; null = the pipeline continues. */
   readonly failure: string | null;
-  readonly explanation: Explanation;
+  /** The runtime's error code, if it failed the request. */
+  readonly code: string | null;
+  /** False if the runtime refused the module. */
+  readonly hasRun: boolean;
+  /** Whether `failure` says nothing about the function, such as a lost connection. */
+  readonly isToolFailure: boolean;
+  /** The message of the error that a server returned instead of a response. */
+  readonly grpcError: string | null;
   readonly calls: readonly string[];
   /** Names of requirements that were not met. If there are any, the response is not final. */
   readonly unmet: readonly string[];
 }
 
-/** The results of both modules, run with the same clock and random numbers. */
+/** The results of both versions. Modules run with the same clock and random numbers. */
 export interface Round extends Both<Run>, EffectiveChanges {
   /** The desired state and context that the request already contained. */
   readonly given: ComparedResponse;
+  readonly observed: RunFunctionRequest["observed"];
 }
 
 /**
- * Runs both modules once.
+ * Runs both versions once.
  * @param seedIndex rounds with the same index get the same random numbers
  * @param request in protojson; defaults to the sample's
  * @throws FileError file-invalid; RenderError
@@ -86,18 +101,22 @@ export function createRoundRunner(
       .update(`${seedIndex} ${name}`)
       .digest()
       .readUInt32BE();
-    const runOf = (side: Side) =>
-      run(
-        encoded,
-        {
-          atUnixMs,
-          seed,
-          skipsSnapshot: skipSnapshot,
-          keepsCrashText: true,
-          module: compareContext.versions[side],
-        },
-        compareContext,
-      );
+    const runOf = (side: Side) => {
+      const version = compareContext.versions[side];
+      return isServer(version)
+        ? runServer(encoded.request, version, name, compareContext)
+        : runModule(
+            encoded,
+            {
+              atUnixMs,
+              seed,
+              skipsSnapshot: skipSnapshot,
+              keepsCrashText: true,
+              module: version,
+            },
+            compareContext,
+          );
+    };
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
     const { context, desired, observed } = encoded.request;
     const isAlike = (old.failure === null) === (next.failure === null);
@@ -109,6 +128,7 @@ export function createRoundRunner(
       old,
       new: next,
       given: { context, desired },
+      observed,
       ...effectiveChanges(differences, observed, next.response, sample.style),
     };
   };
@@ -130,44 +150,85 @@ interface EncodedRequest {
   readonly bytes: Uint8Array;
 }
 
-async function run(
+async function runModule(
   encoded: EncodedRequest,
-  options: Required<ReplayOptions>,
+  options: Required<ReplayOptions> & { readonly module: FoundModule },
   { parts, pool }: CompareContext,
 ): Promise<Run> {
-  const request = { ...encoded.request };
-  let last = await replay(encoded.bytes, options, parts);
-  const calls = [...last.calls];
-  if (pool !== null && last.response.requirements !== undefined) {
-    const call = async (next: RunFunctionRequest) => {
-      last = await replay(
-        toBinary(RunFunctionRequestSchema, next),
-        options,
-        parts,
+  const request = moduleRequest(encoded.request, options.module);
+  const bytesOf = (one: RunFunctionRequest) =>
+    one === encoded.request
+      ? encoded.bytes
+      : toBinary(RunFunctionRequestSchema, one);
+  const calls: string[] = [];
+  const explanations: Explanation[] = [];
+  const result = await complete(request, pool, async (next) => {
+    const last = await replay(bytesOf(next), options, parts);
+    calls.push(...last.calls);
+    explanations.push(last.explanation);
+    // The runtime's own results name the module, and that name must not be reported as a difference.
+    for (const one of last.response.results)
+      one.message = one.message.replace(
+        `module ${options.module.found.module.description}`,
+        "the module",
       );
-      calls.push(...last.calls);
-      return last.response;
-    };
-    await callUntilStable(call, request, pool);
-  }
-  const { explanation, response } = last;
-  // The runtime's own results name the module, and that name must not be reported as a difference.
-  for (const result of response.results)
-    result.message = result.message.replace(
-      `module ${options.module.found.module.description}`,
-      "the module",
-    );
-  const failure = fatalMessage(response);
+    return last.response;
+  });
+  const { code = null, stagesMs } = explanations.at(-1) ?? {};
   return {
-    failure,
-    explanation,
+    ...result,
     calls,
-    response: failure === null ? response : failureOf(failure),
-    unmet:
-      failure === null
-        ? unmetRequirements(encoded.request, response, request)
-        : [],
+    code,
+    hasRun: stagesMs?.run !== undefined,
+    isToolFailure: TOOL_FAILURES.has(code ?? ""),
+    grpcError: null,
   };
+}
+
+async function runServer(
+  request: RunFunctionRequest,
+  server: FunctionServer,
+  label: string,
+  { parts, pool }: CompareContext,
+): Promise<Run> {
+  const common = { calls: [], code: null, hasRun: true };
+  const call = async (next: RunFunctionRequest) => {
+    const bytes = toBinary(RunFunctionRequestSchema, next);
+    const response = await server.call(bytes, label);
+    // A replay gives a module's response the same default.
+    response.meta ??= create(ResponseMetaSchema, { ttl: {} });
+    return response;
+  };
+  try {
+    const result = await complete(serverRequest(request, parts), pool, call);
+    return { ...common, ...result, isToolFailure: false, grpcError: null };
+  } catch (thrown) {
+    if (!(thrown instanceof ServerFailure)) throw thrown;
+    return {
+      ...common,
+      response: failureOf(thrown.message),
+      failure: thrown.message,
+      unmet: [],
+      isToolFailure: thrown.functionError === null,
+      grpcError: thrown.functionError,
+    };
+  }
+}
+
+/** Calls one version, and calls it again with what it requires if the files can supply that. */
+async function complete(
+  given: RunFunctionRequest,
+  pool: Pool | null,
+  call: (request: RunFunctionRequest) => Promise<RunFunctionResponse>,
+): Promise<Pick<Run, "failure" | "response" | "unmet">> {
+  const request = { ...given };
+  let response = await call(given);
+  if (pool !== null && response.requirements !== undefined)
+    response = await callUntilStable(call, request, pool);
+  const failure = fatalMessage(response);
+  return failure === null
+    ? { failure, response, unmet: unmetRequirements(given, response, request) }
+    : { failure, response: failureOf(failure), unmet: [] };
 }
 
 function failureOf(message: string | null): ComparedResponse {

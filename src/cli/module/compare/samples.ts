@@ -4,11 +4,11 @@ import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../files/recorded-requests.js";
 import type { Unaffected } from "./unaffected.js";
 
-/** A request that is sent to both modules. */
+/** A request that is sent to both versions. */
 export interface Sample {
-  /** The name of its XR. */
+  /** The name of its XR, or the file of a plain request. */
   readonly name: string;
-  /** The step ID, if several steps of the XR run the module. */
+  /** The step's ID or name, if several steps of the XR run the module. */
   readonly step?: string | undefined;
   /** The file location that the request was read from. */
   readonly where: string;
@@ -25,6 +25,8 @@ export interface Sample {
   readonly missing: readonly string[];
   /** The outcome in the cluster; null = the request was built locally. */
   readonly outcome: Recording["outcome"] | null;
+  /** Whether the request stands for one call instead of an XR, so its requirements need no answer. */
+  readonly isSingleCall?: true;
 }
 
 /** A request that should be compared but cannot be. */
@@ -44,6 +46,7 @@ export interface Samples {
 
 /** The options that select requests. */
 export interface SampleChoice {
+  readonly function?: string;
   readonly module?: string;
   readonly only?: readonly string[];
   readonly step?: string;

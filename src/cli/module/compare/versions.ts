@@ -2,29 +2,42 @@ import { ANY_CREDENTIAL, requirementsOf } from "../../../admission/index.js";
 import { createRequestScope } from "../../../common/request-scope.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { FoundModule } from "../../common/find-module.js";
+import type { FunctionServer } from "./function-server.js";
+import type { Both } from "./sides.js";
 
-export const SIDES = ["old", "new"] as const;
+/** One side of a comparison: a module, or a function's own server. */
+export type Version = FoundModule | FunctionServer;
 
-export type Side = (typeof SIDES)[number];
+export type Versions = Both<Version>;
 
-/** One value for the old module and one for the new. */
-export type Both<T> = Readonly<Record<Side, T>>;
+export function isServer(version: Version): version is FunctionServer {
+  return "target" in version;
+}
 
-/** One of the two compared modules. */
-export type Version = FoundModule;
+/** The sides that are modules, the old one first. */
+export function modulesOf(versions: Versions): FoundModule[] {
+  return [versions.old, versions.new].flatMap((one) =>
+    isServer(one) ? [] : [one],
+  );
+}
+
+/** The first side that is a server, if any. */
+export function serverOf(versions: Versions): FunctionServer | undefined {
+  return [versions.old, versions.new].find(isServer);
+}
 
 const scope = createRequestScope({ deadlineAtMs: Infinity });
 
 /**
- * Loads both modules, and waits for their snapshots.
+ * Loads the modules, and waits for their snapshots.
  * @throws EngineError, LoaderError
  */
 export async function compileVersions(
-  versions: Both<Version>,
+  versions: Versions,
   { engine }: Runtime,
 ): Promise<void> {
   // Load the new module first, because it is more likely to be refused.
-  for (const { found, manifest } of [versions.new, versions.old])
+  for (const { found, manifest } of modulesOf(versions).reverse())
     (await engine().load(found.module, scope, manifest?.snapshot)).release();
   await engine().snapshotsSettled();
 }
@@ -32,17 +45,20 @@ export async function compileVersions(
 /**
  * One note for each capability that only the new module requires, and that the operator must grant.
  */
-export function newlyRequired(versions: Both<Version>): string[] {
-  const requiredBy = ({ manifest }: Version) =>
-    manifest === null ? [] : requirementsOf(manifest.requires);
+export function newlyRequired(versions: Versions): string[] {
+  const manifestOf = (one: Version) => (isServer(one) ? null : one.manifest);
+  const requiredBy = (one: Version) => {
+    const manifest = manifestOf(one);
+    return manifest === null ? [] : requirementsOf(manifest.requires);
+  };
   const before = new Set(
     requiredBy(versions.old).map(({ request }) => JSON.stringify(request)),
   );
   const added = requiredBy(versions.new)
     .filter(({ request }) => !before.has(JSON.stringify(request)))
     .map(({ description }) => description);
-  const takesAny = ({ manifest }: Version) =>
-    manifest?.requires.credentials.includes(ANY_CREDENTIAL) === true;
+  const takesAny = (one: Version) =>
+    manifestOf(one)?.requires.credentials.includes(ANY_CREDENTIAL) === true;
   if (takesAny(versions.new) && !takesAny(versions.old))
     added.push('every permitted step credential ("*")');
   return added.map(

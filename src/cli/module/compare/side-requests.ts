@@ -1,0 +1,60 @@
+/**
+ * Adapts a request to the side that receives it. Its `input` is either the function's own or a
+ * function-wasm Input. A module needs the latter, and a server the former.
+ */
+import { type JsonObject, toBinary } from "@bufbuild/protobuf";
+
+import { findConfig, scanRequest } from "../../../function/index.js";
+import {
+  type RunFunctionRequest,
+  RunFunctionRequestSchema,
+} from "../../../gen/run_function_pb.js";
+import type { Runtime } from "../../../runtime/create.js";
+import { isJsonObject } from "../../../util/formats/json.js";
+import type { FoundModule } from "../../common/find-module.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { isWasmInput } from "../../files/steps.js";
+import { convertedInput } from "../../pipeline/function-modules.js";
+
+/** The request after migration: the function's own input becomes the module's `config`. */
+export function moduleRequest(
+  request: RunFunctionRequest,
+  module: FoundModule,
+): RunFunctionRequest {
+  if (isWasmInput(request.input)) return request;
+  return { ...request, input: convertedInput(request.input ?? null, module) };
+}
+
+/**
+ * The request before migration: the module's `config` becomes the function's own input, and the
+ * credential that only pulls the module is removed.
+ * @throws AdmissionError if the Input or the XR's `configFrom` field is invalid
+ */
+export function serverRequest(
+  request: RunFunctionRequest,
+  { admission }: Runtime,
+): RunFunctionRequest {
+  const { input = {}, ...rest } = request;
+  if (!isWasmInput(input)) return request;
+  const { oci } = objectOrEmpty(input["module"]);
+  const pullCredential = textOrEmpty(objectOrEmpty(oci)["credentials"]);
+  const config =
+    input["configFrom"] === undefined
+      ? input["config"]
+      : findConfig(
+          scanRequest(toBinary(RunFunctionRequestSchema, request)),
+          admission.readInput({ module: ANY_MODULE, ...input }),
+        ).read();
+  return {
+    ...rest,
+    ...(isJsonObject(config) && { input: config as JsonObject }),
+    credentials: Object.fromEntries(
+      Object.entries(request.credentials).filter(
+        ([name]) => name !== pullCredential,
+      ),
+    ),
+  };
+}
+
+/** A warm-up request's Input names no module. */
+const ANY_MODULE = { type: "Path", path: "module.wasm" };
