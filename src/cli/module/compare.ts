@@ -35,12 +35,12 @@ import {
   serverOf,
 } from "./compare/versions.js";
 import type { Side } from "./compare/sides.js";
-import { createServerComparer } from "./compare/compare-with-server.js";
+import { createServerComparer } from "./compare/server/comparer.js";
 import {
   type FunctionServer,
   isServerAddress,
   openFunctionServer,
-} from "./compare/function-server.js";
+} from "./compare/server/function-server.js";
 import {
   runCommandWithExitCode,
   type ExitCode,

@@ -46,7 +46,7 @@ import { lastRequest } from "./earlier-steps.js";
 import { findStep, matchesModule, sourceOf } from "./find-step.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
-import { findServerFunction } from "./server-steps.js";
+import { findServerFunction } from "./server/steps.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import { modulesOf, serverOf } from "./versions.js";
 import {

@@ -30,7 +30,10 @@ import {
 } from "./differences.js";
 import { type EffectiveChanges, effectiveChanges } from "./ignored-changes.js";
 import type { Sample } from "./samples.js";
-import { type FunctionServer, ServerFailure } from "./function-server.js";
+import {
+  type FunctionServer,
+  ServerFailure,
+} from "./server/function-server.js";
 import { moduleRequest, serverRequest } from "./side-requests.js";
 import type { Both, Side } from "./sides.js";
 import { isServer, type Versions } from "./versions.js";

@@ -2,7 +2,7 @@ import { ANY_CREDENTIAL, requirementsOf } from "../../../admission/index.js";
 import { createRequestScope } from "../../../common/request-scope.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { FoundModule } from "../../common/find-module.js";
-import type { FunctionServer } from "./function-server.js";
+import type { FunctionServer } from "./server/function-server.js";
 import type { Both } from "./sides.js";
 
 /** One side of a comparison: a module, or a function's own server. */

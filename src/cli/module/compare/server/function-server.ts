@@ -8,23 +8,23 @@ import {
   escaped,
   printable,
   quoted,
-} from "../../../common/errors.js";
-import type { Clock } from "../../../common/ports.js";
-import { ConfigError } from "../../../config/config.js";
+} from "../../../../common/errors.js";
+import type { Clock } from "../../../../common/ports.js";
+import { ConfigError } from "../../../../config/config.js";
 import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
-} from "../../../gen/run_function_pb.js";
+} from "../../../../gen/run_function_pb.js";
 import {
   DEEP_NESTING,
   fromBinary,
-} from "../../../util/formats/protobuf-decode.js";
-import { RenderError } from "../../crossplane/error.js";
+} from "../../../../util/formats/protobuf-decode.js";
+import { RenderError } from "../../../crossplane/error.js";
 import {
   callWithFallback,
   createGrpcClient,
-} from "../../pipeline/function-client.js";
-import { parseTarget } from "../../pipeline/functions.js";
+} from "../../../pipeline/function-client.js";
+import { parseTarget } from "../../../pipeline/functions.js";
 
 export interface FunctionServer {
   /** The command-line argument, escaped for messages. */

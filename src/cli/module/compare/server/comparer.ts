@@ -4,10 +4,10 @@
  */
 import { toBinary } from "@bufbuild/protobuf";
 
-import { AdmissionError } from "../../../admission/index.js";
-import { secretRedactor } from "../../../function/index.js";
-import { RunFunctionRequestSchema } from "../../../gen/run_function_pb.js";
-import { pathsText, requestOf } from "../../files/recorded-requests.js";
+import { AdmissionError } from "../../../../admission/index.js";
+import { secretRedactor } from "../../../../function/index.js";
+import { RunFunctionRequestSchema } from "../../../../gen/run_function_pb.js";
+import { pathsText, requestOf } from "../../../files/recorded-requests.js";
 import {
   findingOf,
   type Finding,
@@ -15,17 +15,17 @@ import {
   inconclusiveReason,
   notCompared,
   orNotCompared,
-} from "./compare-sample.js";
-import { compareResponses, type Difference } from "./differences.js";
-import { effectiveChanges } from "./ignored-changes.js";
-import { ALTERNATE_PLACEHOLDER, missingCredentials } from "./placeholders.js";
+} from "../compare-sample.js";
+import { compareResponses, type Difference } from "../differences.js";
+import { effectiveChanges } from "../ignored-changes.js";
+import { ALTERNATE_PLACEHOLDER, missingCredentials } from "../placeholders.js";
 import {
   type CompareContext,
   createRoundRunner,
   type Round,
-} from "./rounds.js";
-import type { Sample } from "./samples.js";
-import { SIDES } from "./sides.js";
+} from "../rounds.js";
+import type { Sample } from "../samples.js";
+import { SIDES } from "../sides.js";
 
 const MIN_ROUNDS = 3;
 /**
