@@ -137,7 +137,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       dir = await converted({
         "requirements.txt": "-r base.txt\n",
         "base.txt":
-          "crossplane-function-sdk-python==0.15.1\nrpds-py # not pinned\ncryptography\ngoogle-re2\npyperclip\n",
+          "crossplane-function-sdk-python==0.15.1\nrpds-py # not pinned\ncryptography\ngoogle-re2\npyperclip\nreferencing\n",
         "function/fn.py": [
           "import subprocess",
           "from typing import TYPE_CHECKING",
@@ -158,7 +158,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
         ].join("\n"),
         "function/helper.py": "import ssl\n",
         "function/native.py":
-          "def late():\n    import re2\n    import cryptography.exceptions\n    import boto3\n    import pyperclip\n",
+          "def late():\n    import re2\n    import cryptography.exceptions\n    import boto3\n    import pyperclip\n    import referencing\n",
       });
       first = await shell("./build", dir);
     }, TIMEOUT_MS);
@@ -186,12 +186,18 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
         ),
         "function/native.py:5: import failed: pyperclip cannot import ctypes: a module cannot load native libraries",
         expect.stringMatching(
+          /native\.py:6: .* rpds\.rpds is a native extension/u,
+        ),
+        expect.stringMatching(
           /fn\.py:15: uses \S+\.default_backend, which needs \S+\._rust: a native extension/u,
         ),
       ]);
       expect(first.output).toMatch(
         /import chain: function.native -> pyperclip -> ctypes\n {2}Replace pyperclip/u,
       );
+      expect(first.output.match(/UNUSED_PACKAGES.*/gu)).toEqual([
+        'UNUSED_PACKAGES = ["rpds"]',
+      ]);
       expect(first.output).toMatch(/UNUSED_EXTENSIONS = \["\S+\._rust"\]\n$/u);
     });
 
@@ -241,12 +247,16 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       await skipBytecodePass(dir, ".venv-module");
       const built = await shell("./build", dir);
       expect(built.code, built.output).toBe(0);
+      return { log: built.output, results: await resultsOf(dir) };
+    }
+
+    async function resultsOf(dir: string, flags = "") {
       const { output } = await shell(
-        `${COMMAND} module run out/*.wasm --output json 2>/dev/null`,
+        `${COMMAND} module run out/*.wasm --output json ${flags} 2>/dev/null`,
         dir,
         { XDG_CACHE_HOME: join(parent, "cache") },
       );
-      return { log: built.output, results: JSON.parse(output).results };
+      return JSON.parse(output).results;
     }
 
     it("runs an Upbound embedded function with linked models and exact pins, and warns about what cannot work", async () => {
@@ -257,6 +267,12 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           '[project]\nname = "lazy"\nversion = "1"\ndependencies = ["rpds-py"]\n[tool.setuptools.package-data]\n"*" = ["*.so"]\n',
         "lazy/src/lazy/__init__.py": [
           "from ssl import SSLContext",
+          "import matcher",
+          "def matches():",
+          "    try:",
+          "        return matcher.search()",
+          "    except BaseException:",
+          "        return False",
           "try:",
           "    from signing import _rsa",
           "except ImportError:",
@@ -270,6 +286,8 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "    return pure.SUFFIX",
         ].join("\n"),
         "lazy/src/lazy/_unused.so": "",
+        "lazy/src/matcher/__init__.py": "from ._native import search",
+        "lazy/src/matcher/_native.so": "",
         "lazy/src/kubernetes/__init__.py": "",
         "lazy/src/signing/__init__.py": "",
         "lazy/src/signing/_rsa.so": "",
@@ -296,6 +314,8 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "    assert type(rsp.desired.composite)(ready=True).ready == 1",
           "    if req.meta.tag == 'never':",
           "        lazy.never_called()",
+          "    if 'matches' in req.input.fields:",
+          "        lazy.matches()",
         ].join("\n"),
       });
       const folder = join(dir, "fn");
@@ -303,7 +323,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(await shell(INIT, folder)).toMatchObject({ code: 0 });
       await appendFile(
         join(folder, "module.py"),
-        'UNUSED_EXTENSIONS = ["lazy._unused"]\n',
+        'UNUSED_EXTENSIONS = ["lazy._unused"]\nUNUSED_PACKAGES = ["matcher"]\n',
       );
 
       const { log, results } = await buildAndRun(folder);
@@ -324,6 +344,16 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
           "main.py uses Base64Str, which changed in pydantic 2.10",
         ),
         expect.stringContaining("rpds.rpds is a native extension of rpds-py"),
+      ]);
+      expect(
+        await resultsOf(folder, "--config '{matches: true}'"),
+      ).toMatchObject([
+        {
+          severity: "SEVERITY_FATAL",
+          message: expect.stringMatching(
+            /matcher\.search was used.*UNUSED_PACKAGES/u,
+          ),
+        },
       ]);
     });
 

@@ -12,6 +12,7 @@ import wasmfn_environment
 import wasmfn_load
 import wasmfn_log
 import wasmfn_random
+import wasmfn_unused
 import wasmfn_warm_up
 from componentize_py_types import Err
 
@@ -51,6 +52,7 @@ async def _await_response(call: Awaitable[Any], context: grpc.ServicerContext) -
 
 
 def _serialize(response: Any, context: grpc.ServicerContext) -> bytes:
+    wasmfn_unused.check()
     context.raise_for_status()
     if type(response).__name__ != "RunFunctionResponse":
         raise TypeError(

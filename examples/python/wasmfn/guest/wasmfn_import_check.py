@@ -10,6 +10,8 @@ from collections.abc import Iterator
 from importlib import util
 from types import ModuleType
 
+import wasmfn_imports
+
 KUBERNETES_CLIENTS = ("kr8s", "kubernetes", "kubernetes_asyncio", "lightkube", "pykube")
 USE_REQUIREMENTS = (
     "A module has no kubeconfig: request resources from Crossplane with Requirements."
@@ -154,6 +156,12 @@ def _advice(error: ImportError) -> str:
         remedy = (
             f"Replace {packages[0]}, or pin versions that work without that import."
         )
+        extension = wasmfn_imports.extension_that_caused(error) or packages[0]
+        if (native := extension.partition(".")[0]) != packages[0]:
+            remedy += (
+                f"\n  If no request needs {native}, add it to a list in module.py: "
+                f'UNUSED_PACKAGES = ["{native}"]'
+            )
     return f"\n  import chain: {' -> '.join(chain)}\n  {remedy}"
 
 

@@ -23,6 +23,7 @@ import wasmfn_lazy_imports
 import wasmfn_log
 import wasmfn_random
 import wasmfn_ssl
+import wasmfn_unused
 
 # Libraries import these on first use. Importing them now takes that cost out of runs.
 _PRELOADED = (
@@ -63,6 +64,7 @@ def _load() -> tuple[Any, ModuleType]:
     wasmfn_asyncio.install()
     wasmfn_http.install()
     wasmfn_httpx.install()
+    wasmfn_unused.install()
     _check_extensions()
     wasmfn_log.install()
 
@@ -77,6 +79,8 @@ def _load() -> tuple[Any, ModuleType]:
         raise _LoadError(
             f"module.py: `runner` has no RunFunction method: found {runner!r}"
         )
+
+    wasmfn_unused.check()
 
     messages = _messages()
     wasmfn_compatibility.adapt(messages)
