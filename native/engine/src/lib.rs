@@ -51,6 +51,8 @@ pub use precheck::{ModuleKind, Precheck, precheck};
 pub use request_hash::{RequestHashes, hash_request};
 pub use run::{Report, RunOptions, SnapshotMiss};
 pub use sandbox::Sandbox;
-pub use snapshot::{Snapshot, SnapshotBounds, Snapshotter, is_from_go, mark_if_go};
+pub use snapshot::{
+    Snapshot, SnapshotBounds, is_from_go, mark_if_go, prepare_for_snapshots, take_snapshot,
+};
 pub use source::{SourceError, read_module};
 pub use split::{SplitComponent, append_state, split_component};

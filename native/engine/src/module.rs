@@ -154,21 +154,38 @@ impl CompiledModule {
     ///
     /// [`LoadError::Stale`] when it is no snapshot.
     pub fn use_snapshot(&self, state: Arc<Self>) -> Result<(), LoadError> {
+        if let Some(snapshot) = self.with_state(state)? {
+            // Whoever came first has the same.
+            let _ = self.snapshot.set(snapshot);
+        }
+        Ok(())
+    }
+
+    /// Pairs the code with `state`, a snapshot of this module. `None` for baseline code.
+    pub(crate) fn with_state(&self, state: Arc<Self>) -> Result<Option<Snapshot>, LoadError> {
         let notes = state
             .notes()
             .ok_or_else(|| LoadError::Stale("the artifact is not that of a snapshot".to_owned()))?;
-        if !matches!(self.linked(), Some(Linked::Core(CorePre::Separated { .. }))) {
-            return Ok(());
+        if !self.is_separated() {
+            return Ok(None);
         }
         let pooled = self.pooled.as_ref().zip(state.pooled.as_ref());
         let pooled = pooled.and_then(|(code, state)| code.with_state(state));
-        // Whoever came first has the same.
-        let _ = self.snapshot.set(Snapshot {
+        Ok(Some(Snapshot {
             state,
             pooled,
             notes,
-        });
-        Ok(())
+        }))
+    }
+
+    /// The verified artifact and its kind, if snapshots can be taken from it.
+    #[must_use]
+    pub fn snapshot_source(&self) -> Option<(&File, ModuleKind)> {
+        self.is_separated().then_some((&self.artifact, self.kind))
+    }
+
+    fn is_separated(&self) -> bool {
+        matches!(self.linked(), Some(Linked::Core(CorePre::Separated { .. })))
     }
 
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {

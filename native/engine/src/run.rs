@@ -29,8 +29,12 @@ const EPOCH_DELTA_TICKS: u64 = 1;
 
 /// The bounds of one run, and what it is given.
 pub struct RunOptions {
-    /// Names and values of the guest's environment, all of it.
+    /// Names and values of the variables that were granted from credentials.
     pub env: Vec<(String, String)>,
+    /// The step's literal variables. With any, the module's own snapshot is not used.
+    pub step_env: Vec<(String, String)>,
+    /// The snapshot of this module that was taken with `step_env`.
+    pub step_snapshot: Option<Arc<CompiledModule>>,
     /// Made when the run was asked for; the caller keeps a clone and can see how late the run is.
     pub deadline: Deadline,
     pub memory_limit_bytes: usize,
@@ -80,7 +84,7 @@ pub enum SnapshotMiss {
     /// The module has none, or not yet.
     Unavailable,
     Disabled,
-    /// It has an environment or a `/tmp`, and the module did not opt in.
+    /// It is granted variables or a `/tmp`, and the module did not opt in.
     Grants,
     /// It ran out of memory with the snapshot.
     Memory,
@@ -195,7 +199,14 @@ impl Run<'_> {
         if let Some(stop) = self.options.deadline.stop() {
             return Err(stop_failure(stop));
         }
-        let miss = match module.snapshot() {
+        let step_state = self.options.step_snapshot.clone();
+        let step_snapshot = step_state.and_then(|state| module.with_state(state).ok().flatten());
+        let snapshot = if self.options.step_env.is_empty() {
+            module.snapshot()
+        } else {
+            step_snapshot.as_ref()
+        };
+        let miss = match snapshot {
             _ if !self.options.may_use_snapshot => SnapshotMiss::Disabled,
             None => SnapshotMiss::Unavailable,
             Some(_) if self.options.has_env_or_tmp() && !module.exports(RESUME) => {
@@ -274,7 +285,12 @@ impl Run<'_> {
             monotonic_ahead: notes.map_or(Duration::ZERO, |notes| notes.clock),
             ..Clocks::default()
         };
-        let store = |engine| new_store(engine, self.options, self.output.clone(), clocks);
+        // A snapshot has the step's variables already, and `wasmfn_resume` refuses one that is set.
+        let env = match notes {
+            Some(_) => self.options.env.clone(),
+            None => [self.options.step_env.as_slice(), &self.options.env].concat(),
+        };
+        let store = |engine| new_store(engine, self.options, &env, self.output.clone(), clocks);
         let called = match linked {
             Linked::Core(pre) => {
                 let mut store = store(pre.module().engine());
@@ -325,15 +341,16 @@ impl Run<'_> {
     }
 }
 
-/// A store for one instance, within the bounds of `options`.
+/// A store for one instance with the environment `env`, within the bounds of `options`.
 pub(crate) fn new_store(
     engine: &Engine,
     options: &RunOptions,
+    env: &[(String, String)],
     output: Output,
     clocks: Clocks,
 ) -> Store<RunState> {
     let state = RunState::new(RunConfig {
-        env: &options.env,
+        env,
         memory_limit_bytes: options.memory_limit_bytes,
         memory_grant: options.memory_grant.clone(),
         private_tmp: options.private_tmp,
@@ -404,7 +421,7 @@ async fn call_core(
             let output = &store.data().output;
             output.log(line.source, &line.message, line.pairs.clone());
         }
-        // A snapshot has started without an environment and without files.
+        // A snapshot has started without granted variables and without files.
         if options.has_env_or_tmp() && !guest.resume(store).await? {
             return Ok(None);
         }

@@ -52,16 +52,16 @@ pub(crate) fn compile(
     engine: &Engine,
     kind: ModuleKind,
 ) -> Result<Vec<u8>, Refusal> {
-    compile_within(module, engine, kind, max_artifact_bytes(module))
+    compile_within(module, engine, kind, max_artifact_bytes(module.len()))
 }
 
 /// A snapshot's memory image includes the gaps between its data, so its limit also counts the module.
 pub(crate) fn compile_snapshot(
     state: &[u8],
-    module: &[u8],
+    module_bytes: usize,
     engine: &Engine,
 ) -> Result<Vec<u8>, Refusal> {
-    let max_bytes = max_artifact_bytes(state).max(max_artifact_bytes(module));
+    let max_bytes = max_artifact_bytes(state.len().max(module_bytes));
     compile_within(state, engine, ModuleKind::Core, max_bytes)
 }
 
@@ -93,8 +93,8 @@ fn compile_within(
 
 /// Real modules compile to two to four times their size. Nested instances can make a few kilobytes
 /// into megabytes of code, and of memory of the server that maps it.
-fn max_artifact_bytes(module: &[u8]) -> usize {
-    (1 << 20) + 16 * module.len()
+fn max_artifact_bytes(module_bytes: usize) -> usize {
+    (1 << 20) + 16 * module_bytes
 }
 
 /// Machine code before it was packed.

@@ -7,7 +7,7 @@
 //! When a snapshot is asked for, a second line follows: `{"snapshot":true}`, or
 //! `{"snapshot":false,"reason":…}`. What is compiled for other machines is packed, and both lines have
 //! `code` with the digest and size that it had before. A compile with the [`incremental`] cache adds
-//! `incremental` to the first line.
+//! `incremental` to the first line. A job that only takes a snapshot prints both lines too.
 //!
 //! With `unzstd` as its first argument it decompresses an image layer instead; see [`unzstd`].
 
@@ -28,12 +28,13 @@ use std::time::Duration;
 
 use artifact::{Code, Purpose};
 use engine::{
-    CpuLevel, ModuleKind, SnapshotBounds, Snapshotter, SourceError, inner_module, is_from_go,
-    link_statically, mark_if_go, precheck, read_module, without_post_return,
+    CpuLevel, ModuleKind, SnapshotBounds, SourceError, inner_module, is_from_go, link_statically,
+    mark_if_go, precheck, prepare_for_snapshots, read_module, take_snapshot, without_post_return,
 };
 use incremental::{IncrementalCache, IncrementalReport, IncrementalTask};
 use rayon::ThreadPoolBuilder;
 use serde::{Deserialize, Serialize};
+use wasmtime::component::Component;
 use wasmtime::{CacheStore, Engine};
 
 /// What to do, as JSON in the only argument. Sizes in bytes, times in seconds.
@@ -60,6 +61,9 @@ enum Task {
     Check { memory_limit_bytes: u64 },
     /// Compiles a module that was checked.
     Compile(CompileTask),
+    /// Takes a snapshot of a module that is compiled already: `module_path` is its artifact, which the
+    /// server has verified and keeps open.
+    Snapshot(StepSnapshotTask),
     /// Unpacks code that was compiled elsewhere: `module_path` is the packed file, digest and size are
     /// those of the code.
     Unpack {
@@ -86,6 +90,18 @@ struct CompileTask {
     snapshot: Option<SnapshotTask>,
     /// `None` = compile every function.
     incremental: Option<IncrementalTask>,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase", deny_unknown_fields)]
+struct StepSnapshotTask {
+    kind: String,
+    /// As `artifact_path` and `spare_path` of a compile.
+    snapshot_path: PathBuf,
+    spare_path: PathBuf,
+    bounds: SnapshotTask,
+    /// The names and values of the step's variables.
+    env: Vec<(String, String)>,
 }
 
 /// The bounds of a run.
@@ -179,7 +195,11 @@ fn usage(reason: &str) -> Refusal {
 }
 
 fn perform(job: &Job) -> Result<(), Refusal> {
-    let runs_the_module = matches!(&job.task, Task::Compile(task) if task.snapshot.is_some());
+    let runs_the_module = match &job.task {
+        Task::Compile(task) => task.snapshot.is_some(),
+        Task::Snapshot(_) => true,
+        Task::Check { .. } | Task::Unpack { .. } => false,
+    };
     limits::apply(
         job.cpu_limit_seconds,
         job.address_space_bytes,
@@ -193,6 +213,7 @@ fn perform(job: &Job) -> Result<(), Refusal> {
             let module = module_of(job)?;
             in_threads(job.threads, || compile(job, task, module))
         }
+        Task::Snapshot(task) => in_threads(1, || snapshot_for_step(job, task)),
         Task::Unpack {
             artifact_path,
             kind,
@@ -213,6 +234,11 @@ fn module_of(job: &Job) -> Result<Vec<u8>, Refusal> {
 fn unpack(job: &Job, kind: &str, artifact_path: &Path) -> Result<(), Refusal> {
     let kind = ModuleKind::from_name(kind).ok_or_else(|| usage("unknown kind"))?;
     artifact::unpack(&job.module_path, artifact_path, &job.digest, job.size_bytes)?;
+    say_done(kind);
+    Ok(())
+}
+
+fn say_done(kind: ModuleKind) {
     say(&Outcome::Done {
         ok: true,
         kind: kind.name(),
@@ -220,7 +246,6 @@ fn unpack(job: &Job, kind: &str, artifact_path: &Path) -> Result<(), Refusal> {
         code: None,
         incremental: None,
     });
-    Ok(())
 }
 
 fn check(job: &Job, module: &[u8], memory_limit_bytes: u64) -> Result<(), Refusal> {
@@ -256,7 +281,7 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
     let module = &rewritten(module, kind, task.quick, &engine)?;
     // Also when no snapshot is asked for: one that is taken later must fit this code.
     let prepared = if !task.quick && kind != ModuleKind::Component && is_from_go(module) {
-        Snapshotter::new(module, kind)
+        prepare_for_snapshots(module)
     } else {
         Err("it is not an optimized Go module".to_owned())
     };
@@ -264,10 +289,10 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         .as_ref()
         .filter(|_| task.quick && kind == ModuleKind::Component)
         .and_then(|cache| cache.compile_split(module, &engine));
-    let (compiled, snapshotter) = match (prepared, split) {
-        (Ok((snapshotter, parts)), _) => (
+    let (compiled, can_snapshot) = match (prepared, split) {
+        (Ok(parts), _) => (
             artifact::compile(&parts, &engine, ModuleKind::Component)?,
-            Ok(snapshotter),
+            Ok(()),
         ),
         (Err(reason), Some(compiled)) => (compiled, Err(reason)),
         (Err(reason), None) => (artifact::compile(module, &engine, kind)?, Err(reason)),
@@ -305,30 +330,66 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         return Ok(());
     };
     limits::return_memory();
-    let taken = snapshotter.and_then(|snapshotter| {
-        let bounds = SnapshotBounds {
-            timeout: Duration::from_millis(bounds.timeout_ms),
-            memory_limit_bytes: bounds.memory_limit_bytes,
-            max_response_bytes: bounds.max_response_bytes,
-        };
-        let snapshot = limits::with_room_for_an_instance(job.address_space_bytes, || {
-            // SAFETY: it was compiled above, of that module in that engine.
-            unsafe { snapshotter.take(&engine, &compiled, &bounds) }
-        })?;
-        drop(compiled);
-        limits::return_memory();
+    let taken = can_snapshot.and_then(|()| {
+        // SAFETY: it was compiled above, in that engine.
+        let load = |engine: &Engine| unsafe { Component::deserialize(engine, compiled) };
+        let (snapshot, warm_up_skipped) = snapshot(job, &engine, kind, bounds, &[], load)?;
         let mut path = written_path.clone().into_os_string();
         path.push(SNAPSHOT_SUFFIX);
-        artifact::compile_snapshot(&snapshot.module, module, &engine)
-            .and_then(|compiled| {
-                if is_packed {
-                    return artifact::pack(&compiled, path.as_ref()).map(Some);
-                }
-                artifact::store(&compiled, path.as_ref(), None).map(|_| None)
-            })
-            .map(|code| (code, snapshot.warm_up_skipped))
-            .map_err(|refusal| refusal.message)
+        let code = if is_packed {
+            artifact::pack(&snapshot, path.as_ref()).map(Some)
+        } else {
+            artifact::store(&snapshot, path.as_ref(), None).map(|_| None)
+        };
+        Ok((code.map_err(|refusal| refusal.message)?, warm_up_skipped))
     });
+    say_snapshot(taken);
+    Ok(())
+}
+
+fn snapshot_for_step(job: &Job, task: &StepSnapshotTask) -> Result<(), Refusal> {
+    let kind = ModuleKind::from_name(&task.kind).ok_or_else(|| usage("unknown kind"))?;
+    let engine = artifact::engine(job.stack_limit_bytes, Purpose::Here, None)
+        .map_err(|error| io("cannot start the compiler", &error))?;
+    say_done(kind);
+    // SAFETY: the server runs the code in this very file, after it has authenticated it.
+    let load = |engine: &Engine| unsafe { Component::deserialize_file(engine, &job.module_path) };
+    let taken = snapshot(job, &engine, kind, &task.bounds, &task.env, load);
+    say_snapshot(taken.and_then(|(snapshot, warm_up_skipped)| {
+        artifact::store(&snapshot, &task.snapshot_path, Some(&task.spare_path))
+            .map_err(|refusal| refusal.message)?;
+        Ok((None, warm_up_skipped))
+    }));
+    Ok(())
+}
+
+/// Returns the compiled snapshot of the code that `load` returns, and why its warm-up was skipped.
+fn snapshot(
+    job: &Job,
+    engine: &Engine,
+    kind: ModuleKind,
+    bounds: &SnapshotTask,
+    env: &[(String, String)],
+    load: impl FnOnce(&Engine) -> wasmtime::Result<Component>,
+) -> Result<(Vec<u8>, Option<String>), String> {
+    let bounds = SnapshotBounds {
+        timeout: Duration::from_millis(bounds.timeout_ms),
+        memory_limit_bytes: bounds.memory_limit_bytes,
+        max_response_bytes: bounds.max_response_bytes,
+    };
+    let mut snapshot = limits::with_room_for_an_instance(job.address_space_bytes, || {
+        let parts = load(engine).map_err(|error| format!("{error:#}"))?;
+        take_snapshot(&parts, kind, &bounds, env)
+    })?;
+    snapshot.module.shrink_to_fit();
+    limits::return_memory();
+    let module_bytes = usize::try_from(job.size_bytes).unwrap_or_default();
+    let compiled = artifact::compile_snapshot(&snapshot.module, module_bytes, engine)
+        .map_err(|refusal| refusal.message)?;
+    Ok((compiled, snapshot.warm_up_skipped))
+}
+
+fn say_snapshot(taken: Result<(Option<Code>, Option<String>), String>) {
     let ((code, warm_up_skipped), reason) = match taken {
         Ok(taken) => (taken, None),
         Err(reason) => ((None, None), Some(reason)),
@@ -339,7 +400,6 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         warm_up_skipped,
         code,
     });
-    Ok(())
 }
 
 /// The module as it is compiled. Each step frees its input.

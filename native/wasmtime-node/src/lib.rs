@@ -11,6 +11,7 @@ mod report;
 mod request_hash;
 mod threads;
 
+use std::os::fd::AsRawFd as _;
 use std::panic::AssertUnwindSafe;
 use std::path::PathBuf;
 use std::pin::pin;
@@ -99,6 +100,14 @@ pub struct CopiedArtifact {
     pub size_bytes: f64,
 }
 
+/// `OpenArtifact` of native.ts.
+#[napi(object)]
+pub struct OpenArtifact {
+    pub fd: i32,
+    pub kind: String,
+    pub size_bytes: f64,
+}
+
 /// `EnvVariable` of `src/ports.ts`.
 #[napi(object)]
 pub struct EnvVariable {
@@ -171,6 +180,19 @@ impl NativeModule {
         Ok(self.get()?.copied().map(|copied| CopiedArtifact {
             reason: copied.reason.to_owned(),
             size_bytes: report::as_number(copied.size_bytes),
+        }))
+    }
+
+    /// The artifact, if snapshots can be taken from it. It is open until the module is disposed of.
+    #[napi(getter, catch_unwind)]
+    pub fn snapshot_source(&self) -> napi::Result<Option<OpenArtifact>> {
+        let Some((file, kind)) = self.get()?.snapshot_source() else {
+            return Ok(None);
+        };
+        Ok(Some(OpenArtifact {
+            fd: file.as_raw_fd(),
+            kind: kind.name().to_owned(),
+            size_bytes: report::as_number(file.metadata()?.len()),
         }))
     }
 
@@ -360,6 +382,7 @@ impl NativeEngine {
         module: &NativeModule,
         timeout_ms: f64,
         memory_limit_bytes: f64,
+        step_env: Vec<EnvVariable>,
         has_env_or_tmp: bool,
     ) -> napi::Result<Object<'env>> {
         let Open {
@@ -373,7 +396,7 @@ impl NativeEngine {
         };
         promise::settle(env, runtime, async move {
             Ok(sandbox
-                .why_no_snapshot(&module, &bounds, has_env_or_tmp)
+                .why_no_snapshot(&module, &bounds, &pairs(step_env), has_env_or_tmp)
                 .await)
         })
     }
@@ -420,8 +443,11 @@ impl NativeEngine {
         replay: Option<Replay>,
         granted_bytes: f64,
         group: u32,
+        step_env: Vec<EnvVariable>,
+        step_snapshot: Option<&NativeModule>,
     ) -> napi::Result<()> {
         let module = Arc::clone(module.get()?);
+        let step_snapshot = step_snapshot.map(NativeModule::get).transpose()?.cloned();
         let Open {
             sandbox,
             runtime,
@@ -464,10 +490,9 @@ impl NativeEngine {
             },
         );
         let options = RunOptions {
-            env: env
-                .into_iter()
-                .map(|EnvVariable { name, value }| (name, value))
-                .collect(),
+            env: pairs(env),
+            step_env: pairs(step_env),
+            step_snapshot,
             deadline,
             memory_limit_bytes: bytes(memory_limit_bytes),
             memory_grant,
@@ -579,6 +604,11 @@ async fn blocking<T: Send + 'static>(
             "a file task failed: {error}"
         ))),
     }
+}
+
+fn pairs(env: Vec<EnvVariable>) -> Vec<(String, String)> {
+    let pair = |EnvVariable { name, value }| (name, value);
+    env.into_iter().map(pair).collect()
 }
 
 /// JavaScript counts in doubles; negative and NaN become 0, and no size here exceeds 2^53.

@@ -6,12 +6,16 @@
 //!
 //! Wasmtime validates all parts and checks the import, so the sandbox does not depend on this rewrite.
 
+use std::ops::Range;
+
 use wasm_encoder::reencode::{Reencode as _, RoundtripReencoder};
 use wasm_encoder::{
-    Component, ComponentExportKind, ComponentExportSection, DataSection, ExportKind, ExportSection,
-    ImportSection, Module, ModuleSection,
+    Component, ComponentExportKind, ComponentExportSection, ConstExpr, DataSection, ExportKind,
+    ExportSection, GlobalSection, GlobalType, Ieee32, Ieee64, ImportSection, MemorySection,
+    MemoryType, Module, ModuleSection, ValType,
 };
-use wasmparser::{DataKind, ExternalKind, Payload};
+use wasmparser::{DataKind, Payload};
+use wasmtime::Val;
 
 use crate::sections::{raw, sections_of};
 use crate::split::STATE_IMPORT;
@@ -22,7 +26,10 @@ pub(crate) const STATE_EXPORT: &str = "state";
 /// The export of a state module.
 pub(crate) const MEMORY_EXPORT: &str = "memory";
 /// Wizer exports every mutable global under this prefix.
-const GLOBAL_PREFIX: &str = "__wizer_global_";
+pub(super) const GLOBAL_PREFIX: &str = "__wizer_global_";
+const WASM_PAGE_BYTES: usize = 64 << 10;
+/// A snapshot omits blocks of this size that hold only zeros.
+const BLOCK_BYTES: usize = 4 << 10;
 
 /// Returns the component. `None` if the module has a start function, which every instance of the code
 /// would run again.
@@ -33,38 +40,86 @@ pub(super) fn separate(module: &[u8]) -> Option<Vec<u8>> {
     exports.export(STATE_EXPORT, ComponentExportKind::Module, 1, None);
     let mut component = Component::new();
     component.section(&ModuleSection(&code_of(module, &sections)?));
-    let state = state_of(module, &sections, ExportSection::new())?;
+    let state = initial_state(module, &sections)?;
     component.section(&ModuleSection(&state)).section(&exports);
     Some(component.finish())
 }
 
-/// Returns the state module of what Wizer wrote. It exports its globals under the same names as the code,
-/// and its memory also as `notes`.
-pub(super) fn snapshot_state(snapshot: &[u8], globals: &Globals, notes: &str) -> Option<Vec<u8>> {
-    let mut exports = globals.0.clone();
+/// Returns the state module of a snapshot. It exports its globals under the same names as the code, and its
+/// memory also as `notes`.
+///
+/// Wizer's own encoder needs the original module, which a server with precompiled code does not have.
+pub(super) fn snapshot_state(
+    memory: &[u8],
+    max_pages: Option<u64>,
+    globals: &[(String, Val)],
+    notes: &str,
+) -> Option<Vec<u8>> {
+    let mut memories = MemorySection::new();
+    memories.memory(MemoryType {
+        minimum: (memory.len() / WASM_PAGE_BYTES) as u64,
+        maximum: max_pages,
+        memory64: false,
+        shared: false,
+        page_size_log2: None,
+    });
+    let mut values = GlobalSection::new();
+    let mut exports = ExportSection::new();
+    for (name, value) in globals {
+        let (val_type, constant) = constant_of(value)?;
+        let ty = GlobalType {
+            val_type,
+            mutable: true,
+            shared: false,
+        };
+        exports.export(name, ExportKind::Global, values.len());
+        values.global(ty, &constant);
+    }
     exports.export(notes, ExportKind::Memory, 0);
-    state_of(snapshot, &sections_of(snapshot)?, exports).map(Module::finish)
+    exports.export(MEMORY_EXPORT, ExportKind::Memory, 0);
+    let mut data = DataSection::new();
+    for range in data_ranges(memory) {
+        let offset = ConstExpr::i32_const(u32::try_from(range.start).ok()?.cast_signed());
+        data.active(0, &offset, memory[range].iter().copied());
+    }
+    let mut state = Module::new();
+    state.section(&memories).section(&values);
+    state.section(&exports).section(&data);
+    Some(state.finish())
 }
 
-/// The exports of a module's mutable globals.
-pub(super) struct Globals(ExportSection);
+/// How much of a memory its snapshot holds.
+pub(super) fn data_bytes(memory: &[u8]) -> usize {
+    data_ranges(memory).iter().map(Range::len).sum()
+}
 
-impl Globals {
-    pub(super) fn of(instrumented: &[u8]) -> Option<Self> {
-        let mut globals = ExportSection::new();
-        for section in sections_of(instrumented)? {
-            let Payload::ExportSection(exports) = section else {
-                continue;
-            };
-            for export in exports {
-                let export = export.ok()?;
-                if export.kind == ExternalKind::Global && export.name.starts_with(GLOBAL_PREFIX) {
-                    globals.export(export.name, ExportKind::Global, export.index);
-                }
-            }
+fn data_ranges(memory: &[u8]) -> Vec<Range<usize>> {
+    let mut ranges: Vec<Range<usize>> = Vec::new();
+    for (index, block) in memory.chunks(BLOCK_BYTES).enumerate() {
+        if block == [0; BLOCK_BYTES] {
+            continue;
         }
-        Some(Self(globals))
+        let start = index * BLOCK_BYTES;
+        match ranges.last_mut() {
+            Some(last) if last.end == start => last.end += block.len(),
+            _ => ranges.push(start..start + block.len()),
+        }
     }
+    ranges
+}
+
+fn constant_of(value: &Val) -> Option<(ValType, ConstExpr)> {
+    Some(match *value {
+        Val::I32(value) => (ValType::I32, ConstExpr::i32_const(value)),
+        Val::I64(value) => (ValType::I64, ConstExpr::i64_const(value)),
+        Val::F32(bits) => (ValType::F32, ConstExpr::f32_const(Ieee32::new(bits))),
+        Val::F64(bits) => (ValType::F64, ConstExpr::f64_const(Ieee64::new(bits))),
+        Val::V128(value) => (
+            ValType::V128,
+            ConstExpr::v128_const(value.as_u128().cast_signed()),
+        ),
+        _ => return None,
+    })
 }
 
 fn code_of(module: &[u8], sections: &[Payload<'_>]) -> Option<Module> {
@@ -129,14 +184,13 @@ fn imports_with_memory(sections: &[Payload<'_>]) -> Option<ImportSection> {
     Some(imports)
 }
 
-/// Keeps the memory and its data. Without `exports`, nothing needs the globals.
-fn state_of(module: &[u8], sections: &[Payload<'_>], mut exports: ExportSection) -> Option<Module> {
+/// Keeps the memory and its data.
+fn initial_state(module: &[u8], sections: &[Payload<'_>]) -> Option<Module> {
     let mut state = Module::new();
     let mut data = DataSection::new();
     for section in sections {
         match section {
-            Payload::GlobalSection(_) if exports.is_empty() => {}
-            Payload::MemorySection(_) | Payload::GlobalSection(_) => {
+            Payload::MemorySection(_) => {
                 state.section(&raw(module, section)?);
             }
             Payload::DataSection(segments) => {
@@ -150,6 +204,7 @@ fn state_of(module: &[u8], sections: &[Payload<'_>], mut exports: ExportSection)
             _ => {}
         }
     }
+    let mut exports = ExportSection::new();
     exports.export(MEMORY_EXPORT, ExportKind::Memory, 0);
     state.section(&exports).section(&data);
     Some(state)

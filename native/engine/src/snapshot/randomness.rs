@@ -32,6 +32,8 @@ const SOURCE_BYTES: usize = 16 + 8 * RING_WORDS;
 const WORD_BYTES: usize = 8;
 /// Of each kind. Real modules have one or two; each costs time in every run.
 const MAX_PLACES: usize = 64;
+/// Room for a thousand sources, including those with a constant seed.
+const MAX_EXCERPT_BYTES: usize = 1_000 * SOURCE_BYTES;
 
 /// Places in a module's memory whose contents differ from one start to the next.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -61,11 +63,27 @@ impl Places {
             return Err("the random generator of Go's runtime is not where it was expected".into());
         }
         if places.generators.len().max(places.sources.len()) > MAX_PLACES {
-            return Err(format!(
-                "it starts with more than {MAX_PLACES} sources of random numbers"
-            ));
+            return Err(too_many_places());
         }
         Ok(places)
+    }
+
+    /// The part of a second start's memory that [`Places::find`] needs.
+    pub(super) fn excerpt(memory: &[u8]) -> Result<Vec<u8>, String> {
+        let mut excerpt = Vec::new();
+        for at in (0..memory.len()).step_by(WORD_BYTES) {
+            let rest = &memory[at..];
+            if generator_at(rest).is_some() {
+                excerpt.extend_from_slice(&rest[..GENERATOR_BYTES]);
+            }
+            if source_at(rest).is_some() {
+                excerpt.extend_from_slice(&rest[..SOURCE_BYTES]);
+            }
+            if excerpt.len() > MAX_EXCERPT_BYTES {
+                return Err(too_many_places());
+            }
+        }
+        Ok(excerpt)
     }
 
     /// Gives an instance randomness of its own.
@@ -93,6 +111,10 @@ impl Places {
         }
         Ok(())
     }
+}
+
+fn too_many_places() -> String {
+    format!("it starts with more than {MAX_PLACES} sources of random numbers")
 }
 
 /// The places of `memory` where `find` finds something that is nowhere in `second_start`.

@@ -4,9 +4,9 @@ use std::time::{Duration, Instant};
 
 use host::{CancelToken, Clocks, Deadline, Line, Output, RunState};
 use wasmtime::{Store, Val};
-use wasmtime_wizer::{InstanceState, SnapshotVal, ValType};
 
 use super::SnapshotBounds;
+use super::layout::GLOBAL_PREFIX;
 use crate::call::{Called, CoreGuest};
 use crate::core_pre::CorePre;
 use crate::failure::{Failure, stop_failure};
@@ -41,6 +41,8 @@ impl Answer {
 pub(super) struct Starter<'a> {
     pub(super) pre: CorePre,
     pub(super) bounds: &'a SnapshotBounds,
+    /// A step's literal variables. Never a value from a credential, which a snapshot would keep.
+    pub(super) env: &'a [(String, String)],
 }
 
 impl Starter<'_> {
@@ -50,23 +52,14 @@ impl Starter<'_> {
         wall_ahead: Duration,
         warm_up: Option<&[u8]>,
     ) -> Result<Started, String> {
-        let options = RunOptions {
-            env: Vec::new(),
-            deadline: deadline(self.bounds.timeout),
-            memory_limit_bytes: self.bounds.memory_limit_bytes,
-            memory_grant: None,
-            max_response_bytes: self.bounds.max_response_bytes,
-            private_tmp: false,
-            may_use_snapshot: false,
-            replay: None,
-            outlet: None,
-        };
+        let options = self.run_options();
         let output = Output::default();
         let clocks = Clocks {
             wall_ahead,
             ..Clocks::default()
         };
-        let mut store = new_store(self.pre.module().engine(), &options, output.clone(), clocks);
+        let engine = self.pre.module().engine();
+        let mut store = new_store(engine, &options, self.env, output.clone(), clocks);
         let began = Instant::now();
         let guest = within(&options.deadline, async {
             Ok(CoreGuest::start(&mut store, &self.pre).await?)
@@ -101,6 +94,41 @@ impl Starter<'_> {
         started.require_purity(phase)?;
         Ok(started)
     }
+
+    /// About the size of the module's data segments. 0 if it cannot be instantiated, which a start reports.
+    pub(super) async fn static_data_bytes(&self) -> usize {
+        const CHUNK_BYTES: usize = 64;
+        let mut store = new_store(
+            self.pre.module().engine(),
+            &self.run_options(),
+            &[],
+            Output::default(),
+            Clocks::default(),
+        );
+        let deadline = store.data().deadline.clone();
+        let instantiate = async { Ok(CoreGuest::instantiate(&mut store, &self.pre).await?) };
+        let Ok(guest) = within(&deadline, instantiate).await else {
+            return 0;
+        };
+        let chunks = guest.memory.data(&store).chunks(CHUNK_BYTES);
+        chunks.filter(|chunk| *chunk != [0; CHUNK_BYTES]).count() * CHUNK_BYTES
+    }
+
+    fn run_options(&self) -> RunOptions {
+        RunOptions {
+            env: Vec::new(),
+            step_env: Vec::new(),
+            step_snapshot: None,
+            deadline: deadline(self.bounds.timeout),
+            memory_limit_bytes: self.bounds.memory_limit_bytes,
+            memory_grant: None,
+            max_response_bytes: self.bounds.max_response_bytes,
+            private_tmp: false,
+            may_use_snapshot: false,
+            replay: None,
+            outlet: None,
+        }
+    }
 }
 
 /// An instance that has started, and maybe answered.
@@ -118,6 +146,23 @@ pub(super) struct Started {
 impl Started {
     pub(super) fn memory(&self) -> &[u8] {
         self.guest.memory.data(&self.store)
+    }
+
+    pub(super) fn max_memory_pages(&self) -> Option<u64> {
+        self.guest.memory.ty(&self.store).maximum()
+    }
+
+    /// The mutable globals, by the names of their exports.
+    pub(super) fn globals(&mut self) -> Vec<(String, Val)> {
+        let exports = self.guest.instance.exports(&mut self.store);
+        let globals: Vec<_> = exports
+            .filter(|export| export.name().starts_with(GLOBAL_PREFIX))
+            .filter_map(|export| Some((export.name().to_owned(), export.into_global()?)))
+            .collect();
+        globals
+            .into_iter()
+            .map(|(name, global)| (name, global.get(&mut self.store)))
+            .collect()
     }
 
     /// `None` when it fails.
@@ -143,7 +188,7 @@ impl Started {
         })
     }
 
-    /// Whether a run with an environment or a `/tmp` may use this state.
+    /// Whether a run with granted variables or a `/tmp` may use this state.
     pub(super) async fn resumes(&mut self) -> bool {
         let deadline = self.new_deadline();
         let resume = self.guest.resume(&mut self.store);
@@ -169,26 +214,6 @@ impl Started {
         let deadline = deadline(self.timeout);
         self.store.data_mut().deadline = deadline.clone();
         deadline
-    }
-}
-
-/// Names are those that wizer exported the state by.
-impl InstanceState for Started {
-    async fn global_get(&mut self, name: &str, _: ValType) -> SnapshotVal {
-        let global = self.guest.instance.get_global(&mut self.store, name);
-        match global.map(|global| global.get(&mut self.store)) {
-            Some(Val::I32(value)) => SnapshotVal::I32(value),
-            Some(Val::I64(value)) => SnapshotVal::I64(value),
-            Some(Val::F32(value)) => SnapshotVal::F32(value),
-            Some(Val::F64(value)) => SnapshotVal::F64(value),
-            Some(Val::V128(value)) => SnapshotVal::V128(value.as_u128()),
-            _ => unreachable!("wizer refuses modules with other globals"),
-        }
-    }
-
-    async fn memory_contents(&mut self, name: &str, contents: impl FnOnce(&[u8]) + Send) {
-        let memory = self.guest.instance.get_memory(&mut self.store, name);
-        contents(memory.map_or(&[], |memory| memory.data(&self.store)));
     }
 }
 
