@@ -278,24 +278,26 @@ fn compile(job: &Job, task: &CompileTask, module: Vec<u8>) -> Result<(), Refusal
         .map(|cache| cache as Arc<dyn CacheStore>);
     let engine = artifact::engine(job.stack_limit_bytes, purpose, functions)
         .map_err(|error| io("cannot start the compiler", &error))?;
-    let module = &rewritten(module, kind, task.quick, &engine)?;
+    let module = rewritten(module, kind, task.quick, &engine)?;
     // Also when no snapshot is asked for: one that is taken later must fit this code.
-    let prepared = if !task.quick && kind != ModuleKind::Component && is_from_go(module) {
-        prepare_for_snapshots(module)
+    let prepared = if !task.quick && kind != ModuleKind::Component && is_from_go(&module) {
+        prepare_for_snapshots(&module)
     } else {
         Err("it is not an optimized Go module".to_owned())
     };
     let split = cache
         .as_ref()
         .filter(|_| task.quick && kind == ModuleKind::Component)
-        .and_then(|cache| cache.compile_split(module, &engine));
+        .and_then(|cache| cache.compile_split(&module, &engine));
     let (compiled, can_snapshot) = match (prepared, split) {
-        (Ok(parts), _) => (
-            artifact::compile(&parts, &engine, ModuleKind::Component)?,
-            Ok(()),
-        ),
+        (Ok(parts), _) => {
+            // The compile needs the most memory, and no longer needs this copy.
+            drop(module);
+            let compiled = artifact::compile(&parts, &engine, ModuleKind::Component)?;
+            (compiled, Ok(()))
+        }
         (Err(reason), Some(compiled)) => (compiled, Err(reason)),
-        (Err(reason), None) => (artifact::compile(module, &engine, kind)?, Err(reason)),
+        (Err(reason), None) => (artifact::compile(&module, &engine, kind)?, Err(reason)),
     };
     let is_packed = matches!(purpose, Purpose::Elsewhere(_));
     let (spared, code) = if is_packed {
