@@ -21,6 +21,8 @@ export interface RequestParts {
   readonly compositionPolicy?: string;
   readonly profile?: "restricted";
   readonly config?: Json;
+  /** The Input's `env`. */
+  readonly env?: readonly { readonly name: string; readonly value: string }[];
   /** The Input's `responseCache.maxAge`. */
   readonly cacheMaxAge?: string;
   /** For a native function, whose Input is the config itself. */
@@ -53,6 +55,7 @@ export function runFunctionRequest(parts: RequestParts): Uint8Array {
     ...(parts.cacheMaxAge === undefined
       ? {}
       : { responseCache: { maxAge: parts.cacheMaxAge } }),
+    ...(parts.env === undefined ? {} : { env: parts.env }),
     ...(parts.profile === undefined ? {} : { profile: parts.profile }),
     ...(parts.config === undefined ? {} : { config: parts.config }),
   };

@@ -1,12 +1,17 @@
 import { copyFile } from "node:fs/promises";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
 
 import { type Bench, type Case, EXAMPLE_CONFIG } from "../bench.js";
 import { coldStartUs } from "../cold-start.js";
 import { cpuPerCall, type Side, withSides } from "../cpu-per-call.js";
 import { memoryOf } from "../process-usage.js";
 import { runFunctionRequest } from "../request.js";
-import { snapshotTaken, startFunction } from "../server-process.js";
+import {
+  type ServerProcess,
+  snapshotTaken,
+  startFunction,
+} from "../server-process.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";
 
@@ -107,6 +112,7 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
     }
     rows.push(growthRow(name, perResourceUs));
     if (overlay !== undefined) return rows;
+    if (language === "go") rows.push(await stepEnvRow(bench, server, wasm));
     const nativeGo =
       nativeLanguage === "go"
         ? native
@@ -122,6 +128,31 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
     });
     return rows;
   });
+}
+
+async function stepEnvRow(
+  bench: Bench,
+  server: ServerProcess,
+  wasm: Side,
+): Promise<Row> {
+  const step = { ...wasm.step, env: [{ name: "WORKSPACE", value: "bench" }] };
+  const noSnapshot = "no snapshot: every run initializes the module";
+  await wasm.client.call(runFunctionRequest(step));
+  while (server.count("snapshot taken") + server.count(noSnapshot) < 2)
+    await delay(100);
+  const [withUs = NaN, withoutUs = NaN] = await cpuPerCall(
+    [{ ...wasm, step }, wasm],
+    1,
+    bench.quick,
+  );
+  const ratio = withUs / withoutUs;
+  return {
+    measurement: "go, 1 resource: CPU per call with the step's env",
+    result: formatUs(withUs),
+    baseline: `without ${formatUs(withoutUs)}`,
+    comparison: formatRatio(ratio),
+    target: checkTarget(ratio, { kind: "at-most", limit: 1.25, unit: "×" }),
+  };
 }
 
 async function cacheHitRow(

@@ -225,6 +225,27 @@ spec:
                 the module adds. Default hook-.
               maxLength: 63
               pattern: "^[A-Za-z0-9][A-Za-z0-9_./-]*$"
+            env:
+              type: array
+              description: >-
+                Literal environment variables for the module, as in a Kubernetes container. They are not secret,
+                and need no grant. At most 16 KiB in total.
+              maxItems: 128
+              items:
+                type: object
+                required: [name]
+                properties:
+                  name:
+                    type: string
+                    description: Printable ASCII characters other than =, unique in the list.
+                    maxLength: 253
+                    pattern: "^[ -<>-~]+$"
+                  value:
+                    type: string
+                    description: >-
+                      Default empty. $(NAME) is replaced by the value of an earlier variable, and $$ by $.
+                    maxLength: 16384
+                    pattern: '^[^\x00]*$'
             ttl:
               type: string
               description: >-
@@ -471,6 +492,27 @@ spec:
                 the module adds. Default hook-.
               maxLength: 63
               pattern: "^[A-Za-z0-9][A-Za-z0-9_./-]*$"
+            env:
+              type: array
+              description: >-
+                Literal environment variables for the module, as in a Kubernetes container. They are not secret,
+                and need no grant. At most 16 KiB in total.
+              maxItems: 128
+              items:
+                type: object
+                required: [name]
+                properties:
+                  name:
+                    type: string
+                    description: Printable ASCII characters other than =, unique in the list.
+                    maxLength: 253
+                    pattern: "^[ -<>-~]+$"
+                  value:
+                    type: string
+                    description: >-
+                      Default empty. $(NAME) is replaced by the value of an earlier variable, and $$ by $.
+                    maxLength: 16384
+                    pattern: '^[^\x00]*$'
             ttl:
               type: string
               description: >-

@@ -72,7 +72,10 @@ export type AdmissionErrorCode =
   | "credential-missing"
   /** The module requires its own pull credential. */
   | "credential-refused"
-  /** A credential value is not a valid environment variable: it is not UTF-8 or contains NUL. */
+  /**
+   * A credential value is not a valid environment variable: it is not UTF-8 or contains NUL. Or the
+   * step's `env` sets the same variable.
+   */
   | "env-invalid";
 
 /** Thrown by everything in `src/admission/`. */

@@ -1,4 +1,5 @@
 import type {
+  EnvVariable,
   RemoteSource,
   RunLimits,
   SourceParsers,
@@ -25,6 +26,7 @@ import {
   type RestrictedProfile,
 } from "./profile.js";
 import type { SourceCeilings } from "./source.js";
+import { readStepEnv } from "./step-env.js";
 
 /** The operator's settings that constrain an Input. */
 export interface InputCeilings extends LimitCeilings, SourceCeilings {
@@ -44,6 +46,8 @@ export interface AdmittedInput {
   /** Cedar text, not yet compiled, at most 1 MiB and never blank; null = the Input has none. */
   readonly compositionPolicy: string | null;
   readonly limits: RunLimits;
+  /** Literal environment variables, sorted by name. Absent if the Input has none. */
+  readonly env?: readonly EnvVariable[];
   /** The response cache settings; null = no caching, so every call runs the module. */
   readonly responseCache: { readonly maxAgeMs: number } | null;
   /** Overrides the response TTL. Absent = the module or the runtime sets the TTL. */
@@ -93,6 +97,7 @@ export function admitInput(
       "module",
       "compositionPolicy",
       "limits",
+      "env",
       "responseCache",
       "ttl",
       "config",
@@ -114,6 +119,7 @@ export function admitInput(
   const limits = limitFields(fields.get("limits"));
   const enforced = isTenantStep(choice) ? ceilings.moduleFromProfile : null;
   const profile = readProfile(fields, limits, enforced ?? null);
+  const env = readStepEnv(fields.get("env"));
   const ttl = fields.get("ttl");
   return {
     apiVersion,
@@ -123,6 +129,7 @@ export function admitInput(
     limits: readRunLimits(limits, ceilings, profile !== null),
     responseCache: readResponseCache(fields.get("responseCache")),
     configFrom,
+    ...(env.length > 0 && { env }),
     ...(profile && { profile }),
     ...(ttl !== undefined && {
       ttlNanos: durationField(ttl, "ttl", "10m", true).nanos,

@@ -135,6 +135,8 @@ export interface Config {
   readonly maxCachedModules: number;
   /** 0 = unbounded. */
   readonly maxCachedCodeBytes: number;
+  /** 0 = unbounded. */
+  readonly maxEnvSnapshotBytes: number;
   /** An absolute path. */
   readonly cacheDir: string;
   /** 0 = unbounded. */
@@ -373,6 +375,8 @@ export function configFrom(command: Command, env: Environment): Config {
     enableMemoryCache: required("enable-memory-cache", parseBoolean),
     maxCachedModules: required("max-cached-modules", parseInteger(0)),
     maxCachedCodeBytes: required("max-cached-code-size", unboundedOrSize).bytes,
+    maxEnvSnapshotBytes: required("max-env-snapshot-size", unboundedOrSize)
+      .bytes,
     cacheDir: required("cache-dir", parsePath),
     maxCacheBytes: required("max-cache-size", unboundedOrSize).bytes,
     artifactKeyFile: optional("artifact-key-file", parsePath),

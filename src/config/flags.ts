@@ -82,6 +82,7 @@ export const flags = [
   { name: "enable-memory-cache", env: "ENABLE_MEMORY_CACHE", default: "true", unit: null, group: "Cache", help: "keep a compiled module in memory for 10 minutes after its last run. With --no-enable-memory-cache, an idle module is evicted and later reloaded from --cache-dir" },
   { name: "max-cached-modules", env: "MAX_CACHED_MODULES", default: "0", unit: "n", group: "Cache", help: "maximum number of compiled modules in memory; 0 is unlimited" },
   { name: "max-cached-code-size", env: "MAX_CACHED_CODE_SIZE", default: "0", derived: true, unit: "MB", group: "Cache", help: "maximum total size of the compiled modules in memory; 0 is unlimited, which is also the default without a memory budget" },
+  { name: "max-env-snapshot-size", env: "MAX_ENV_SNAPSHOT_SIZE", default: "512", unit: "MB", group: "Cache", help: "maximum total size of the snapshots of Go modules for steps that set env; 0 is unlimited" },
   { name: "cache-dir", env: "CACHE_DIR", default: "/tmp/function-wasm-cache", unit: "dir", group: "Cache", help: "cache directory for modules, manifests and compiled code" },
   { name: "max-cache-size", env: "MAX_CACHE_SIZE", default: "0", unit: "MB", group: "Cache", help: "maximum size of --cache-dir, enforced before each download and compile; 0 is unlimited" },
   { name: "artifact-key-file", env: "ARTIFACT_KEY_FILE", default: null, unit: "file", group: "Cache", help: "key that authenticates cached compiled code, so that it can be reused after a restart" },

@@ -1,5 +1,6 @@
 import { randomBytes } from "node:crypto";
 
+import { demandOf } from "../common/demand.js";
 import { errorText } from "../common/errors.js";
 import { type Group, TENANTS } from "../common/group.js";
 import type {
@@ -39,6 +40,7 @@ import { ORDINARY_RUN_BYTES } from "./run/run-memory.js";
 import { run, type BoundedRunRequest, type RunRequest } from "./run/run.js";
 import { createSlots, createTurnEnd } from "./run/slots.js";
 import { createSnapshots } from "./artifacts/snapshots.js";
+import { createStepSnapshots } from "./artifacts/step-snapshots.js";
 
 /** The concurrent run limit and memory pool size if the operator sets no limit. */
 export const DEFAULT_CONCURRENT_RUNS = 256;
@@ -83,6 +85,8 @@ export interface EngineOptions {
   readonly maxCachedModules: number;
   /** The total code size of the modules in memory; 0 = unbounded, the default. */
   readonly maxCachedCodeBytes?: number;
+  /** The total size of the snapshots for steps with `env`; 0 = unbounded, the default. */
+  readonly maxEnvSnapshotBytes?: number;
   /** The total memory of concurrent compiles of large modules; 0 = unbounded, the default. */
   readonly maxTotalCompileMemoryBytes?: number;
   /** Unlimited by default. */
@@ -171,7 +175,7 @@ export interface Engine {
    */
   whyNoSnapshot(
     lease: ModuleLease,
-    request: Pick<RunRequest, "env" | "privateTmp">,
+    request: Pick<RunRequest, "env" | "stepEnv" | "privateTmp">,
   ): Promise<string | null>;
   /** Resolves when every loaded module has its snapshot or is known to have none. */
   snapshotsSettled(): Promise<void>;
@@ -289,6 +293,8 @@ export function createEngine(
     options.snapshots && options.keepsIdleModules
       ? createSnapshots(parts)
       : null;
+  const stepSnapshots =
+    snapshots && createStepSnapshots(options.maxEnvSnapshotBytes ?? 0, parts);
   const compiledModules = createCompiledModules({
     ...parts,
     precompiled: options.trustedCodeKeys ? precompiled : null,
@@ -377,14 +383,34 @@ export function createEngine(
     }
   }
 
+  /** Returns `undefined` if the run has no use for a snapshot with its step's variables. */
+  function stepSnapshotFinder(
+    { digest, maySnapshot, module }: EngineLease,
+    { stepEnv = [] }: RunRequest,
+    scope: RequestScope,
+  ): BoundedRunRequest["findStepSnapshot"] {
+    if (stepSnapshots === null || stepEnv.length === 0) return undefined;
+    if (!maySnapshot || module.snapshotSource === null) return undefined;
+    const { logFields } = scope;
+    const stepRun = { digest, stepEnv, logFields, demand: demandOf(scope) };
+    return () => stepSnapshots.find(stepRun);
+  }
+
   return {
     get compiledDir() {
       return artifacts.directory;
     },
     artifactFiles: createArtifactFiles(native, artifacts),
     trustsCacheDir,
-    snapshotsSettled: async () => await snapshots?.settled(),
-    forgetUntrustedCode: () => precompiled.forgetUntrusted(),
+    async snapshotsSettled() {
+      await stepSnapshots?.settled();
+      await snapshots?.settled();
+    },
+    async forgetUntrustedCode() {
+      // The untrusted code may have produced some of them.
+      stepSnapshots?.clear();
+      await precompiled.forgetUntrusted();
+    },
 
     // A closed engine has no threads for hashing. The subsequent run reports the shutdown.
     hashRequest: async (bytes, context) =>
@@ -397,7 +423,7 @@ export function createEngine(
       return new EngineLease(native, module, stored, maySnapshot);
     },
 
-    async whyNoSnapshot(candidate, { env, privateTmp }) {
+    async whyNoSnapshot(candidate, { env, stepEnv = [], privateTmp }) {
       const { module, maySnapshot } = ownLease(candidate, native);
       if (!module.isGo) return null;
       if (!maySnapshot) return "its manifest sets `snapshot: off`";
@@ -407,15 +433,21 @@ export function createEngine(
         module,
         timeoutLimitMs,
         memoryLimitBytes,
+        stepEnv,
         hasEnvOrTmp,
       );
     },
 
     async run(candidate, request, scope) {
       const lease = ownLease(candidate, native);
+      const findStepSnapshot = stepSnapshotFinder(lease, request, scope);
+      // Replays are compared with each other, so they must all start from the same state.
+      if (request.replay !== undefined && findStepSnapshot?.() === null)
+        await stepSnapshots?.settled();
       const bounded: BoundedRunRequest = {
         ...capMemory(options, request),
         maySnapshot: lease.maySnapshot,
+        findStepSnapshot,
       };
       return await runInSlot(lease, bounded, scope);
     },
@@ -426,6 +458,7 @@ export function createEngine(
       compiler.close();
       await runs.cancelAll(native, CLOSE_WAIT_MS);
       memoryRelease.close();
+      stepSnapshots?.close();
       store.close();
       native.close();
       artifacts.close();

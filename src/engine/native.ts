@@ -138,6 +138,14 @@ export interface CopiedArtifact {
   sizeBytes: number;
 }
 
+/** The authenticated artifact of a loaded module. */
+export interface OpenArtifact {
+  /** Open until the module is disposed of. */
+  fd: number;
+  kind: ModuleKind;
+  sizeBytes: number;
+}
+
 /** A compiled module in memory. */
 export interface NativeModule {
   readonly abi: number;
@@ -147,6 +155,8 @@ export interface NativeModule {
   readonly isGo: boolean;
   /** `null` if the machine code is mapped from disk. */
   readonly copied: CopiedArtifact | null;
+  /** `null` if no snapshot can be taken: the module is not Go, or this is baseline code. */
+  readonly snapshotSource: OpenArtifact | null;
   /** Lets future runs start from `snapshot`. The caller may dispose of `snapshot` afterwards. */
   useSnapshot(snapshot: NativeModule): void;
   /** Frees the module once its last run has ended. Idempotent. */
@@ -167,6 +177,7 @@ export interface NativeEngine {
     module: NativeModule,
     timeoutMs: number,
     memoryLimitBytes: number,
+    stepEnv: readonly EnvVariable[],
     hasEnvOrTmp: boolean,
   ): Promise<string | null>;
   hashRequest(request: Uint8Array, context: string): RequestHashes | null;
@@ -193,6 +204,8 @@ export interface NativeEngine {
     replay: Replay | null,
     grantedBytes: number,
     group: number,
+    stepEnv: readonly EnvVariable[],
+    stepSnapshot: NativeModule | null,
   ): void;
   /** Lets a run use this much of the memory of all runs. Does nothing if the run has ended. */
   grantMemory(id: number, bytes: number): void;

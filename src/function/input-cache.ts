@@ -96,8 +96,14 @@ const stepIds = new WeakMap<AdmittedInput, string>();
 export function stepId(input: AdmittedInput): string {
   const known = stepIds.get(input);
   if (known !== undefined) return known;
-  const { module, limits, compositionPolicy, profile } = input;
-  const text = JSON.stringify([module, limits, compositionPolicy, profile]);
+  const { module, limits, compositionPolicy, profile, env } = input;
+  const text = JSON.stringify([
+    module,
+    limits,
+    compositionPolicy,
+    profile,
+    env,
+  ]);
   const id = createHash("sha256").update(text).digest("base64");
   stepIds.set(input, id);
   return id;

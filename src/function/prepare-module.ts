@@ -1,6 +1,7 @@
 import {
   type Admission,
   checkAbi,
+  checkStepEnv,
   type ChosenSource,
   type CompositeResource,
   type EnvBinding,
@@ -22,6 +23,8 @@ export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
  */
 export interface Preparation {
   readonly chosen: ChosenModule;
+  /** The Input's `env`. */
+  readonly stepEnv: readonly EnvVariable[];
   readonly xr: CompositeResource;
   readonly request: ScannedRequest;
   readonly scope: RequestScope;
@@ -56,6 +59,7 @@ export interface Preparation {
 export interface PreparedModule {
   readonly lease: ModuleLease;
   readonly grants: Grants;
+  /** The variables that were granted from credentials. */
   readonly env: readonly EnvVariable[];
   readonly warnings: readonly string[];
 }
@@ -93,6 +97,7 @@ export async function prepareModule(
       fail(thrown);
     }
     try {
+      checkStepEnv(step.stepEnv, manifest, module);
       const { source, policy: compositionPolicy } = chosen;
       grants = await admission.grant(
         { source, manifest, module, compositionPolicy, xr, stepCredentials },

@@ -181,6 +181,7 @@ function prepare({
     found,
     {
       chosen,
+      stepEnv: step.input.env ?? [],
       xr,
       request,
       scope,
@@ -253,6 +254,7 @@ async function runInSandbox(
     bytes,
     limits: step.input.limits,
     env,
+    stepEnv: step.input.env,
     egress: openEgress(
       grants,
       {

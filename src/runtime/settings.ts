@@ -120,6 +120,7 @@ export function engineOptions(config: Settings): EngineOptions {
     keepsIdleModules: config.enableMemoryCache,
     maxCachedModules: config.maxCachedModules,
     maxCachedCodeBytes: config.maxCachedCodeBytes,
+    maxEnvSnapshotBytes: config.maxEnvSnapshotBytes,
     maxTotalCompileMemoryBytes: config.maxTotalCompileMemoryBytes,
     compileBudget: config.compileBudget,
     maxConcurrentCompiles: config.maxConcurrentCompiles,

@@ -38,7 +38,7 @@ export interface NativeProcess {
 export function startNativeProcess(
   path: string,
   args: readonly string[],
-  stdin: "ignore" | "pipe",
+  stdin: "ignore" | "pipe" | number,
 ): NativeProcess {
   const child = spawn(path, args, {
     env: { MALLOC_ARENA_MAX: String(HEAP_ARENAS) },

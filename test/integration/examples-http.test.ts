@@ -120,7 +120,12 @@ describe("integration/examples-http", () => {
   }
 
   /** Returns the results of a module. */
-  async function call(name: string, config: JsonObject, isGranted = true) {
+  async function call(
+    name: string,
+    config: JsonObject,
+    isGranted = true,
+    env: JsonObject[] = [],
+  ) {
     const module = {
       type: "Path",
       path: `${name}.wasm`,
@@ -130,6 +135,7 @@ describe("integration/examples-http", () => {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",
       module,
+      env,
       config,
     };
     const response = await new Promise<Buffer>((resolve, reject) => {
@@ -519,6 +525,14 @@ describe("integration/examples-http", () => {
     );
 
     const send = itSendsRequests("rust");
+
+    it("reads a variable of the step's env, without a grant", async () => {
+      const env = [{ name: "REGION", value: "eu" }];
+
+      expect(
+        await call("rust", { variable: "REGION" }, false, env),
+      ).toMatchObject([{ message: "eu" }]);
+    });
 
     it("ends a request at its timeout", async () => {
       expect(

@@ -117,6 +117,12 @@ describe("module run --native", () => {
     expect(request().credentials).not.toHaveProperty("other");
   });
 
+  it("passes the variables of --env, without a policy", async () => {
+    const command = `${RUN} ${native("respond")} --env URL=example.org`;
+
+    expect(await setUp().run(command)).toContain("URL is example.org");
+  });
+
   it("checks the response against the step's policy", async () => {
     const { run } = setUp();
 

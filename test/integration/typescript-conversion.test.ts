@@ -310,6 +310,12 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     );
   });
 
+  it("has the step's variables in process.env", async () => {
+    const stepEnv = [{ name: "REGION", value: "eu" }];
+
+    expect(await probe("env", {}, { stepEnv })).toEqual({ REGION: "eu" });
+  });
+
   it("writes pino's log calls to the runtime's log", async () => {
     const { lines, logger } = createLogCollector();
 

@@ -65,6 +65,7 @@ export interface CallOptions {
   readonly concurrency?: number;
   readonly stepKey?: string;
   readonly env?: readonly EnvVariable[];
+  readonly stepEnv?: readonly EnvVariable[];
   readonly egress?: RunEgress;
   readonly privateTmp?: boolean;
   readonly hasSecrets?: boolean;
@@ -172,6 +173,7 @@ export async function startEngine({
             call.tenant === undefined ? undefined : tenantGroup(call.tenant),
           stepKey: call.stepKey ?? "step",
           env: call.env ?? [],
+          stepEnv: call.stepEnv,
           egress: call.egress ?? null,
           privateTmp: call.privateTmp ?? false,
           hasSecrets: () => call.hasSecrets ?? false,

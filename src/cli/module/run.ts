@@ -22,7 +22,7 @@ import {
   requestFiles,
 } from "../pipeline/request-options.js";
 import type { OutputFile } from "../files/output-file.js";
-import { outputOption } from "../common/options.js";
+import { appendPair, outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
@@ -84,6 +84,11 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     .option(
       "--config <file>",
       "YAML file of the step's config, or inline YAML that starts with {",
+    )
+    .option(
+      "--env <name=value>",
+      "literal variable for the step's env, which replaces any env in --request; repeatable",
+      appendPair,
     );
   addRequestOptions(command)
     .addOption(

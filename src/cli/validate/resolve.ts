@@ -154,6 +154,7 @@ async function checkModule(
     found,
     {
       chosen,
+      stepEnv: step.input.env ?? [],
       xr,
       request,
       scope,

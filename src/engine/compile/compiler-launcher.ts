@@ -36,10 +36,12 @@ export interface LaunchExtras {
 }
 
 export interface Launcher {
+  /** @param stdin see {@link runCompiler} */
   start(
     module: ModuleFile,
     task: CompilerJob["task"],
     control: JobControl,
+    stdin?: number,
   ): CompilerRun;
   /**
    * Reads the incremental cache only now that the job has left its queue, so that a compile finds
@@ -60,7 +62,8 @@ export function createLauncher(
   logger: Logger,
   metrics: Pick<Metrics, "compileEnded">,
 ): Launcher {
-  const start: Launcher["start"] = (module, task, { memoryBytes, signal }) => {
+  const start: Launcher["start"] = (module, task, control, stdin) => {
+    const { memoryBytes, signal } = control;
     const mebibytes = Math.ceil(module.sizeBytes / MEBIBYTE);
     const job = {
       task,
@@ -73,7 +76,7 @@ export function createLauncher(
       memoryBytes,
       threads: Math.min(MAX_THREADS, availableParallelism()),
     };
-    return runCompiler(job, signal);
+    return runCompiler(job, signal, stdin);
   };
 
   return {

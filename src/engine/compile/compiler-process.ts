@@ -24,6 +24,8 @@ export interface CompilerJob {
   readonly task:
     | { readonly check: { readonly memoryLimitBytes: number } }
     | { readonly compile: CompileTask }
+    /** For this task, `modulePath` and `sizeBytes` describe the module's artifact. */
+    | { readonly snapshot: StepSnapshotTask }
     /**
      * For this task, `digest` and `sizeBytes` describe the uncompressed code, and `modulePath` is
      * the compressed file.
@@ -60,6 +62,16 @@ export interface CompileTask {
   readonly snapshot: SnapshotBounds | null;
   /** If absent, every function is compiled. */
   readonly incremental?: IncrementalTask;
+}
+
+/** Takes a snapshot of a compiled module with a step's variables. */
+interface StepSnapshotTask {
+  readonly kind: ModuleKind;
+  /** As `artifactPath` and `sparePath` of a compile. */
+  readonly snapshotPath: string;
+  readonly sparePath: string;
+  readonly bounds: SnapshotBounds;
+  readonly env: readonly (readonly [name: string, value: string])[];
 }
 
 /** `IncrementalTask` in `native/wasmtime-compile/src/incremental.rs`. */
@@ -158,10 +170,12 @@ export interface CompilerRun {
  * Runs the compiler process once; `closing` kills it. The limit is CPU time, not wall time, because
  * a valid module can take long on a busy server or in a small pod. The process inherits none of the
  * server's environment variables.
+ * @param stdin a file descriptor that becomes the process's stdin
  */
 export function runCompiler(
   job: CompilerJob,
   closing: AbortSignal,
+  stdin: number | "ignore" = "ignore",
 ): CompilerRun {
   let output = "";
   const lines = () => output.split("\n");
@@ -169,7 +183,7 @@ export function runCompiler(
   const firstLineRead = new Promise<void>((resolve) => {
     onLine = resolve;
   });
-  const exited = waitForExit(job, closing, (text) => {
+  const exited = waitForExit(job, closing, stdin, (text) => {
     output = text;
     if (text.includes("\n")) onLine();
   });
@@ -192,13 +206,14 @@ export function runCompiler(
 async function waitForExit(
   job: CompilerJob,
   closing: AbortSignal,
+  stdin: number | "ignore",
   onOutput: (text: string) => void,
 ): Promise<CompileFailure> {
   let child: ChildProcess;
   let ended: Promise<ExitStatus>;
   try {
     const args = [JSON.stringify(job)];
-    ({ child, ended } = startNativeProcess(compilerPath, args, "ignore"));
+    ({ child, ended } = startNativeProcess(compilerPath, args, stdin));
   } catch (thrown) {
     return spawnFailure(thrown);
   }

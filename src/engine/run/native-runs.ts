@@ -18,6 +18,9 @@ export interface RunBounds {
   readonly memoryLimitBytes: number;
   readonly slot: Slot;
   readonly env: readonly EnvVariable[];
+  readonly stepEnv: readonly EnvVariable[];
+  /** The snapshot that was taken with `stepEnv`. */
+  readonly stepSnapshot: NativeModule | null;
   /** Whether the run may start from the module's snapshot. */
   readonly maySnapshot: boolean;
   /** The run's HTTP client; `null` = no egress. */
@@ -106,6 +109,8 @@ export function createNativeRuns(
         bounds.replay,
         slot.grantedBytes,
         slot.groupId,
+        bounds.stepEnv,
+        bounds.stepSnapshot,
       );
       if (egress !== null) egressCalls.open(id, native, egress, slot);
       pending.set(id, { native, slot, ended });

@@ -38,8 +38,10 @@ export interface RunRequest {
   /** RunFunctionRequest bytes; not modified. */
   readonly bytes: Uint8Array;
   readonly limits: RunLimits;
-  /** The guest's complete environment. */
+  /** The variables that were granted from credentials. They never enter a snapshot. */
   readonly env: readonly EnvVariable[];
+  /** The step's literal variables, sorted by name. A snapshot may keep them. Default: none. */
+  readonly stepEnv?: readonly EnvVariable[] | undefined;
   /** The run's HTTP client; `null` = no egress. */
   readonly egress: RunEgress | null;
   /** Whether the run has a private `/tmp`. */
@@ -78,6 +80,8 @@ export interface BoundedRunRequest extends RunRequest {
     | "--max-total-run-memory"
     | "the limit under --memory-budget";
   readonly maySnapshot: boolean;
+  /** Returns the snapshot that was taken with `stepEnv`. Called when the run starts. */
+  readonly findStepSnapshot?: (() => NativeModule | null) | undefined;
 }
 
 export interface RunParts {
@@ -111,6 +115,8 @@ export function run(
     memoryLimitBytes: limits.memoryBytes,
     slot,
     env: request.env,
+    stepEnv: request.stepEnv ?? [],
+    stepSnapshot: request.findStepSnapshot?.() ?? null,
     maySnapshot: request.maySnapshot,
     egress: request.egress,
     privateTmp: request.privateTmp,

@@ -100,11 +100,11 @@ export function createResponseCache(
 /** The cache key component that covers every input of a run other than the request. */
 function contextOf(
   { digest }: ModuleLease,
-  { limits, env }: RunRequest,
+  { limits, env, stepEnv }: RunRequest,
   { carried, egress, privateTmp }: Grants,
 ): string {
   const grants = [[...carried], egress?.rules ?? null, privateTmp];
-  return JSON.stringify([digest, limits, env, grants]);
+  return JSON.stringify([digest, limits, env, stepEnv, grants]);
 }
 
 function cacheable(bytes: Uint8Array): CachedResponse | UncacheableReason {

@@ -29,6 +29,12 @@ var (
 
 func main() {}
 
+func init() {
+	if atStart == "crash" {
+		panic("bad GREETING")
+	}
+}
+
 func field(tag byte, content string) string {
 	return string(binary.AppendUvarint([]byte{tag}, uint64(len(content)))) + content
 }
@@ -82,6 +88,10 @@ func respond(request string) string {
 		return respond(argument)
 	case "allocate":
 		return allocate(strings.Fields(argument))
+	}
+	// A server sends a RunFunctionRequest, which has this command in its config.
+	if strings.Contains(request, "report-env") {
+		return map[bool]string{false: "cold ", true: "warm "}[isWarm] + respond("environment")
 	}
 	// Like a real function, it returns early unless its config is valid.
 	if !strings.Contains(request, "Sample") {

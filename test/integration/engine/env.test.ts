@@ -31,6 +31,12 @@ describe("integration/engine/env", () => {
         ]),
         runWith([{ name: "GREETING", value: "grüß dich 🌍" }]),
         runWith([]),
+        engine
+          .run(lease, {
+            stepEnv: [{ name: "LITERAL", value: "1" }],
+            env: [{ name: "GRANTED", value: "2" }],
+          })
+          .then(messages),
       ]);
 
       lease.release();
@@ -38,6 +44,7 @@ describe("integration/engine/env", () => {
         ["DATABASE_URL=postgres://u:hunter2@db/x?a=b;EMPTY=;"],
         ["GREETING=grüß dich 🌍;"],
         [""],
+        ["LITERAL=1;GRANTED=2;"],
       ]);
     },
   );

@@ -1,8 +1,6 @@
-import { execFile } from "node:child_process";
-import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { promisify } from "node:util";
 
 import {
   afterAll,
@@ -16,7 +14,6 @@ import {
 import { errnoOf } from "../../../src/common/errors.js";
 import type { RunEgress } from "../../../src/common/ports.js";
 import { noMetrics } from "../../../src/runtime/noop.js";
-import { root, textOf } from "../../repo/committed-files.js";
 import {
   type CallOptions,
   messages,
@@ -24,6 +21,10 @@ import {
   snapshotEnded,
   startEngine,
 } from "../../support/engine.js";
+import {
+  buildLifecycleGuest,
+  copyLifecycleGuest,
+} from "../../support/go-lifecycle.js";
 import { largeCustomSection } from "../../support/hostile-modules.js";
 import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
@@ -38,34 +39,11 @@ describe.skipIf(missingTool("go"))(
     let dir: string;
     beforeAll(async () => {
       dir = await mkdtemp(join(tmpdir(), "go-lifecycle-"));
-      await cp(join(root, "test/guests/go-lifecycle"), dir, {
-        recursive: true,
-      });
-      const exports = textOf("examples/go/wasmfn/lifecycle_wasip1.go");
-      await writeFile(
-        join(dir, "lifecycle.go"),
-        exports.replace("package wasmfn", "package main"),
-      );
+      await copyLifecycleGuest(dir);
     });
     afterAll(() => rm(dir, { recursive: true }));
 
-    async function build(behaviour: string): Promise<string> {
-      const file = join(dir, `${behaviour}.wasm`);
-      await promisify(execFile)(
-        "go",
-        [
-          "build",
-          "-buildmode=c-shared",
-          "-trimpath",
-          `-ldflags=-s -w -X main.habit=${behaviour}`,
-          "-o",
-          file,
-          ".",
-        ],
-        { cwd: dir, env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" } },
-      );
-      return file;
-    }
+    const build = (behaviour: string) => buildLifecycleGuest(dir, behaviour);
 
     async function load(behaviour: string, snapshots = true, limits = {}) {
       const misses: string[] = [];

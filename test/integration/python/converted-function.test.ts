@@ -268,6 +268,12 @@ describe.skipIf(missingPythonTools())(
       );
     });
 
+    it("has the step's variables in os.environ during a call", async () => {
+      const stepEnv = [{ name: "REGION", value: "eu" }];
+
+      expect(await probe("region", {}, { stepEnv })).toBe("eu");
+    });
+
     it("embeds data files read-only, and no hidden files", async () => {
       expect(await probe("unavailable_files")).toEqual([
         "Read-only file system",

@@ -3,6 +3,7 @@ import {
   DIGEST,
   httpModule,
   type InputRow,
+  withEnv,
   withLimits,
   ociModule,
   OTHER_DIGEST,
@@ -229,6 +230,17 @@ const VALUES: readonly InputRow[] = [
     "limits.concurrency",
     [1, 64, Number.MAX_SAFE_INTEGER],
     (concurrency) => withLimits({ concurrency }),
+  ),
+  ...rowsOf(
+    "env",
+    [
+      null,
+      [],
+      [{ name: "A" }, { name: "log.level-1", value: "é $(A) $$(B) $" }],
+      [{ name: "A", value: null }],
+      Array.from({ length: 128 }, (_, index) => ({ name: `V${index}` })),
+    ],
+    withEnv,
   ),
   ...rowsOf("profile", ["restricted", null], (profile) =>
     restricted({ profile }),

@@ -3,6 +3,7 @@ import {
   fromModule,
   DIGEST,
   httpModule,
+  withEnv,
   withLimits,
   ociModule,
   pathModule,
@@ -45,6 +46,15 @@ const BY_FLAGS: readonly RuntimeRow[] = [
 
 /** Refusals that need arithmetic or a real parser, which patterns cannot express. */
 const BY_VALUE: readonly RuntimeRow[] = [
+  ...rowsOf(
+    "env[1]",
+    [
+      { name: "A" },
+      { name: "B", value: "$(C)" },
+      { name: "B", value: "$(A)$(A)" },
+    ],
+    (second) => withEnv([{ name: "A", value: "a".repeat(6_000) }, second]),
+  ),
   {
     name: "a timeout beyond the 64 bits of a Go duration",
     fields: withLimits({ timeout: "9223372037s" }),

@@ -4,6 +4,7 @@ import {
   DIGEST,
   HEX,
   httpModule,
+  withEnv,
   withLimits,
   ociModule,
   pathModule,
@@ -225,6 +226,29 @@ const LIMITS: readonly RefusedRow[] = [
   ),
 ];
 
+const ENV: readonly RefusedRow[] = [
+  ...rowsOf(
+    "env",
+    [
+      { A: "b" },
+      ["A=b"],
+      Array.from({ length: 129 }, (_, index) => ({ name: `V${index}` })),
+    ],
+    withEnv,
+  ),
+  ...rowsOf("env[0].name", [null, "", "A=b", "É", "A".repeat(254), 1], (name) =>
+    withEnv([{ name }]),
+  ),
+  ...rowsOf(
+    "env[0].value",
+    ["a\0b", "a".repeat(16_385), ...NOT_STRINGS],
+    (value) => withEnv([{ name: "A", value }]),
+  ),
+  ...rowsOf("env[0].valueFrom", [{ secretKeyRef: {} }], (valueFrom) =>
+    withEnv([{ name: "A", valueFrom }]),
+  ),
+];
+
 /** Inputs with one invalid field value. */
 export const refusedValues = [
   ...WHOLE_INPUT,
@@ -232,4 +256,5 @@ export const refusedValues = [
   ...OCI,
   ...HTTP,
   ...LIMITS,
+  ...ENV,
 ];

@@ -70,6 +70,10 @@ export function withLimits(limits: JsonValue): JsonObject {
   return { ...pathModule(), limits };
 }
 
+export function withEnv(env: JsonValue): JsonObject {
+  return { ...pathModule(), env };
+}
+
 /** A step with the restricted profile. */
 export function restricted(fields: JsonObject = {}): JsonObject {
   return { ...pathModule(), profile: "restricted", ...fields };

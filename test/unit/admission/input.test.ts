@@ -650,7 +650,7 @@ describe("admission/input", () => {
           '{"apiVersion":"wasm.fn.crossplane.io/v1","kind":"Input","__proto__":{"module":{}}}',
         ) as JsonObject,
         code: "field-unknown",
-        want: "unknown field __proto__, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, responseCache, ttl, config, configFrom, profile, namePrefix",
+        want: "unknown field __proto__, expected one of apiVersion, kind, metadata, module, compositionPolicy, limits, env, responseCache, ttl, config, configFrom, profile, namePrefix",
       },
       {
         name: "an unknown field with a hostile name",

@@ -35,6 +35,7 @@ describe("config", () => {
       moduleFromProfile: null,
       maxTotalCompileMemoryBytes: 0,
       maxCachedCodeBytes: 0,
+      maxEnvSnapshotBytes: 512 * mib,
       maxModuleBytes: 128 * mib,
       allowUnpinnedTags: false,
       tagResolveIntervalMs: 0,
@@ -236,6 +237,12 @@ describe("config", () => {
       text: "1Gi",
       key: "maxCachedCodeBytes",
       want: 1024 * mib,
+    },
+    {
+      flag: "max-env-snapshot-size",
+      text: "64",
+      key: "maxEnvSnapshotBytes",
+      want: 64 * mib,
     },
     {
       flag: "module-from-profile",

@@ -71,14 +71,14 @@ export async function openNativeFunction(
   let waitingFor = "--native's server";
   let server: Promise<NativeServer> | undefined;
   async function run(request: RunRequest): Promise<Uint8Array> {
-    const granted = request.env.map(
+    const variables = [...(request.stepEnv ?? []), ...request.env].map(
       ({ name, value }) => [name, value] as const,
     );
     server ??= startNativeServer(
       command,
       {
         ...env,
-        ...Object.fromEntries(granted),
+        ...Object.fromEntries(variables),
       },
       (address) => {
         waitingFor = `--native's server to listen on ${address}; the command must pass --insecure and --address on to it`;

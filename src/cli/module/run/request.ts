@@ -28,6 +28,7 @@ import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
 import { idleXr } from "../../crossplane/xr/stored-xr.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
+import type { Pair } from "../../common/options.js";
 import type { Reconcile } from "../../crossplane/reconcile.js";
 import { warnAboutXr } from "../../crossplane/warnings/inputs.js";
 import {
@@ -41,6 +42,7 @@ import { reconcileOf } from "./reconcile.js";
 export interface RunRequestOptions extends RequestOptions, KindOptions {
   readonly xr?: string;
   readonly config?: string;
+  readonly env?: readonly Pair[];
   /** The file of a complete request, recorded or hand-written. */
   readonly request?: string;
   readonly profile?: ProfileName;
@@ -81,11 +83,12 @@ export async function readRequest(
   diagnostics: Diagnostics,
 ): Promise<ModuleRequest> {
   const files = await readRequestFiles(options, diagnostics);
-  const { compositionPolicy: policyFile, namePrefix, profile } = options;
+  const { compositionPolicy: policyFile, env, namePrefix, profile } = options;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
     module,
+    ...(env !== undefined && { env: env.map(literalVariable) }),
     ...(profile !== undefined && { profile }),
     ...(namePrefix !== undefined && { namePrefix }),
     ...(policyFile !== undefined && {
@@ -112,6 +115,11 @@ export async function readRequest(
     kinds: await readKinds(options, files),
     isPlaceholder: (options.xr ?? options.request) === undefined,
   };
+}
+
+/** Escapes `$`, because the shell has already expanded the value. */
+function literalVariable([name, value]: Pair): JsonObject {
+  return { name, value: value.replaceAll("$", () => "$$") };
 }
 
 type RequestAndState = Pick<ModuleRequest, "request" | "reconcile">;

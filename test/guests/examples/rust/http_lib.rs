@@ -28,6 +28,8 @@ struct Config {
     propagate: bool,
     /// Selects a case of background.rs, which runs before the request.
     background: String,
+    /// Returns this environment variable instead of sending a request.
+    variable: Option<String>,
 }
 
 pub fn compose(
@@ -35,6 +37,10 @@ pub fn compose(
     response: &mut RunFunctionResponse,
 ) -> wasmfn::Result<()> {
     let config: Config = request.config()?;
+    if let Some(name) = config.variable {
+        response.add_result(Severity::Normal, &std::env::var(name)?);
+        return Ok(());
+    }
     background::run(&config.background);
     let mut body = BASE64_STANDARD.decode(config.body)?;
     body.resize(body.len() + config.zero_bytes, 0);

@@ -186,6 +186,10 @@ def constant_seeds():
     return [generator.random() for generator in CONSTANT]
 
 
+def region():
+    return os.environ.get("REGION")
+
+
 def strftime():
     """Formats every letter, with flags, widths and modifiers."""
     if hasattr(time, "tzset"):

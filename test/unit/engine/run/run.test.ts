@@ -139,6 +139,8 @@ describe("engine/run/run", () => {
       null,
       4096,
       7,
+      [],
+      null,
     ]);
     expect(parts.native.cancel).not.toHaveBeenCalled();
   });

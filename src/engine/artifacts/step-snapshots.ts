@@ -1,0 +1,253 @@
+/**
+ * Snapshots of Go modules that were initialized with a step's `env`.
+ *
+ * Each is taken from the module's loaded artifact, in seconds and without a compile. They are
+ * therefore not cached across processes: a snapshot's file is deleted as soon as it is mapped.
+ */
+import { existsSync, statSync } from "node:fs";
+
+import { lastingDemand } from "../../common/demand.js";
+import type {
+  Demand,
+  Digest,
+  EnvVariable,
+  LogFields,
+  Tenant,
+} from "../../common/ports.js";
+import { largestUser } from "../../util/fair-share.js";
+import { WorkQueue } from "../../util/work-queue.js";
+import type { StepSnapshotResult } from "../compile/compiler.js";
+import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
+import { nativeError, type NativeModule } from "../native.js";
+import type { SnapshotsParts } from "./snapshots.js";
+
+const IDLE_MS = 600_000;
+const SWEEP_INTERVAL_MS = 60_000;
+const RETRY_AFTER_MS = 30_000;
+
+/** A run that could start from a snapshot with its step's variables. */
+export interface StepRun {
+  readonly digest: Digest;
+  /** Sorted by name. Never a value from a credential. */
+  readonly stepEnv: readonly EnvVariable[];
+  readonly demand: Demand;
+  readonly logFields: LogFields;
+}
+
+export interface StepSnapshots {
+  /**
+   * Returns the snapshot for a run, which must start in this event-loop turn. If there is none, it
+   * returns null and takes one in the background.
+   */
+  find(run: StepRun): NativeModule | null;
+  /** Resolves when no snapshot is being taken. */
+  settled(): Promise<void>;
+  /** Frees all snapshots. */
+  clear(): void;
+  close(): void;
+}
+
+/** One module with one set of variables. */
+interface Entry {
+  /** The tenant that is charged for the snapshot. */
+  tenant: Tenant;
+  snapshot: NativeModule | null;
+  /** 0 until it was first taken. It outlives an eviction, so that it is retaken only if it fits. */
+  sizeBytes: number;
+  /** Infinity while it is being taken, or if it cannot be. */
+  retryAtMs: number;
+  usedAtMs: number;
+}
+
+/**
+ * Snapshots are freed after ten minutes without a run. At `maxBytes` (0 = unlimited), a new one
+ * evicts only those of a tenant that has more. Plain LRU eviction would retake them endlessly,
+ * because XRs reconcile in turn.
+ */
+export function createStepSnapshots(
+  maxBytes: number,
+  parts: SnapshotsParts,
+): StepSnapshots {
+  const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
+  const entries = new Map<string, Entry>();
+  /** One at a time, so that these jobs never fill a tenant's place in the compile queue. */
+  const queue = new WorkQueue<null>(
+    (_next, running) => (running.length === 0 ? "start" : "block"),
+    clock,
+  );
+  const pending = new Set<Promise<void>>();
+  const sweeper = setInterval(() => {
+    const idleSinceMs = clock.monotonicMs() - IDLE_MS;
+    removeWhere(({ usedAtMs }) => usedAtMs <= idleSinceMs);
+  }, SWEEP_INTERVAL_MS).unref();
+
+  return {
+    find(run) {
+      const key = JSON.stringify([run.digest, run.stepEnv]);
+      const { tenant } = run.demand;
+      const entry = entries.get(key) ?? newEntry(tenant);
+      entries.set(key, entry);
+      entry.usedAtMs = clock.monotonicMs();
+      if (entry.snapshot !== null || entry.usedAtMs < entry.retryAtMs)
+        return entry.snapshot;
+      entry.tenant = tenant;
+      if (entriesToEvictFor(entry) === null) return null;
+      entry.retryAtMs = Infinity;
+      const work = takeInTurn(entry, run, () => entries.get(key) === entry);
+      pending.add(work);
+      void work.then(() => pending.delete(work));
+      return null;
+    },
+    async settled() {
+      while (pending.size > 0) await Promise.all(pending);
+    },
+    clear: () => removeWhere(() => true),
+    close() {
+      clearInterval(sweeper);
+      removeWhere(() => true);
+    },
+  };
+
+  /** Never rejects. */
+  async function takeInTurn(
+    entry: Entry,
+    run: StepRun,
+    isWanted: () => boolean,
+  ): Promise<void> {
+    const turn = await queue.enter(null, lastingDemand(run.demand));
+    if (turn.kind !== "started") {
+      entry.retryAtMs = clock.monotonicMs() + RETRY_AFTER_MS;
+      return;
+    }
+    const startedMs = clock.monotonicMs();
+    const taken = isWanted() ? await take(run) : null;
+    if (taken?.kind === "loaded" && !isWanted()) taken.snapshot.dispose();
+    else if (taken !== null)
+      keep(entry, taken, {
+        ...run.logFields,
+        digest: run.digest,
+        env: run.stepEnv.map(({ name }) => name),
+        elapsedMs: Math.round(clock.monotonicMs() - startedMs),
+      });
+    turn.end();
+  }
+
+  async function take({ digest, stepEnv, demand }: StepRun): Promise<Taken> {
+    // The lease keeps the artifact's file descriptor open.
+    const lease = store.lease(digest);
+    const paths = {
+      snapshotPath: artifacts.temporaryPath(),
+      sparePath: artifacts.sparePath(),
+    };
+    try {
+      const artifact = lease?.module.snapshotSource ?? null;
+      if (artifact === null)
+        return { kind: "postponed", reason: "the module is not loaded" };
+      const request = { digest, artifact, stepEnv, demand, ...paths };
+      const result = await compiler.snapshot(request);
+      if (result.kind !== "taken") return result;
+      const filePath = Object.values(paths).find(existsSync) ?? "";
+      const ref = {
+        filePath,
+        digest: `${digest}.env${SNAPSHOT_SUFFIX}` as const,
+      };
+      await native.seal(filePath, artifact.kind, ref);
+      const { size: sizeBytes } = statSync(filePath);
+      const snapshot = await native.load(ref);
+      return { ...result, kind: "loaded", snapshot, sizeBytes };
+    } catch (thrown) {
+      return { kind: "none", reason: nativeError(thrown).text };
+    } finally {
+      lease?.release();
+      for (const path of Object.values(paths))
+        await artifacts.discard(path).catch(() => undefined);
+    }
+  }
+
+  /** Stores a snapshot if it fits, and reports the outcome. */
+  function keep(entry: Entry, taken: Taken, fields: LogFields): void {
+    const reportNone = (reason: string) => {
+      logger.info(
+        { ...fields, reason },
+        "no snapshot: every run initializes the module",
+      );
+      metrics.snapshotEnded("none");
+    };
+    if (taken.kind === "postponed") {
+      logger.info({ ...fields, reason: taken.reason }, "snapshot postponed");
+      entry.retryAtMs = clock.monotonicMs() + RETRY_AFTER_MS;
+      return;
+    }
+    if (taken.kind === "none") {
+      reportNone(taken.reason);
+      return;
+    }
+    const { sizeBytes, snapshot, warmUpSkipped } = taken;
+    entry.sizeBytes = sizeBytes;
+    entry.retryAtMs = 0;
+    const evicted = entriesToEvictFor(entry);
+    if (evicted === null) {
+      snapshot.dispose();
+      reportNone(
+        `its ${String(sizeBytes)} bytes do not fit into --max-env-snapshot-size`,
+      );
+      return;
+    }
+    evicted.forEach(evict);
+    entry.snapshot = snapshot;
+    logger.info({ ...fields, sizeBytes, warmUpSkipped }, "snapshot taken");
+    metrics.snapshotEnded("taken");
+  }
+
+  /** Returns null if making room for `adding` would take more than its tenant's fair share. */
+  function entriesToEvictFor(adding: Entry): Entry[] | null {
+    const kept = [...entries.values()]
+      .filter(({ snapshot }) => snapshot !== null)
+      .sort((a, b) => a.usedAtMs - b.usedAtMs);
+    const evicted: Entry[] = [];
+    for (;;) {
+      // Listed first, so that its tenant loses a tie.
+      const usage = usageByTenant([adding, ...kept]);
+      const totalBytes = [...usage.values()].reduce((a, b) => a + b);
+      if (maxBytes === 0 || totalBytes <= maxBytes) return evicted;
+      const largest = largestUser(usage);
+      if (largest === adding.tenant) return null;
+      const oldest = kept.findIndex(({ tenant }) => tenant === largest);
+      evicted.push(...kept.splice(oldest, 1));
+    }
+  }
+
+  function removeWhere(isUnwanted: (entry: Entry) => boolean): void {
+    for (const [key, entry] of entries) {
+      if (!isUnwanted(entry)) continue;
+      entries.delete(key);
+      evict(entry);
+    }
+  }
+}
+
+type Taken =
+  | Exclude<StepSnapshotResult, { kind: "taken" }>
+  | {
+      readonly kind: "loaded";
+      readonly snapshot: NativeModule;
+      readonly sizeBytes: number;
+      readonly warmUpSkipped?: string | undefined;
+    };
+
+function newEntry(tenant: Tenant): Entry {
+  return { tenant, snapshot: null, sizeBytes: 0, retryAtMs: 0, usedAtMs: 0 };
+}
+
+/** A run that has started keeps its own reference. */
+function evict(entry: Entry): void {
+  entry.snapshot?.dispose();
+  entry.snapshot = null;
+}
+
+function usageByTenant(entries: readonly Entry[]): Map<Tenant, number> {
+  const usage = new Map<Tenant, number>();
+  for (const { tenant, sizeBytes } of entries)
+    usage.set(tenant, (usage.get(tenant) ?? 0) + sizeBytes);
+  return usage;
+}

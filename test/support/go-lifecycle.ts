@@ -1,0 +1,38 @@
+/** Builds `test/guests/go-lifecycle`: the Go template's optional exports, without the SDK. */
+import { execFile } from "node:child_process";
+import { cp, writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { promisify } from "node:util";
+
+import { root, textOf } from "../repo/committed-files.js";
+
+export async function copyLifecycleGuest(dir: string): Promise<void> {
+  await cp(join(root, "test/guests/go-lifecycle"), dir, { recursive: true });
+  const exports = textOf("examples/go/wasmfn/lifecycle_wasip1.go");
+  await writeFile(
+    join(dir, "lifecycle.go"),
+    exports.replace("package wasmfn", "package main"),
+  );
+}
+
+/** Builds the copy in `dir`, and returns the path of `<behaviour>.wasm` there. */
+export async function buildLifecycleGuest(
+  dir: string,
+  behaviour: string,
+): Promise<string> {
+  const file = join(dir, `${behaviour}.wasm`);
+  await promisify(execFile)(
+    "go",
+    [
+      "build",
+      "-buildmode=c-shared",
+      "-trimpath",
+      `-ldflags=-s -w -X main.habit=${behaviour}`,
+      "-o",
+      file,
+      ".",
+    ],
+    { cwd: dir, env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" } },
+  );
+  return file;
+}
