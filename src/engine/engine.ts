@@ -24,6 +24,7 @@ import { EngineError } from "./error.js";
 import { createCompiledModules } from "./load/compiled-modules.js";
 import type { BaselineOnDisk } from "./load/load-job.js";
 import { createIncrementalCache } from "./compile/incremental-cache.js";
+import { createMemoryLender } from "./run/memory-loan.js";
 import { createMemoryRelease } from "./run/memory-release.js";
 import { createModuleStore, type StoredLease } from "./load/module-store.js";
 import {
@@ -293,8 +294,17 @@ export function createEngine(
     options.snapshots && options.keepsIdleModules
       ? createSnapshots(parts)
       : null;
+  const slots = createSlots({ ...options, maxConcurrentRuns }, clock, metrics);
   const stepSnapshots =
-    snapshots && createStepSnapshots(options.maxEnvSnapshotBytes ?? 0, parts);
+    snapshots &&
+    createStepSnapshots(
+      options.maxEnvSnapshotBytes ?? 0,
+      createMemoryLender(
+        slots,
+        Math.min(options.memoryLimitBytes, maxRunBytes(options)),
+      ),
+      parts,
+    );
   const compiledModules = createCompiledModules({
     ...parts,
     precompiled: options.trustedCodeKeys ? precompiled : null,
@@ -314,7 +324,6 @@ export function createEngine(
     fastFirstCompile: options.fastFirstCompile,
     baselineOnDisk,
   });
-  const slots = createSlots({ ...options, maxConcurrentRuns }, clock, metrics);
   const egressAllowanceBytes = addon.egressAllowanceBytes();
   const turnEnd = createTurnEnd();
   /** The memory that each module's last run needed. Starting with it saves requests for more. */
@@ -510,20 +519,28 @@ function ownLease(lease: ModuleLease, native: NativeEngine): EngineLease {
   );
 }
 
+/** The most that one run may take of the memory of all runs. */
+function maxRunBytes({
+  maxRunMemoryBytes,
+  maxTotalRunMemoryBytes,
+}: EngineOptions): number {
+  return maxRunMemoryBytes ?? (maxTotalRunMemoryBytes || Infinity);
+}
+
 /** Caps a run's memory limit at what the memory of all runs allows. */
 function capMemory(
-  { maxRunMemoryBytes, maxTotalRunMemoryBytes }: EngineOptions,
+  options: EngineOptions,
   request: RunRequest,
 ): Omit<BoundedRunRequest, "maySnapshot"> {
   const { limits } = request;
-  const memoryBytes = maxRunMemoryBytes ?? (maxTotalRunMemoryBytes || Infinity);
+  const memoryBytes = maxRunBytes(options);
   if (limits.memoryBytes <= memoryBytes)
     return { memoryBoundBy: "limits.memory", ...request };
   return {
     ...request,
     limits: { ...limits, memoryBytes },
     memoryBoundBy:
-      maxRunMemoryBytes === undefined
+      options.maxRunMemoryBytes === undefined
         ? "--max-total-run-memory"
         : "the limit under --memory-budget",
   };

@@ -16,9 +16,10 @@ import type {
 } from "../../common/ports.js";
 import { largestUser } from "../../util/fair-share.js";
 import { WorkQueue } from "../../util/work-queue.js";
-import type { StepSnapshotResult } from "../compile/compiler.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
+import type { StepSnapshotResult } from "../compile/snapshot-job.js";
 import { nativeError, type NativeModule } from "../native.js";
+import type { BorrowMemory } from "../run/memory-loan.js";
 import type { SnapshotsParts } from "./snapshots.js";
 
 const IDLE_MS = 600_000;
@@ -66,6 +67,7 @@ interface Entry {
  */
 export function createStepSnapshots(
   maxBytes: number,
+  borrowMemory: BorrowMemory,
   parts: SnapshotsParts,
 ): StepSnapshots {
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
@@ -143,7 +145,14 @@ export function createStepSnapshots(
       const artifact = lease?.module.snapshotSource ?? null;
       if (artifact === null)
         return { kind: "postponed", reason: "the module is not loaded" };
-      const request = { digest, artifact, stepEnv, demand, ...paths };
+      const request = {
+        digest,
+        artifact,
+        stepEnv,
+        demand,
+        borrowMemory,
+        ...paths,
+      };
       const result = await compiler.snapshot(request);
       if (result.kind !== "taken") return result;
       const filePath = Object.values(paths).find(existsSync) ?? "";

@@ -3,15 +3,12 @@ import type {
   CacheQuota,
   Clock,
   Demand,
-  Digest,
-  EnvVariable,
   Logger,
   Metrics,
   ModuleFile,
   ModuleKind,
   PrecompiledCode,
 } from "../../common/ports.js";
-import type { OpenArtifact } from "../native.js";
 import { createCompileJobs } from "./compile-jobs.js";
 import {
   checkMemoryBytes,
@@ -29,8 +26,12 @@ import {
   type CompilerOutcome,
   type PackedCode,
   type SnapshotBounds,
-  type SnapshotOutcome,
 } from "./compiler-process.js";
+import {
+  runSnapshotJob,
+  type StepSnapshotRequest,
+  type StepSnapshotResult,
+} from "./snapshot-job.js";
 
 /** Modules up to this size have their own queue, so they never wait behind a large module. */
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
@@ -41,8 +42,6 @@ const MAX_CONCURRENT_CHECKS = 2;
  * afterwards.
  */
 const CODE_BYTES_PER_BYTE = 4;
-/** The estimated size of a snapshot, per byte of its module's artifact. */
-const SNAPSHOT_BYTES_PER_CODE_BYTE = 0.3;
 
 /**
  * Checks and compiles modules in child processes. Small and large modules have separate queues,
@@ -103,24 +102,6 @@ export interface CompileExtras extends LaunchExtras {
   /** Cancels the compile and its snapshot. `onSnapshot` is then not called. */
   readonly signal?: AbortSignal | undefined;
 }
-
-export interface StepSnapshotRequest {
-  readonly digest: Digest;
-  readonly artifact: OpenArtifact;
-  readonly stepEnv: readonly EnvVariable[];
-  /** Must not exist. */
-  readonly snapshotPath: string;
-  /** Used if `snapshotPath` is not writable. Its directory must not exist. */
-  readonly sparePath: string;
-  readonly demand: Demand;
-}
-
-export type StepSnapshotResult =
-  | { readonly kind: "taken"; readonly warmUpSkipped?: string }
-  /** Another attempt would end the same way. */
-  | { readonly kind: "none"; readonly reason: string }
-  /** A later attempt may succeed. */
-  | { readonly kind: "postponed"; readonly reason: string };
 
 /** The precompiled code variants; `null` for a variant that was not written. */
 export interface PackedVariants {
@@ -283,54 +264,18 @@ export function createCompiler(
       );
       return outcome.kind === "done" ? null : outcome;
     },
-    snapshot,
+    snapshot: (request) =>
+      runSnapshotJob(request, {
+        jobs,
+        launcher,
+        budget,
+        lane: large,
+        bounds: snapshotBounds,
+        isBackground: preemptsSnapshots,
+      }),
     idle: () => jobs.idle(),
     close: () => jobs.close(),
   };
-
-  async function snapshot({
-    digest,
-    artifact: { fd, kind, sizeBytes },
-    stepEnv,
-    demand,
-    ...paths
-  }: StepSnapshotRequest): Promise<StepSnapshotResult> {
-    // The child reads the very file that this process authenticated, even if it was evicted since.
-    const file = { digest, sizeBytes, filePath: "/dev/fd/0", description: "" };
-    const env = stepEnv.map(({ name, value }) => [name, value] as const);
-    const task = { snapshot: { kind, ...paths, bounds: snapshotBounds, env } };
-    let ended: Promise<SnapshotOutcome | "preempted"> | undefined;
-    const outcome = await jobs.run(
-      {
-        lane: large,
-        demand: lastingDemand(demand),
-        memoryBytes: compileMemoryBytes(sizeBytes, true),
-        disk: {
-          digest,
-          bytes: Math.ceil(SNAPSHOT_BYTES_PER_CODE_BYTE * sizeBytes),
-        },
-        isBackground: preemptsSnapshots,
-      },
-      (control) => {
-        const run = launcher.start(file, task, control, fd);
-        ended = run.snapshot.then((taken) =>
-          control.signal.aborted ? "preempted" : taken,
-        );
-        return run;
-      },
-    );
-    const taken = await ended;
-    if (taken === "preempted")
-      return { kind: "postponed", reason: "a compile is waiting" };
-    if (outcome.kind === "unavailable")
-      return { kind: "postponed", reason: outcome.text };
-    if (taken?.kind === "taken") return taken;
-    const advice =
-      taken?.kind === "over-budget"
-        ? `: give the runtime ${budget.limitFor(2 * large.maxBytes)}`
-        : "";
-    return { kind: "none", reason: `${taken?.reason ?? ""}${advice}` };
-  }
 
   async function compileIn(
     lane: CompileQueue,

@@ -1,6 +1,10 @@
+import { execFile } from "node:child_process";
+import { generateKeyPairSync } from "node:crypto";
 import { mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+import { promisify } from "node:util";
 
 import {
   afterAll,
@@ -17,6 +21,8 @@ import {
   runFunctionRequest,
 } from "../../../bench/request.js";
 import { snapshotTaken, startFunction } from "../../../bench/server-process.js";
+import { root } from "../../repo/committed-files.js";
+import { startDockerRegistry } from "../../support/docker-registry.js";
 import {
   artifactPaths,
   messages,
@@ -148,7 +154,7 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
       return responses.every((text) => text.startsWith("warm"));
     };
 
-    while (!(await round()));
+    while (!(await round())) await delay(50);
   });
 
   it("shares a snapshot between lists that differ only in order", async () => {
@@ -226,11 +232,12 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
     expect(response).toContain("hook/GREETING=hook");
   });
 
-  it("retakes snapshots after a restart on the smallest pod, and keeps the first ones at the limit", async () => {
+  it("retakes snapshots after a restart on a pod that is too small to compile, and keeps the first ones at the limit", async () => {
     const sizeBytes = await sizeOfSnapshot();
     const limit = `${Math.ceil((2.5 * sizeBytes) / 1024)}Ki`;
     const { call, server, stop } = await start(
-      ...["--memory-budget", "512Mi", "--max-env-snapshot-size", limit],
+      ...["--memory-budget", "512Mi", "--max-total-compile-memory", "8"],
+      ...["--max-env-snapshot-size", limit],
     );
     onTestFinished(stop);
     const round = async () => {
@@ -250,8 +257,65 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
     );
     expect(server.count("snapshot taken")).toBe(2);
     expect(server.count("compiled")).toBe(0);
-    expect(await artifactPaths(join(dir, "cache"))).toHaveLength(2);
+    // Only the module's code and its own snapshot stay on disk.
+    await expect
+      .poll(() => artifactPaths(join(dir, "cache")), WAIT)
+      .toHaveLength(2);
   });
+
+  it.skipIf(missingTool("docker-registry"))(
+    "takes a snapshot from precompiled code",
+    async () => {
+      const registry = await startDockerRegistry();
+      onTestFinished(() => registry.stop());
+      const keys = generateKeyPairSync("ed25519");
+      const [key, publicKey] = [join(dir, "code.key"), join(dir, "code.pub")];
+      await writeFile(
+        key,
+        keys.privateKey.export({ type: "pkcs8", format: "pem" }),
+      );
+      await writeFile(
+        publicKey,
+        keys.publicKey.export({ type: "spki", format: "pem" }),
+      );
+      const { stdout } = await promisify(execFile)(
+        process.execPath,
+        [
+          ...[
+            join(root, "dist/main.js"),
+            "module",
+            "push",
+            join(dir, "plain.wasm"),
+          ],
+          ...[
+            `${registry.authority}/module:v1`,
+            "--no-manifest",
+            "--compiled-code-key",
+            key,
+          ],
+        ],
+        { env: { ...process.env, XDG_CACHE_HOME: join(dir, "user-cache") } },
+      );
+      const { call, server, stop, warm } = await start(
+        ...[
+          "--compiled-code-public-key",
+          publicKey,
+          "--cache-dir",
+          join(dir, "empty-cache"),
+        ],
+      );
+      onTestFinished(stop);
+      const module = { type: "OCI", oci: { ref: stdout.split("\n")[0] } };
+
+      await warm({ module, env: greeting("aot") });
+
+      expect(await call({ module, env: greeting("aot") })).toBe(
+        "warm aot/GREETING=aot",
+      );
+      expect(server.count("using precompiled code")).toBe(1);
+      expect(server.count("compiled")).toBe(0);
+    },
+  );
 
   it("gives the platform and other tenants their share of the limit, and then takes no more snapshots", async () => {
     const sizeBytes = await sizeOfSnapshot();
@@ -320,7 +384,8 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
 
   /** A snapshot with variables is about as large as the module's own. */
   async function sizeOfSnapshot() {
-    const [, snapshot] = await artifactPaths(join(dir, "cache"));
+    const paths = await artifactPaths(join(dir, "cache"));
+    const snapshot = paths.find((path) => path.endsWith(".snapshot"));
     return (await stat(snapshot)).size;
   }
 
