@@ -108,4 +108,4 @@ export {
 } from "../util/formats/quantity.js";
 export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";
 export { ANY_CREDENTIAL } from "./manifest/manifest.js";
-export { checkStepEnv } from "./step-env.js";
+export { checkStepEnv, readStepEnv } from "./step-env.js";

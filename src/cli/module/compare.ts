@@ -5,7 +5,8 @@ import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 import { findModule } from "../common/find-module.js";
-import { append, outputOption } from "../common/options.js";
+import { envOption } from "../common/env-option.js";
+import { append, outputOption, type Pair } from "../common/options.js";
 import { readSettings, type Settings } from "../../runtime/settings.js";
 import { silentLogger } from "../../runtime/noop.js";
 import { WORKLOADS } from "../../runtime/profiles.js";
@@ -121,6 +122,11 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
       "--function <name>",
       "with --xrs and a server: the function that it runs, as in functionRef.name; every step that calls it is compared",
     )
+    .addOption(
+      envOption(
+        "variable for the modules, as in the container; replaces the step's env",
+      ),
+    )
     .option(
       "--step <name>",
       "step to compare if several run <old>: its name with --xrs, its ID with --requests",
@@ -178,6 +184,7 @@ Exit codes:
 
 interface Options
   extends RequestOptions, Partial<CompositionOptions & RecordingOptions> {
+  readonly env?: readonly Pair[];
   readonly oldManifest?: string;
   readonly newManifest?: string;
   readonly output: keyof typeof REPORTS;
@@ -239,7 +246,12 @@ async function compare(
   try {
     const old = await findVersion("old", oldText, options.oldManifest);
     const next = await findVersion("new", newText, options.newManifest);
-    const compareContext = { versions: { old, new: next }, parts, pool };
+    const compareContext = {
+      versions: { old, new: next },
+      parts,
+      pool,
+      env: options.env,
+    };
     const { notes, samples, unaffected, unusable } = await withProgress(
       print,
       readSamples(compareContext, files, settings),

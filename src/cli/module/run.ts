@@ -22,7 +22,8 @@ import {
   requestFiles,
 } from "../pipeline/request-options.js";
 import type { OutputFile } from "../files/output-file.js";
-import { appendPair, outputOption } from "../common/options.js";
+import { envOption } from "../common/env-option.js";
+import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
@@ -85,10 +86,10 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
       "--config <file>",
       "YAML file of the step's config, or inline YAML that starts with {",
     )
-    .option(
-      "--env <name=value>",
-      "literal variable for the step's env, which replaces any env in --request; repeatable",
-      appendPair,
+    .addOption(
+      envOption(
+        "literal variable for the step's env, which replaces any env in --request",
+      ),
     );
   addRequestOptions(command)
     .addOption(

@@ -85,6 +85,18 @@ func read(flag, viper settings) { flag.Envar("DEBUG"); viper.GetString("ZONE"); 
     expect(output).toContain("the step's env");
   });
 
+  it("warns about a module that is too large for the default memory limit", async () => {
+    const { run } = goProject({
+      "main.go":
+        'package main\nimport _ "embed"\n//go:embed data\nvar data string\nfunc init() { println(data) }\nfunc main() {}',
+      data: Buffer.alloc(104 * 2 ** 20, "x"),
+    });
+
+    expect(await run("bash build")).toMatch(
+      /^warning: the module has 10\d\.\d MiB, .* 4Gi .*\nbuilt /u,
+    );
+  });
+
   it("edits net/http of a toolchain in the module cache", async () => {
     const { run } = goProject({
       "main.go":

@@ -12,6 +12,7 @@ import { overBudget } from "../../../src/engine/compile/compile-memory.js";
 import {
   applyMemoryBudget,
   DEFAULT_LIMIT_GIB,
+  maxCompilableMiB,
 } from "../../../src/runtime/memory-budget.js";
 import { readSettings } from "../../../src/runtime/settings.js";
 import { recordingLogger } from "../function/fixtures.js";
@@ -83,6 +84,17 @@ describe("memory budget", () => {
     );
 
     expect(text).toContain(`of ${limit},`);
+  });
+
+  it("has the same size limit as the warning of Go's build", () => {
+    const build = new URL(
+      "../../../examples/go/wasmfn/build_notes.go",
+      import.meta.url,
+    );
+
+    expect(readFileSync(build, "utf8")).toContain(
+      `const maxCompilableMiB = ${maxCompilableMiB(apply([]).given)}\n`,
+    );
   });
 
   it("knows the chart's default memory limit", () => {

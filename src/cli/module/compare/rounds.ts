@@ -20,6 +20,7 @@ import {
 } from "../../pipeline/requirements.js";
 import { replay, type ReplayOptions } from "../../../runtime/replay.js";
 import type { FoundModule } from "../../common/find-module.js";
+import type { Pair } from "../../common/options.js";
 import { TOOL_FAILURES } from "../../validate/validation-errors.js";
 import { fatalMessage } from "../run/report.js";
 import {
@@ -44,6 +45,8 @@ export interface CompareContext {
   readonly parts: Runtime;
   /** The resources that modules can require; null = the cluster's resources are unknown. */
   readonly pool: Pool | null;
+  /** The variables of `--env`. */
+  readonly env: readonly Pair[] | undefined;
 }
 
 /** The result of running one version on a request. */
@@ -156,9 +159,9 @@ interface EncodedRequest {
 async function runModule(
   encoded: EncodedRequest,
   options: Required<ReplayOptions> & { readonly module: FoundModule },
-  { parts, pool }: CompareContext,
+  { env, parts, pool }: CompareContext,
 ): Promise<Run> {
-  const request = moduleRequest(encoded.request, options.module);
+  const request = moduleRequest(encoded.request, options.module, env);
   const bytesOf = (one: RunFunctionRequest) =>
     one === encoded.request
       ? encoded.bytes

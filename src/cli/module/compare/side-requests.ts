@@ -11,18 +11,28 @@ import {
 } from "../../../gen/run_function_pb.js";
 import type { Runtime } from "../../../runtime/create.js";
 import { isJsonObject } from "../../../util/formats/json.js";
+import { envFields } from "../../common/env-option.js";
 import type { FoundModule } from "../../common/find-module.js";
+import type { Pair } from "../../common/options.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import { isWasmInput } from "../../files/steps.js";
 import { convertedInput } from "../../pipeline/function-modules.js";
 
-/** The request after migration: the function's own input becomes the module's `config`. */
+/**
+ * The request after migration: the function's own input becomes the module's `config`.
+ * @param env the variables of `--env`, which replace the step's
+ */
 export function moduleRequest(
   request: RunFunctionRequest,
   module: FoundModule,
+  env: readonly Pair[] | undefined,
 ): RunFunctionRequest {
-  if (isWasmInput(request.input)) return request;
-  return { ...request, input: convertedInput(request.input ?? null, module) };
+  const isConverted = isWasmInput(request.input);
+  if (isConverted && env === undefined) return request;
+  const input = isConverted
+    ? request.input
+    : convertedInput(request.input ?? null, module);
+  return { ...request, input: { ...input, ...envFields(env) } };
 }
 
 /**

@@ -28,6 +28,7 @@ import type { Pool } from "../../pipeline/requirements.js";
 import { secretData } from "../../pipeline/secrets.js";
 import { idleXr } from "../../crossplane/xr/stored-xr.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
+import { envFields } from "../../common/env-option.js";
 import type { Pair } from "../../common/options.js";
 import type { Reconcile } from "../../crossplane/reconcile.js";
 import { warnAboutXr } from "../../crossplane/warnings/inputs.js";
@@ -88,7 +89,7 @@ export async function readRequest(
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
     module,
-    ...(env !== undefined && { env: env.map(literalVariable) }),
+    ...envFields(env),
     ...(profile !== undefined && { profile }),
     ...(namePrefix !== undefined && { namePrefix }),
     ...(policyFile !== undefined && {
@@ -115,11 +116,6 @@ export async function readRequest(
     kinds: await readKinds(options, files),
     isPlaceholder: (options.xr ?? options.request) === undefined,
   };
-}
-
-/** Escapes `$`, because the shell has already expanded the value. */
-function literalVariable([name, value]: Pair): JsonObject {
-  return { name, value: value.replaceAll("$", () => "$$") };
 }
 
 type RequestAndState = Pick<ModuleRequest, "request" | "reconcile">;

@@ -1,0 +1,3 @@
+module example.com/function-wasm-test/common
+
+go 1.24

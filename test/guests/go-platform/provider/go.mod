@@ -1,0 +1,3 @@
+module example.com/function-wasm-test/provider
+
+go 1.24

@@ -1,0 +1,120 @@
+/**
+ * A Go platform with the shapes of real ones moves by the manual: `Serve` in a shared library, a provider's types in the
+ * module cache, a setting in a struct tag, a binary with subcommands, and a random field.
+ */
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { appendFileSync, cpSync, readFileSync } from "node:fs";
+import { join } from "node:path";
+
+import { describe, expect, it, onTestFinished } from "vitest";
+
+import { isListening } from "../../src/cli/module/run/native-server.js";
+import { root } from "../repo/committed-files.js";
+import { freePort } from "../support/free-port.js";
+import { local, requireFromModuleCache } from "../support/go-project.js";
+import { CLI, project } from "../support/project.js";
+import { missingTool } from "../support/tools.js";
+import { composition, xr } from "./rolling-out/workspace.js";
+
+const GUESTS = join(root, "test/guests");
+
+const FUNCTION_MAIN = `package main
+
+import (
+	"log"
+
+	"example.com/function-greeter/storage"
+	"example.com/function-wasm-test/common"
+)
+
+func main() { log.Fatal(common.Serve(nil, storage.New)) }
+`;
+
+async function platform() {
+  const { dir, run, write } = project({});
+  const fn = join(dir, "platform");
+  cpSync(join(GUESTS, "go-platform"), dir, { recursive: true });
+  for (const file of ["go.mod", "go.sum"])
+    cpSync(join(GUESTS, "go-function", file), join(fn, file));
+  appendFileSync(
+    join(fn, "go.mod"),
+    local("example.com/function-wasm-test/common", "../common"),
+  );
+  await requireFromModuleCache(
+    "example.com/function-wasm-test/provider",
+    join(dir, "provider"),
+    fn,
+  );
+  return { dir, run, write };
+}
+
+/** Starts the unedited binary as its container would, and returns the address for `module compare`. */
+async function startContainer(binary) {
+  const port = await freePort();
+  const args = ["function", "--insecure", `--address=127.0.0.1:${port}`];
+  const env = { WORKSPACE: "payments" };
+  const server = spawn(binary, args, { env, stdio: "ignore" });
+  onTestFinished(async () => {
+    server.kill();
+    await once(server, "close");
+  });
+  await expect.poll(() => isListening(port)).toBe(true);
+  return `grpc://127.0.0.1:${port}`;
+}
+
+function uneditedComposition() {
+  const { spec, ...rest } = composition({});
+  const step = {
+    step: "storage",
+    functionRef: { name: "function-storage" },
+    input: { apiVersion: "example.org/v1", kind: "Input", region: "eu-west-1" },
+  };
+  return { ...rest, spec: { ...spec, pipeline: [step] } };
+}
+
+describe.skipIf(missingTool("go"))("a Go platform", () => {
+  it("converts by the build's recipe, and equals its container with the same environment", async () => {
+    const { dir, run, write } = await platform();
+    await run("go -C platform build -o ../container .");
+    await run(`${CLI} module init platform`);
+
+    expect(await run("platform/build", 1)).toMatch(
+      /import chain: \S+ -> \S+\/controller\n.*1\. Write cmd\/function\/main\.go/su,
+    );
+
+    write({ "platform/cmd/function/main.go": FUNCTION_MAIN });
+    await run(`cd platform && mv module.go warmup.json cmd/function &&
+      sed 's|^package=.*|package=./cmd/function|' build >edited && cat edited >build`);
+    const module = "platform/out/function-greeter.wasm";
+
+    expect(await run("platform/build")).toMatch(
+      /^note: \S+serve\.go:\d+ reads WORKSPACE.*\nbuilt /u,
+    );
+    const marker = "marker-terraform";
+    expect(readFileSync(join(dir, "container")).includes(marker)).toBe(true);
+    expect(readFileSync(join(dir, module)).includes(marker)).toBe(false);
+
+    write({
+      "composition.yaml": uneditedComposition(),
+      "xrs/public.yaml": xr("a/public", {}),
+      "xrs/private.yaml": xr("a/private", { private: true }),
+    });
+    const server = await startContainer(join(dir, "container"));
+    const compare = `XDG_CACHE_HOME=${dir}/cache ${CLI} module compare ${server} ${module} --composition composition.yaml`;
+    const env = "--env WORKSPACE=payments";
+
+    expect(await run(`${compare} --xrs xrs/public.yaml`, 1)).toMatch(
+      /spec\.workspace: payments → \(none\)/u,
+    );
+    expect(await run(`${compare} --xrs xrs/public.yaml ${env}`)).toContain(
+      "the same",
+    );
+    expect(await run(`${compare} --xrs xrs ${env}`, 2)).toMatch(
+      /a\/private +inconclusive.*\n.*spec\.token: unstable/u,
+    );
+    expect(await run(`${compare} --xrs xrs ${env} ${env}`, 2)).toMatch(
+      /--env.*WORKSPACE/u,
+    );
+  }, 900_000);
+});
