@@ -13,18 +13,28 @@ const BUILD_FILES = readdirSync(join(root, "examples/go/wasmfn"))
   .filter((name) => name.startsWith("build") || name === "VERSION")
   .map((name) => `wasmfn/${name}`);
 
+const START = `import { readFileSync } from "node:fs";
+import { WASI } from "node:wasi";
+const wasi = new WASI({ version: "preview1", args: ["function"] });
+const { instance } = await WebAssembly.instantiate(readFileSync("out/greeter.wasm"), wasi.getImportObject());
+wasi.initialize(instance);`;
+
 /** The template's build around a program without the SDK, which builds in seconds. */
 export function goProject(files: Record<string, unknown>, requires = "") {
   const copied = ["build", ...BUILD_FILES].map((path) => [
     path,
     textOf(`examples/go/${path}`),
   ]);
-  return project({
+  const built = project({
+    "start.mjs": START,
     ...Object.fromEntries(copied),
     "wasmfn.yaml": "abi: 1\n",
     "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
     ...files,
   });
+  /** Returns what the module prints when it starts. */
+  const start = (want = 0) => built.run("node --no-warnings start.mjs", want);
+  return { ...built, start };
 }
 
 /** The lines of go.mod for a dependency in a local directory. */

@@ -160,6 +160,9 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	if err != nil {
 		return err
 	}
+	if err := b.editFieldCache(edits, packages); err != nil {
+		return err
+	}
 	packages, err = b.omitControllerCode(edits, packages)
 	if err != nil {
 		return err

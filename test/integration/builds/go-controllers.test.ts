@@ -46,12 +46,6 @@ func (b *Bucket) ConvertTo(hub any) error { return conversion.Work() }
 func (b *Bucket) ConvertFrom(hub any) error { return conversion.Work() }`,
 };
 
-const START = `import { readFileSync } from "node:fs";
-import { WASI } from "node:wasi";
-const wasi = new WASI({ version: "preview1" });
-const { instance } = await WebAssembly.instantiate(readFileSync("out/greeter.wasm"), wasi.getImportObject());
-wasi.initialize(instance);`;
-
 function functionWith(code, { imports = "", requires, files = {} } = {}) {
   const main = `package main
 import v1 "${PROVIDER}/v1"
@@ -59,12 +53,10 @@ ${imports}
 var bucket = &v1.Bucket{Name: "id"}
 func init() { println(bucket.GetID()); ${code} }
 func main() {}`;
-  const project = goProject(
-    { ...PROVIDER_FILES, "main.go": main, "start.mjs": START, ...files },
+  return goProject(
+    { ...PROVIDER_FILES, "main.go": main, ...files },
     requires ?? local(PROVIDER, "./provider"),
   );
-  const start = (want = 0) => project.run("node --no-warnings start.mjs", want);
-  return { ...project, start };
 }
 
 describe.skipIf(missingTool("go"))("Go build with a provider's types", () => {

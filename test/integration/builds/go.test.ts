@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 
+import { textOf } from "../../repo/committed-files.js";
 import { goProject, local } from "../../support/go-project.js";
 import { utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
@@ -95,6 +96,34 @@ func read(flag, viper settings) { flag.Envar("DEBUG"); viper.GetString("ZONE"); 
     expect(await run("bash build")).toMatch(
       /^warning: the module has 10\d\.\d MiB, .* 4Gi .*\nbuilt /u,
     );
+  });
+
+  it("fills the unstructured converter's cache without copying it for each field", async () => {
+    const { run, start } = goProject({
+      "go.mod": textOf("test/guests/go-function/go.mod"),
+      "go.sum": textOf("test/guests/go-function/go.sum"),
+      "main.go": `package main
+import ("fmt"; "reflect"; goruntime "runtime"; "k8s.io/apimachinery/pkg/runtime")
+func init() {
+	var fields []reflect.StructField
+	for i := range 1000 {
+		tag := reflect.StructTag(fmt.Sprintf(\`json:"f%d,omitempty"\`, i))
+		fields = append(fields, reflect.StructField{Name: fmt.Sprint("F", i), Type: reflect.TypeOf(""), Tag: tag})
+	}
+	typed := reflect.New(reflect.StructOf(fields)).Interface()
+	var before, after goruntime.MemStats
+	goruntime.ReadMemStats(&before)
+	runtime.DefaultUnstructuredConverter.FromUnstructured(map[string]any{"f7": "value"}, typed)
+	goruntime.ReadMemStats(&after)
+	object, err := runtime.DefaultUnstructuredConverter.ToUnstructured(typed)
+	fmt.Println(object, err, after.TotalAlloc-before.TotalAlloc < 2<<20)
+}
+func main() {}`,
+    });
+
+    await run("bash build");
+
+    expect(await start()).toBe("map[f7:value] <nil> true\n");
   });
 
   it("edits net/http of a toolchain in the module cache", async () => {
