@@ -168,14 +168,15 @@ Without --sandbox-policy-file, every capability that they request is granted.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 The signature flags apply to references, not files.
 
-A server must be started with --insecure. It has real network access and side effects, and gets the
-step's credentials. It is called 3 times for each request, and up to 32 times to confirm a difference.
-Fields that vary between one version's own responses are reported as unstable, which is inconclusive.
+A server must be started with --insecure. It has real network access and side effects, and gets
+the step's credentials. It is called 3 times for each request, and up to 32 times to confirm a
+difference. Fields that vary between one version's own responses are unstable: they are reported
+separately, and are inconclusive.
 
 Examples:
   function-wasm module compare ghcr.io/acme/greeter:v1 out/greeter.wasm --requests recorded.jsonl
   function-wasm module compare old.wasm new.wasm --xrs xrs.yaml --composition composition.yaml
-  function-wasm module compare grpc://127.0.0.1:9443 out/greeter.wasm --xrs xrs.yaml --composition composition.yaml
+  function-wasm module compare grpc://127.0.0.1:9443 new.wasm --xrs xrs.yaml --composition apis/
 
 Exit codes:
   0  no differences

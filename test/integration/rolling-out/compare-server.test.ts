@@ -69,7 +69,7 @@ async function serve(script: Script) {
 describe.skipIf(missingTool("go"))(
   "integration/module compare with a server",
   () => {
-    const { build, record, run, write } = useInProcessWorkspace();
+    const { build, compare, record, run, write } = useInProcessWorkspace();
     beforeAll(async () => {
       await build("old.wasm", 1);
       write("xr.yaml", xr("a/b", { sizes: OWN_INPUT }));
@@ -81,16 +81,6 @@ describe.skipIf(missingTool("go"))(
         stringData: { password: "hunter2-of-the-step" },
       });
     });
-
-    /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
-    async function compare(args: string) {
-      const ended = await run(`module compare ${args}`);
-      const lines = ended.stdout.trimEnd().split("\n");
-      return {
-        ...ended,
-        lines: lines.map((line) => line.trim().replace(/ {4,}/u, " | ")),
-      };
-    }
 
     it.each<{
       name: string;
@@ -339,7 +329,7 @@ describe.skipIf(missingTool("go"))(
         ] as const) {
           const one = unedited([`compose-${kind}`, name]);
           one.spec.compositeTypeRef.kind = kind;
-          write(`apis/${kind}.yaml`, {
+          write(`apis/${kind}/composition.yaml`, {
             ...one,
             metadata: { name: kind.toLowerCase() },
           });

@@ -53,7 +53,14 @@ const NEEDS_PASSWORD =
   "could not be compared: needs observed.resources.db.connectionDetails, which is redacted or missing";
 
 describe.skipIf(missingTool("go"))("integration/module compare", () => {
-  const { at, build, record, run, write } = useInProcessWorkspace();
+  const {
+    at,
+    build,
+    compare: runCompare,
+    record,
+    run,
+    write,
+  } = useInProcessWorkspace();
   beforeAll(async () => {
     await build("old.wasm", 1);
     await build("new.wasm", 2);
@@ -68,15 +75,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     write("policy.cedar", NOT_FOR_C);
   });
 
-  /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
-  async function compare(args: string) {
-    const ended = await run(`module compare old.wasm new.wasm ${args}`);
-    const lines = ended.stdout.trimEnd().split("\n");
-    return {
-      ...ended,
-      lines: lines.map((line) => line.trim().replace(/ {4,}/u, " | ")),
-    };
-  }
+  const compare = (args: string) => runCompare(`old.wasm new.wasm ${args}`);
 
   it.each<{
     name: string;

@@ -20,11 +20,19 @@ const oneAtATime = pLimit(1);
  */
 export function useInProcessWorkspace() {
   const workspace = useWorkspace();
-  return {
-    ...workspace,
-    run: (args: string) =>
-      oneAtATime(() => runCommand(splitArguments(args), workspace.at)),
-  };
+  const run = (args: string) =>
+    oneAtATime(() => runCommand(splitArguments(args), workspace.at));
+
+  /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
+  async function compare(args: string) {
+    const ended = await run(`module compare ${args}`);
+    const lines = ended.stdout.trimEnd().split("\n");
+    return {
+      ...ended,
+      lines: lines.map((line) => line.trim().replace(/ {4,}/u, " | ")),
+    };
+  }
+  return { ...workspace, compare, run };
 }
 
 /** Splits at spaces, except within single quotes. */

@@ -10,11 +10,13 @@ import { list, path } from "../../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
+  readFiles,
   readObjects,
 } from "../../files/kubernetes-object.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { filterByXr } from "../../files/recorded-requests.js";
 import { isWasmInput } from "../../files/steps.js";
+import { yamlFilesBelow } from "../../files/text.js";
 import {
   chooseComposition,
   readPipeline,
@@ -391,7 +393,7 @@ function skippedNote(names: readonly string[], why: string): string[] {
 }
 
 async function readCompositions(location: string): Promise<KubernetesObject[]> {
-  const objects = await readObjects(location);
+  const objects = (await readFiles(await yamlFilesBelow(location))).flat();
   const found = objects.filter(({ kind }) => kind === "Composition");
   if (found.length > 0) return found;
   throw new FileError(
