@@ -21,7 +21,7 @@ const USED_PER_BYTE = 15;
 const GO_USED_PER_BYTE = 20.4;
 /**
  * wasmtime keeps every compiled function until it has linked them all. Go modules of 7 to 101 MiB
- * need 28 to 34 bytes per byte of their code section with one thread, and no less with Winch or more
+ * need 26 to 32 bytes per byte of their code section with one thread, and no less with Winch or more
  * threads. The exact figure depends on the number of functions, and on buffers that double.
  */
 const GO_MIN_USED_PER_CODE_BYTE = 24;
