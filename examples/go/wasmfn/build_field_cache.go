@@ -1,8 +1,8 @@
 //go:build ignore
 
 // Kubernetes' unstructured converter copies its whole cache for each new struct field. A server pays that quadratic cost
-// once. A module would pay it in every call, for each type that its warm-up request did not use: up to 90 ms for a
-// provider's types. The build makes the converter update its cache in place.
+// once. A module would pay it in every call, for each type that its warm-up request did not use. For a provider's
+// types, that takes longer than the rest of the call. The build makes the converter update its cache in place.
 
 package main
 

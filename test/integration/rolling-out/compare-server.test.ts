@@ -522,9 +522,8 @@ describe.skipIf(missingTool("go"))(
       await once(tls.close(), "close");
       expect(await refusal(url)).toBe(cannotConnect);
       expect(await refusal(other.url)).toContain("does not serve RunFunction");
-      expect(await refusal("grpc://127.0.0.1")).toContain(
-        "expected grpc://host:port",
-      );
+      for (const address of ["grpc://127.0.0.1", "127.0.0.1:9443"])
+        expect(await refusal(address)).toContain("expected grpc://host:port");
       expect(await refusal(`--old-manifest m.yaml ${url}`)).toContain(
         "a server has no manifest",
       );

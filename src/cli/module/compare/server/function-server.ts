@@ -57,8 +57,11 @@ const CONNECT_TIMEOUT_MS = 10_000;
 const RESTART_TIMEOUT_MS = 10_000;
 const RECONNECT_DELAY_MS = 200;
 
+/** An IP address or `localhost` with a port counts too, so that it is not pulled from Docker Hub. */
 export function isServerAddress(text: string): boolean {
-  return text.startsWith(SCHEME);
+  return (
+    text.startsWith(SCHEME) || /^(?:localhost|\d+(?:\.\d+){3}):\d+$/u.test(text)
+  );
 }
 
 /**
@@ -73,7 +76,9 @@ export async function openFunctionServer(
 ): Promise<FunctionServer> {
   const refuse = (problem: string) =>
     new ConfigError("flag-invalid", `${argument}: ${problem}`);
-  const target = parseTarget(text.slice(SCHEME.length));
+  const target = text.startsWith(SCHEME)
+    ? parseTarget(text.slice(SCHEME.length))
+    : null;
   if (target === null)
     throw refuse(`expected ${SCHEME}host:port, got ${quoted(text, 1_000)}`);
   const name = escaped(text, 1_000);
