@@ -3,15 +3,13 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
+import { customSection } from "../../../examples/typescript/wasmfn/sections.js";
 import { guest } from "../../support/guests.js";
-import {
-  compileBomb,
-  largeCustomSection,
-  slowModule,
-} from "../../support/hostile-modules.js";
+import { compileBomb, slowModule } from "../../support/hostile-modules.js";
 import { project } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
+import { assembleCoreModule, op } from "../../support/wasm-binary.js";
 import { usePrograms } from "../loader/program.js";
 
 const programs = usePrograms("test");
@@ -34,13 +32,18 @@ describe("serve --memory-budget", () => {
     return { program, run };
   }
 
-  it("refuses a module that cannot fit without compiling it, and names both remedies", async () => {
+  it("refuses a Go module that cannot fit without compiling it, and names both remedies", async () => {
     const { program, run } = await start("1Gi");
+    const code = new Uint8Array(2 ** 20).fill(op.nop);
+    const extraFunctions = Array(6).fill({ locals: 0, code });
+    const go = customSection("producers", "\x01\x08language\x01\x02Go\x00");
 
-    const [message] = await run(largeCustomSection(100e6));
+    const [message] = await run(
+      Buffer.concat([assembleCoreModule({ extraFunctions }), go]),
+    );
 
     expect(message).toMatch(
-      /^FATAL: .*memory limit .* of 4Gi, or publish precompiled code/u,
+      /^FATAL: .*memory limit .* of 2Gi, or publish precompiled code/u,
     );
     await program.stop();
     expect(program.lines("compile failed")).toEqual([]);
