@@ -24,6 +24,7 @@ export interface Crd {
 export interface StructuralSchema {
   readonly type?: string;
   readonly properties?: Readonly<Record<string, StructuralSchema>>;
+  readonly items?: StructuralSchema;
   readonly required?: readonly string[];
   readonly "x-kubernetes-validations"?: readonly CelRule[];
   readonly [keyword: string]: unknown;
@@ -107,7 +108,7 @@ function createSchemaValidator(
 
 /** Translates the Kubernetes extensions to JSON Schema, and forbids additional properties. */
 function jsonSchema(schema: StructuralSchema): AnySchemaObject {
-  const { properties, ...keywords } = schema;
+  const { items, properties, ...keywords } = schema;
   const standard = Object.entries(keywords).filter(
     ([keyword]) => !keyword.startsWith("x-kubernetes-"),
   );
@@ -116,6 +117,7 @@ function jsonSchema(schema: StructuralSchema): AnySchemaObject {
     ...(schema["x-kubernetes-int-or-string"] === true && {
       type: ["integer", "string"],
     }),
+    ...(items !== undefined && { items: jsonSchema(items) }),
     ...(properties !== undefined && {
       properties: mapValues(properties, jsonSchema),
       additionalProperties:
@@ -125,7 +127,9 @@ function jsonSchema(schema: StructuralSchema): AnySchemaObject {
 }
 
 function withoutNulls(value: JsonValue, schema: StructuralSchema): JsonValue {
-  const { properties } = schema;
+  const { items, properties } = schema;
+  if (Array.isArray(value) && items !== undefined)
+    return value.map((item: JsonValue) => withoutNulls(item, items));
   if (!isJsonObject(value) || properties === undefined) return value;
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, field]) => {

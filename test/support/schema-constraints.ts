@@ -2,8 +2,11 @@ import type { CelRule, StructuralSchema } from "./crd.js";
 
 const REMOVABLE = [
   ...["type", "x-kubernetes-int-or-string", "enum", "pattern", "allOf"],
-  ...["minLength", "maxLength", "minimum", "maximum"],
+  ...["minLength", "maxLength", "minimum", "maximum", "maxItems"],
 ];
+
+/** The path segment of a list's items. */
+const ITEMS = "[]";
 
 /** One validation rule of a schema. */
 export interface Constraint {
@@ -37,7 +40,10 @@ export function constraintsOf(
   const below = Object.entries(schema.properties ?? {}).flatMap(
     ([name, property]) => constraintsOf(property, [...path, name]),
   );
-  return [...keywords, ...elements, ...below];
+  const items = schema.items
+    ? constraintsOf(schema.items, [...path, ITEMS])
+    : [];
+  return [...keywords, ...elements, ...below, ...items];
 }
 
 function elementsOf(schema: StructuralSchema, keyword: string): unknown[] {
@@ -52,5 +58,9 @@ function schemaAt(
   root: StructuralSchema,
   path: readonly string[],
 ): StructuralSchema {
-  return path.reduce((schema, name) => schema.properties?.[name] ?? {}, root);
+  return path.reduce(
+    (schema, name) =>
+      (name === ITEMS ? schema.items : schema.properties?.[name]) ?? {},
+    root,
+  );
 }

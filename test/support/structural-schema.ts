@@ -5,6 +5,7 @@ import { celEnvironment, type CelRule, type StructuralSchema } from "./crd.js";
 const ANYWHERE = ["description", "type"];
 const VALIDATIONS = [
   ...["enum", "pattern", "minLength", "maxLength", "minimum", "maximum"],
+  ...["items", "maxItems"],
   ...["required", "properties", "allOf", "anyOf", "oneOf", "not"],
 ];
 const EXTENSIONS = [
@@ -12,11 +13,14 @@ const EXTENSIONS = [
   "x-kubernetes-preserve-unknown-fields",
   "x-kubernetes-int-or-string",
 ];
-const TYPES = ["object", "string", "integer", "boolean"];
+const TYPES = ["object", "array", "string", "integer", "boolean"];
 /** The API server's constant-cost CEL functions. */
 const CEL_FUNCTIONS = ["has", "size", "contains", "startsWith", "endsWith"];
 const MAX_TEXT_CHARS = 4096;
-const MAX_POLICY_CHARS = 1024 * 1024;
+const LONGER_TEXTS: Readonly<Record<string, number>> = {
+  compositionPolicy: 1024 * 1024,
+  "env[].value": 16 * 1024,
+};
 
 /**
  * Checks a schema against Kubernetes' rules for structural schemas and CEL, which are stricter than
@@ -57,6 +61,10 @@ function* problemsAt(schema: StructuralSchema, at: string): Iterable<string> {
       yield `${at}: ${problem}`;
   for (const [name, property] of Object.entries(schema.properties ?? {}))
     yield* problemsAt(property, at === "" ? name : `${at}.${name}`);
+  // The list's description covers its items.
+  const { description, items } = schema;
+  if (items !== undefined)
+    yield* problemsAt({ description, ...items }, `${at}[]`);
 }
 
 function* typeProblems(schema: StructuralSchema, at: string): Iterable<string> {
@@ -87,7 +95,7 @@ function* textProblems(schema: StructuralSchema, at: string): Iterable<string> {
   const isText =
     schema.type === "string" || "x-kubernetes-int-or-string" in schema;
   if (!isText || values !== undefined) return;
-  const most = at === "compositionPolicy" ? MAX_POLICY_CHARS : MAX_TEXT_CHARS;
+  const most = LONGER_TEXTS[at] ?? MAX_TEXT_CHARS;
   if (typeof maxLength !== "number" || maxLength > most)
     yield `${at}: must have a maxLength of at most ${String(most)}`;
 }
