@@ -97,13 +97,9 @@ export function stepId(input: AdmittedInput): string {
   const known = stepIds.get(input);
   if (known !== undefined) return known;
   const { module, limits, compositionPolicy, profile, env } = input;
-  const text = JSON.stringify([
-    module,
-    limits,
-    compositionPolicy,
-    profile,
-    env,
-  ]);
+  const fields = [module, limits, compositionPolicy, profile];
+  // A recording falls back to this ID, so a step without `env` keeps that of earlier versions.
+  const text = JSON.stringify(env === undefined ? fields : [...fields, env]);
   const id = createHash("sha256").update(text).digest("base64");
   stepIds.set(input, id);
   return id;

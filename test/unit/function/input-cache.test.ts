@@ -7,7 +7,7 @@ import {
   type AdmittedInput,
   type JsonObject as InputObject,
 } from "../../../src/admission/index.js";
-import { createInputCache } from "../../../src/function/input-cache.js";
+import { createInputCache, stepId } from "../../../src/function/input-cache.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import { scanRequest } from "../../../src/function/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
@@ -175,5 +175,26 @@ describe("function/input-cache", () => {
     expect(
       new Set([key(2, "a.wasm"), key(3, "a.wasm"), key(2, "b.wasm"), ""]).size,
     ).toBe(4);
+  });
+});
+
+describe("stepId", () => {
+  const idOf = (fields) =>
+    stepId(
+      admitInput(
+        {
+          apiVersion: "wasm.fn.crossplane.io/v1",
+          kind: "Input",
+          module: { type: "Path", path: "a.wasm" },
+          ...fields,
+        },
+        ceilings,
+        sourceParsers,
+      ),
+    );
+
+  it("is the ID in earlier recordings unless the step has env", () => {
+    expect(idOf({})).toBe("jyKlHqaGuja7cFuloqRhARQgYJpfUF4fksyEfI0H2e8=");
+    expect(idOf({ env: [{ name: "A" }] })).not.toBe(idOf({}));
   });
 });
