@@ -1,3 +1,5 @@
+import { customSection } from "../../examples/typescript/wasmfn/sections.js";
+
 /** Additions to a minimal ABI v1 module. */
 export interface CoreModuleParts {
   /** Functions of type `() -> ()`. */
@@ -180,3 +182,9 @@ function body({ locals, code }: FunctionBody): Uint8Array {
   const size = declared.length + code.length + 1;
   return concat([leb128(size), declared, code, Uint8Array.of(op.end)]);
 }
+
+/** The custom section by which the runtime recognizes a Go module. */
+export const GO_PRODUCERS = customSection(
+  "producers",
+  "\x01\x08language\x01\x02Go\x00",
+);

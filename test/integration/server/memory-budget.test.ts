@@ -3,13 +3,16 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { customSection } from "../../../examples/typescript/wasmfn/sections.js";
 import { guest } from "../../support/guests.js";
 import { compileBomb, slowModule } from "../../support/hostile-modules.js";
 import { project } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
-import { assembleCoreModule, op } from "../../support/wasm-binary.js";
+import {
+  assembleCoreModule,
+  GO_PRODUCERS,
+  op,
+} from "../../support/wasm-binary.js";
 import { usePrograms } from "../loader/program.js";
 
 const programs = usePrograms("test");
@@ -36,10 +39,9 @@ describe("serve --memory-budget", () => {
     const { program, run } = await start("1Gi");
     const code = new Uint8Array(2 ** 20).fill(op.nop);
     const extraFunctions = Array(6).fill({ locals: 0, code });
-    const go = customSection("producers", "\x01\x08language\x01\x02Go\x00");
 
     const [message] = await run(
-      Buffer.concat([assembleCoreModule({ extraFunctions }), go]),
+      Buffer.concat([assembleCoreModule({ extraFunctions }), GO_PRODUCERS]),
     );
 
     expect(message).toMatch(

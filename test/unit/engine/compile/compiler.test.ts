@@ -14,7 +14,6 @@ import {
   vi,
 } from "vitest";
 
-import { customSection } from "../../../../examples/typescript/wasmfn/sections.js";
 import {
   createCompiler,
   type Compiler,
@@ -32,7 +31,11 @@ import {
   type LogLine,
 } from "../../../support/engine.js";
 import { assembleText, guest } from "../../../support/guests.js";
-import { assembleCoreModule, op } from "../../../support/wasm-binary.js";
+import {
+  assembleCoreModule,
+  GO_PRODUCERS,
+  op,
+} from "../../../support/wasm-binary.js";
 import { recordingMetrics } from "../../function/fixtures.js";
 import {
   hasStarted,
@@ -176,7 +179,6 @@ describe("engine/compile/compiler with the real compiler", () => {
         maxTotalCompileMemoryBytes: 100 * MiB,
         compileBudget: { ...NO_BUDGET, checkBytes: 0 },
       }).compiler;
-    const GO = customSection("producers", "\x01\x08language\x01\x02Go\x00");
     /** 6 MiB of code that compiles to nothing. */
     const extraFunctions = Array(6).fill({
       locals: 0,
@@ -186,7 +188,10 @@ describe("engine/compile/compiler with the real compiler", () => {
       writeModule(dir, "Path m.wasm", Buffer.concat(parts));
 
     it("refuses a Go module with too much code in the check, before any compile", async () => {
-      const file = await write(assembleCoreModule({ extraFunctions }), GO);
+      const file = await write(
+        assembleCoreModule({ extraFunctions }),
+        GO_PRODUCERS,
+      );
 
       expect(await limited().check(file)).toEqual({
         kind: "over-budget",
@@ -209,7 +214,7 @@ describe("engine/compile/compiler with the real compiler", () => {
       [
         "a Go module that is mostly custom sections",
         { customBytes: 9 * MiB },
-        [GO],
+        [GO_PRODUCERS],
       ],
       ["another module with as much code", { extraFunctions }, []],
     ])("compiles %s", async (_, parts, sections) => {
