@@ -25,7 +25,7 @@ export interface Sample {
   readonly missing: readonly string[];
   /** The outcome in the cluster; null = the request was built locally. */
   readonly outcome: Recording["outcome"] | null;
-  /** Whether the request stands for one call instead of an XR, so its requirements need no answer. */
+  /** Whether the request stands for one call instead of an XR, so its requirements may stay unmet. */
   readonly isSingleCall?: true;
 }
 
