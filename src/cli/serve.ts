@@ -11,6 +11,7 @@ import {
   createExplainLog,
   createMetrics,
   createRecorder,
+  createRequestMemory,
   createResponseCache,
   createTenantThrottle,
   RequestShare,
@@ -110,6 +111,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
           { dir, maxPerModule: recordMax, maxBytes: recordMaxBytes },
           { engine, clock, logger, metrics },
         );
+  const requestMemory = createRequestMemory(config, clock, logger, metrics);
   const runFunction = runtime.createFunction({
     recorder,
     responseCache:
@@ -121,11 +123,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
             metrics,
           }),
     throttle: createTenantThrottle(clock, metrics),
-    requestShare: new RequestShare(
-      config.maxRequestMemoryBytes,
-      clock,
-      metrics,
-    ),
+    requestShare: new RequestShare(requestMemory, clock, metrics),
     explainer: createExplainLog(logger),
     ttlNanos: config.ttlNanos,
     minModuleTtlNanos: config.minModuleTtlNanos,
@@ -144,6 +142,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
     {
       ...config,
       tlsCertsDir,
+      requestMemory,
       onTlsReload: (result) => {
         metrics.certificatesReloaded(result);
       },

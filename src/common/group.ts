@@ -5,14 +5,18 @@ import type { ModuleSource } from "./ports.js";
 /** The calls that have one share of the pod: those of a platform step, or of a tenant. */
 export interface Group {
   readonly key: string;
-  /** The groups of a family also have a share together: all steps of one module, or all tenants. */
+  /** The groups of a family also have a share together: all steps of one release of a module, or all tenants. */
   readonly family: string;
   /** For errors and metrics. It has no digest, so it is the same for all versions of a module. */
   readonly name: string;
 }
 
-/** A module's family is its location, which cannot be empty. */
+/** The family of all tenants. That of a platform step is never empty. */
 export const TENANTS = "";
+
+export function isTenant({ family }: Group): boolean {
+  return family === TENANTS;
+}
 
 export function tenantGroup(tenant: string): Group {
   const name = `tenant ${escaped(tenant, 63)}`;
@@ -28,12 +32,24 @@ export function stepGroup(
   xrKind: string,
   inputBytes: number,
 ): Group {
-  const family = locationOf(source);
-  const name = `module ${escaped(family)} for ${escaped(xrKind, 63) || "an Operation"}`;
-  return { key: `${inputBytes} ${name}`, family, name };
+  const family = releaseOf(source);
+  const name = `module ${escaped(locationOf(source))} for ${escaped(xrKind, 63) || "an Operation"}`;
+  return { key: `${inputBytes} ${name} ${family}`, family, name };
+}
+
+/** Releases have separate shares, so that a rollback does not queue behind the faulty release. */
+function releaseOf(source: ModuleSource): string {
+  switch (source.type) {
+    case "OCI":
+      return source.expectedDigest ?? source.ref.text;
+    case "HTTP":
+      return source.digest;
+    case "Path":
+      return source.path;
+  }
 }
 
 /** Names the holder of a resource in another group's error. A tenant's name is not revealed there. */
-export function holderText({ family, name }: Group): string {
-  return family === TENANTS ? "tenants' modules" : name;
+export function holderText(group: Group): string {
+  return isTenant(group) ? "tenants' modules" : group.name;
 }

@@ -529,7 +529,7 @@ export interface Metrics {
   peerUnreachable(): void;
   /** Records that a compiled module was loaded into memory. */
   moduleLoaded(abi: 1 | 2): void;
-  /** Records how long a run waited for a slot, whether or not it got one. */
+  /** Records how long a call waited for a slot or for memory, whether or not it got them. */
   runQueued(seconds: number): void;
   /** Sets the number of runs that currently hold a slot. */
   runsInFlight(count: number): void;

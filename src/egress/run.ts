@@ -40,7 +40,7 @@ export interface EgressRun {
   readonly dial: DialRules;
   /** The module's digest. All runs of a module share one rate limit. */
   readonly digest: Digest;
-  /** The family of the run's group, which has one share of the DNS lookups. */
+  /** Has one share of the DNS lookups: a module's location, or all tenants. */
   readonly family: string;
   /** Whether a tenant chose the module. */
   readonly isTenant: boolean;

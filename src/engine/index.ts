@@ -17,7 +17,9 @@ export {
 export type { CpuTarget } from "./native.js";
 export { egressDetail, egressNote } from "./run/egress-failures.js";
 export { EngineError, type EngineErrorCode } from "./error.js";
-export type { Engine, EngineOptions, ModuleLease } from "./engine.js";
+export type { Engine } from "./engine.js";
+export type { ModuleLease } from "./lease.js";
+export type { EngineOptions } from "./options.js";
 export type { RunRequest } from "./run/run.js";
 export { createEngine, DEFAULT_CONCURRENT_RUNS } from "./engine.js";
 export { createModuleChecker } from "./compile/module-checker.js";

@@ -187,7 +187,7 @@ export interface NativeEngine {
   ): Promise<RequestHashes | null>;
   /**
    * Starts a run. `id` must be unique among running runs, and `deadlineInMs` and
-   * `grantedBytes` may be infinite. Concurrent runs with the same `group` have one CPU share.
+   * `grantedBytes` may be infinite. A `family` has one CPU share, which its groups divide.
    * Throws if the module was disposed of or the engine is closed.
    */
   run(
@@ -203,7 +203,8 @@ export interface NativeEngine {
     privateTmp: boolean,
     replay: Replay | null,
     grantedBytes: number,
-    group: number,
+    group: string,
+    family: string,
     stepEnv: readonly EnvVariable[],
     stepSnapshot: NativeModule | null,
   ): void;

@@ -46,6 +46,7 @@ export {
   type RunFunctionOptions,
 } from "./run-function.js";
 export {
+  createRequestMemory,
   startServer,
   type FunctionServer,
   type ListenAddress,

@@ -3,15 +3,23 @@ import type { Clock, Metrics, RequestScope } from "../common/ports.js";
 import { onRequestEnd } from "../common/request-scope.js";
 import { EngineError } from "../engine/index.js";
 import { FairQueue } from "../util/fair-queue.js";
-import { Holdings } from "../util/share.js";
+import { FAMILY_RESERVE, Holdings } from "../util/share.js";
+import {
+  type RequestMemory,
+  SMALL_MESSAGE_BYTES,
+} from "./server/request-memory.js";
 
-/** A group has stalled if none of its calls has ended for this long. */
-const STALL_MS = 1_000;
+/** A group has stalled if none of its calls has ended for this long. A slow API or a module load takes less. */
+const STALL_MS = 5_000;
 const CHECK_INTERVAL_MS = 100;
+
+type ShareMetrics = Pick<Metrics, "runQueued" | "waitedFor">;
 
 interface Waiter {
   readonly group: Group;
+  /** What it adds to its group's share when it starts. */
   readonly bytes: number;
+  readonly mayStart: () => boolean;
   /** When it began to wait, or a call of its group last ended. */
   progressAtMs: number;
   /** Starts the call, or refuses it with a reason. */
@@ -20,42 +28,77 @@ interface Waiter {
 
 /**
  * Shares `--max-request-memory` among groups. A request must be read before its group is known, so a
- * call beyond its group's share holds its memory while it waits. It is refused if its group has stalled
- * and that memory is nearly exhausted, because other requests could then not even be read.
+ * call beyond its group's share holds its memory while it waits. It is refused only if its group has
+ * stalled and other requests cannot be read.
  */
 export class RequestShare {
-  readonly #maxBytes: number;
+  readonly #memory: RequestMemory;
   readonly #clock: Clock;
-  readonly #metrics: Pick<Metrics, "waitedFor">;
+  readonly #metrics: ShareMetrics;
   readonly #started: Holdings;
+  readonly #unsent = new Holdings(Infinity);
   readonly #queue = new FairQueue<string, Waiter>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(
-    maxBytes: number,
-    clock: Clock,
-    metrics: Pick<Metrics, "waitedFor">,
-  ) {
-    this.#maxBytes = maxBytes;
+  constructor(memory: RequestMemory, clock: Clock, metrics: ShareMetrics) {
+    this.#memory = memory;
     this.#clock = clock;
     this.#metrics = metrics;
-    this.#started = new Holdings(maxBytes);
+    this.#started = new Holdings(memory.maxBytes);
   }
 
   /**
    * Waits until a request fits its group's share. Resolves to a function to call when its call ends.
    * @throws EngineError slot-wait
    */
-  enter(group: Group, bytes: number, scope: RequestScope): Promise<() => void> {
+  async enter(
+    group: Group,
+    bytes: number,
+    scope: RequestScope,
+  ): Promise<() => void> {
+    const mayStart = () => this.#started.admits(group, bytes);
+    const holder = this.#started.largest() ?? group;
+    if (this.#queue.sizeOf(group.key) === 0 && mayStart())
+      this.#started.add(group, bytes);
+    else await this.#wait({ group, bytes, mayStart }, holder, scope);
+    return () => this.#leave(group, bytes);
+  }
+
+  /**
+   * Delays a run while the memory is exceeded and its family has unsent responses. Those are sent
+   * without any run, so this cannot deadlock.
+   * @throws EngineError slot-wait
+   */
+  async waitForResponses(group: Group, scope: RequestScope): Promise<void> {
+    const mayStart = () =>
+      this.#unsent.ofFamily(group.family) === 0 || !this.#memory.isExceeded();
+    if (mayStart()) return;
+    const holder = this.#unsent.largest() ?? group;
+    await this.#wait({ group, bytes: 0, mayStart }, holder, scope);
+  }
+
+  /**
+   * Charges a response. Returns a function to call when it has been sent.
+   * @param bytes by how much it is larger than its request, whose charge covers the rest
+   */
+  chargeResponse(group: Group, bytes: number): (() => void) | undefined {
+    if (bytes <= SMALL_MESSAGE_BYTES) return undefined;
+    const release = this.#memory.charge(bytes);
+    this.#unsent.add(group, bytes);
+    return () => {
+      this.#unsent.add(group, -bytes);
+      release();
+      this.#advance();
+    };
+  }
+
+  #wait(
+    call: Pick<Waiter, "bytes" | "group" | "mayStart">,
+    holder: Group,
+    scope: RequestScope,
+  ): Promise<void> {
     const clock = this.#clock;
     const queuedAtMs = clock.monotonicMs();
-    const earlier = this.#waitersOf(group)[0];
-    if (earlier === undefined && this.#started.admits(group, bytes)) {
-      this.#started.add(group, bytes);
-      this.#advance();
-      return Promise.resolve(() => this.#leave(group, bytes));
-    }
-    const holder = this.#started.largest() ?? group;
     return new Promise((resolve, reject) => {
       const stopWatching = onRequestEnd(scope, clock, (why) =>
         settle(why === "deadline" ? "deadline exceeded" : why),
@@ -64,15 +107,16 @@ export class RequestShare {
         stopWatching();
         this.#queue.delete(waiter);
         const seconds = (clock.monotonicMs() - queuedAtMs) / 1000;
+        this.#metrics.runQueued(seconds);
         this.#metrics.waitedFor("request-memory", holder.name, seconds);
-        if (refusal === undefined)
-          return resolve(() => this.#leave(group, bytes));
+        if (refusal === undefined) return resolve();
         const message = `waiting for request memory (held by ${holderText(holder)}): ${refusal}`;
         reject(new EngineError("slot-wait", message));
       };
+      const [earlier] = this.#waitersOf(call.group);
       const progressAtMs = earlier?.progressAtMs ?? queuedAtMs;
-      const waiter = { group, bytes, progressAtMs, settle };
-      this.#queue.add(waiter, group.key);
+      const waiter = { ...call, progressAtMs, settle };
+      this.#queue.add(waiter, call.group.key);
       this.#advance();
     });
   }
@@ -91,14 +135,13 @@ export class RequestShare {
   #advance(): void {
     for (;;) {
       const [next] =
-        this.#queue.take(({ bytes, group }) =>
-          this.#started.admits(group, bytes) ? "start" : "skip",
-        ) ?? [];
+        this.#queue.take(({ mayStart }) => (mayStart() ? "start" : "skip")) ??
+        [];
       if (next === undefined) break;
       this.#started.add(next.group, next.bytes);
       next.settle();
     }
-    this.#refuseStalled();
+    if (this.#memory.hasUnreadRequests()) this.#refuseStalled();
     if (this.#queue.size > 0)
       this.#timer ??= setInterval(
         () => this.#advance(),
@@ -110,15 +153,16 @@ export class RequestShare {
     }
   }
 
-  /** Refuses the newest calls of stalled groups, until a fifth of the memory and one such call fit. */
+  /** Refuses the newest calls of stalled groups, until the reserve and one such call fit. */
   #refuseStalled(): void {
-    const waiters = this.#queue.items();
-    let freeBytes = this.#maxBytes - this.#started.total;
+    const { maxBytes } = this.#memory;
+    const waiters = this.#queue.items().filter(({ bytes }) => bytes > 0);
+    let freeBytes = maxBytes - this.#started.total;
     for (const { bytes } of waiters) freeBytes -= bytes;
     const nowMs = this.#clock.monotonicMs();
     for (const { bytes, progressAtMs, settle } of waiters.reverse()) {
       if (nowMs - progressAtMs < STALL_MS) continue;
-      if (freeBytes >= Math.max(this.#maxBytes / 5, bytes)) continue;
+      if (freeBytes >= Math.max(FAMILY_RESERVE * maxBytes, bytes)) continue;
       freeBytes += bytes;
       settle("this call would block others, so Crossplane will retry it");
     }

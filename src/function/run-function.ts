@@ -24,7 +24,6 @@ import type { Explainer } from "./explain/explainer.js";
 import { RequestTrace } from "./explain/explanation.js";
 import { fatalFrom, type Fatal } from "./fatal.js";
 import { type AdmittedStep, createInputCache } from "./input-cache.js";
-import type { RequestShare } from "./request-share.js";
 import { logTagOf, scanRequest, type ScannedRequest } from "./request.js";
 import {
   fatalResponse,
@@ -37,15 +36,13 @@ import {
   type StepCall,
   type StepOutcome,
 } from "./run-module.js";
-import { SMALL_REQUEST_BYTES } from "./server/request-memory.js";
+import { SMALL_MESSAGE_BYTES } from "./server/request-memory.js";
 import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 import { createStepWarnings } from "./step-warnings.js";
 
 export interface RunFunctionOptions extends RunModuleOptions {
   /** Default: no throttling, as in CLI commands, where no call belongs to a tenant. */
   readonly throttle?: TenantThrottle;
-  /** By default, one group may hold all request memory. */
-  readonly requestShare?: RequestShare;
   /** By default no request is explained. */
   readonly explainer?: Explainer;
   /** Receives the error of each request that the runtime refuses or fails. Must not throw. */
@@ -56,8 +53,13 @@ export interface RunFunctionOptions extends RunModuleOptions {
 }
 
 export type CallOutcome =
-  /** An encoded RunFunctionResponse. */
-  | { readonly kind: "response"; readonly bytes: Uint8Array }
+  | {
+      readonly kind: "response";
+      /** An encoded RunFunctionResponse. */
+      readonly bytes: Uint8Array;
+      /** Releases the response's request memory. */
+      readonly onSent?: (() => void) | undefined;
+    }
   /** The request is not a valid protobuf message. */
   | { readonly kind: "malformed"; readonly message: string }
   /** The caller cancelled the call, so no response is needed. */
@@ -113,7 +115,7 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
         demand,
       );
       const group = groupOf(step, request, xr);
-      if (bytes.length > SMALL_REQUEST_BYTES)
+      if (bytes.length > SMALL_MESSAGE_BYTES)
         leaveShare = await requestShare?.enter(group, bytes.length, scope);
       call = {
         step,
@@ -134,7 +136,9 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
           trace.end({ outcome, code: null, reason }),
           logFields(),
         );
-      return { kind: "response", bytes: response };
+      const growth = response.length - bytes.length;
+      const onSent = requestShare?.chargeResponse(group, growth);
+      return { kind: "response", bytes: response, onSent };
     } catch (caught) {
       tenantCall?.end(caught);
       // Throttling cancels the call, so report the throttling error instead of the resulting

@@ -16,7 +16,8 @@ import {
   type RunRequest,
 } from "../engine/index.js";
 import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
-import type { Group } from "../common/group.js";
+import { locationOf } from "../common/describe-source.js";
+import { type Group, isTenant, TENANTS } from "../common/group.js";
 import type {
   Digest,
   Logger,
@@ -40,6 +41,7 @@ import {
 import type { RecordedOutcome } from "./recording/format.js";
 import type { Recorder } from "./recording/recorder.js";
 import { scanRequest, type ScannedRequest } from "./request.js";
+import type { RequestShare } from "./request-share.js";
 import type { ResponseCache } from "./response-cache/response-cache.js";
 import { enforceResponsePolicy } from "./response-policy/index.js";
 import {
@@ -62,6 +64,8 @@ export interface RunModuleOptions {
   readonly egress: Pick<Egress, "open">;
   /** Null = requests are not recorded, which is the default. */
   readonly recorder: Recorder | null;
+  /** By default, one group may hold all request memory. */
+  readonly requestShare?: RequestShare;
   /** By default every call runs its module. */
   readonly responseCache?: ResponseCache | null;
   /** TTL of the runtime's own responses. Transient failures get 0 instead. */
@@ -245,7 +249,7 @@ async function runInSandbox(
   { env, grants, lease }: PreparedModule,
   bytes: Uint8Array,
 ): Promise<FinishedRun> {
-  const { engine, responseCache } = options;
+  const { engine, requestShare, responseCache } = options;
   const { group, step, request, scope, tenantCall, trace, xr } = call;
   const { digest } = found.module;
   const hasSecrets = () => grants.carried.size > 0 || containsSecrets(bytes);
@@ -259,7 +263,7 @@ async function runInSandbox(
       grants,
       {
         digest,
-        family: group.family,
+        family: isTenant(group) ? TENANTS : locationOf(chosen.source),
         isTenant: isTenantStep(step.input),
         logger,
       },
@@ -269,7 +273,10 @@ async function runInSandbox(
     hasSecrets,
     onEgressFailures: (failures) => (egressFailures = failures),
     source: chosen.source,
-    onStarted: tenantCall && (() => tenantCall.started()),
+    async beforeRun() {
+      await requestShare?.waitForResponses(group, scope);
+      tenantCall?.started();
+    },
     group,
     stepKey: step.key,
     logger,

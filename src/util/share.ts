@@ -1,33 +1,38 @@
 /** The sharing rule for run slots, run memory and request memory. See decision 0025. */
-import type { Group } from "../common/group.js";
+import { type Group, isTenant, TENANTS } from "../common/group.js";
+
+/** The part of what is available to a family that it leaves for other families. */
+export const FAMILY_RESERVE = 1 / 5;
+/** The part of what is available to a class that its groups leave for the first calls of other groups. */
+const FIRST_CALL_RESERVE = 1 / 4;
+/** Besides that, a group leaves this much for each unit that it holds. */
+const GROUP_RESERVE = 1 / 3;
 
 /** The amounts of one resource, as they would be after a call has taken its part. */
 export interface ShareUsage {
   readonly free: number;
   /** What the call itself holds. */
   readonly own: number;
-  /** What the other calls of its group hold. */
+  /** What the other calls of its group hold. 0 = this is the group's first call. */
   readonly group: number;
-  /** What the other calls of its family hold, including those of its group. */
+  /** What the other calls of its family hold. */
   readonly family: number;
+  /** What the other calls of its class hold. The two classes are platform steps and tenants. */
+  readonly class: number;
 }
 
 /**
- * Whether a call may take its part. A family leaves a fifth of what is available to it. Of the rest, a
- * group leaves half as much as it holds, and room for one more call of this size. So a group that is
- * alone gets most of the resource, and however many groups are stuck, something is left for the next.
- * @param maxFirst up to this amount, the first call of a group or family only has to fit
+ * Whether a call may take its part. A group that is alone gets more than half of the resource. Groups
+ * that are stuck take what is left one call at a time, so it takes many of them to exhaust it.
  */
-export function isWithinShare(
-  { family, free, group, own }: ShareUsage,
-  maxFirst = Infinity,
-): boolean {
-  const isSmall = own <= maxFirst;
-  if (isSmall && family === 0) return free >= 0;
-  const left = free - Math.floor((free + own + family) / 5);
-  if (isSmall && group === 0) return left >= 0;
-  // Subtracting one lets a step use both of only two slots.
-  return left >= Math.max(Math.floor(group / 2), own - 1);
+export function isWithinShare(usage: ShareUsage): boolean {
+  const { family, free, group, own } = usage;
+  const reserve =
+    group === 0
+      ? FAMILY_RESERVE * (free + own + family)
+      : FIRST_CALL_RESERVE * (free + own + usage.class) + GROUP_RESERVE * group;
+  // Rounding down lets a step use both of only two slots.
+  return free >= Math.floor(reserve);
 }
 
 /** Counts how much of a resource each group and family holds. */
@@ -45,14 +50,20 @@ export class Holdings {
     return this.#groups.get(key)?.amount ?? 0;
   }
 
+  ofFamily(family: string): number {
+    return this.#families.get(family) ?? 0;
+  }
+
   /** Whether a new call may take `own`. An amount above the maximum is admitted alone. */
   admits(group: Group, own: number): boolean {
     if (this.total === 0 || this.#max === Infinity) return true;
+    const tenants = this.ofFamily(TENANTS);
     return isWithinShare({
       free: this.#max - this.total - own,
       own,
       group: this.of(group),
-      family: this.#families.get(group.family) ?? 0,
+      family: this.ofFamily(group.family),
+      class: isTenant(group) ? tenants : this.total - tenants,
     });
   }
 
@@ -62,7 +73,7 @@ export class Holdings {
     const amount = this.of(group) + change;
     if (amount === 0) this.#groups.delete(group.key);
     else this.#groups.set(group.key, { group, amount });
-    const family = (this.#families.get(group.family) ?? 0) + change;
+    const family = this.ofFamily(group.family) + change;
     if (family === 0) this.#families.delete(group.family);
     else this.#families.set(group.family, family);
   }

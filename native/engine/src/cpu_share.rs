@@ -3,9 +3,13 @@
 //! Runs share the workers in time slices. Without this, a step with 30 looping runs would get 30 slices
 //! for each one of another step. It also staggers a burst, whose runs would finish no sooner if they all
 //! started together, and would each keep a pool slot resident from then on.
+//!
+//! The groups of one family also take turns with each other, so that a module that loops in 20
+//! Compositions gets no more time than in one.
 
 use std::future::poll_fn;
 use std::pin::pin;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,20 +19,41 @@ use tokio::sync::{Semaphore, SemaphorePermit};
 /// After this much compute time, a run goes to the end of its group's queue.
 const TURN: Duration = Duration::from_millis(50);
 
-/// Lets as many of a group's runs compute as there are workers. A run that sleeps or waits takes no turn.
-pub struct CpuShare(Semaphore);
+/// Lets as many runs of a group, and of its family, compute as there are workers. A run that sleeps or
+/// waits takes no turn. Clones are the same share.
+#[derive(Clone)]
+pub struct CpuShare {
+    group: Arc<Semaphore>,
+    family: Arc<Semaphore>,
+}
 
 impl CpuShare {
     #[must_use]
     pub fn new(workers: usize) -> Self {
-        Self(Semaphore::new(workers))
+        Self {
+            group: Arc::new(Semaphore::new(workers)),
+            family: Arc::new(Semaphore::new(workers)),
+        }
+    }
+
+    /// The share of another group of the same family.
+    #[must_use]
+    pub fn for_sibling(&self, workers: usize) -> Self {
+        Self {
+            family: Arc::clone(&self.family),
+            ..Self::new(workers)
+        }
     }
 
     /// Awaits `run`, and polls it only during its turns.
     pub async fn run<F: Future>(&self, deadline: &Deadline, run: F) -> F::Output {
         let mut run = pin!(run);
         loop {
-            let turn = self.wait_for_turn(deadline).await;
+            // The group's turn comes first, so that few of its runs are in the family's queue.
+            let turns = (
+                wait_for_turn(&self.group, deadline).await,
+                wait_for_turn(&self.family, deadline).await,
+            );
             let mut turn_ends_at = None;
             let output = poll_fn(|cx| match run.as_mut().poll(cx) {
                 Poll::Ready(output) => Poll::Ready(Some(output)),
@@ -43,25 +68,28 @@ impl CpuShare {
                 Poll::Pending => Poll::Ready(None),
             })
             .await;
-            drop(turn);
+            drop(turns);
             match output {
                 Some(output) => return output,
                 None => next_wake().await,
             }
         }
     }
+}
 
-    /// `None` if the run is cancelled or past its deadline, so that it ends without a turn.
-    async fn wait_for_turn(&self, deadline: &Deadline) -> Option<SemaphorePermit<'_>> {
-        if let Ok(turn) = self.0.try_acquire() {
-            return Some(turn);
-        }
-        deadline.pause();
-        tokio::select! {
-            biased;
-            turn = self.0.acquire() => turn.ok(),
-            _ = deadline.expired() => None,
-        }
+/// `None` if the run is cancelled or past its deadline, so that it ends without a turn.
+async fn wait_for_turn<'a>(
+    turns: &'a Semaphore,
+    deadline: &Deadline,
+) -> Option<SemaphorePermit<'a>> {
+    if let Ok(turn) = turns.try_acquire() {
+        return Some(turn);
+    }
+    deadline.pause();
+    tokio::select! {
+        biased;
+        turn = turns.acquire() => turn.ok(),
+        _ = deadline.expired() => None,
     }
 }
 
@@ -121,5 +149,29 @@ mod tests {
         std::thread::sleep(TURN);
         assert_eq!((&mut endless).now_or_never(), None);
         assert_eq!(share.run(&open, ready(3)).now_or_never(), Some(3));
+    }
+
+    #[tokio::test]
+    async fn a_sibling_waits_for_one_turn_of_a_looping_group() {
+        let share = CpuShare::new(1);
+        let (sibling, open) = (share.for_sibling(1), deadline(CancelToken::default()));
+        let looping = deadline(CancelToken::default());
+        looping.begin();
+        let ticking = poll_fn(|_| {
+            assert!(looping.on_tick().is_ok());
+            Poll::<()>::Pending
+        });
+        let mut endless = pin!(share.run(&looping, ticking));
+        let mut same_group = pin!(share.run(&open, ready(1)));
+        let mut other_group = pin!(sibling.run(&open, ready(2)));
+        assert_eq!((&mut endless).now_or_never(), None);
+        assert_eq!((&mut same_group).now_or_never(), None);
+        assert_eq!((&mut other_group).now_or_never(), None);
+
+        std::thread::sleep(TURN);
+        assert_eq!((&mut endless).now_or_never(), None);
+
+        assert_eq!((&mut same_group).now_or_never(), None);
+        assert_eq!(other_group.now_or_never(), Some(2));
     }
 }

@@ -19,8 +19,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use engine::{
-    ArtifactKey, CancelToken, CompiledModule, CpuLevel, CpuShare, Deadline, EngineConfig,
-    MemoryGrant, MeteredAllocator, ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, Trust,
+    ArtifactKey, CancelToken, CompiledModule, CpuLevel, Deadline, EngineConfig, MemoryGrant,
+    MeteredAllocator, ModuleKind, Report, RunOptions, Sandbox, SnapshotBounds, Trust,
 };
 use futures::FutureExt as _;
 use napi::bindgen_prelude::{FnArgs, Function, Object, Uint8Array};
@@ -442,7 +442,8 @@ impl NativeEngine {
         private_tmp: bool,
         replay: Option<Replay>,
         granted_bytes: f64,
-        group: u32,
+        group: String,
+        family: String,
         step_env: Vec<EnvVariable>,
         step_snapshot: Option<&NativeModule>,
     ) -> napi::Result<()> {
@@ -476,9 +477,7 @@ impl NativeEngine {
                 ask,
             ))
         });
-        let cpu_share = live
-            .cpu_share_of(group)
-            .unwrap_or_else(|| Arc::new(CpuShare::new(runtime.metrics().num_workers())));
+        let cpu_share = live.cpu_share_of(&group, &family, runtime.metrics().num_workers());
         live.add(
             id,
             LiveRun {
@@ -486,7 +485,8 @@ impl NativeEngine {
                 deadline: deadline.clone(),
                 memory_grant: memory_grant.clone(),
                 group,
-                cpu_share: Arc::clone(&cpu_share),
+                family,
+                cpu_share: cpu_share.clone(),
             },
         );
         let options = RunOptions {

@@ -13,8 +13,9 @@ pub struct LiveRun {
     pub cancel: CancelToken,
     pub deadline: Deadline,
     pub memory_grant: Option<Arc<MemoryGrant>>,
-    pub group: u32,
-    pub cpu_share: Arc<CpuShare>,
+    pub group: String,
+    pub family: String,
+    pub cpu_share: CpuShare,
 }
 
 impl LiveRuns {
@@ -22,11 +23,16 @@ impl LiveRuns {
         self.lock().insert(id, run);
     }
 
-    /// `None` if no run of the group is under way.
-    pub fn cpu_share_of(&self, group: u32) -> Option<Arc<CpuShare>> {
+    /// A share exists for as long as one of its runs does.
+    pub fn cpu_share_of(&self, group: &str, family: &str, workers: usize) -> CpuShare {
         let runs = self.lock();
-        let run = runs.values().find(|run| run.group == group)?;
-        Some(Arc::clone(&run.cpu_share))
+        if let Some(run) = runs.values().find(|run| run.group == group) {
+            return run.cpu_share.clone();
+        }
+        match runs.values().find(|run| run.family == family) {
+            Some(run) => run.cpu_share.for_sibling(workers),
+            None => CpuShare::new(workers),
+        }
     }
 
     pub fn grant_memory(&self, id: u32, bytes: usize) {

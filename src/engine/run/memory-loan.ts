@@ -1,4 +1,4 @@
-/** Lends the memory of runs to a snapshot that does not fit into the memory for compiles. */
+/** Lends run memory to a snapshot that does not fit into the memory for compiles. */
 import { scopeFromSignal } from "../../common/request-scope.js";
 import type { Slots } from "./slots.js";
 
@@ -29,7 +29,7 @@ export function createMemoryLender(
       maxGroupRuns: Infinity,
       stepKey: "",
       stepConcurrency: null,
-      initialBytes: bytes,
+      estimate: { bytes },
       maxBytes: bytes,
     };
     return await slots.acquire(request, scopeFromSignal(Infinity, signal)).then(

@@ -1,3 +1,4 @@
+import { isTenant } from "../../common/group.js";
 import type { EnvVariable, Replay, RunEgress } from "../../common/ports.js";
 import { createEgressCalls } from "./egress-calls.js";
 import type {
@@ -94,6 +95,7 @@ export function createNativeRuns(
     },
     start(native, module, request, bounds, ended) {
       const { egress, slot } = bounds;
+      const { group } = slot;
       const id = nextFreeId();
       native.run(
         id,
@@ -108,7 +110,9 @@ export function createNativeRuns(
         bounds.privateTmp,
         bounds.replay,
         slot.grantedBytes,
-        slot.groupId,
+        group.key,
+        // Tenants are independent of each other, so each has its own CPU share.
+        isTenant(group) ? group.key : group.family,
         bounds.stepEnv,
         bounds.stepSnapshot,
       );

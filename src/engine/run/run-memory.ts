@@ -1,22 +1,24 @@
-import type { Group } from "../../common/group.js";
+/**
+ * Divides run memory (`--max-total-run-memory`) among runs as they grow. Its terms:
+ *
+ * - A run's **headroom** is how much it may still grow: its limit minus what it holds.
+ * - The **finishing order** sorts runs by headroom. With equal limits, the largest run comes first.
+ * - The **margin** is the least memory that stays free if the runs grow to their limits and finish in
+ *   that order. With equal limits, it is the total, minus one limit, minus what all but the first hold.
+ *
+ * The margin never becomes negative, so waiting runs cannot deadlock: this is the banker's algorithm.
+ * Groups divide the margin by the rule of `share.ts`.
+ */
+import { type Group, isTenant } from "../../common/group.js";
 import { Holdings, isWithinShare } from "../../util/share.js";
 
-/** The most memory with which a run starts, and that a group's largest run gets regardless of its share. */
-export const ORDINARY_RUN_BYTES = 64 * 1024 * 1024;
-
-/** A run's part of the memory of all runs. */
 export interface MemoryHolder {
   readonly group: Group;
-  /** The most that it may ever hold; at most the total. */
+  /** The run's limit; at most the total. */
   readonly maxBytes: number;
   heldBytes: number;
 }
 
-/**
- * Divides `--max-total-run-memory` among runs as they grow, by the banker's algorithm: a run may grow
- * only if all runs could still reach their limits one after another. So waiting runs cannot deadlock.
- * What this leaves, the margin, is shared by the usual rule.
- */
 export class RunMemory {
   readonly byGroup = new Holdings(Infinity);
   readonly #totalBytes: number;
@@ -30,36 +32,30 @@ export class RunMemory {
   /** Whether a run may hold `bytes` in total. */
   admits(run: MemoryHolder, bytes: number): boolean {
     if (bytes === 0 || this.#holders.size === 0) return true;
-    const others = [...this.#holders].filter((other) => other !== run);
-    const free = this.#marginOf([...others, { ...run, heldBytes: bytes }]);
-    if (free < 0) return false;
-    // The run that is nearest to its limit must always be able to finish.
-    const isNearest = others.every((other) => needOf(run) <= needOf(other));
-    const largest = others.reduce(
-      (a, b) => (b.heldBytes > a.heldBytes ? b : a),
-      run,
-    );
-    if (largest === run || (isNearest && run.heldBytes > 0)) return true;
+    const order = finishingOrder(new Set(this.#holders).add(run));
+    const others = order.filter((other) => other !== run);
+    const marginWith = (heldBytes: number) =>
+      this.#marginOf([...others, { ...run, heldBytes }]);
+    const free = marginWith(bytes);
+    // The first run does not use the margin, and no share may keep it from finishing.
+    if (order[0] === run) return free >= 0;
 
-    // The largest run takes nothing from the margin, because room for one run's limit is always kept.
-    const heldBy = (field: "family" | "key") =>
-      others
-        .filter((other) => other !== largest)
-        .filter((other) => other.group[field] === run.group[field])
-        .reduce((sum, { heldBytes }) => sum + heldBytes, 0);
-    const own = Math.min(bytes, largest.heldBytes);
-    const [group, family] = [heldBy("key"), heldBy("family")];
-    const isLeader = others.every(
-      (other) =>
-        other.group.key !== run.group.key || other.heldBytes <= run.heldBytes,
-    );
-    // A group's largest run counts as its first, or its runs could fill their share and all wait.
-    return isLeader
-      ? isWithinShare(
-          { free, own, group: 0, family: family - group },
-          ORDINARY_RUN_BYTES,
-        )
-      : isWithinShare({ free, own, group, family }, 0);
+    const isInGroup = ({ group }: MemoryHolder) => group.key === run.group.key;
+    const isInFamily = ({ group }: MemoryHolder) =>
+      group.family === run.group.family;
+    const isInClass = ({ group }: MemoryHolder) =>
+      isTenant(group) === isTenant(run.group);
+    const ahead = order.slice(0, order.indexOf(run));
+    const inMargin = others.slice(1);
+    // The leading run of a group or family counts as its first call. Otherwise, runs that grow side by
+    // side could fill their share and all wait.
+    return isWithinShare({
+      free,
+      own: marginWith(0) - free,
+      group: ahead.some(isInGroup) ? heldBy(others.filter(isInGroup)) : 0,
+      family: ahead.some(isInFamily) ? heldBy(inMargin.filter(isInFamily)) : 0,
+      class: heldBy(inMargin.filter(isInClass)),
+    });
   }
 
   /** @param bytes the run's new total; 0 when it has ended */
@@ -71,19 +67,25 @@ export class RunMemory {
     else this.#holders.add(run);
   }
 
-  /** The least memory that stays free while the runs reach their limits in turn. Negative = unsafe. */
-  #marginOf(runs: MemoryHolder[]): number {
-    let freeBytes = this.#totalBytes;
-    for (const { heldBytes } of runs) freeBytes -= heldBytes;
+  #marginOf(runs: readonly MemoryHolder[]): number {
+    let freeBytes = this.#totalBytes - heldBy(runs);
     let margin = Infinity;
-    for (const run of runs.sort((a, b) => needOf(a) - needOf(b))) {
-      margin = Math.min(margin, freeBytes - needOf(run));
+    for (const run of finishingOrder(runs)) {
+      margin = Math.min(margin, freeBytes - headroomOf(run));
       freeBytes += run.heldBytes;
     }
     return margin;
   }
 }
 
-function needOf({ heldBytes, maxBytes }: MemoryHolder): number {
+function finishingOrder(runs: Iterable<MemoryHolder>): MemoryHolder[] {
+  return [...runs].sort((a, b) => headroomOf(a) - headroomOf(b));
+}
+
+function headroomOf({ heldBytes, maxBytes }: MemoryHolder): number {
   return maxBytes - heldBytes;
+}
+
+function heldBy(runs: readonly MemoryHolder[]): number {
+  return runs.reduce((sum, { heldBytes }) => sum + heldBytes, 0);
 }

@@ -60,8 +60,8 @@ export interface RunRequest {
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Called before a run ends, if it attempted an HTTP request, granted or not. */
   readonly onEgressAttempt?: () => void;
-  /** Called when the run has a slot. */
-  readonly onStarted?: (() => void) | undefined;
+  /** Called when the run has a slot. The run starts when the promise resolves. */
+  readonly beforeRun?: (() => Promise<void>) | undefined;
   /** Whose share the run takes. By default, its module's. */
   readonly group?: Group | undefined;
   /** The module's source, for metric labels. */
@@ -94,7 +94,6 @@ export interface RunParts {
 /**
  * Runs a module and returns its RunFunctionResponse bytes. The slot is released when the sandbox
  * finishes, which may be after the returned promise has rejected.
- * @param onEnded receives the most memory that the run needed of its grant
  * @throws EngineError run-*, slot-wait, response-invalid, response-too-large, engine-fault
  */
 export function run(
@@ -104,7 +103,6 @@ export function run(
   request: BoundedRunRequest,
   scope: RequestScope,
   slot: Slot,
-  onEnded: (neededBytes: number) => void,
 ): Promise<Uint8Array> {
   const { native, runs, clock, metrics } = parts;
   const { limits } = request;
@@ -132,13 +130,13 @@ export function run(
     const ended: RunEnded = (response, report, neededBytes) => {
       stopTimer();
       stopListening();
-      onEnded(neededBytes);
       const settle = () => {
         if (report?.failure === undefined) resolve(response ?? EMPTY);
         else fail(report.failure, report);
-        slot.release();
+        slot.release(neededBytes);
       };
-      const seconds = (clock.monotonicMs() - startedAtMs) / 1000;
+      const runMs = clock.monotonicMs() - startedAtMs - slot.memoryWaitMs();
+      const seconds = runMs / 1000;
       let reported: Promise<void> | undefined;
       try {
         metrics.runEnded(outcomeOf(report?.failure), seconds, request.source);

@@ -1,10 +1,16 @@
-import { type Group, holderText, TENANTS } from "../../common/group.js";
+import { type Group, holderText, isTenant } from "../../common/group.js";
 import type { Clock, Metrics, RequestScope } from "../../common/ports.js";
 import { onRequestEnd } from "../../common/request-scope.js";
 import { FairQueue } from "../../util/fair-queue.js";
 import { Holdings } from "../../util/share.js";
 import { EngineError } from "../error.js";
 import { type MemoryHolder, RunMemory } from "./run-memory.js";
+
+/** The memory that the last run of a group and module needed. Its next runs start with that much. */
+export interface MemoryEstimate {
+  /** 0 until a run has ended. */
+  bytes: number;
+}
 
 /** The resources that a run needs before it can start. */
 export interface SlotRequest {
@@ -15,9 +21,8 @@ export interface SlotRequest {
   readonly stepKey: string;
   /** `null` = no per-step limit. */
   readonly stepConcurrency: number | null;
-  /** The memory with which the run starts. */
-  readonly initialBytes: number;
-  /** The memory to which it may grow. */
+  readonly estimate: MemoryEstimate;
+  /** The memory to which the run may grow. */
   readonly maxBytes: number;
 }
 
@@ -29,16 +34,20 @@ export interface SlotOptions {
 
 /** A run's slot and memory. */
 export interface Slot {
-  /** Equal for the concurrent runs of one group. */
-  readonly groupId: number;
+  readonly group: Group;
   /** The memory that the run may use now. Infinity = up to its limit. */
   readonly grantedBytes: number;
   /** Raises the grant to at least `bytes`. Returns a promise if the run must wait for that. */
   grow(bytes: number): Promise<void> | undefined;
   /** The error for a deadline that passes now, if the run is waiting for memory. */
   deadlineError(): EngineError | null;
-  /** Idempotent. */
-  release(): void;
+  /** How long the run has waited to grow. */
+  memoryWaitMs(): number;
+  /**
+   * Idempotent.
+   * @param neededBytes the most memory that the run needed, if it ran
+   */
+  release(neededBytes?: number): void;
 }
 
 /** Schedules runs within the concurrency and memory limits. */
@@ -58,15 +67,18 @@ type SlotMetrics = Pick<
 
 interface Run extends MemoryHolder {
   readonly request: SlotRequest;
+  /** What the run has asked for; 0 until it grows. */
+  neededBytes: number;
   /** Set while the run waits to start, or to grow. */
   wait?: Wait | undefined;
+  /** The total of the waits that have ended. */
+  waitedMs: number;
 }
 
 interface Wait {
   readonly sinceMs: number;
   /** Why the wait began. */
   readonly blocker: Blocker;
-  bytes: number;
   /** Each is called once, without an error if the run may continue. */
   readonly listeners: ((error?: EngineError) => void)[];
 }
@@ -78,6 +90,11 @@ type Blocker =
 const MEBIBYTE = 1024 * 1024;
 /** A grant grows by at least this factor, so that a growing run asks rarely. */
 const GROWTH = 1.125;
+/**
+ * Without an estimate, the first grant of a group's further runs is this part of the margin. With small
+ * grants, they would fill their share before any had enough memory to finish.
+ */
+const FIRST_GRANT_PART = 1 / 8;
 
 /**
  * Scheduling is round-robin across groups, and FIFO within each. Runs that wait to grow come before
@@ -94,8 +111,6 @@ export function createSlots(
   const starting = new FairQueue<string, Run>();
   const growing = new FairQueue<string, Run>();
   const stepRuns = new Map<string, number>();
-  const groupIds = new Map<string, number>();
-  let lastGroupId = 0;
   let closed = false;
 
   return {
@@ -104,21 +119,18 @@ export function createSlots(
     },
     async acquire(request, scope) {
       if (closed) throw cancelled("shutting down");
-      // Without a total, every run has the maximum 0, and so all that it may use.
-      const maxBytes = Math.min(request.maxBytes, totalBytes);
       const run: Run = {
         request,
         group: request.group,
-        maxBytes,
+        // Unbounded run memory has the total 0. A run then holds its maximum from the start.
+        maxBytes: Math.min(request.maxBytes, totalBytes),
         heldBytes: 0,
+        neededBytes: 0,
+        waitedMs: 0,
       };
-      const bytes = grantFor(run, request.initialBytes);
-      const blocker = blockerOf(run, bytes);
-      if (blocker !== null) await waitToStart(run, blocker, bytes, scope);
-      else {
-        metrics.runQueued(0);
-        start(run, bytes);
-      }
+      const blocker = blockerOf(run);
+      if (blocker === null) start(run);
+      else await waitToStart(run, blocker, scope);
       return slotOf(run);
     },
     close() {
@@ -128,7 +140,23 @@ export function createSlots(
     },
   };
 
-  function blockerOf(run: Run, bytes: number): Blocker | null {
+  /** The grant with which a run starts or continues. */
+  function nextGrantOf(run: Run): number {
+    const { group, heldBytes, maxBytes, neededBytes, request } = run;
+    const isFurtherRun = heldBytes === 0 && memory.byGroup.of(group) > 0;
+    let expectedBytes = request.estimate.bytes;
+    if (expectedBytes === 0 && neededBytes > 0 && isFurtherRun)
+      expectedBytes = FIRST_GRANT_PART * (totalBytes - maxBytes);
+    const bytes = Math.max(expectedBytes, neededBytes, GROWTH * heldBytes);
+    // Rounds up, so that a slightly larger request needs no further grant.
+    return Math.min(maxBytes, Math.ceil(bytes / MEBIBYTE) * MEBIBYTE);
+  }
+
+  function hasMemoryFor(run: Run): boolean {
+    return memory.admits(run, nextGrantOf(run));
+  }
+
+  function blockerOf(run: Run): Blocker | null {
     const { group, maxGroupRuns, stepConcurrency, stepKey } = run.request;
     if ((stepRuns.get(stepKey) ?? 0) >= (stepConcurrency ?? Infinity))
       return { resource: "step" };
@@ -136,7 +164,7 @@ export function createSlots(
       return { resource: "run-slots", holder: group };
     if (!slots.admits(group, 1))
       return { resource: "run-slots", holder: slots.largest() ?? group };
-    return memory.admits(run, bytes) ? null : memoryBlocker(run);
+    return hasMemoryFor(run) ? null : memoryBlocker(run);
   }
 
   function memoryBlocker({ group }: Run): Blocker {
@@ -146,16 +174,13 @@ export function createSlots(
     };
   }
 
-  function start(run: Run, bytes: number): void {
+  function start(run: Run): void {
+    memory.set(run, nextGrantOf(run));
     count(run.request, 1);
-    memory.set(run, bytes);
   }
 
   function count({ group, stepKey }: SlotRequest, change: 1 | -1): void {
-    if (slots.of(group) === 0)
-      groupIds.set(group.key, (lastGroupId = (lastGroupId + 1) >>> 0));
     slots.add(group, change);
-    if (slots.of(group) === 0) groupIds.delete(group.key);
     metrics.runsInFlight(slots.total);
     const runs = (stepRuns.get(stepKey) ?? 0) + change;
     if (runs === 0) stepRuns.delete(stepKey);
@@ -164,8 +189,9 @@ export function createSlots(
 
   function slotOf(run: Run): Slot {
     let isHeld = true;
+    const startWaitMs = run.waitedMs;
     const slot = {
-      groupId: groupIds.get(run.group.key) ?? 0,
+      group: run.group,
       grantedBytes: grantedBytesOf(run),
       grow(bytes: number) {
         if (!isHeld) return undefined;
@@ -176,10 +202,13 @@ export function createSlots(
       },
       deadlineError: () =>
         run.wait ? deadlineError(run, memoryBlocker(run)) : null,
-      release() {
+      memoryWaitMs: () => run.waitedMs - startWaitMs + currentWaitMs(run),
+      release(neededBytes?: number) {
         if (!isHeld) return;
         isHeld = false;
         endWait(run);
+        metrics.runQueued(run.waitedMs / 1000);
+        if (neededBytes !== undefined) run.request.estimate.bytes = neededBytes;
         count(run.request, -1);
         memory.set(run, 0);
         // Runs that were queued while this run was active start before its group's next run.
@@ -192,15 +221,14 @@ export function createSlots(
 
   function grow(run: Run, neededBytes: number): Promise<void> | undefined {
     if (neededBytes <= grantedBytesOf(run)) return undefined;
-    const bytes = grantFor(run, Math.max(neededBytes, run.heldBytes * GROWTH));
-    if (run.wait === undefined && memory.admits(run, bytes)) {
-      memory.set(run, bytes);
-      // The run may have become the largest, which leaves room for others.
+    run.neededBytes = Math.max(run.neededBytes, neededBytes);
+    if (run.wait === undefined && hasMemoryFor(run)) {
+      memory.set(run, nextGrantOf(run));
+      // The finishing order may have changed, which leaves room for others.
       advance();
       return undefined;
     }
-    const wait = (run.wait ??= newWait(memoryBlocker(run), bytes));
-    wait.bytes = Math.max(wait.bytes, bytes);
+    const wait = (run.wait ??= newWait(memoryBlocker(run)));
     growing.add(run, run.group.key);
     return new Promise((resolve) => wait.listeners.push(() => resolve()));
   }
@@ -208,53 +236,54 @@ export function createSlots(
   function waitToStart(
     run: Run,
     blocker: Blocker,
-    bytes: number,
     scope: RequestScope,
   ): Promise<void> {
-    const wait = (run.wait = newWait(blocker, bytes));
+    const wait = (run.wait = newWait(blocker));
     starting.add(run, run.group.key);
     const stopWatching = onRequestEnd(scope, clock, (why) => {
       if (why === "cancelled") endWait(run, cancelled(why));
-      else endWait(run, deadlineError(run, blockerOf(run, bytes) ?? blocker));
+      else endWait(run, deadlineError(run, blockerOf(run) ?? blocker));
     });
     return new Promise((resolve, reject) =>
       wait.listeners.push((error) => {
         stopWatching();
-        metrics.runQueued((clock.monotonicMs() - wait.sinceMs) / 1000);
-        if (error === undefined) resolve();
-        else reject(error);
+        if (error === undefined) return resolve();
+        metrics.runQueued(run.waitedMs / 1000);
+        reject(error);
       }),
     );
   }
 
-  function newWait(blocker: Blocker, bytes: number): Wait {
-    return { sinceMs: clock.monotonicMs(), blocker, bytes, listeners: [] };
+  function newWait(blocker: Blocker): Wait {
+    return { sinceMs: clock.monotonicMs(), blocker, listeners: [] };
+  }
+
+  function currentWaitMs({ wait }: Run): number {
+    return wait === undefined ? 0 : clock.monotonicMs() - wait.sinceMs;
   }
 
   function endWait(run: Run, error?: EngineError): void {
     const { wait } = run;
     if (wait === undefined) return;
+    const waitMs = currentWaitMs(run);
+    run.waitedMs += waitMs;
     run.wait = undefined;
     starting.delete(run);
     growing.delete(run);
     const { holder, resource } = wait.blocker;
-    const seconds = (clock.monotonicMs() - wait.sinceMs) / 1000;
-    if (holder) metrics.waitedFor(resource, holder.name, seconds);
+    if (holder) metrics.waitedFor(resource, holder.name, waitMs / 1000);
     for (const listener of wait.listeners) listener(error);
   }
 
   /** Starts or resumes every waiting run that now fits. */
   function advance(): void {
-    const wanted = (run: Run) => run.wait?.bytes ?? 0;
     while (growing.size > 0 || starting.size > 0) {
       const [grower] =
-        growing.take((run) =>
-          memory.admits(run, wanted(run)) ? "start" : "skip",
-        ) ?? [];
+        growing.take((run) => (hasMemoryFor(run) ? "start" : "skip")) ?? [];
       const [run] = grower ? [grower] : (starting.take(startAdmitter()) ?? []);
       if (run === undefined) return;
-      if (grower) memory.set(run, wanted(run));
-      else start(run, wanted(run));
+      if (grower) memory.set(run, nextGrantOf(run));
+      else start(run);
       endWait(run);
     }
   }
@@ -263,8 +292,8 @@ export function createSlots(
   function startAdmitter(): (run: Run) => "skip" | "start" {
     let blocked: Run | undefined;
     return (run) => {
-      if (blocked && isAlike(blocked, run)) return "skip";
-      if (blockerOf(run, run.wait?.bytes ?? 0) === null) return "start";
+      if (blocked && isAlike(blocked.request, run.request)) return "skip";
+      if (blockerOf(run) === null) return "start";
       blocked = run;
       return "skip";
     };
@@ -273,7 +302,7 @@ export function createSlots(
   function deadlineError(run: Run, { holder, resource }: Blocker): EngineError {
     if (resource === "run-memory") metrics.memoryDenied("pool", 1);
     let what = "the step's own runs (limits.concurrency)";
-    if (holder?.family === TENANTS && holder.key === run.group.key)
+    if (holder?.key === run.group.key && isTenant(holder))
       what = "the tenant's share of run slots and memory";
     else if (holder)
       what = `${resource === "run-slots" ? "a run slot" : "run memory"} (held by ${holderText(holder)})`;
@@ -285,23 +314,17 @@ export function createSlots(
   }
 }
 
-/** Rounds up, so that a slightly larger request needs no further grant. */
-function grantFor({ maxBytes }: Run, bytes: number): number {
-  return Math.min(maxBytes, Math.ceil(bytes / MEBIBYTE) * MEBIBYTE);
-}
-
 function grantedBytesOf({ heldBytes, maxBytes }: Run): number {
   return heldBytes < maxBytes ? heldBytes : Infinity;
 }
 
-function isAlike({ request: a, wait }: Run, other: Run): boolean {
-  const b = other.request;
+function isAlike(a: SlotRequest, b: SlotRequest): boolean {
   return (
     a.group.key === b.group.key &&
     a.stepKey === b.stepKey &&
     a.maxGroupRuns === b.maxGroupRuns &&
     a.maxBytes === b.maxBytes &&
-    wait?.bytes === other.wait?.bytes
+    a.estimate === b.estimate
   );
 }
 

@@ -6,6 +6,7 @@
  * See also: run-function.ts handles requests, and src/function/tls authenticates clients.
  */
 export type { ListenAddress } from "./listen-address.js";
+export { createRequestMemory } from "./request-memory.js";
 export {
   startServer,
   type FunctionServer,

@@ -1,124 +1,119 @@
 import type { Duplex } from "node:stream";
 
-/** Limits the total size of requests in progress, by applying backpressure. */
-export interface RequestMemory {
-  /**
-   * Reads a call's length prefix, then pauses the call until its request fits in the memory limit.
-   * Calls resume in FIFO order, and release their memory when they close. Must be called before
-   * anything else reads the stream.
-   */
-  admit(call: Duplex): void;
-}
+import type { Clock, Logger, Metrics } from "../../common/ports.js";
+import { FairQueue } from "../../util/fair-queue.js";
+import { createLogOnce } from "../../util/log-once.js";
 
 export interface RequestMemoryOptions {
-  /**
-   * Limit on the total size of requests that await a response. A request above this limit is
-   * processed alone.
-   */
-  readonly maxBytes: number;
-  /**
-   * Requests above this size bypass the memory limit, because the server refuses them on reading
-   * their length prefix.
-   */
-  readonly maxRequestBytes: number;
-  /** Called when a request has to wait. */
-  readonly onWait: () => void;
-  /**
-   * Called 1 s after a large amount of memory is released: no large request is left, or a burst has
-   * subsided.
-   */
-  readonly onQuiet: () => void;
+  /** A request above this limit is processed alone. */
+  readonly maxRequestMemoryBytes: number;
+  /** Larger requests are not charged, because the server refuses them on reading their length. */
+  readonly maxReceiveBytes: number;
 }
 
-/**
- * Requests up to this size bypass the memory limit, because they arrive in a call's first frames
- * and are short-lived.
- */
-export const SMALL_REQUEST_BYTES = 64 * 1024;
-/** A gRPC message starts with a 1-byte compression flag and a 4-byte length. */
-const prefixBytes = 5;
-const minFreedBytes = 16 * 1024 * 1024;
-const burstBytes = 64 * 1024 * 1024;
-const quietMs = 1_000;
+/** Limits the total size of requests in progress and of unsent responses, by applying backpressure. */
+export interface RequestMemory {
+  readonly maxBytes: number;
+  /**
+   * Reads a call's length prefix, then pauses the call until its request fits. The call releases its
+   * memory when it closes. Must be called before anything else reads the stream.
+   */
+  admit(call: Duplex): void;
+  /** Charges a response, which cannot wait, even beyond the limit. Returns its release function. */
+  charge(bytes: number): () => void;
+  isExceeded(): boolean;
+  hasUnreadRequests(): boolean;
+}
 
-interface Waiting {
+/** Smaller messages are not charged, because a paused call buffers this much anyway. */
+export const SMALL_MESSAGE_BYTES = 256 * 1024;
+/** A gRPC message starts with a 1-byte compression flag and a 4-byte length. */
+const PREFIX_BYTES = 5;
+const WARNING_INTERVAL_MS = 600_000;
+
+interface UnreadRequest {
   readonly call: Duplex;
   readonly bytes: number;
+  readonly endWait: () => void;
 }
 
 export function createRequestMemory(
-  options: RequestMemoryOptions,
+  { maxRequestMemoryBytes: maxBytes, maxReceiveBytes }: RequestMemoryOptions,
+  clock: Clock,
+  logger: Logger,
+  metrics: Pick<Metrics, "runQueued">,
 ): RequestMemory {
-  const { maxBytes, maxRequestBytes, onWait, onQuiet } = options;
-  const waiting = new Set<Waiting>();
+  // The step of an unread request is unknown, so size classes take turns instead.
+  const unread = new FairQueue<number, UnreadRequest>();
+  const warning = createLogOnce({
+    afterMs: WARNING_INTERVAL_MS,
+    nowMs: () => clock.monotonicMs(),
+  });
   let usedBytes = 0;
-  let freedBytes = 0;
-  let peakBytes = 0;
-  let timer: NodeJS.Timeout | undefined;
 
   function hasRoomFor(bytes: number): boolean {
     return usedBytes === 0 || usedBytes + bytes <= maxBytes;
   }
 
-  function reserve({ call, bytes }: Waiting): void {
+  function charge(bytes: number): () => void {
     usedBytes += bytes;
-    peakBytes = Math.max(peakBytes, usedBytes);
-    if (!isQuiet()) {
-      clearTimeout(timer);
-      timer = undefined;
-    }
-    call.once("close", () => {
+    return () => {
       usedBytes -= bytes;
-      freedBytes += bytes;
-      for (const next of waiting) {
-        if (!hasRoomFor(next.bytes)) break;
-        waiting.delete(next);
-        reserve(next);
-        next.call.resume();
-      }
-      if (isQuiet()) timer ??= setTimeout(reportQuiet, quietMs).unref();
-    });
+      advance();
+    };
   }
 
-  /**
-   * Whether enough memory was released to call `onQuiet`. The comparison with the peak covers
-   * steady traffic, where some large request is always in progress.
-   */
-  function isQuiet(): boolean {
-    if (usedBytes === 0) return freedBytes >= minFreedBytes;
-    return peakBytes >= burstBytes && usedBytes <= peakBytes / 8;
-  }
-
-  function reportQuiet(): void {
-    timer = undefined;
-    peakBytes = usedBytes;
-    freedBytes = 0;
-    onQuiet();
+  function advance(): void {
+    for (;;) {
+      const [next] =
+        unread.take(({ bytes }) => (hasRoomFor(bytes) ? "start" : "block")) ??
+        [];
+      if (next === undefined) return;
+      next.call.off("close", next.endWait);
+      next.call.once("close", charge(next.bytes));
+      next.call.resume();
+      next.endWait();
+    }
   }
 
   function begin(call: Duplex, bytes: number): void {
-    if (bytes <= SMALL_REQUEST_BYTES || bytes > maxRequestBytes) return;
-    const request = { call, bytes };
-    if (waiting.size === 0 && hasRoomFor(bytes)) {
-      reserve(request);
-      return;
-    }
+    if (bytes <= SMALL_MESSAGE_BYTES || bytes > maxReceiveBytes) return;
+    if (unread.size === 0 && hasRoomFor(bytes))
+      call.once("close", charge(bytes));
+    else enqueue(call, bytes);
+  }
+
+  function enqueue(call: Duplex, bytes: number): void {
+    const queuedAtMs = clock.monotonicMs();
+    const endWait = (): void => {
+      unread.delete(request);
+      metrics.runQueued((clock.monotonicMs() - queuedAtMs) / 1000);
+    };
+    const request = { call, bytes, endWait };
     call.pause();
-    waiting.add(request);
-    call.once("close", () => waiting.delete(request));
-    onWait();
+    call.once("close", endWait);
+    unread.add(request, Math.round(Math.log2(bytes)));
+    if (warning.shouldLog())
+      logger.warn(
+        { maxBytes },
+        "requests are waiting because --max-request-memory is exhausted",
+      );
   }
 
   return {
+    maxBytes,
     admit(call) {
       let prefix: Buffer | undefined;
       const read = (chunk: Buffer): void => {
         prefix = prefix === undefined ? chunk : Buffer.concat([prefix, chunk]);
-        if (prefix.length < prefixBytes) return;
+        if (prefix.length < PREFIX_BYTES) return;
         call.off("data", read);
         begin(call, prefix.readUInt32BE(1));
       };
       call.on("data", read);
     },
+    charge,
+    isExceeded: () => usedBytes > maxBytes,
+    hasUnreadRequests: () => unread.size > 0,
   };
 }

@@ -9,6 +9,7 @@ import {
 } from "@grpc/grpc-js";
 
 import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
+import { createLogOnce } from "../../util/log-once.js";
 import {
   sendGoaway,
   closeIdle,
@@ -29,7 +30,7 @@ import {
 } from "./http2-calls.js";
 import type { ListenAddress } from "./listen-address.js";
 import { listen } from "./listener.js";
-import { createRequestMemory } from "./request-memory.js";
+import type { RequestMemory } from "./request-memory.js";
 import { addReflection } from "./reflection.js";
 import type { RunFunction } from "../run-function.js";
 import {
@@ -46,10 +47,9 @@ export interface ServerOptions {
   /** Holds tls.crt, tls.key and ca.crt; `null` = plaintext. */
   readonly tlsCertsDir: string | null;
   readonly maxReceiveBytes: number;
-  /** Memory limit for all requests in progress. Further requests wait before they are read. */
-  readonly maxRequestMemoryBytes: number;
-  /** Called after a large amount of request memory is released. */
-  readonly onMemoryFreed: () => void;
+  readonly requestMemory: Pick<RequestMemory, "admit">;
+  /** Called when a call has closed, with the size of its request plus its response. */
+  readonly onMemoryFreed: (bytes: number) => void;
   /**
    * Age at which a connection gets GOAWAY, with ±10% jitter, so that its client reconnects and
    * discovers new pods; 0 = never.
@@ -91,7 +91,7 @@ export async function startServer(
   logger: Logger,
   metrics: GrpcMetrics,
 ): Promise<FunctionServer> {
-  const calls = createCallTracker(runFunction);
+  const calls = createCallTracker(runFunction, options.onMemoryFreed);
   const connections = createOpenStreams<Connection>();
   const openCalls = createOpenStreams<Duplex>();
   let draining = false;
@@ -128,18 +128,9 @@ export async function startServer(
   const injector = server.createConnectionInjector(
     ServerCredentials.createInsecure(),
   );
-  const shouldWarn = createWarningThrottle(clock);
-  const memory = createRequestMemory({
-    maxBytes: options.maxRequestMemoryBytes,
-    maxRequestBytes: options.maxReceiveBytes,
-    onWait() {
-      if (!shouldWarn("memory")) return;
-      logger.warn(
-        { maxBytes: options.maxRequestMemoryBytes },
-        "requests are waiting because --max-request-memory is exhausted",
-      );
-    },
-    onQuiet: options.onMemoryFreed,
+  const shortageWarning = createLogOnce({
+    afterMs: warnEveryMs,
+    nowMs: () => clock.monotonicMs(),
   });
   beforeEveryCall(server, (stream, headers) => {
     recordDeadline(headers, clock.monotonicMs());
@@ -149,7 +140,7 @@ export async function startServer(
     const { session } = stream;
     const connection = session && connectionOf.get(session);
     if (connection !== undefined) trackCall(connection, stream);
-    memory.admit(stream);
+    options.requestMemory.admit(stream);
   });
   const connectionOf = new WeakMap<object, Connection>();
   let injected: Connection | undefined;
@@ -185,7 +176,7 @@ export async function startServer(
         injector.injectConnection(connection);
       },
       onShortage() {
-        if (shouldWarn("descriptors"))
+        if (shortageWarning.shouldLog())
           logger.warn(
             {},
             "closing new connections to reserve file descriptors for probes, metrics and modules",
@@ -229,17 +220,6 @@ export async function startServer(
 }
 
 const warnEveryMs = 600_000;
-
-/** Returns a function that is true at most once every 10 minutes per topic. */
-function createWarningThrottle(clock: Clock): (topic: string) => boolean {
-  const quietUntilMs = new Map<string, number>();
-  return (topic) => {
-    const nowMs = clock.monotonicMs();
-    if (nowMs < (quietUntilMs.get(topic) ?? -Infinity)) return false;
-    quietUntilMs.set(topic, nowMs + warnEveryMs);
-    return true;
-  };
-}
 
 /** Time allowed for a GOAWAY or a final response to reach all clients. */
 const deliveryMs = 1_000;

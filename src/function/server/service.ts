@@ -66,8 +66,12 @@ export interface CallTracker {
 /**
  * Adapts gRPC calls to {@link RunFunction}: passes in the deadline and cancellation, and sends the
  * response or status.
+ * @param onClosed receives the size of a closed call's request plus its response
  */
-export function createCallTracker(runFunction: RunFunction): CallTracker {
+export function createCallTracker(
+  runFunction: RunFunction,
+  onClosed: (bytes: number) => void,
+): CallTracker {
   const open = new Set<CancellableScope>();
 
   async function handle(
@@ -82,6 +86,13 @@ export function createCallTracker(runFunction: RunFunction): CallTracker {
     open.add(scope);
     try {
       const outcome = await runFunction(call.request, scope);
+      const response = outcome.kind === "response" ? outcome : undefined;
+      const bytes = call.request.length + (response?.bytes.length ?? 0);
+      const onSent = response?.onSent;
+      whenClosed(call, () => {
+        onSent?.();
+        onClosed(bytes);
+      });
       switch (outcome.kind) {
         case "response":
           callback(null, outcome.bytes);
@@ -107,6 +118,12 @@ export function createCallTracker(runFunction: RunFunction): CallTracker {
       for (const scope of open) scope.cancel();
     },
   };
+}
+
+/** grpc-js emits `cancelled` for every call that ends, also after it has sent a response. */
+function whenClosed(call: RawUnaryCall, listener: () => void): void {
+  if (call.cancelled) listener();
+  else call.once("cancelled", listener);
 }
 
 /**

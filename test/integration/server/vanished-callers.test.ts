@@ -116,7 +116,7 @@ describe("integration/server/vanished-callers", () => {
         address: { host: "127.0.0.1", port: 0 },
         tlsCertsDir: null,
         maxReceiveBytes: 4 * MiB,
-        maxRequestMemoryBytes: 64 * MiB,
+        requestMemory: { admit: () => undefined },
         onMemoryFreed: () => undefined,
         maxConnectionAgeMs: 0,
         maxConnectionAgeGraceMs: 0,

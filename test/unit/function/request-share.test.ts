@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { stepGroup } from "../../../src/common/group.js";
 import { RequestShare } from "../../../src/function/request-share.js";
+import { createRequestMemory } from "../../../src/function/server/request-memory.js";
 import { clock, scope } from "../../support/engine.js";
 import { settle, useFakeTime } from "../engine/fixtures.js";
 
@@ -11,21 +12,26 @@ afterEach(() => {
 });
 
 describe("the share of request memory", () => {
-  function open() {
-    const waitedFor = vi.fn();
-    const share = new RequestShare(100, clock, { waitedFor });
+  const MB = 1_000_000;
+  const groupOf = (path) => stepGroup({ type: "Path", path }, "App", 0);
+
+  function open({ hasUnreadRequests = true } = {}) {
+    const metrics = { runQueued: vi.fn(), waitedFor: vi.fn() };
+    const memory = {
+      ...createRequestMemory({ maxRequestMemoryBytes: 100 * MB }, clock),
+      hasUnreadRequests: () => hasUnreadRequests,
+    };
+    const share = new RequestShare(memory, clock, metrics);
     const enter = (path, count, within = scope()) =>
       Array.from({ length: count }, () => {
         const call = { state: "waits", leave: () => undefined };
-        share
-          .enter(stepGroup({ type: "Path", path }, "App", 0), 10, within)
-          .then(
-            (leave) => Object.assign(call, { state: "runs", leave }),
-            (error) => (call.state = error.message),
-          );
+        share.enter(groupOf(path), 10 * MB, within).then(
+          (leave) => Object.assign(call, { state: "runs", leave }),
+          (error) => (call.state = error.message),
+        );
         return call;
       });
-    return { enter, waitedFor };
+    return { enter, share, ...metrics };
   }
   const countOf = (calls, state) =>
     calls.filter((call) => call.state.includes(state)).length;
@@ -45,7 +51,7 @@ describe("the share of request memory", () => {
     const calls = enter("a.wasm", 20);
 
     for (const call of calls) {
-      await vi.advanceTimersByTimeAsync(900);
+      await vi.advanceTimersByTimeAsync(4_900);
       call.leave();
     }
 
@@ -59,15 +65,46 @@ describe("the share of request memory", () => {
     await settle();
     expect(countOf(calls, "waits")).toBe(5);
 
-    await vi.advanceTimersByTimeAsync(1_000);
+    await vi.advanceTimersByTimeAsync(5_000);
 
     expect(countOf(calls.slice(0, 8), "held by")).toBe(0);
     expect(countOf(calls.slice(8), "(held by module a.wasm for App)")).toBe(2);
     expect(waitedFor).toHaveBeenCalledWith(
       "request-memory",
       "module a.wasm for App",
-      1,
+      5,
     );
+  });
+
+  it("refuses no call of a stalled step while every request has been read", async () => {
+    const { enter } = open({ hasUnreadRequests: false });
+    const calls = enter("a.wasm", 10);
+
+    await vi.advanceTimersByTimeAsync(60_000);
+
+    expect(countOf(calls, "held by")).toBe(0);
+  });
+
+  it("delays only the runs of a module whose unsent responses exceed the memory", async () => {
+    const { runQueued, share } = open();
+    const started = [];
+    const run = (path) =>
+      share
+        .waitForResponses(groupOf(path), scope())
+        .then(() => started.push(path));
+    const sent = share.chargeResponse(groupOf("a.wasm"), 60 * MB);
+    await run("a.wasm");
+    share.chargeResponse(groupOf("a.wasm"), 60 * MB);
+
+    void run("a.wasm");
+    void run("b.wasm");
+    await vi.advanceTimersByTimeAsync(60_000);
+    expect(started).toEqual(["a.wasm", "b.wasm"]);
+    sent();
+    await settle();
+
+    expect(started).toEqual(["a.wasm", "b.wasm", "a.wasm"]);
+    expect(runQueued.mock.calls).toEqual([[60]]);
   });
 
   it("ends a wait at the request's deadline", async () => {

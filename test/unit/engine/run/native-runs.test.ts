@@ -38,7 +38,7 @@ const bounds: RunBounds = {
   timeoutMs: 1_000,
   deadlineInMs: Infinity,
   memoryLimitBytes: 65_536,
-  slot: { grantedBytes: Infinity, groupId: 1 },
+  slot: { grantedBytes: Infinity, group: { key: "step", family: "release" } },
   env: [{ name: "A", value: "1" }],
   maySnapshot: true,
   egress: null,

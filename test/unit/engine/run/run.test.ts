@@ -90,11 +90,11 @@ function setUp(
         within,
         {
           grantedBytes: 4096,
-          groupId: 7,
+          group: { key: "step", family: "release" },
+          memoryWaitMs: () => 0,
           deadlineError: () => null,
           release: onEnded,
         },
-        () => undefined,
       ),
     /** Ends the run through the addon's completion callback. */
     done: (response: Buffer | null, report: RunReport | null) => {
@@ -138,7 +138,8 @@ describe("engine/run/run", () => {
       true,
       null,
       4096,
-      7,
+      "step",
+      "release",
       [],
       null,
     ]);

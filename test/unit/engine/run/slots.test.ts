@@ -66,7 +66,7 @@ function open({
           maxGroupRuns: Infinity,
           stepKey: name,
           stepConcurrency: null,
-          initialBytes: mb * MiB,
+          estimate: { bytes: mb * MiB },
           maxBytes: maxMb * MiB,
           ...request,
         },
@@ -339,7 +339,7 @@ describe("engine/run/slots run memory", () => {
     const step = { stepKey: "step", stepConcurrency: 1, mb: 6 };
     enqueue("first", step);
     const second = enqueue("second", step);
-    const other = enqueue("other", { mb: 4, group: groupOf(1) });
+    const other = enqueue("other", { mb: 3, group: groupOf(1) });
     await settle();
 
     expect(outcomes(second, other)).toEqual(["waits", "runs"]);
@@ -533,22 +533,41 @@ describe("engine/run/slots metrics", () => {
     clients[1]?.release();
 
     expect(counted).toEqual([
-      ...["queued 0", "running 1", "queued 0", "running 2", "running 1"],
+      ...["running 1", "running 2", "queued 0", "running 1"],
     ]);
   });
 
   it("records the wait time of a queued run", async () => {
     const { enqueue, counted } = open({ maxConcurrentRuns: 1 });
     const first = enqueue("first");
-    enqueue("second");
+    const second = enqueue("second");
     await settle();
 
     await vi.advanceTimersByTimeAsync(1_500);
     first.release();
+    await settle();
+    second.release();
 
-    expect(counted).toEqual([
-      ...["queued 0", "running 1", "running 0", "running 1", "queued 1.5"],
+    expect(counted.filter((line) => line.startsWith("queued"))).toEqual([
+      "queued 0",
+      "queued 1.5",
     ]);
+  });
+
+  it("counts a wait to grow as queue time", async () => {
+    const { enqueue, counted } = open({ totalMb: 100 });
+    const large = enqueue("large", { mb: 80 });
+    const growing = enqueue("growing", { maxMb: 80 });
+    await settle();
+    void growing.slot.grow(50 * MiB);
+
+    await vi.advanceTimersByTimeAsync(2_000);
+    large.release();
+    await vi.advanceTimersByTimeAsync(1_000);
+    growing.release();
+
+    expect(growing.slot.memoryWaitMs()).toBe(2_000);
+    expect(counted).toContain("queued 2");
   });
 
   it.each([
@@ -858,6 +877,17 @@ describe("engine/run/slots shares", () => {
       expect(platform.outcome).toBe("runs");
     },
   );
+
+  it("starts a healthy Composition while its module hangs in six others", async () => {
+    const { enqueue } = open(CHART_DEFAULTS);
+    const composition = (key) => ({ ...groupOf("shared"), key });
+    for (const key of "abcdef") flood(enqueue, composition(key), 100);
+
+    const healthy = enqueue("healthy", { group: composition("g") });
+    await settle();
+
+    expect(healthy.outcome).toBe("runs");
+  });
 
   it("names the tenant's share in the error when a waiting run's deadline passes", async () => {
     const { enqueue } = open();

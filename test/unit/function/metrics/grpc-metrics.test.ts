@@ -39,7 +39,7 @@ beforeEach(async () => {
       address: { host: "127.0.0.1", port: 0 },
       tlsCertsDir: null,
       maxReceiveBytes,
-      maxRequestMemoryBytes: maxReceiveBytes,
+      requestMemory: { admit: () => undefined },
       onMemoryFreed: () => undefined,
       maxConnectionAgeMs: 0,
       maxConnectionAgeGraceMs: 0,

@@ -42,7 +42,7 @@ export async function serve(
       address: { host: "127.0.0.1", port: 0 },
       tlsCertsDir: null,
       maxReceiveBytes: 4 * 1024 * 1024,
-      maxRequestMemoryBytes: 64 * 1024 * 1024,
+      requestMemory: { admit: () => undefined },
       onMemoryFreed: () => undefined,
       maxConnectionAgeMs: 0,
       maxConnectionAgeGraceMs: 0,

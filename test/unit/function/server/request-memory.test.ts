@@ -1,5 +1,3 @@
-import { PassThrough } from "node:stream";
-
 import { Client, credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
@@ -18,22 +16,31 @@ const MB = 1_000_000;
  * Maps the first byte of each request that the server has read to a function that sends its
  * response.
  */
-const read = new Map<number, () => void>();
-let onMemoryFreed = vi.fn<() => void>();
+const read = new Map();
+let onMemoryFreed = vi.fn();
+let runQueued = vi.fn();
+let memory;
 let log: ReturnType<typeof recordingLogger>;
 let server: FunctionServer;
 let client: Client;
 
 beforeEach(async () => {
   // Use a new mock, because an earlier server may still call the old one.
-  onMemoryFreed = vi.fn<() => void>();
+  onMemoryFreed = vi.fn();
+  runQueued = vi.fn();
   log = recordingLogger();
+  memory = createRequestMemory(
+    { maxReceiveBytes: 30 * MB, maxRequestMemoryBytes: 10 * MB },
+    realClock,
+    log.logger,
+    { runQueued },
+  );
   server = await startServer(
     {
       address: { host: "127.0.0.1", port: 0 },
       tlsCertsDir: null,
       maxReceiveBytes: 30 * MB,
-      maxRequestMemoryBytes: 10 * MB,
+      requestMemory: memory,
       onMemoryFreed,
       maxConnectionAgeMs: 0,
       maxConnectionAgeGraceMs: 0,
@@ -42,8 +49,10 @@ beforeEach(async () => {
     },
     (bytes) =>
       new Promise((resolve) => {
-        read.set(bytes[0] ?? 0, () => {
-          resolve({ kind: "response", bytes: bytes.subarray(0, 1) });
+        read.set(bytes[0] ?? 0, (responseBytes = 1) => {
+          const onSent = memory.charge(responseBytes);
+          const response = Buffer.alloc(responseBytes, bytes[0]);
+          resolve({ kind: "response", bytes: response, onSent });
         });
       }),
     realClock,
@@ -88,7 +97,7 @@ describe("function/server/request-memory", () => {
     await expectRead(1);
     calls.push(call(2, 6 * MB));
     calls.push(call(3, 3 * MB));
-    calls.push(call(4, 1_000));
+    calls.push(call(4, 250_000));
     await expectRead(1, 4);
 
     read.get(1)?.();
@@ -96,6 +105,7 @@ describe("function/server/request-memory", () => {
     for (const response of read.values()) response();
 
     expect(await Promise.all(calls)).toEqual([1, 2, 3, 4]);
+    expect(runQueued).toHaveBeenCalledTimes(2);
     expect(log.lines.filter(({ level }) => level === "warn")).toEqual([
       {
         level: "warn",
@@ -128,51 +138,44 @@ describe("function/server/request-memory", () => {
     expect(await Promise.all([first, third])).toEqual([1, 3]);
   });
 
-  it("reports freed memory 1 s after the last large response", async () => {
-    const responded = call(1, 20 * MB);
+  it("reads a smaller request after one of many large ones", async () => {
+    const calls = [call(1, 9 * MB)];
     await expectRead(1);
-    read.get(1)?.();
-    await responded;
-    expect(onMemoryFreed).not.toHaveBeenCalled();
+    for (const first of [2, 3, 4]) calls.push(call(first, 9 * MB));
+    calls.push(call(5, MB / 2));
+    // A small request is read immediately, so those before it have been queued.
+    calls.push(call(6, 1));
+    await expectRead(1, 6);
 
-    await expect.poll(() => onMemoryFreed.mock.calls.length).toBe(1);
+    read.get(1)();
+
+    await expectRead(1, 2, 5, 6);
+    client.close();
+    await server.drain(0);
+    await Promise.allSettled(calls);
   });
-});
 
-describe("function/server/request-memory under steady traffic", () => {
-  afterEach(() => vi.useRealTimers());
+  it("holds a response's charge until it has been sent, and reports the freed bytes", async () => {
+    const release = memory.charge(8 * MB);
+    const responded = call(1, 1_000);
+    await expectRead(1);
 
-  it("reports freed memory once after a burst, while another request is in progress", () => {
-    vi.useFakeTimers();
-    const onQuiet = vi.fn<() => void>();
-    const memory = createRequestMemory({
-      maxBytes: 500 * MB,
-      maxRequestBytes: 4 * MB,
-      onWait: () => undefined,
-      onQuiet,
-    });
-    const begin = () => {
-      const stream = new PassThrough();
-      const prefix = Buffer.alloc(5);
-      prefix.writeUInt32BE(3 * MB, 1);
-      memory.admit(stream);
-      stream.emit("data", prefix);
-      return stream;
-    };
-    const steadyTraffic = () => {
-      for (let turn = 0; turn < 50; turn++) {
-        begin().emit("close");
-        vi.advanceTimersByTime(100);
-      }
-    };
-    begin();
-    steadyTraffic();
-    expect(onQuiet).not.toHaveBeenCalled();
+    read.get(1)(3 * MB);
+    expect(memory.isExceeded()).toBe(true);
+    await responded;
 
-    for (const stream of Array.from({ length: 50 }, begin))
-      stream.emit("close");
-    steadyTraffic();
+    await expect.poll(() => memory.isExceeded()).toBe(false);
+    expect(onMemoryFreed.mock.calls).toEqual([[3 * MB + 1_000]]);
+    release();
+  });
 
-    expect(onQuiet).toHaveBeenCalledOnce();
+  it("releases the charge of a response whose caller has gone", async () => {
+    const gone = call(1, 1_000, 200);
+    await expectRead(1);
+    await expect(gone).rejects.toThrow("DEADLINE_EXCEEDED");
+
+    read.get(1)(11 * MB);
+
+    await expect.poll(() => memory.isExceeded()).toBe(false);
   });
 });
