@@ -17,10 +17,11 @@ import {
   writeStep,
 } from "../platform-steps.js";
 import { fatalIn } from "../response.js";
-import { checkTarget, formatUs, type Row } from "../table.js";
+import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 import { buildTemplate } from "../templates.js";
 
 const XRS = 100;
+const LOOPING_RUNS = 40;
 const PROBES = 20;
 const PROBE_TIMEOUT_MS = 8_000;
 /** Like the TypeScript template. Every module that is not tiny needs some of the shared memory. */
@@ -80,6 +81,43 @@ export const waitingStep: Case = {
   },
 };
 
+/** The time of a module that computes, while a release loops in one Composition or in many. */
+export const loopingRelease: Case = {
+  name: "steps:looping",
+  async run(bench) {
+    const rows: Row[] = [];
+    await withFunction(bench, "4Gi", async (client, api) => {
+      const write = (then: "compute" | "loop") =>
+        writeStep(bench.moduleDir, then, { then }, api);
+      const [healthy, faulty] = [await write("compute"), await write("loop")];
+      for (const module of [healthy, faulty])
+        await timeMs(client, warmUpRequest(module));
+      const medianMs = async (compositions: number) => {
+        const requests = Array.from({ length: LOOPING_RUNS }, (_, index) =>
+          stepRequest(faulty, 1_000, { id: "x".repeat(index % compositions) }),
+        );
+        const samples = await whileCalling(client, requests, () =>
+          probe(client, stepRequest(healthy)),
+        );
+        return percentile(samples, 50);
+      };
+      const [oneMs, manyMs] = [await medianMs(1), await medianMs(20)];
+      rows.push({
+        measurement: `${LOOPING_RUNS} runs loop in 20 Compositions: median unrelated call`,
+        result: formatUs(1000 * manyMs),
+        baseline: `in one Composition ${formatUs(1000 * oneMs)}`,
+        comparison: formatRatio(manyMs / oneMs),
+        target: checkTarget(manyMs / oneMs, {
+          kind: "at-most",
+          limit: 1.25,
+          unit: "×",
+        }),
+      });
+    });
+    return rows;
+  },
+};
+
 async function withFunction(
   { moduleDir }: Bench,
   budget: string,
@@ -110,26 +148,13 @@ async function besideFault(
   const faulty = await writeStep(moduleDir, name, { ...memory, ...fault }, api);
   for (const module of [healthy, faulty])
     await timeMs(client, warmUpRequest(module));
-  const probe = async () => {
-    const samples: number[] = [];
-    for (let count = 0; count < PROBES; count++) {
-      const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
-      samples.push(await timeMs(client, stepRequest(healthy), signal));
-      await delay(50);
-    }
-    return ascending(samples);
-  };
-
-  const aloneMs = percentile(await probe(), 50);
-  const stop = new AbortController();
-  setMaxListeners(0, stop.signal);
-  const calls = Array.from({ length: fault.calls }, async () => {
-    while (!stop.signal.aborted)
-      await client.call(stepRequest(faulty), stop.signal).catch(() => null);
-  });
-  await delay(500);
-  const besideMs = await probe().finally(() => stop.abort());
-  await Promise.all(calls);
+  const request = stepRequest(healthy);
+  const aloneMs = percentile(await probe(client, request), 50);
+  const besideMs = await whileCalling(
+    client,
+    Array.from({ length: fault.calls }, () => stepRequest(faulty)),
+    () => probe(client, request),
+  );
 
   const worstMs = percentile(besideMs, 100);
   const moreMs = Math.max(0, worstMs - aloneMs);
@@ -144,6 +169,38 @@ async function besideFault(
       unit: "ms more",
     }),
   };
+}
+
+/** Returns the latencies of calls that follow each other, in ascending order. */
+async function probe(
+  client: FunctionClient,
+  request: Uint8Array,
+): Promise<number[]> {
+  const samples: number[] = [];
+  for (let count = 0; count < PROBES; count++) {
+    const signal = AbortSignal.timeout(PROBE_TIMEOUT_MS);
+    samples.push(await timeMs(client, request, signal));
+    await delay(50);
+  }
+  return ascending(samples);
+}
+
+/** Repeats each request as soon as its call ends, until `measure` has finished. */
+async function whileCalling<T>(
+  client: FunctionClient,
+  requests: readonly Uint8Array[],
+  measure: () => Promise<T>,
+): Promise<T> {
+  const stop = new AbortController();
+  setMaxListeners(0, stop.signal);
+  const calls = requests.map(async (request) => {
+    while (!stop.signal.aborted)
+      await client.call(request, stop.signal).catch(() => null);
+  });
+  await delay(500);
+  const result = await measure().finally(() => stop.abort());
+  await Promise.all(calls);
+  return result;
 }
 
 async function waitingRow(

@@ -9,7 +9,7 @@ import { deadline } from "./deadline.js";
 import { editLoop } from "./edit-loop.js";
 import { egress } from "./egress.js";
 import { exportsCase } from "./exports.js";
-import { failingStep, waitingStep } from "./failing-step.js";
+import { failingStep, loopingRelease, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
 import { burstMemory, hostMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
@@ -59,6 +59,7 @@ export const cases: readonly Case[] = [
   besideSpinners,
   failingStep,
   waitingStep,
+  loopingRelease,
   ...neighbours,
   memory,
   memoryBudget,

@@ -1,135 +1,151 @@
-/** One failing platform step must not stall the others. `BASELINE_CHECKOUT` names another build to test. */
-import { setMaxListeners } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+/** Seeded mixes of platform steps with real sizes: faulty steps must not stall healthy ones. */
 import { setTimeout as delay } from "node:timers/promises";
 
 import fc from "fast-check";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { connectFunction } from "../../../bench/function-client.js";
-import {
-  startApi,
-  startWithBudget,
-  stepRequest,
-  warmUpRequest,
-  writeStep,
-} from "../../../bench/platform-steps.js";
-import { fatalIn } from "../../../bench/response.js";
+import { errorsOf, usePlatform } from "../../support/platform-steps.js";
 
 const FAULTS = {
   hangs: { then: "hang" },
   loops: { then: "loop" },
-  grows: { memoryMb: 4096, then: "hang" },
-  "sends large requests": { then: "hang", sizeBytes: 1_500_000 },
+  grows: { memoryMb: 512, then: "hang" },
+  "sends large requests": { then: "hang", sizeBytes: 1_000_000 },
   "waits for a dead server": { get: "/down", then: "hang" },
 };
 /** The only way in which a faulty call may end before the test cancels it. */
-const REFUSED = /held by module faulty.*this call would block others/u;
+const REFUSED = /waiting for request memory .*this call would block others/u;
+/** A connection carries 256 calls, and healthy steps need up to 48. */
+const MAX_FAULTY_CALLS = 200;
 
 const faultyStep = fc.record({
   fault: fc.constantFrom(...Object.keys(FAULTS)),
   calls: fc.constantFrom(2, 30, 100, 100),
-  memoryMb: fc.constantFrom(0, 12),
+  memoryMb: fc.constantFrom(0, 0, 12, 12, 60, 200),
 });
-const healthyStep = fc.record({
-  calls: fc.integer({ min: 1, max: 12 }),
-  memoryMb: fc.constantFrom(0, 4, 12),
-  get: fc.constantFrom(undefined, "/20"),
-  sizeBytes: fc.constantFrom(1_000, 1_000, 200_000),
-});
+const healthyStep = (maxCalls) =>
+  fc.record({
+    calls: fc.integer({ min: 1, max: maxCalls }),
+    memoryMb: fc.constantFrom(0, 4, 12, 60, 200),
+    get: fc.constantFrom(undefined, "/20"),
+    sizeBytes: fc.constantFrom(1_000, 200_000, 500_000, 1_000_000),
+    responseBytes: fc.constantFrom(0, 0, 3_500_000),
+  });
+
+const sum = (numbers) => numbers.reduce((a, b) => a + b, 0);
+
+/** The most that a step's run is granted, in MiB. Its slot covers 2, and a grant grows by an eighth. */
+function grantOf({ memoryMb, sizeBytes = 0, responseBytes = 0 }) {
+  const neededMb = memoryMb + (sizeBytes + responseBytes) / 2 ** 20 - 1.5;
+  return neededMb <= 0 ? 0 : Math.ceil(1.125 * (neededMb + 1));
+}
+
+/** Whether a step is sure to get run memory beside faulty steps, by the rule in docs/operating.md. */
+function isGuaranteed(step, faultySteps, marginMb) {
+  const grants = faultySteps.map(grantOf);
+  const largest = Math.max(...grants);
+  const cost = Math.min(grantOf(step), largest);
+  return cost === 0 || sum(grants) - largest + 1.25 * cost <= marginMb / 4;
+}
 
 describe.each([
-  { budget: "4Gi", maxFaulty: 2, mixes: 12 },
-  { budget: "2Gi", maxFaulty: 1, mixes: 2 },
-  { budget: "1Gi", maxFaulty: 1, mixes: 2 },
+  { budget: "4Gi", marginMb: 504, requestMb: 42, maxFaulty: 8, mixes: 12 },
+  { budget: "2Gi", marginMb: 120, requestMb: 21, maxFaulty: 4, mixes: 3 },
+  { budget: "1Gi", marginMb: 56, requestMb: 10, maxFaulty: 2, mixes: 3 },
 ])("platform steps with a memory budget of $budget", (options) => {
-  const dir = mkdtempSync(join(tmpdir(), "failing-steps-"));
-  let api;
-  let server;
-  let client;
-  let written = 0;
-  beforeAll(async () => {
-    api = await startApi();
-    const checkout = process.env["BASELINE_CHECKOUT"];
-    server = await startWithBudget(dir, options.budget, checkout);
-    client = connectFunction(server.address);
-  });
-  afterAll(async () => {
-    client.close();
-    api.close();
-    await server.stop();
-    rmSync(dir, { recursive: true });
-  });
+  const platform = usePlatform(options.budget);
 
-  /** Loads a step's module. Returns a function that makes its calls and returns their errors. */
-  async function prepare(kind, step) {
-    const module = await writeStep(dir, `${kind}-${written++}`, step, api);
-    expect(fatalIn(await client.call(warmUpRequest(module)))).toBeNull();
-    const request = stepRequest(module, step.sizeBytes);
+  /** Loads the steps' modules. Returns a function that makes all their calls. */
+  async function prepare(kind, steps) {
+    const modules = await Promise.all(
+      steps.map((step) => platform.load(kind, step)),
+    );
     return (signal) =>
-      Array.from({ length: step.calls }, () =>
-        client.call(request, signal).then(fatalIn, String),
+      steps.flatMap((step, index) =>
+        platform.call(modules[index], { ...step, signal }),
       );
   }
 
+  async function checkMix(faults, healthySteps) {
+    const faultySteps = faults.map((step) => ({
+      ...step,
+      ...FAULTS[step.fault],
+      calls: Math.min(step.calls, Math.floor(MAX_FAULTY_CALLS / faults.length)),
+    }));
+    const fits = (step) => isGuaranteed(step, faultySteps, options.marginMb);
+    const callFaulty = await prepare("faulty", faultySteps);
+    const callFitting = await prepare("healthy", healthySteps.filter(fits));
+    const tooLarge = healthySteps.filter((step) => !fits(step));
+    const callTooLarge = await prepare("large", tooLarge);
+    const stop = new AbortController();
+    const ended = [];
+    const blocked = callFaulty(stop.signal).map(async (call) => {
+      const error = await call;
+      if (REFUSED.test(error) || stop.signal.aborted) return;
+      ended.push(error);
+      stop.abort();
+    });
+    try {
+      await delay(300);
+      const errors = await errorsOf(callFitting(stop.signal));
+      expect(ended).toEqual([]);
+      expect(errors).toEqual([]);
+
+      // These may have to wait for the faulty runs to end, but must then complete.
+      const waiting = errorsOf(callTooLarge());
+      await delay(100);
+      stop.abort();
+      expect(await waiting).toEqual([]);
+    } finally {
+      stop.abort();
+      await Promise.all(blocked);
+    }
+  }
+
   it("complete while faulty steps are blocked", async () => {
-    const ordinary = { calls: 6, memoryMb: 12, get: "/20", sizeBytes: 200_000 };
-    const examples = Object.keys(FAULTS).map((fault) => [
-      [{ fault, calls: 100, memoryMb: 12 }],
-      [ordinary],
-    ]);
+    const { maxFaulty, mixes } = options;
+    const ordinary = { calls: 6, memoryMb: 8, get: "/20", sizeBytes: 200_000 };
+    const hung = { fault: "hangs", calls: 100, memoryMb: 0 };
+    const examples = [
+      ...Object.keys(FAULTS).map((fault) => [
+        [{ fault, calls: 100, memoryMb: 12 }],
+        [ordinary],
+      ]),
+      [Array.from({ length: maxFaulty }, () => hung), [ordinary]],
+    ];
     const property = fc.asyncProperty(
-      fc.array(faultyStep, { minLength: 1, maxLength: options.maxFaulty }),
-      fc.array(healthyStep, { minLength: 1, maxLength: 4 }),
-      async (faultySteps, healthySteps) => {
-        const faulty = await Promise.all(
-          faultySteps.map((step) =>
-            prepare("faulty", { ...step, ...FAULTS[step.fault] }),
-          ),
-        );
-        const healthy = await Promise.all(
-          healthySteps.map((step) => prepare("healthy", step)),
-        );
-        const stop = new AbortController();
-        setMaxListeners(0, stop.signal);
-        const ended = [];
-        const blocked = faulty
-          .flatMap((call) => call(stop.signal))
-          .map(async (call) => {
-            const error = await call;
-            if (REFUSED.test(error) || stop.signal.aborted) return;
-            ended.push(error);
-            stop.abort();
-          });
-        try {
-          await delay(300);
+      fc.array(faultyStep, { minLength: 1, maxLength: maxFaulty }),
+      fc.array(healthyStep(12), { minLength: 1, maxLength: 4 }),
+      checkMix,
+    );
+    const numRuns = examples.length + mixes;
+    await fc.assert(property, { examples, numRuns, endOnFailure: true });
+  });
 
-          const errors = await Promise.all(
-            healthy.flatMap((call) => call(stop.signal)),
-          );
+  it("complete without a refusal if none is faulty and their requests fit", async () => {
+    const property = fc.asyncProperty(
+      fc.array(healthyStep(30), { minLength: 1, maxLength: 8 }),
+      async (steps) => {
+        const call = await prepare("healthy", steps);
+        const requestBytes = sum(steps.map((s) => s.calls * s.sizeBytes));
+        const fits = requestBytes <= options.requestMb * 1e6;
 
-          expect(ended).toEqual([]);
-          expect(errors.filter((error) => error !== null)).toEqual([]);
-        } finally {
-          stop.abort();
-          await Promise.all(blocked);
-        }
+        const errors = await errorsOf(call());
+
+        expect(errors.filter((error) => fits || !REFUSED.test(error))).toEqual(
+          [],
+        );
       },
     );
-    const numRuns = examples.length + options.mixes;
-    await fc.assert(property, { examples, numRuns, endOnFailure: true });
+    await fc.assert(property, { numRuns: options.mixes, endOnFailure: true });
   });
 
   it("wait to grow by 400 MiB each, without a refused allocation or a repeated HTTP request", async () => {
     const step = { calls: 12, memoryMb: 4, get: "/50", then: "grow" };
-    const call = await prepare("large", step);
-    const before = api.requests;
+    const call = await prepare("large", [step]);
+    const before = platform.api.requests;
 
-    const errors = await Promise.all(call());
-
-    expect(errors).toEqual(Array.from(errors, () => null));
-    expect(api.requests - before).toBe(step.calls);
+    expect(await errorsOf(call())).toEqual([]);
+    expect(platform.api.requests - before).toBe(step.calls);
   });
 });

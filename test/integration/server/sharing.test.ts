@@ -1,0 +1,163 @@
+/** Sharing must not punish healthy steps. The tests count calls and measure no time. */
+import { once } from "node:events";
+import { readFileSync } from "node:fs";
+import { createServer } from "node:http";
+import { join } from "node:path";
+import { setTimeout as delay } from "node:timers/promises";
+
+import {
+  afterEach,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
+
+import { digestOf } from "../../../bench/registry.js";
+import { errorsOf, usePlatform } from "../../support/platform-steps.js";
+
+describe("platform steps at the chart's defaults", () => {
+  const platform = usePlatform("4Gi");
+  let stop;
+  let pending;
+  let ended;
+  beforeEach(() => {
+    stop = new AbortController();
+    pending = [];
+    ended = [];
+  });
+  afterEach(async () => {
+    stop.abort();
+    await Promise.all(pending);
+    await expect.poll(() => platform.api.waiting("/down")).toBe(0);
+  });
+
+  /** Starts calls that are cancelled after the test. Those that end earlier are added to `ended`. */
+  function start(module, options) {
+    const calls = platform.call(module, { ...options, signal: stop.signal });
+    pending.push(...calls.map(async (call) => ended.push(await call)));
+    return calls;
+  }
+
+  const expectWaiting = (count) =>
+    expect
+      .poll(() => platform.api.waiting("/down"))
+      .toBeGreaterThanOrEqual(count);
+
+  /** Lets the API respond until the calls have ended, and returns their errors. */
+  async function finish(calls) {
+    const timer = setInterval(() => platform.api.recover("/down"), 5);
+    return await errorsOf(calls).finally(() => clearInterval(timer));
+  }
+
+  async function expectResponseWhileBlocked(module, options) {
+    expect(await errorsOf(platform.call(module, options))).toEqual([]);
+    expect(ended).toEqual([]);
+  }
+
+  it("runs two XRs of a step that needs 200 MB concurrently", async () => {
+    const step = await platform.load("step", { memoryMb: 200, get: "/down" });
+    await finish(platform.call(step));
+
+    const calls = start(step, { calls: 10 });
+
+    await expectWaiting(2);
+    expect(await finish(calls)).toEqual([]);
+  });
+
+  it("runs the first burst of a 60 MB step with as many XRs as later bursts", async () => {
+    const step = await platform.load("step", { memoryMb: 60, get: "/down" });
+
+    for (let burst = 0; burst < 2; burst++) {
+      const calls = start(step, { calls: 100 });
+
+      await expectWaiting(5);
+      expect(await finish(calls)).toEqual([]);
+    }
+  });
+
+  it("keeps a Composition's concurrency after an XR of another needed 70 MB", async () => {
+    const behaviour = { memoryMb: 70, minRequestBytes: 10_000, get: "/down" };
+    const step = await platform.load("step", behaviour);
+    await finish(platform.call(step));
+    await finish(platform.call(step, { composition: 1, sizeBytes: 10_000 }));
+
+    start(step, { calls: 100 });
+
+    await expectWaiting(35);
+  });
+
+  it.each(["first run", "last run was small"])(
+    "runs a 120 MB step while another hangs at 100 MB: %s",
+    async (history) => {
+      const behaviour = {
+        memoryMb: 100,
+        minRequestBytes: 10_000,
+        get: "/down",
+      };
+      const hung = await platform.load("hung", behaviour);
+      const healthy = await platform.load("healthy", { memoryMb: 120 });
+      if (history !== "first run") await finish(platform.call(hung));
+      start(hung, { calls: 100, sizeBytes: 10_000 });
+      await expectWaiting(1);
+      await delay(300);
+
+      await expectResponseWhileBlocked(healthy, { calls: 3 });
+    },
+  );
+
+  it("refuses none of 80 requests of 500 KB that fit, however slow their API is", async () => {
+    const step = await platform.load("step", { get: "/down" });
+    await finish(platform.call(step));
+    const calls = start(step, { calls: 80, sizeBytes: 500_000 });
+
+    // A step counts as stalled after 5 s.
+    await delay(6_000);
+
+    expect(await finish(calls)).toEqual([]);
+  });
+
+  it("reads a request of 100 KB while another step has 100 requests of 1 MB", async () => {
+    const large = await platform.load("large", { get: "/down" });
+    const healthy = await platform.load("healthy", {});
+    start(large, { calls: 100, sizeBytes: 1_000_000 });
+    await expectWaiting(1);
+
+    await expectResponseWhileBlocked(healthy, { sizeBytes: 100_000 });
+  });
+
+  it("responds while seven modules wait for one dead API", async () => {
+    const healthy = await platform.load("healthy", { get: "/0" });
+    const steps = await Promise.all(
+      Array.from({ length: 7 }, () => platform.load("step", { get: "/down" })),
+    );
+    await finish(steps.flatMap((step) => platform.call(step)));
+    for (const step of steps) start(step, { calls: 30 });
+    await delay(300);
+
+    await expectResponseWhileBlocked(healthy, { calls: 3 });
+  });
+
+  it("serves the previous release while a release hangs in six Compositions", async () => {
+    const server = createServer(({ url }, response) =>
+      response.end(readFileSync(join(platform.dir, url.split("?")[1]))),
+    );
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    onTestFinished(() => void server.close());
+    /** Releases have one location, which omits the query string. */
+    const release = async (behaviour) => {
+      const { path } = await platform.load("release", behaviour);
+      const url = `http://127.0.0.1:${server.address().port}/fn.wasm?${path}`;
+      const digest = digestOf(readFileSync(join(platform.dir, path)));
+      return { type: "HTTP", http: { url, digest } };
+    };
+    const previous = await release({ memoryMb: 60 });
+    const faulty = await release({ memoryMb: 60, then: "hang" });
+    for (let composition = 0; composition < 6; composition++)
+      start(faulty, { calls: 30, composition });
+    await delay(1_000);
+
+    await expectResponseWhileBlocked(previous, { calls: 3 });
+  });
+});

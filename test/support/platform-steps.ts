@@ -1,0 +1,66 @@
+/** A server with the chart's defaults, for tests of steps that share it. `BASELINE_CHECKOUT` names another build to test. */
+import { setMaxListeners } from "node:events";
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, expect } from "vitest";
+
+import { connectFunction } from "../../bench/function-client.js";
+import {
+  startApi,
+  startWithBudget,
+  stepRequest,
+  warmUpRequest,
+  writeStep,
+} from "../../bench/platform-steps.js";
+import { fatalIn } from "../../bench/response.js";
+
+/** Starts the server and an API before the suite's tests, and stops them afterwards. */
+export function usePlatform(budget) {
+  const dir = mkdtempSync(join(tmpdir(), "platform-steps-"));
+  let client;
+  let written = 0;
+  const platform = {
+    dir,
+    api: undefined,
+    server: undefined,
+    /** Writes and loads a module. Returns the Input's `module` for it. */
+    async load(kind, behaviour) {
+      const name = `${kind}-${written++}`;
+      const module = await writeStep(dir, name, behaviour, platform.api);
+      expect(fatalIn(await client.call(warmUpRequest(module)))).toBeNull();
+      return module;
+    },
+    /**
+     * Makes concurrent calls. Each resolves to its error, or null. Compositions differ in the size of
+     * their Input.
+     */
+    call(module, { calls = 1, sizeBytes, composition = 0, signal } = {}) {
+      const config = { id: "x".repeat(composition) };
+      const request = stepRequest(module, sizeBytes, config);
+      if (signal) setMaxListeners(0, signal);
+      return Array.from({ length: calls }, () =>
+        client.call(request, signal).then(fatalIn, String),
+      );
+    },
+  };
+  beforeAll(async () => {
+    platform.api = await startApi();
+    const checkout = process.env["BASELINE_CHECKOUT"];
+    platform.server = await startWithBudget(dir, budget, checkout);
+    client = connectFunction(platform.server.address);
+  });
+  afterAll(async () => {
+    client.close();
+    platform.api.close();
+    await platform.server.stop();
+    rmSync(dir, { recursive: true });
+  });
+  return platform;
+}
+
+/** Waits for calls of {@link usePlatform}, and returns the errors of those that failed. */
+export async function errorsOf(calls) {
+  return (await Promise.all(calls)).filter((error) => error !== null);
+}
