@@ -3,7 +3,7 @@ import { AdmissionError } from "../../error.js";
 import type { JobReply, PolicyJob, WorkerMessage } from "./messages.js";
 import type { PolicyWorker } from "./start-worker.js";
 
-/** Time, memory and queue limits of a policy worker. */
+/** CPU time, memory and queue limits of a policy worker. */
 export interface JobLimits {
   /** The time allowed for a new worker to load Cedar. */
   readonly startMs: number;
@@ -150,11 +150,23 @@ export function createJobQueue(
     }
   }
 
+  /**
+   * Stops the worker once `limitMs` has passed in both wall-clock time and process CPU time, so
+   * that a CPU shortage is not blamed on the policy. Node 20 cannot measure one thread's CPU time.
+   */
   function startTimeout(limitMs: number): void {
+    const limitAtCpuMs = processCpuMs() + limitMs;
+    const check = () => {
+      const remainingMs = limitAtCpuMs - processCpuMs();
+      if (remainingMs > 0) timer = setTimeout(check, remainingMs);
+      else
+        abandonWorker(
+          `it needs more than ${limitMs / 1000} s of CPU time`,
+          true,
+        );
+    };
     clearTimeout(timer);
-    timer = setTimeout(() => {
-      abandonWorker(`it takes longer than ${limitMs / 1000} s`, true);
-    }, limitMs);
+    timer = setTimeout(check, limitMs);
   }
 
   /**
@@ -238,6 +250,11 @@ export function unavailableError(
     `the policy engine is not available: ${reason}`,
     { cause },
   );
+}
+
+function processCpuMs(): number {
+  const { user, system } = process.cpuUsage();
+  return (user + system) / 1000;
 }
 
 function shutdownError(): AdmissionError {

@@ -11,7 +11,7 @@ import type {
   PolicyJob,
 } from "../../../../../src/admission/cedar/worker/messages.js";
 import { AdmissionError } from "../../../../../src/admission/error.js";
-import { createScriptedWorkers } from "./scripted-worker.js";
+import { createScriptedWorkers, useFakeCpu } from "./scripted-worker.js";
 
 const LIMITS: JobLimits = {
   startMs: 30_000,
@@ -37,6 +37,7 @@ const DECIDED: JobReply = {
 
 beforeEach(() => {
   vi.useFakeTimers();
+  useFakeCpu(1);
 });
 afterEach(() => {
   vi.useRealTimers();
@@ -142,7 +143,7 @@ describe("admission/cedar/worker/job-queue", () => {
         breakIt: () => {
           vi.advanceTimersByTime(10_000);
         },
-        want: { reason: "it takes longer than 10 s", timedOut: true },
+        want: { reason: "it needs more than 10 s of CPU time", timedOut: true },
       },
     ])(
       "fails only its current job when it $name",
@@ -249,11 +250,42 @@ describe("admission/cedar/worker/job-queue", () => {
         expect(workers[0]?.terminated).toBe(true);
         await expect(outcome).resolves.toEqual({
           kind: "stopped",
-          reason: `it takes longer than ${limitMs / 1000} s`,
+          reason: `it needs more than ${limitMs / 1000} s of CPU time`,
           timedOut: true,
         });
       },
     );
+
+    it.each([
+      { name: "a compile", job: compileJob("a"), limitMs: 10_000 },
+      { name: "a decision", job: decideJob("a"), limitMs: 5_000 },
+    ])(
+      "lets the worker start, and gives $name its CPU time, with 1% of a core",
+      async ({ job, limitMs }) => {
+        useFakeCpu(0.01);
+        const { queue, workers } = open();
+        const outcome = run(queue, job);
+        vi.advanceTimersByTime(99 * LIMITS.startMs);
+        workers[0]?.ready();
+
+        vi.advanceTimersByTime(99 * limitMs);
+        expect(workers[0]?.terminated).toBe(false);
+        vi.advanceTimersByTime(2 * limitMs);
+
+        await expect(outcome).resolves.toMatchObject({ timedOut: true });
+      },
+    );
+
+    it("is not shortened by other threads that use CPU time", () => {
+      useFakeCpu(16);
+      const { queue, workers } = open();
+      void run(queue, compileJob("a"));
+      workers[0]?.ready();
+
+      vi.advanceTimersByTime(LIMITS.compileMs - 1);
+
+      expect(workers[0]?.terminated).toBe(false);
+    });
 
     it("is cleared when the job finishes", async () => {
       const { queue, workers } = open();
@@ -320,7 +352,7 @@ describe("admission/cedar/worker/job-queue", () => {
         breakIt: () => {
           vi.advanceTimersByTime(30_000);
         },
-        want: "it takes longer than 30 s",
+        want: "it needs more than 30 s of CPU time",
       },
     ])(
       "fails the current job when the worker $name, and the next job starts a new worker",

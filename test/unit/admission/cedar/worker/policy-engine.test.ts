@@ -24,7 +24,7 @@ import {
   startSourceWorker,
 } from "../../../../support/policy-engine.js";
 import { createRequestScope } from "../../../../../src/common/request-scope.js";
-import { createScriptedWorkers } from "./scripted-worker.js";
+import { createScriptedWorkers, useFakeCpu } from "./scripted-worker.js";
 
 const monotonicMs = () => performance.now();
 
@@ -49,6 +49,18 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
     afterAll(() => engine.close());
+
+    it("stops a compile that exceeds its CPU time", async () => {
+      const limited = createTestPolicyEngine({ limits: { compileMs: 20 } });
+
+      const result = await limited.compile(PERMIT_ALL.repeat(20_000));
+      await limited.close();
+
+      expect(result).toEqual({
+        kind: "error",
+        message: `${TOO_COMPLEX} (it needs more than 0.02 s of CPU time)`,
+      });
+    });
 
     it("compiles a policy", async () => {
       const text = `permit (principal, action == Action::"pullModule", resource);
@@ -989,13 +1001,14 @@ describe("admission/cedar/worker/policy-engine", () => {
         },
       ])("$name", async ({ layer, afterMs }) => {
         vi.useFakeTimers();
+        useFakeCpu(1);
         const { engine, worker } = open();
         const slow = engine.compile("slow", layer);
         worker.ready(0);
         vi.advanceTimersByTime(10_000);
         const tooSlow = {
           kind: "error",
-          message: `${TOO_COMPLEX} (it takes longer than 10 s)`,
+          message: `${TOO_COMPLEX} (it needs more than 10 s of CPU time)`,
         };
         await expect(slow).resolves.toEqual(tooSlow);
 

@@ -1,3 +1,5 @@
+import { onTestFinished, vi } from "vitest";
+
 import { EventEmitter } from "node:events";
 
 import type {
@@ -55,4 +57,14 @@ export function createScriptedWorkers() {
     };
   };
   return { workers, startWorker };
+}
+
+/** Makes the process use `cores` cores while the fake timers advance, until the test ends. */
+export function useFakeCpu(cores: number): void {
+  const startMs = Date.now();
+  const spy = vi.spyOn(process, "cpuUsage").mockImplementation(() => ({
+    user: 1000 * cores * (Date.now() - startMs),
+    system: 0,
+  }));
+  onTestFinished(() => spy.mockRestore());
 }
