@@ -5,6 +5,7 @@ import type {
   Demand,
   Digest,
   Metrics,
+  ReleaseSpace,
 } from "../../common/ports.js";
 import { startTimer } from "../../common/request-scope.js";
 import type { CompileQueue, QueuedJob } from "./compile-queue.js";
@@ -20,7 +21,12 @@ interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
   readonly lane: CompileQueue;
   readonly demand?: Demand | undefined;
   /** The cache space that the job reserves. */
-  readonly disk?: { readonly digest: Digest; readonly bytes: number };
+  readonly disk?: {
+    readonly digest: Digest;
+    readonly bytes: number;
+    /** Returns the actual size once the job has ended, if `bytes` is an estimate. */
+    readonly writtenBytes?: () => number;
+  };
   /** Whether another job may kill this job once its only remaining work is the snapshot. */
   readonly isPreemptible?: boolean;
   /** Removes the job from its queue, or kills it. */
@@ -105,7 +111,7 @@ export function createCompileJobs(
       onOutcome(unavailable(NOT_STARTED[turn.kind]));
       return;
     }
-    let release: (() => void) | null | undefined;
+    let release: ReleaseSpace | null | undefined;
     try {
       if (quota && disk)
         release = await quota.reserve(disk.bytes, disk.digest, demand.tenant);
@@ -135,7 +141,7 @@ export function createCompileJobs(
       else if (outcome.kind === "done") onEnd?.(outcome, snapshot);
     } finally {
       closing.signal.removeEventListener("abort", kill);
-      release?.();
+      release?.(disk?.writtenBytes?.());
       turn.end();
     }
   }

@@ -1,13 +1,16 @@
+import { statSync } from "node:fs";
+
 import { lastingDemand, PLATFORM_DEMAND } from "../../common/demand.js";
-import type {
-  CacheQuota,
-  Clock,
-  Demand,
-  Logger,
-  Metrics,
-  ModuleFile,
-  ModuleKind,
-  PrecompiledCode,
+import {
+  type CacheQuota,
+  type Clock,
+  CODE_BYTES_PER_MODULE_BYTE,
+  type Demand,
+  type Logger,
+  type Metrics,
+  type ModuleFile,
+  type ModuleKind,
+  type PrecompiledCode,
 } from "../../common/ports.js";
 import { createCompileJobs } from "./compile-jobs.js";
 import {
@@ -37,11 +40,6 @@ import {
 export const SMALL_MODULE_BYTES = 2 * 1024 * 1024;
 /** Checks take milliseconds and never wait for a compile. Each holds a whole module in memory. */
 const MAX_CONCURRENT_CHECKS = 2;
-/**
- * Estimated bytes of compiled code and snapshot per module byte. The quota measures the actual size
- * afterwards.
- */
-const CODE_BYTES_PER_BYTE = 4;
 
 /**
  * Checks and compiles modules in child processes. Small and large modules have separate queues,
@@ -292,6 +290,8 @@ export function createCompiler(
       cpu: null,
       snapshot: withSnapshot ? snapshotBounds : null,
     };
+    // Each file is measured before its consumer renames it.
+    let writtenBytes = 0;
     const outcome = await jobs.run(
       {
         lane,
@@ -301,16 +301,24 @@ export function createCompiler(
         memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
         disk: {
           digest: module.digest,
-          bytes: CODE_BYTES_PER_BYTE * module.sizeBytes,
+          bytes: CODE_BYTES_PER_MODULE_BYTE * module.sizeBytes,
+          writtenBytes: () => writtenBytes,
         },
         isBackground: preemptsSnapshots && isForSnapshot,
         isPreemptible: preemptsSnapshots && withSnapshot,
       },
-      (control) => launcher.compile(module, task, control, extras),
+      async (control) => {
+        const run = await launcher.compile(module, task, control, extras);
+        await run.outcome;
+        writtenBytes += fileBytes(artifactPath);
+        writtenBytes += extras.incremental?.writtenBytes ?? 0;
+        return run;
+      },
       (ended, taken) => {
         const isSpared = ended.kind === "done" && ended.spared !== undefined;
         const path =
           (isSpared ? (sparePath ?? "") : artifactPath) + SNAPSHOT_SUFFIX;
+        writtenBytes += fileBytes(path);
         if (taken === "preempted") onSnapshot?.({ kind: taken, path });
         else if (taken.kind === "taken")
           onSnapshot?.({
@@ -327,6 +335,15 @@ export function createCompiler(
     if (outcome.kind !== "done") return outcome;
     const { spared } = outcome;
     return spared === undefined ? null : { kind: "spared", text: spared };
+  }
+}
+
+/** Returns 0 if the file is missing or the cache directory is unusable. */
+function fileBytes(path: string): number {
+  try {
+    return statSync(path).size;
+  } catch {
+    return 0;
   }
 }
 

@@ -4,7 +4,7 @@
  * `native/wasmtime-compile/src/incremental.rs`; decision 0014 has the reasoning.
  */
 import { createHash, createHmac, timingSafeEqual } from "node:crypto";
-import { lutimes, open, rename, rm } from "node:fs/promises";
+import { lutimes, open, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 import { errnoOf, errorText } from "../../common/errors.js";
@@ -45,6 +45,8 @@ export interface IncrementalCompile {
    * inputs that it gave the compiler, never from the compiler's report.
    */
   readonly isScoped: boolean;
+  /** The size of the cache file that `end` stored. */
+  readonly writtenBytes: number;
   /** Call just before the compiler starts. */
   begin(): Promise<IncrementalTask>;
   /** Authenticates and stores the file that the compiler wrote. */
@@ -101,6 +103,7 @@ export function createIncrementalCache({
     /** Most recently used first. */
     let inputs: readonly CacheFile[] = [];
     let outputPath = "";
+    let writtenBytes = 0;
 
     async function update(outcome: CompilerOutcome): Promise<void> {
       // Delete entries that may have crashed the compiler, so that they cannot crash it again.
@@ -118,6 +121,7 @@ export function createIncrementalCache({
         const hash = Buffer.from(indexHash, "hex");
         await writeSeal(outputPath, Buffer.concat([hash, macOf(hash)]));
         await rename(outputPath, target);
+        writtenBytes = (await stat(target)).size;
       } else if (earlier !== undefined) {
         const now = new Date(clock.nowMs());
         await lutimes(target, now, now);
@@ -128,6 +132,9 @@ export function createIncrementalCache({
       scope,
       get isScoped() {
         return isScoped;
+      },
+      get writtenBytes() {
+        return writtenBytes;
       },
       async begin() {
         paths = Array.from({ length: FILES_PER_SCOPE }, (_, slot) =>

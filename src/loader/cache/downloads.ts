@@ -1,12 +1,13 @@
 import { demandOf } from "../../common/demand.js";
 import { CACHE_FULL } from "../../common/errors.js";
-import type {
-  CacheQuota,
-  Clock,
-  Digest,
-  Metrics,
-  RequestScope,
-  Tenant,
+import {
+  type CacheQuota,
+  type Clock,
+  CODE_BYTES_PER_MODULE_BYTE,
+  type Digest,
+  type Metrics,
+  type RequestScope,
+  type Tenant,
 } from "../../common/ports.js";
 import { WorkQueue } from "../../util/work-queue.js";
 import { refuse } from "../error.js";
@@ -73,7 +74,7 @@ export function createDownloads(
       const reservation =
         quota && new Reservation(quota, digest, demand.tenant);
       try {
-        await reservation?.reserve(expectedBytes);
+        await reservation?.reserve(expectedBytes, expectedBytes);
         const blob = await write(
           (chunks) => reservation?.meter(chunks) ?? chunks,
         );
@@ -88,18 +89,27 @@ export function createDownloads(
   };
 }
 
-/** A cache space reservation for one file, which grows as the file is written. */
+/**
+ * A cache space reservation for one module, which grows as the file is written. It leaves room for
+ * the module's compile, or downloads could fill the cache with modules that can never run.
+ */
 class Reservation {
-  readonly #reserve: (bytes: number) => ReturnType<CacheQuota["reserve"]>;
+  readonly #reserve: (
+    bytes: number,
+    headroomBytes: number,
+  ) => ReturnType<CacheQuota["reserve"]>;
   readonly #releases: (() => void)[] = [];
   #bytes = 0;
 
   constructor(quota: CacheQuota, digest: Digest, tenant: Tenant) {
-    this.#reserve = (bytes) => quota.reserve(bytes, digest, tenant);
+    this.#reserve = (bytes, headroomBytes) =>
+      quota.reserve(bytes, digest, tenant, headroomBytes);
   }
 
-  async reserve(bytes: number): Promise<void> {
-    const release = await this.#reserve(bytes);
+  /** @param moduleBytes the module's size, as far as it is known */
+  async reserve(bytes: number, moduleBytes: number): Promise<void> {
+    const headroomBytes = CODE_BYTES_PER_MODULE_BYTE * moduleBytes;
+    const release = await this.#reserve(bytes, headroomBytes);
     if (release === null) throw refuse("cache-full", CACHE_FULL);
     this.#releases.push(release);
     this.#bytes += bytes;
@@ -115,6 +125,7 @@ class Reservation {
             chunk.length,
             Math.min(this.#bytes / 4, MAX_RESERVATION_STEP_BYTES),
           ),
+          writtenBytes,
         );
       yield chunk;
     }

@@ -10,7 +10,7 @@ import type {
 } from "../../common/ports.js";
 import { evictionOrder } from "../../util/fair-share.js";
 import type { DigestUse } from "../cache/use-log.js";
-import type { FoundFile } from "./sweep-cache.js";
+import type { FoundFile, RequiredSpace } from "./sweep-cache.js";
 import {
   KEEP_MS,
   namePrefixOf,
@@ -18,16 +18,23 @@ import {
   type SweeperOptions,
 } from "./sweeper.js";
 
-/**
- * How often to rescan the cache size. Other replicas may write to the same volume, and a compile
- * may write more than it reserved.
- */
+/** How often to rescan the cache size, because other replicas may write to the same volume. */
 const RESCAN_AFTER_MS = 10_000;
 /**
  * The placeholder tenant for files used by an earlier process or another replica. It is not a valid
  * namespace name.
  */
 const UNKNOWN_USERS: ReadonlySet<Tenant> = new Set(["(unknown)"]);
+
+/** The arguments of {@link CacheQuota.reserve}. */
+interface SpaceRequest {
+  readonly bytes: number;
+  readonly digest: Digest | null;
+  readonly tenant: Tenant;
+  readonly headroomBytes: number;
+}
+
+const NO_SPACE = { bytes: 0, digest: null, tenant: null, headroomBytes: 0 };
 
 export interface CacheQuotaOptions extends SweeperOptions {
   readonly usesSince: (atMs: number) => Iterable<DigestUse>;
@@ -47,10 +54,7 @@ export function createCacheQuota(
   metrics: Pick<Metrics, "cacheSwept" | "tenantThrottled">,
 ): CacheQuota {
   const serially = pLimit(1);
-  const reservations = new Set<{
-    readonly digest: Digest;
-    readonly bytes: number;
-  }>();
+  const reservations = new Set<SpaceRequest>();
   /** The size at the last scan, plus the bytes written since. */
   let storedBytes = 0;
   let scannedAtMs = -Infinity;
@@ -59,22 +63,26 @@ export function createCacheQuota(
     return [...reservations].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  async function makeRoom(
-    bytes: number,
-    digest: Digest | null,
-    tenant: Tenant,
-  ): Promise<boolean> {
-    const fits = () => storedBytes + reservedBytes() + bytes <= maxBytes;
+  async function makeRoom(request: SpaceRequest): Promise<boolean> {
+    const { bytes, digest, tenant } = request;
+    let neededBytes = bytes + request.headroomBytes;
+    const fits = () => storedBytes + reservedBytes() + neededBytes <= maxBytes;
     const nowMs = clock.monotonicMs();
     if (nowMs - scannedAtMs < RESCAN_AFTER_MS && fits()) return true;
     const current = options();
     const busy = [digest, ...[...reservations].map((one) => one.digest)];
-    const room = {
-      bytes: reservedBytes() + bytes,
-      evictInUse: (files: readonly FoundFile[]) =>
+    /** Files that are being written must not count twice, on disk and as reservations. */
+    let partialBytes = 0;
+    const room: RequiredSpace = {
+      bytes(files, temporaryBytes) {
+        if (digest !== null && isCached(digest, files)) neededBytes = bytes;
+        partialBytes = Math.min(temporaryBytes, reservedBytes());
+        return reservedBytes() - partialBytes + neededBytes;
+      },
+      evictInUse: (files) =>
         inUseOrder(files, current.usesSince(nowMs - KEEP_MS), busy, {
           tenant,
-          size: bytes,
+          size: neededBytes,
         }),
     };
     const left = await sweepOnce(
@@ -83,36 +91,43 @@ export function createCacheQuota(
       logger,
       metrics,
     );
-    if (left !== null) [storedBytes, scannedAtMs] = [left, nowMs];
+    if (left !== null)
+      [storedBytes, scannedAtMs] = [left - partialBytes, nowMs];
     return fits();
   }
 
-  function wrote(bytes: number): void {
+  /** Call it through `serially`, because a scan in progress would overwrite `storedBytes`. */
+  async function addStored(bytes: number): Promise<void> {
     storedBytes += bytes;
-    if (serially.pendingCount === 0)
-      void serially(() => makeRoom(0, null, null));
+    if (serially.pendingCount === 0) await makeRoom(NO_SPACE);
   }
 
   return {
-    wrote,
+    wrote: (bytes) => void serially(addStored, bytes),
     freeBytes: () =>
       serially(async () => {
-        await makeRoom(0, null, null);
+        await makeRoom(NO_SPACE);
         return Math.max(0, maxBytes - storedBytes - reservedBytes());
       }),
-    reserve: (bytes, digest, tenant) =>
+    reserve: (bytes, digest, tenant, headroomBytes = 0) =>
       serially(async () => {
-        if (!(await makeRoom(bytes, digest, tenant))) {
+        const request = { bytes, digest, tenant, headroomBytes };
+        if (!(await makeRoom(request))) {
           metrics.tenantThrottled("cache-full");
           return null;
         }
-        const reservation = { digest, bytes };
-        reservations.add(reservation);
-        return () => {
-          if (reservations.delete(reservation)) wrote(bytes);
-        };
+        reservations.add(request);
+        return (writtenBytes = bytes) =>
+          void serially(async () => {
+            if (reservations.delete(request)) await addStored(writtenBytes);
+          });
       }),
   };
+}
+
+function isCached(digest: Digest, files: readonly FoundFile[]): boolean {
+  const prefix = namePrefixOf(digest);
+  return files.some(({ name }) => name.startsWith(prefix));
 }
 
 /**

@@ -37,7 +37,11 @@ export interface SweepOptions {
 
 /** Space that a sweep must free below `maxBytes`, even if it has to evict files that are in use. */
 export interface RequiredSpace {
-  readonly bytes: number;
+  /** Returns the space to free, given the cached files and the size of the temporary files. */
+  readonly bytes: (
+    files: readonly FoundFile[],
+    temporaryBytes: number,
+  ) => number;
   /** Selects which of the remaining files may be evicted, in eviction order. */
   readonly evictInUse: (files: readonly FoundFile[]) => readonly FoundFile[];
 }
@@ -169,7 +173,8 @@ export async function sweepCache(
     files: readonly FoundFile[],
   ): Promise<readonly FoundFile[]> {
     const { keepMs, maxBytes, room } = options;
-    let totalBytes = sizeOf(files) + (room ? room.bytes + temporaryBytes : 0);
+    let totalBytes = sizeOf(files);
+    if (room) totalBytes += temporaryBytes + room.bytes(files, temporaryBytes);
     if (maxBytes === 0 || totalBytes <= maxBytes) return files;
     const remaining: FoundFile[] = [];
     for (const file of files.toSorted(inEvictionOrder)) {

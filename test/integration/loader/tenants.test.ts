@@ -8,13 +8,18 @@ import { join } from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
-import { largeCustomSection } from "../../support/hostile-modules.js";
+import {
+  largeCustomSection,
+  manyFunctions,
+} from "../../support/hostile-modules.js";
 import { startScriptedRegistry } from "../../support/scripted-registry.js";
 import { createGate } from "./gate.js";
 import { usePrograms } from "./program.js";
 
 const MIB = 1024 * 1024;
 const HELLO = ["hello world"];
+const CACHE_FULL =
+  /^FATAL: .*does not fit into the runtime's cache.*--max-cache-size/u;
 
 describe("tenants", () => {
   const programs = usePrograms("test");
@@ -37,6 +42,7 @@ describe("tenants", () => {
     namespace,
     limits,
   });
+  const platformStep = (ref) => ({ module: { type: "OCI", oci: { ref } } });
   const messagesOf = async (program, step) =>
     (await program.call(step)).messages;
   const sizeMiB = () =>
@@ -156,11 +162,11 @@ describe("tenants", () => {
   });
 
   it.each([
-    { stage: "download", sizeMiB: 9, downloads: 0 },
-    { stage: "compile", sizeMiB: 3, downloads: 1 },
+    { stage: "download", sizeMiB: 9 },
+    { stage: "compile", sizeMiB: 3 },
   ])(
-    "refuses a module that cannot fit in the cache before the $stage starts",
-    async ({ sizeMiB, downloads }) => {
+    "does not download a module whose $stage cannot fit in the cache",
+    async ({ sizeMiB }) => {
       const program = await programs.start(["--max-cache-size=8"]);
 
       const messages = await messagesOf(
@@ -168,16 +174,41 @@ describe("tenants", () => {
         hook("team-a", publish("a", largeCustomSection(sizeMiB * MIB))),
       );
 
-      expect(messages).toEqual([
-        expect.stringMatching(
-          /^FATAL: .*does not fit into the runtime's cache.*--max-cache-size/u,
-        ),
-      ]);
+      expect(messages).toEqual([expect.stringMatching(CACHE_FULL)]);
       expect(
         registry.requests.filter(
           ({ method, path }) => method === "GET" && path.includes("/blobs/"),
         ),
-      ).toHaveLength(downloads);
+      ).toEqual([]);
     },
   );
+
+  it("leaves room for compiles when concurrent downloads could fill the cache", async () => {
+    const program = await programs.start(["--max-cache-size=38"]);
+    const steps = Array.from({ length: 10 }, (_, index) =>
+      platformStep(publish("a", largeCustomSection(3 * MIB + index))),
+    );
+
+    await Promise.all(steps.map((step) => program.call(step)));
+    const retried = [];
+    for (const step of steps)
+      retried.push((await messagesOf(program, step)).join());
+
+    // Eight fit, or as few as four if a compile starts before the other downloads do.
+    const failures = retried.filter((text) => text.includes("FATAL"));
+    expect(failures.length).toBeLessThanOrEqual(6);
+    for (const text of failures) expect(text).toMatch(CACHE_FULL);
+  });
+
+  it("stays within --max-cache-size when compiles write more than they reserved", async () => {
+    const program = await programs.start(["--max-cache-size=2"]);
+
+    // Each module has 16 KB, and its code about 650 KB.
+    for (let index = 0; index < 8; index++) {
+      const step = hook("team-a", publish("a", manyFunctions(4_000 + index)));
+      expect((await messagesOf(program, step)).join()).not.toContain("FATAL");
+      // The last compile's excess may not have been evicted yet.
+      expect(sizeMiB()).toBeLessThanOrEqual(3);
+    }
+  });
 });

@@ -1,5 +1,11 @@
 import { ChildProcess } from "node:child_process";
-import { existsSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
+import {
+  existsSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { availableParallelism, tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
@@ -573,6 +579,22 @@ describe("engine/compile/compiler tenants", () => {
       text: expect.stringContaining("--max-cache-size"),
     });
     expect(reserve).toHaveBeenCalledWith(4 * LARGE_BYTES, "sha256:a", "team-a");
+  });
+
+  it("reports the size of the code, snapshot and incremental cache file to the cache quota", async () => {
+    useFakeCompiler(
+      `echo '{"done":true,"kind":"core"}'; echo '{"snapshot":true}'`,
+    );
+    writeFileSync(artifact("a"), Buffer.alloc(100));
+    writeFileSync(`${artifact("a")}.snapshot`, Buffer.alloc(20));
+    const incremental = { writtenBytes: 3, begin: vi.fn(), end: vi.fn() };
+    const release = vi.fn();
+    const { compiler } = open({ quota: { reserve: async () => release } });
+
+    await start(compiler, "a", null, { incremental, onSnapshot: vi.fn() });
+    await compiler.idle();
+
+    expect(release).toHaveBeenCalledExactlyOnceWith(123);
   });
 
   it("kills a snapshot after 5 s if another module's compile waits for it", async () => {

@@ -31,10 +31,11 @@ describe("downloads", () => {
     expect(started.filter((tenant) => tenant === "t19")).toHaveLength(1);
   });
 
-  it("stops a download of unknown size when the cache is full, and releases its reservation", async () => {
+  it("stops a download of unknown size when its compile no longer fits, and releases its reservation", async () => {
     let reservedBytes = 0;
-    const reserve = (bytes) => {
-      if (reservedBytes + bytes > 1_000) return Promise.resolve(null);
+    const reserve = (bytes, _digest, _tenant, headroomBytes) => {
+      if (reservedBytes + bytes + headroomBytes > 1_000)
+        return Promise.resolve(null);
       reservedBytes += bytes;
       return Promise.resolve(() => (reservedBytes -= bytes));
     };
@@ -54,7 +55,7 @@ describe("downloads", () => {
     );
 
     await expect(download).rejects.toMatchObject({ code: "cache-full" });
-    expect(writtenBytes).toBeLessThanOrEqual(1_000);
+    expect(writtenBytes).toBe(200);
     expect(reservedBytes).toBe(0);
   });
 });

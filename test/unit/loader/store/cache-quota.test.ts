@@ -34,6 +34,7 @@ function open() {
     metrics,
   );
   return {
+    cacheDir,
     clock,
     quota,
     counted: metrics.counted,
@@ -86,6 +87,48 @@ describe("cache quota", () => {
 
     expect(files()).toEqual([1, 2]);
     expect(counted).toContain("throttled cache-full");
+  });
+
+  it("refuses a download that leaves no room for its compile, but does not reserve that room", async () => {
+    const { quota } = open();
+
+    expect(await quota.reserve(15, digestOf(1), null, 60)).not.toBeNull();
+    expect(await quota.reserve(15, digestOf(2), null, 60)).not.toBeNull();
+    expect(await quota.reserve(15, digestOf(3), null, 60)).toBeNull();
+
+    expect(await quota.reserve(60, digestOf(1), null)).not.toBeNull();
+  });
+
+  it("needs no room for a compile, and evicts nothing, when a cached module is downloaded again", async () => {
+    const { files, quota, store } = open();
+    await store(1, null, 15);
+    await store(2, "a", 60);
+
+    expect(await quota.reserve(15, digestOf(1), null, 60)).not.toBeNull();
+
+    expect(files()).toEqual([1, 2]);
+  });
+
+  it("counts a partly written file only once", async () => {
+    const { cacheDir, clock, quota } = open();
+    await quota.reserve(60, digestOf(1), null);
+    writeFileSync(join(cacheDir, ".tmp-1"), Buffer.alloc(50));
+    clock.advance(60_000);
+
+    expect(await quota.freeBytes()).toBe(40);
+  });
+
+  it("counts the written size when a reservation ends, even during a scan", async () => {
+    const { clock, quota } = open();
+    const release = await quota.reserve(10, digestOf(1), null);
+    clock.advance(60_000);
+    const scan = quota.freeBytes();
+    await new Promise(setImmediate);
+
+    release(70);
+    await scan;
+
+    expect(await quota.freeBytes()).toBe(30);
   });
 
   it("counts files that are still being written", async () => {
