@@ -73,9 +73,10 @@ resources:
 # maxConcurrentRuns: 32
 
 cache:
-  # In MB. Keep it below sizeLimit, or the claim's capacity.
+  # The upper bound of the cache, in MB. The chart lowers it to fit sizeLimit; see "Cache size" in
+  # docs/install.md. With persistence, keep it below the claim's capacity yourself.
   maxSize: 3584
-  # The size of the emptyDir. Kubernetes evicts a pod that exceeds it.
+  # The size of the emptyDir, such as 2Gi or 1500M. For a smaller cache, lower only this value.
   sizeLimit: 6Gi
   # A cache that outlives the pod:
   #   existingClaim: function-wasm-cache  # ReadWriteMany for more than one replica

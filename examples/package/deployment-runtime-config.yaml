@@ -84,6 +84,13 @@ spec:
                 - --peer-address=:9444
                 # Crossplane's headless Service, which resolves to the ready pods of the active revision.
                 - --peers=function-wasm.crossplane-system.svc:9444
+              # A pod that is short of CPU may take minutes to start, and must not fail its liveness probe.
+              startupProbe:
+                httpGet:
+                  path: /livez
+                  port: 8081
+                periodSeconds: 1
+                failureThreshold: 600
               readinessProbe:
                 httpGet:
                   path: /readyz

@@ -133,7 +133,7 @@ spec:
             - name: package-runtime
               args:
                 - --cache-dir=/cache
-                - --max-cache-size={{ int $v.cache.maxSize }}
+                - --max-cache-size={{ include "function-wasm.maxCacheSize" $v }}
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
                 {{- range list "maxTotalRunMemory" "maxTotalCompileMemory" "maxCachedCodeSize" "maxRequestMemory" "maxConcurrentRuns" }}
@@ -179,6 +179,13 @@ spec:
               env:
                 {{- toYaml . | nindent 16 }}
               {{- end }}
+              # A pod that is short of CPU may take minutes to start, and must not fail its liveness probe.
+              startupProbe:
+                httpGet:
+                  path: /livez
+                  port: 8081
+                periodSeconds: 1
+                failureThreshold: 600
               readinessProbe:
                 httpGet:
                   path: /readyz

@@ -59,6 +59,63 @@ describe.skipIf(missingTool("helm"))("chart: resources", () => {
     expect([requests[STORAGE], limits[STORAGE]]).toEqual([want, want]);
   });
 
+  it.each([
+    { values: {}, want: 3584 },
+    { values: { cache: { sizeLimit: "2Gi" } }, want: 1536 },
+    { values: { cache: { sizeLimit: "2G" } }, want: 1430 },
+    { values: { cache: { sizeLimit: "1500Mi" } }, want: 1125 },
+    { values: { cache: { sizeLimit: "1.5Gi" } }, want: 1152 },
+    { values: { cache: { sizeLimit: 2 ** 31 } }, want: 1536 },
+    { values: { cache: { sizeLimit: "4Mi" } }, want: 3 },
+    { values: { cache: { sizeLimit: 0 } }, want: 3584 },
+    { values: { cache: { sizeLimit: "1Ti" } }, want: 3584 },
+    { values: { cache: { sizeLimit: "2Gi", maxSize: 100 } }, want: 100 },
+    // The defaults of an earlier release, which `helm upgrade --reuse-values` keeps.
+    { values: { cache: { sizeLimit: "5Gi", maxSize: 3072 } }, want: 3072 },
+    { values: { cache: { sizeLimit: "20Gi", maxSize: 30_000 } }, want: 17_920 },
+    { values: { resources: { limits: { [STORAGE]: "2Gi" } } }, want: 1536 },
+    {
+      values: {
+        cache: {
+          sizeLimit: "1Gi",
+          persistence: { existingClaim: "a", artifactKeySecret: "b" },
+        },
+      },
+      want: 3584,
+    },
+    {
+      values: { cache: { sizeLimit: "1Gi" }, args: ["--cache-dir", "/caches"] },
+      want: 3584,
+    },
+    {
+      values: { cache: { sizeLimit: "1Gi" }, args: ["--cache-dir=/cache/a"] },
+      want: 768,
+    },
+  ])("limits the cache to $want MB with $values", ({ values, want }) => {
+    expect(render(values).pod.containers[0].args).toContain(
+      `--max-cache-size=${want}`,
+    );
+  });
+
+  it.each([
+    { sizeLimit: 2048, want: /cache.sizeLimit is too small.*2Mi, got 2048 / },
+    { sizeLimit: "500m", want: /cache.sizeLimit is too small.*got "500m"/ },
+    { sizeLimit: "", want: /cache.sizeLimit.*not match pattern/ },
+    { sizeLimit: "2GB", want: /cache.sizeLimit.*not match pattern/ },
+    { sizeLimit: "1.2.3Gi", want: /cache.sizeLimit.*not match pattern/ },
+  ])("refuses the cache.sizeLimit $sizeLimit", ({ sizeLimit, want }) => {
+    expect(() => render({ cache: { sizeLimit } })).toThrow(want);
+  });
+
+  it("delays the liveness probe until the server has started", () => {
+    const [{ livenessProbe, startupProbe }] = render().pod.containers;
+
+    expect(startupProbe.httpGet).toEqual(livenessProbe.httpGet);
+    expect(startupProbe.periodSeconds * startupProbe.failureThreshold).toBe(
+      600,
+    );
+  });
+
   it("adds no storage limit to an explicit request", () => {
     const { limits, requests } = resourcesOf({
       resources: { requests: { [STORAGE]: 0 } },
