@@ -46,7 +46,7 @@ const MAX_CALL_MS = 10_000;
 
 export function createEgress(options: EgressOptions): Egress {
   const { clock, env = {}, metrics, rateBurst, ratePerMinute } = options;
-  const calls = createInFlightRequests(options.maxCallMs ?? MAX_CALL_MS);
+  const calls = createInFlightRequests(options.maxCallMs ?? MAX_CALL_MS, clock);
   const connections = createConnectionPool();
   let secureContext = options.secureContext;
   const shared: SharedEgress = {

@@ -93,13 +93,16 @@ function collect(
   let interimResponses = 0;
   let status = 0;
   let headers: Headers = [];
+  let isWaitingForMemory = false;
   const startTimer = (
     ms: number | undefined,
     phase: "between-bytes" | "first-byte",
   ): NodeJS.Timeout | undefined =>
     ms === undefined
       ? undefined
-      : setTimeout(() => reject(timedOut(phase)), ms);
+      : setTimeout(() => {
+          if (!isWaitingForMemory) reject(timedOut(phase));
+        }, ms);
   let timer = startTimer(firstByteMs, "first-byte");
   const complete = (): void => {
     clearTimeout(timer);
@@ -126,8 +129,14 @@ function collect(
       timer?.refresh();
       const granted = body.append(chunk);
       if (granted === undefined) return;
+      isWaitingForMemory = true;
       controller.pause();
-      void granted.then(() => controller.resume());
+      void granted.then(() => {
+        isWaitingForMemory = false;
+        // This restarts a timer that has fired, but not one that was cleared.
+        timer?.refresh();
+        controller.resume();
+      });
     },
     onResponseEnd: complete,
     onResponseError(_, error) {

@@ -10,6 +10,8 @@ const GROWTH_BYTES = 64 * 1024;
  * place, and releasing it does not wait for the garbage collector.
  */
 export class ResponseBody {
+  /** Called when the body starts to wait for memory. */
+  onWait: ((granted: Promise<void>) => void) | undefined;
   readonly #charge: ChargeMemory;
   #buffer: ArrayBuffer | undefined;
   #length = 0;
@@ -49,7 +51,9 @@ export class ResponseBody {
     }
     new Uint8Array(this.#buffer).set(chunk, this.#length);
     this.#length = length;
-    return charged === true ? undefined : charged;
+    if (charged === true) return undefined;
+    this.onWait?.(charged);
+    return charged;
   }
 
   release(): void {

@@ -31,7 +31,11 @@ import { type Hop, nextHop } from "./redirect.js";
 import { MAX_BODY_BYTES, ResponseBody } from "./response-body.js";
 import { admitByRules } from "./rules.js";
 import { parseTarget, type Target } from "./target.js";
-import { type InFlightRequests, withConnectTimeout } from "./timeouts.js";
+import {
+  type InFlightRequests,
+  type PauseTimeout,
+  withConnectTimeout,
+} from "./timeouts.js";
 
 /** The egress grant and identity of one run. */
 export interface EgressRun {
@@ -245,13 +249,17 @@ export function openRun(
         const hop = await admit(request, trace, charge);
         const perform =
           request.followRedirects === false ? send : sendAndFollow;
-        const start = async (signal: AbortSignal): Promise<HttpResponse> => {
+        const start = async (
+          signal: AbortSignal,
+          pauseTimeout: PauseTimeout,
+        ): Promise<HttpResponse> => {
+          body.onWait = pauseTimeout;
           if (charge(REQUEST_OVERHEAD_BYTES - queuedBytes(request)) === false)
             throw outOfMemory();
           return await perform(hop, body, trace, signal);
         };
         // A request is queued with its body, so it never waits for one that the module has not
-        // finished. Its timeout starts when it leaves the queue.
+        // finished. Its timeout starts when it leaves the queue, and stops while it waits for memory.
         const response = await enqueue(() =>
           calls.run(signal, start, request.timeoutMs),
         );

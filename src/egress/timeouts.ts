@@ -1,6 +1,10 @@
 import { setMaxListeners } from "node:events";
 
+import type { Clock } from "../common/ports.js";
 import { EgressFailure, overBudget, timedOut } from "./failure.js";
+
+/** Stops a request's timeout until `wait` resolves. */
+export type PauseTimeout = (wait: Promise<void>) => void;
 
 /** Tracks in-flight requests and enforces their timeouts. */
 export interface InFlightRequests {
@@ -11,7 +15,7 @@ export interface InFlightRequests {
    */
   run<T>(
     signal: AbortSignal,
-    work: (signal: AbortSignal) => Promise<T>,
+    work: (signal: AbortSignal, pauseTimeout: PauseTimeout) => Promise<T>,
     timeoutMs?: number,
   ): Promise<T>;
   close(): Promise<void>;
@@ -22,7 +26,10 @@ export interface InFlightRequests {
  */
 const TIMER_MARGIN_MS = 2;
 
-export function createInFlightRequests(maxCallMs: number): InFlightRequests {
+export function createInFlightRequests(
+  maxCallMs: number,
+  clock: Clock,
+): InFlightRequests {
   const inFlight = new Map<AbortController, Promise<unknown>>();
   let isClosed = false;
 
@@ -38,18 +45,18 @@ export function createInFlightRequests(maxCallMs: number): InFlightRequests {
         timeoutMs < maxCallMs
           ? [timeoutMs + TIMER_MARGIN_MS, "the module's timeout"]
           : [maxCallMs, `${maxCallMs / 1_000} s`];
-      const timer = setTimeout(() => {
+      const timer = startPausableTimer(limitMs, clock, () => {
         controller.abort(overBudget(`it took longer than ${limit}`));
-      }, limitMs);
+      });
       const result = Promise.race([
-        work(controller.signal),
+        work(controller.signal, timer.pause),
         rejection(controller.signal),
       ]);
       inFlight.set(controller, result);
       try {
         return await result;
       } finally {
-        clearTimeout(timer);
+        timer.clear();
         signal.removeEventListener("abort", onAbort);
         inFlight.delete(controller);
       }
@@ -77,6 +84,36 @@ export async function withConnectTimeout<T>(
   } finally {
     clearTimeout(timer);
   }
+}
+
+function startPausableTimer(
+  ms: number,
+  clock: Clock,
+  onExpired: () => void,
+): { readonly pause: PauseTimeout; readonly clear: () => void } {
+  let timer = setTimeout(onExpired, ms);
+  let expiresAtMs = clock.monotonicMs() + ms;
+  let isRunning = true;
+  let isCleared = false;
+  return {
+    pause(wait) {
+      // Waits that overlap are for the same grant, and end together.
+      if (!isRunning) return;
+      isRunning = false;
+      clearTimeout(timer);
+      const remainingMs = Math.max(0, expiresAtMs - clock.monotonicMs());
+      void wait.then(() => {
+        if (isCleared) return;
+        isRunning = true;
+        expiresAtMs = clock.monotonicMs() + remainingMs;
+        timer = setTimeout(onExpired, remainingMs);
+      });
+    },
+    clear() {
+      isCleared = true;
+      clearTimeout(timer);
+    },
+  };
 }
 
 function rejection(signal: AbortSignal): Promise<never> {

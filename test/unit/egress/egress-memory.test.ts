@@ -1,7 +1,9 @@
+import { EventEmitter, once } from "node:events";
 import type { ServerResponse } from "node:http";
 
-import { describe, expect, it, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
+import type { EgressRequest } from "../../../src/common/ports.js";
 import { buildRequest, echo, textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();
@@ -122,5 +124,80 @@ describe("egress memory", () => {
 
     expect(textOf(result)).toBe("last");
     expect(account.bytes).toBe((256 + 512) * KiB);
+  });
+});
+
+describe("a response that waits for memory", () => {
+  beforeEach(() => {
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] });
+  });
+  afterEach(() => vi.useRealTimers());
+
+  /** The server sends the first byte after `delayMs`, and the run has no memory for it. */
+  async function startWait(request: Partial<EgressRequest>, delayMs = 0) {
+    const events = new EventEmitter();
+    const rig = await rigs.http((_, response) => {
+      vi.advanceTimersByTime(delayMs);
+      response.write("a");
+      events.once("finish", () => response.end("b"));
+    });
+    const run = new AbortController();
+    const charge = (bytes: number) =>
+      bytes !== 64 * KiB ||
+      new Promise<void>((grant) => events.emit("wait", grant));
+    const result = rig
+      .open()
+      .send(buildRequest({ url, ...request }), run.signal, charge);
+    const [grant] = await once(events, "wait");
+    return { result, grant, run, finish: () => events.emit("finish") };
+  }
+
+  it.each([
+    { name: "the runtime's timeout", request: {} },
+    { name: "the module's timeout", request: { timeoutMs: 1_000 } },
+    {
+      name: "the between-bytes timeout",
+      request: { timeouts: { betweenBytesMs: 1_000 } },
+    },
+  ])("does not run down $name", async ({ request }) => {
+    const { result, grant, finish } = await startWait(request);
+
+    await vi.advanceTimersByTimeAsync(60_000);
+    grant();
+    finish();
+
+    expect(textOf(await result)).toBe("ab");
+  });
+
+  it.each([
+    { request: {}, remainingMs: 6_000, want: "longer than 10 s" },
+    {
+      request: { timeouts: { betweenBytesMs: 1_000 } },
+      remainingMs: 1_000,
+      want: "between",
+    },
+  ])(
+    "times out $remainingMs ms after the wait if the server stalls",
+    async ({ request, remainingMs, want }) => {
+      const { result, grant } = await startWait(request, 4_000);
+      const settled = vi.fn();
+      void result.then(settled);
+      await vi.advanceTimersByTimeAsync(60_000);
+
+      grant();
+      await vi.advanceTimersByTimeAsync(remainingMs - 1);
+      expect(settled).not.toHaveBeenCalled();
+      await vi.advanceTimersByTimeAsync(1);
+
+      expect(textOf(await result)).toContain(want);
+    },
+  );
+
+  it("ends with its run", async () => {
+    const { result, run } = await startWait({});
+
+    run.abort();
+
+    expect(textOf(await result)).toBe("sandbox.egress: the run has ended");
   });
 });
