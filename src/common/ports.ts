@@ -358,7 +358,8 @@ export interface EgressRequest {
   readonly headers: readonly (readonly [name: string, value: string])[];
   /**
    * The body, or a function that reads it from the module. Call the function at most once, after
-   * the request is admitted. It resolves to `null` if the run ends first.
+   * the request is admitted. It resolves to `null` if the run ends first. The bytes are valid until
+   * the request has its result.
    */
   readonly body: Uint8Array | (() => Promise<Uint8Array | null>);
   /** When false, a redirect is returned to the module as the response. Default: true. */

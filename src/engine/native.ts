@@ -76,7 +76,7 @@ export interface RunReport {
   droppedLines: number;
   computeMs: number;
   peakMemoryBytes: number;
-  /** The peak host memory allocated on the run's behalf. */
+  /** The peak host memory allocated on the run's behalf, including `/tmp`. */
   peakHostBytes: number;
   memoryDenials: number;
   /** Distinct reasons why HTTP requests failed, earliest request first. */
@@ -124,12 +124,12 @@ export interface NativeResponse {
 
 /**
  * Called when a run with an egress grant makes an HTTP request, with the run ID and a request ID.
- * Called again with the same IDs to deliver a requested body. Must not throw.
+ * Called again with the same IDs and the body's size when a requested body is complete. Must not throw.
  */
 export type EgressCallback = (
   run: number,
   requestId: number,
-  requestOrBody: NativeRequest | Buffer,
+  requestOrBodyBytes: NativeRequest | number,
 ) => void;
 
 /** Describes an artifact that was copied into memory because it could not be mapped from disk. */
@@ -212,8 +212,10 @@ export interface NativeEngine {
   grantMemory(id: number, bytes: number): void;
   /** Delivers the response to an HTTP request. Does nothing if the request is no longer pending. */
   answer(requestId: number, response: NativeResponse): void;
-  /** Lets the guest write the request's body, which then arrives through {@link EgressCallback}. */
+  /** Lets the guest write the request's body, whose size then arrives through {@link EgressCallback}. */
   requestBody(requestId: number): void;
+  /** Moves the request's body into `target`, which must have its size. False if the run has ended. */
+  takeBody(requestId: number, target: Uint8Array): boolean;
   /**
    * Charges bytes to the run's memory until the request has its response, and returns the grant that
    * the run then needs. Null fails the run, unless the run has already ended.

@@ -133,6 +133,20 @@ describe.each(["p2", "p3"] as const)(
       expect(received).toEqual(Array(16).fill(BODY_BYTES));
     });
 
+    it("frees a request body when its request completes, without a garbage collection", async () => {
+      const egress = grant();
+      const bodies: Uint8Array[] = [];
+      const send: RunEgress["send"] = (request, ...rest) => {
+        const body = async () => (bodies[0] = await request.body());
+        return egress.send({ ...request, body }, ...rest);
+      };
+
+      await call(steps.post, { send });
+
+      expect(received).toEqual([BODY_BYTES]);
+      expect(bodies.map(({ buffer }) => buffer.byteLength)).toEqual([0]);
+    });
+
     it("allows a large response when guest memory is full", async () => {
       expect(await call(steps.fillMemory + steps.respondLarge)).toHaveLength(
         4_000_006,

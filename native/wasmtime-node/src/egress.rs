@@ -10,10 +10,12 @@ use engine::{
     Outlet, PendingReply, Reply, Timeout,
 };
 use napi::Status;
-use napi::bindgen_prelude::{Buffer, Either, FnArgs, Uint8Array};
+use napi::bindgen_prelude::{Either, FnArgs, Uint8Array};
 use napi::threadsafe_function::{ThreadsafeFunction, ThreadsafeFunctionCallMode};
 use napi_derive::napi;
 use tokio::sync::oneshot;
+
+use crate::report::as_number;
 
 const CLOSED: &str = "the runtime is shutting down";
 
@@ -72,7 +74,7 @@ pub struct Answer {
     pub body: Uint8Array,
 }
 
-/// A request or its body, the run it is of, and the number to answer it by.
+/// A request or the size of its body, the run it is of, and the number to answer it by.
 pub struct Question {
     run: u32,
     number: u32,
@@ -81,18 +83,19 @@ pub struct Question {
 
 enum Part {
     Head(EgressRequest),
-    Body(Vec<u8>),
+    /// The size of a body that is ready for [`Questions::take_body`].
+    BodyBytes(usize),
 }
 
-pub type AskArguments = FnArgs<(u32, u32, Either<Request, Buffer>)>;
+pub type AskArguments = FnArgs<(u32, u32, Either<Request, f64>)>;
 /// Weak, as the callback for runs that are done.
 pub type Ask = ThreadsafeFunction<Question, (), AskArguments, Status, false, true>;
 
 impl Question {
-    pub fn into_arguments(self) -> (u32, u32, Either<Request, Buffer>) {
+    pub fn into_arguments(self) -> (u32, u32, Either<Request, f64>) {
         let part = match self.part {
             Part::Head(request) => Either::A(request.into()),
-            Part::Body(body) => Either::B(body.into()),
+            Part::BodyBytes(bytes) => Either::B(as_number(bytes as u64)),
         };
         (self.run, self.number, part)
     }
@@ -139,6 +142,8 @@ struct Waiting {
     run: u32,
     /// `None` while the guest writes the body.
     reply: Option<oneshot::Sender<Reply>>,
+    /// The finished request body, until JavaScript takes it.
+    body: Vec<u8>,
     charge: Charge,
 }
 
@@ -188,6 +193,20 @@ impl Questions {
         let _ = reply.send(Reply::Continue(Box::new(send)));
     }
 
+    /// Copies a request's body into `target` and frees it. A body that JavaScript received as a
+    /// buffer would be freed only by garbage collection, long after its charge has ended.
+    ///
+    /// Returns false if the run has ended, or if `target` does not have the size of the body.
+    pub fn take_body(&self, number: u32, target: &mut [u8]) -> bool {
+        let take = |waiting: &mut Waiting| std::mem::take(&mut waiting.body);
+        let body = self.open.lock().get_mut(&number).map(take);
+        let Some(body) = body.filter(|body| body.len() == target.len()) else {
+            return false;
+        };
+        target.copy_from_slice(&body);
+        true
+    }
+
     /// Returns what the run then needs of the memory of all runs. `None` when the run is over its budget,
     /// which fails it, or has ended.
     pub fn charge(&self, number: u32, bytes: usize) -> Option<usize> {
@@ -199,12 +218,14 @@ impl Questions {
 
     fn send_body(&self, run: u32, number: u32, body: ChargedBytes) -> PendingReply {
         let (body, charge) = body.into_parts();
+        let part = Part::BodyBytes(body.len());
         let (sender, reply) = oneshot::channel();
         if let Some(waiting) = self.open.lock().get_mut(&number) {
             waiting.reply = Some(sender);
+            waiting.body = body;
             waiting.charge.merge(charge);
         }
-        self.send(run, number, Part::Body(body), reply)
+        self.send(run, number, part, reply)
     }
 
     fn send(
@@ -240,6 +261,7 @@ impl Outlet for RunOutlet {
         let waiting = Waiting {
             run: *run,
             reply: Some(sender),
+            body: Vec::new(),
             charge,
         };
         questions.open.lock().insert(number, waiting);

@@ -550,12 +550,22 @@ impl NativeEngine {
         }
     }
 
-    /// Asks for the body of that request, which arrives through `ask`.
+    /// Asks for the body of that request, whose size arrives through `ask`.
     #[napi(catch_unwind)]
     pub fn request_body(&self, number: u32) {
         if let Some(open) = &self.open {
             open.questions.request_body(number);
         }
+    }
+
+    /// Moves the body of that request into `target`. Returns false if its run has ended.
+    #[napi(catch_unwind)]
+    pub fn take_body(&self, number: u32, mut target: Uint8Array) -> bool {
+        // SAFETY: the buffer is not shared, and no JavaScript runs during this call.
+        let target = unsafe { target.as_mut() };
+        self.open
+            .as_ref()
+            .is_some_and(|open| open.questions.take_body(number, target))
     }
 
     /// Charges memory that JavaScript allocates for that request to its run, until it is answered.

@@ -1,3 +1,4 @@
+/// <reference lib="es2024.arraybuffer" />
 import type { EgressResult, RunEgress } from "../../common/ports.js";
 import type {
   NativeResponse,
@@ -23,7 +24,7 @@ interface OpenRun {
   readonly slot: Slot;
   readonly abortController: AbortController;
   /** Requests that are waiting for the module to write their body, by request ID. */
-  readonly bodyReaders: Map<number, (body: Uint8Array | null) => void>;
+  readonly bodyReaders: Map<number, (bodyBytes: number | null) => void>;
 }
 
 const RUNTIME_FAILED = "sandbox.egress: the runtime failed";
@@ -35,9 +36,13 @@ const FAILED: EgressResult = {
 };
 const NO_BYTES = new Uint8Array(0);
 
-/** @param onError receives unexpected errors */
+/**
+ * @param onError receives unexpected errors
+ * @param onBodiesFreed receives the size of both bodies of each completed request
+ */
 export function createEgressCalls(
   onError: (thrown: unknown) => void,
+  onBodiesFreed: (bytes: number) => void,
 ): EgressCalls {
   const runs = new Map<number, OpenRun>();
 
@@ -46,12 +51,19 @@ export function createEgressCalls(
     requestId: number,
     { hasBody, ...head }: NativeRequest,
   ): Promise<void> {
-    const readBody = () =>
-      new Promise<Uint8Array | null>((resolve) => {
-        if (abortController.signal.aborted) return resolve(null);
+    // Resizable, so that releasing it does not wait for the garbage collector.
+    let sent: ArrayBuffer | undefined;
+    const readBody = async (): Promise<Uint8Array | null> => {
+      if (abortController.signal.aborted) return null;
+      const bytes = await new Promise<number | null>((resolve) => {
         bodyReaders.set(requestId, resolve);
         native.requestBody(requestId);
       });
+      if (bytes === null) return null;
+      sent = new ArrayBuffer(bytes, { maxByteLength: bytes });
+      const body = new Uint8Array(sent, 0, bytes);
+      return native.takeBody(requestId, body) ? body : null;
+    };
     const request = { ...head, body: hasBody ? readBody : NO_BYTES };
     const result = await egress
       .send(request, abortController.signal, (bytes) => {
@@ -62,20 +74,23 @@ export function createEgressCalls(
         onError(thrown);
         return FAILED;
       });
+    const response = toNativeResponse(result);
+    onBodiesFreed((sent?.byteLength ?? 0) + response.body.length);
+    sent?.resize(0);
     // The addon copies the body.
-    native.answer(requestId, toNativeResponse(result));
+    native.answer(requestId, response);
     if (result.kind === "response") result.release?.();
   }
 
   return {
-    onEgress(run, requestId, requestOrBody) {
+    onEgress(run, requestId, requestOrBodyBytes) {
       const open = runs.get(run);
       // The run has already ended.
       if (open === undefined) return;
-      if (requestOrBody instanceof Uint8Array) {
-        open.bodyReaders.get(requestId)?.(requestOrBody);
+      if (typeof requestOrBodyBytes === "number") {
+        open.bodyReaders.get(requestId)?.(requestOrBodyBytes);
         open.bodyReaders.delete(requestId);
-      } else respond(open, requestId, requestOrBody).catch(onError);
+      } else respond(open, requestId, requestOrBodyBytes).catch(onError);
     },
     open(run, native, egress, slot) {
       const abortController = new AbortController();
