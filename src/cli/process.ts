@@ -9,7 +9,6 @@ import {
   createEngine,
   createModuleChecker,
   exitProcess,
-  returnMemory,
   tuneGarbageCollector,
 } from "../engine/index.js";
 import { createLogger, openLogOutput } from "../function/index.js";
@@ -58,7 +57,6 @@ export function createHost({
       watchFile(file, { interval: 1_000, persistent: false }, listener);
       return () => unwatchFile(file, listener);
     },
-    returnMemory,
     tuneGarbageCollector,
     exit: exitProcess,
   };

@@ -42,8 +42,6 @@ export interface ServeHost extends RuntimeHost, Watcher {
   readonly onTermination: (listener: () => void) => void;
   /** Calls `listener`, possibly twice, when the controlling terminal closes. */
   readonly onTerminalClosed: (listener: () => void) => void;
-  /** Returns free memory to the operating system. */
-  readonly returnMemory: () => void;
   readonly tuneGarbageCollector: () => void;
   readonly exit: (code: number) => void;
 }
@@ -149,7 +147,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
       onClientRefused: (refusal) => {
         metrics.clientRefused(refusal);
       },
-      onMemoryFreed: host.returnMemory,
+      onMemoryFreed: engine.buffersFreed,
     },
     runFunction,
     clock,

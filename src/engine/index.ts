@@ -23,7 +23,7 @@ export type { EngineOptions } from "./options.js";
 export type { RunRequest } from "./run/run.js";
 export { createEngine, DEFAULT_CONCURRENT_RUNS } from "./engine.js";
 export { createModuleChecker } from "./compile/module-checker.js";
-export { exitProcess, returnMemory, tuneGarbageCollector } from "./process.js";
+export { exitProcess, tuneGarbageCollector } from "./process.js";
 export {
   type CompileBudget,
   largestCompilableBytes,

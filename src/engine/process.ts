@@ -14,10 +14,15 @@ let collectGarbage: (() => void) | undefined;
 export function returnMemory(): void {
   collectGarbage ??= findCollector();
   collectGarbage();
-  loadAddon().trimMemory();
+  trimMemory();
   // Trim again after a delay: V8 frees collected buffers on a background thread, and frees the
   // addon's buffers in a later event-loop turn.
-  setTimeout(() => loadAddon().trimMemory(), TRIM_DELAY_MS).unref();
+  setTimeout(trimMemory, TRIM_DELAY_MS).unref();
+}
+
+/** Returns the C library's free memory to the operating system, without a garbage collection. */
+export function trimMemory(): void {
+  loadAddon().trimMemory();
 }
 
 /**

@@ -102,6 +102,13 @@ impl HeldMemory {
         }
     }
 
+    /// Includes the total size of `/tmp` in the peak of host memory, because its pages are on the
+    /// host's heap too. They are charged with [`Self::take`].
+    pub(crate) fn record_tmp_size(&self, bytes: usize) {
+        self.host_peak
+            .fetch_max(self.host_bytes().saturating_add(bytes), Relaxed);
+    }
+
     pub(crate) fn remove_host(&self, bytes: usize) {
         self.host.fetch_sub(bytes, Relaxed);
     }
@@ -122,7 +129,7 @@ impl HeldMemory {
         }
     }
 
-    /// The most host memory that the run held at once.
+    /// The most host memory that the run held at once, including `/tmp`.
     #[must_use]
     pub fn peak_host_bytes(&self) -> usize {
         self.host_peak.load(Relaxed)

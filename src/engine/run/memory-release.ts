@@ -1,31 +1,72 @@
-/**
- * Less host memory than this is not released, because the next run reuses it. `report.rs` omits the
- * report below this size.
- */
-const MIN_RUN_BYTES = 4 * 1024 * 1024;
-const MIN_TOTAL_BYTES = 8 * 1024 * 1024;
-const DELAY_MS = 1_000;
+const MEBIBYTE = 1024 * 1024;
+/** Smaller buffers are short-lived, and the next call reuses their memory. */
+const MAX_IGNORED_BUFFER_BYTES = 128 * 1024;
+/** The next run reuses less host memory than this. `report.rs` omits the report below this size. */
+const MIN_RUN_BYTES = 4 * MEBIBYTE;
+/** Less freed memory than this is not worth a full garbage collection. */
+const MIN_TOTAL_BYTES = 32 * MEBIBYTE;
+const CHECK_INTERVAL_MS = 1_000;
+/** A process that is never idle releases its memory after this many checks. */
+const MAX_BUSY_CHECKS = 15;
 
-/** Returns the host memory of finished runs to the system; the C library would keep it. */
+/** Decides when freed memory is returned to the operating system. */
 export interface MemoryRelease {
+  /** Reports buffers that are no longer used: a call's request and response, or HTTP bodies. */
+  readonly buffersFreed: (bytes: number) => void;
+  /** @param peakHostBytes the run's host memory, including `/tmp` */
   runEnded(peakHostBytes: number): void;
   close(): void;
 }
 
-/** Calls `release` at most once a second, and only after runs that used much host memory. */
-export function createMemoryRelease(release: () => void): MemoryRelease {
+export interface ProcessMemory {
+  /** Returns the C library's free memory. */
+  readonly trimMemory: () => void;
+  /** Runs a full garbage collection first, which delays every call in progress. */
+  readonly returnMemory: () => void;
+}
+
+/**
+ * Once enough memory has been freed, returns it after the first second in which no call or run
+ * ends, or after 15 s at the latest. The host memory of a large run is trimmed within a second
+ * anyway, because the memory budget has already given it to other runs.
+ */
+export function createMemoryRelease(memory: ProcessMemory): MemoryRelease {
   let freedBytes = 0;
+  let isBusy = false;
+  let needsTrim = false;
+  let checks = 0;
   let timer: NodeJS.Timeout | undefined;
+
+  function add(bytes: number): void {
+    isBusy = true;
+    freedBytes += bytes;
+    scheduleCheck();
+  }
+
+  function scheduleCheck(): void {
+    if (needsTrim || freedBytes >= MIN_TOTAL_BYTES)
+      timer ??= setTimeout(check, CHECK_INTERVAL_MS).unref();
+  }
+
+  function check(): void {
+    timer = undefined;
+    if (freedBytes >= MIN_TOTAL_BYTES) checks += 1;
+    if (checks >= (isBusy ? MAX_BUSY_CHECKS : 1)) {
+      freedBytes = 0;
+      checks = 0;
+      memory.returnMemory();
+    } else if (needsTrim) memory.trimMemory();
+    isBusy = false;
+    needsTrim = false;
+    scheduleCheck();
+  }
+
   return {
+    buffersFreed: (bytes) => add(bytes > MAX_IGNORED_BUFFER_BYTES ? bytes : 0),
     runEnded(peakHostBytes) {
-      if (peakHostBytes < MIN_RUN_BYTES) return;
-      freedBytes += peakHostBytes;
-      if (freedBytes < MIN_TOTAL_BYTES) return;
-      timer ??= setTimeout(() => {
-        timer = undefined;
-        freedBytes = 0;
-        release();
-      }, DELAY_MS).unref();
+      const isLarge = peakHostBytes >= MIN_RUN_BYTES;
+      needsTrim ||= isLarge;
+      add(isLarge ? peakHostBytes : 0);
     },
     close: () => clearTimeout(timer),
   };

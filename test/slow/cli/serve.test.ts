@@ -88,7 +88,6 @@ function createTestHost(
     onTerminalClosed: (listener) => (closeTerminal = listener),
     onReload: (listener) => (reload = listener),
     watchFile: () => () => undefined,
-    returnMemory: () => undefined,
     tuneGarbageCollector: () => undefined,
     exit(code) {
       exits.push(code);

@@ -495,6 +495,7 @@ impl Space {
             return Err(ErrorCode::InsufficientSpace);
         }
         self.used_bytes += added;
+        self.memory.record_tmp_size(self.used_bytes);
         Ok(())
     }
 

@@ -2,53 +2,99 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { createMemoryRelease } from "../../../../src/engine/run/memory-release.js";
 
-const MiB = 1024 * 1024;
+const KiB = 1024;
+const MiB = 1024 * KiB;
+
+function setUp() {
+  const returnMemory = vi.fn();
+  const trimMemory = vi.fn();
+  const release = createMemoryRelease({ returnMemory, trimMemory });
+  /** Ends ten calls of this size per second. */
+  const traffic = (seconds: number, bytes: number) => {
+    for (let call = 0; call < 10 * seconds; call++) {
+      release.buffersFreed(bytes);
+      vi.advanceTimersByTime(100);
+    }
+  };
+  return { release, returnMemory, trimMemory, traffic };
+}
 
 describe("engine/run/memory-release", () => {
   beforeEach(() => vi.useFakeTimers());
   afterEach(() => vi.useRealTimers());
 
   it.each([
-    {
-      name: "does not release memory after many small runs",
-      peaksMiB: Array<number>(100).fill(2),
-      want: 0,
-    },
-    {
-      name: "does not release memory after one 5 MiB run",
-      peaksMiB: [5],
-      want: 0,
-    },
-    {
-      name: "releases memory once after two 5 MiB runs",
-      peaksMiB: [5, 5],
-      want: 1,
-    },
-    {
-      name: "releases memory once after several large runs",
-      peaksMiB: [20, 20, 20],
-      want: 1,
-    },
-  ])("$name", ({ peaksMiB, want }) => {
-    const release = vi.fn();
-    const memory = createMemoryRelease(release);
+    { name: "buffers", buffersMiB: [20, 20, 20], runsMiB: [] },
+    { name: "host memory", buffersMiB: [], runsMiB: [20, 20, 20] },
+    { name: "both together", buffersMiB: [20], runsMiB: [20] },
+  ])(
+    "returns memory once, 2 s after a burst of $name",
+    ({ buffersMiB, runsMiB }) => {
+      const { release, returnMemory } = setUp();
 
-    for (const peak of peaksMiB) memory.runEnded(peak * MiB);
-    vi.runAllTimers();
+      for (const size of buffersMiB) release.buffersFreed(size * MiB);
+      for (const size of runsMiB) release.runEnded(size * MiB);
+      vi.advanceTimersByTime(2_000);
 
-    expect(release).toHaveBeenCalledTimes(want);
-  });
+      expect(returnMemory).toHaveBeenCalledOnce();
+      expect(vi.getTimerCount()).toBe(0);
+    },
+  );
 
-  it("releases again after later runs, but not after it is closed", () => {
-    const release = vi.fn();
-    const memory = createMemoryRelease(release);
+  it("ignores small calls and small runs, however many", () => {
+    const { release } = setUp();
 
-    for (const isLast of [false, false, true]) {
-      memory.runEnded(20 * MiB);
-      if (isLast) memory.close();
-      vi.runAllTimers();
+    for (let call = 0; call < 10_000; call++) {
+      release.buffersFreed(128 * KiB);
+      release.runEnded(2 * MiB);
     }
 
-    expect(release).toHaveBeenCalledTimes(2);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it("returns memory once after a burst under steady light traffic", () => {
+    const { release, returnMemory, traffic } = setUp();
+
+    release.buffersFreed(400 * MiB);
+    traffic(15, KiB);
+    expect(returnMemory).toHaveBeenCalledOnce();
+
+    traffic(60, KiB);
+    expect(returnMemory).toHaveBeenCalledOnce();
+  });
+
+  it("collects at most every 15 s under steady large calls, and again after they stop", () => {
+    const { returnMemory, trimMemory, traffic } = setUp();
+
+    traffic(70, 4 * MiB);
+    expect(returnMemory).toHaveBeenCalledTimes(4);
+    expect(trimMemory).not.toHaveBeenCalled();
+
+    vi.advanceTimersByTime(2_000);
+    expect(returnMemory).toHaveBeenCalledTimes(5);
+  });
+
+  it.each([5, 60])(
+    "trims a run's %i MiB within a second, without a collection on a busy server",
+    (sizeMiB) => {
+      const { release, returnMemory, trimMemory, traffic } = setUp();
+
+      release.runEnded(sizeMiB * MiB);
+      traffic(1, KiB);
+      expect(trimMemory).toHaveBeenCalledOnce();
+
+      traffic(5, KiB);
+      expect(trimMemory).toHaveBeenCalledOnce();
+      expect(returnMemory).not.toHaveBeenCalled();
+    },
+  );
+
+  it("cancels a pending release when it is closed", () => {
+    const { release } = setUp();
+    release.runEnded(60 * MiB);
+
+    release.close();
+
+    expect(vi.getTimerCount()).toBe(0);
   });
 });

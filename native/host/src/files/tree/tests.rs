@@ -23,6 +23,20 @@ fn names(tree: &Tree, directory: Id) -> Vec<String> {
 }
 
 #[test]
+fn counts_deleted_files_in_the_peak_of_host_memory() {
+    let memory = MemoryBudget::new(LIMIT).held();
+    let mut tree = Tree::with_tmp(Arc::clone(&memory));
+
+    for path in ["tmp/a", "tmp/b"] {
+        let file = create(&mut tree, path).unwrap();
+        tree.resize(file, 1 << 20).unwrap();
+    }
+    tree.remove_file(ROOT, "tmp/a").unwrap();
+
+    assert_eq!(memory.peak_host_bytes(), 2 << 20);
+}
+
+#[test]
 fn leads_nowhere_but_into_tmp() {
     let mut tree = tree();
     create(&mut tree, "tmp/file").unwrap();
