@@ -6,20 +6,23 @@ import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { BIG_TIMEOUT, requestFile, type Bench, type Case } from "../bench.js";
+import { assemble } from "../guests.js";
 import { BODY_BYTES, httpComponent, repeat, steps } from "../http-guests.js";
 import { requireAllOk, type TargetResult } from "../load-client.js";
 import { treeState } from "../request.js";
 import { fatalIn } from "../response.js";
 import { startFunction, type ServerProcess } from "../server-process.js";
 import { checkTarget, type Row } from "../table.js";
-import { memoryOf } from "../process-usage.js";
+import { anonymousMb, memoryOf } from "../process-usage.js";
 
 const LIMIT_MB = 16;
 const MARGIN_MB = 64;
 const BURST_CALLS = 150;
 /** Later bursts fragment the heap and reach more pool slots than the first. */
 const BURSTS = 3;
-const POLICY = `permit (principal, action == Action::"grantEgress", resource);
+const RETURN_SECONDS = 30;
+const POLICY = `permit (principal, action == Action::"usePrivateTmp", resource);
+permit (principal, action == Action::"grantEgress", resource);
 permit (principal, action == Action::"dialAddress", resource) when { context.ip.isLoopback() };`;
 
 interface Scenario {
@@ -76,23 +79,13 @@ const scenarios: readonly Scenario[] = [
  */
 export const hostMemory: Case = {
   name: "memory:host",
-  async run(bench) {
-    const body = Buffer.alloc(BODY_BYTES);
-    const upstream = createServer((request, response) => {
-      request.resume().once("end", () => response.end(body));
-    });
-    await once(upstream.listen(0, "127.0.0.1"), "listening");
-    try {
-      const { port } = upstream.address() as AddressInfo;
+  run: (bench) =>
+    withUpstream(async (port) => {
       const rows: Row[] = [];
       for (const scenario of scenarios)
         rows.push(await measure(bench, scenario, port));
       return rows;
-    } finally {
-      upstream.closeAllConnections();
-      upstream.close();
-    }
-  },
+    }),
 };
 
 /** Measures the resident set after bursts of large concurrent requests. */
@@ -131,24 +124,110 @@ export const burstMemory: Case = {
   },
 };
 
+/** Measures how much memory the server keeps after a burst of small requests that use much of it. */
+export const returnedMemory: Case = {
+  name: "memory:returned",
+  run: (bench) =>
+    withUpstream(async (port) => {
+      const tmp = await prepareTmp(bench);
+      const responder = await assemble(bench.moduleDir, "large-response");
+      const responses = await requestFile(bench, responder.name, responder, {
+        timeout: BIG_TIMEOUT,
+      });
+      const body = repeat(16, steps.post, steps.read);
+      const posts = await prepare(bench, { body, hasGrant: true }, port);
+      return [
+        await measureReturn(bench, "runs that write 60 MB to `/tmp`", tmp, 6),
+        await measureReturn(bench, "responses of 2 MB", responses, 200),
+        await measureReturn(
+          bench,
+          "runs of 16 POSTs, 4 MiB each way",
+          posts,
+          8,
+        ),
+      ];
+    }),
+};
+
+/** Runs `use` with the port of a server that responds to every request with the largest body. */
+async function withUpstream<T>(use: (port: number) => Promise<T>): Promise<T> {
+  const body = Buffer.alloc(BODY_BYTES);
+  const upstream = createServer((request, response) => {
+    request.resume().once("end", () => response.end(body));
+  });
+  await once(upstream.listen(0, "127.0.0.1"), "listening");
+  try {
+    return await use((upstream.address() as AddressInfo).port);
+  } finally {
+    upstream.closeAllConnections();
+    upstream.close();
+  }
+}
+
+async function startWithPolicy(
+  bench: Bench,
+  flags: readonly string[] = [],
+): Promise<ServerProcess> {
+  const policyFile = join(bench.workDir, "host-memory.cedar");
+  await writeFile(policyFile, POLICY);
+  return await startFunction({
+    moduleDir: bench.moduleDir,
+    cacheDir: join(bench.workDir, "host-memory"),
+    flags: [...flags, "--sandbox-policy-file", policyFile],
+  });
+}
+
+/** Measures anonymous memory before and after `calls` concurrent calls. */
+async function measureReturn(
+  bench: Bench,
+  what: string,
+  file: string,
+  calls: number,
+): Promise<Row> {
+  const server = await startWithPolicy(bench);
+  try {
+    // The warm-up call is small, so that it leaves no free memory for the burst to reuse.
+    const warmUp = await requestFile(bench, "warm-up", bench.guests.echo);
+    requireAllOk(await call(bench, server, warmUp, 1));
+    await sleep(3_000);
+    const beforeMb = anonymousMb(server.pid);
+    let peakMb = beforeMb;
+    const sampler = setInterval(() => {
+      peakMb = Math.max(peakMb, anonymousMb(server.pid));
+    }, 50);
+    requireAllOk(
+      await call(bench, server, file, calls).finally(() =>
+        clearInterval(sampler),
+      ),
+    );
+    await sleep(RETURN_SECONDS * 1_000);
+    const afterMb = anonymousMb(server.pid);
+    return {
+      measurement: `anonymous memory ${RETURN_SECONDS} s after ${calls} ${what}`,
+      result: `${afterMb.toFixed(0)} MB`,
+      baseline: `${beforeMb.toFixed(0)} MB before, peak ${peakMb.toFixed(0)} MB`,
+      comparison: "",
+      target: checkTarget(afterMb - beforeMb, {
+        kind: "at-most",
+        limit: MARGIN_MB,
+        unit: "MB growth",
+      }),
+    };
+  } finally {
+    await server.stop();
+  }
+}
+
 async function measure(
   bench: Bench,
   scenario: Scenario,
   port: number,
 ): Promise<Row> {
-  const policyFile = join(bench.workDir, "host-memory.cedar");
-  await writeFile(policyFile, POLICY);
   const limitsMb = scenario.runs * LIMIT_MB;
-  const server = await startFunction({
-    moduleDir: bench.moduleDir,
-    cacheDir: join(bench.workDir, "host-memory"),
-    flags: [
-      "--max-total-run-memory",
-      "128",
-      "--sandbox-policy-file",
-      policyFile,
-    ],
-  });
+  const server = await startWithPolicy(bench, [
+    "--max-total-run-memory",
+    "128",
+  ]);
   try {
     // The policy engine and the HTTP client start with the first request that needs them.
     const warmUp = { ...scenario, body: steps.get + steps.read };
@@ -193,7 +272,7 @@ async function measure(
 /** Writes the module, its manifest and a request, and returns the path of the request. */
 async function prepare(
   bench: Bench,
-  { body, hasGrant }: Scenario,
+  { body, hasGrant }: Pick<Scenario, "body" | "hasGrant">,
   port: number,
 ): Promise<string> {
   const bytes = await httpComponent("p2", body, `127.0.0.1:${port}`);
@@ -220,6 +299,21 @@ async function prepare(
   return await requestFile(bench, guest.name, guest, {
     timeout: BIG_TIMEOUT,
     memory: `${LIMIT_MB}Mi`,
+    module: { path: guest.path, manifestPath },
+  });
+}
+
+/** Like {@link prepare}, for the module that fills `/tmp`. */
+async function prepareTmp(bench: Bench): Promise<string> {
+  const guest = await assemble(bench.moduleDir, "fill-tmp");
+  const manifestPath = "fill-tmp.yaml";
+  await writeFile(
+    join(bench.moduleDir, manifestPath),
+    JSON.stringify({ abi: 1, requires: { filesystem: { privateTmp: true } } }),
+  );
+  return await requestFile(bench, guest.name, guest, {
+    timeout: BIG_TIMEOUT,
+    memory: "128Mi",
     module: { path: guest.path, manifestPath },
   });
 }

@@ -11,7 +11,7 @@ import { egress } from "./egress.js";
 import { exportsCase } from "./exports.js";
 import { failingStep, loopingRelease, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
-import { burstMemory, hostMemory } from "./host-memory.js";
+import { burstMemory, hostMemory, returnedMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
 import { languages } from "./languages.js";
 import { responsePolicy } from "./response-policy.js";
@@ -66,4 +66,5 @@ export const cases: readonly Case[] = [
   memoryBudgetCpu,
   hostMemory,
   burstMemory,
+  returnedMemory,
 ];
