@@ -29,7 +29,7 @@ import {
   type NativeEngine,
 } from "./native.js";
 import type { EngineOptions } from "./options.js";
-import { returnMemory } from "./process.js";
+import { returnMemory, trimMemory } from "./process.js";
 import { createPrecompiledModules } from "./artifacts/precompiled-modules.js";
 import { createNativeRuns, type NativeRuns } from "./run/native-runs.js";
 import type { RunRequest } from "./run/run.js";
@@ -103,6 +103,8 @@ export interface Engine {
    * the trusted keys change, but not on a cache directory that other processes share.
    */
   forgetUntrustedCode(): Promise<void>;
+  /** Reports a finished call's request and response bytes, so that their memory is returned. */
+  readonly buffersFreed: (bytes: number) => void;
   /** Cancels all runs, kills the compiler and frees every module. */
   close(): Promise<void>;
 }
@@ -132,15 +134,10 @@ export function createEngine(
   const addon = loadAddon();
   const maxConcurrentRuns =
     options.maxConcurrentRuns || DEFAULT_CONCURRENT_RUNS;
+  const memoryRelease = createMemoryRelease({ returnMemory, trimMemory });
   const runs = createNativeRuns((thrown) => {
     logger.error({ err: thrown }, "cannot report a run's outcome");
-  });
-  const memoryRelease = createMemoryRelease(() => {
-    // A busy process collects garbage by itself, and a forced full collection would delay its
-    // requests.
-    if (slots.running === 0) returnMemory();
-    else addon.trimMemory();
-  });
+  }, memoryRelease);
   const { cacheDir, baselineOnDisk = null, trustCacheDir } = options;
   const untrustedReason = trustCacheDir ? whyUntrusted(cacheDir) : null;
   const trustsCacheDir = trustCacheDir && untrustedReason === null;
@@ -162,14 +159,7 @@ export function createEngine(
       trustCacheDir: trustsCacheDir,
       maxResponseBytes: options.maxResponseBytes,
     },
-    {
-      onEgress: runs.onEgress,
-      onGrow: runs.onGrow,
-      done(id, response, report, neededBytes) {
-        runs.done(id, response, report, neededBytes);
-        memoryRelease.runEnded(report?.peakHostBytes ?? 0);
-      },
-    },
+    runs,
   );
   if (!native.pooled)
     logger.warn(
@@ -250,6 +240,7 @@ export function createEngine(
     },
     artifactFiles: createArtifactFiles(native, artifacts),
     trustsCacheDir,
+    buffersFreed: memoryRelease.buffersFreed,
     async snapshotsSettled() {
       await stepSnapshots?.settled();
       await snapshots?.settled();

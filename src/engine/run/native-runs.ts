@@ -9,6 +9,7 @@ import type {
   RunGrows,
   RunReport,
 } from "../native.js";
+import type { MemoryRelease } from "./memory-release.js";
 import type { Slot } from "./slots.js";
 
 /** The limits and capabilities of one run, in milliseconds and bytes. */
@@ -73,13 +74,17 @@ const MAX_ID = 0xffff_ffff;
  */
 export function createNativeRuns(
   onError: (thrown: unknown) => void,
+  memoryRelease: MemoryRelease,
   { lastId = 0, maxId = MAX_ID } = {},
 ): NativeRuns {
   const pending = new Map<
     number,
     { native: NativeEngine; slot: Slot; ended: RunEnded }
   >();
-  const egressCalls = createEgressCalls(reportError);
+  const egressCalls = createEgressCalls(
+    reportError,
+    memoryRelease.buffersFreed,
+  );
   let whenIdle = (): void => undefined;
 
   return {
@@ -138,6 +143,8 @@ export function createNativeRuns(
     const run = pending.get(id);
     pending.delete(id);
     egressCalls.end(id);
+    const [, report] = outcome;
+    memoryRelease.runEnded(report?.peakHostBytes ?? 0);
     try {
       run?.ended(...outcome);
     } catch (thrown) {

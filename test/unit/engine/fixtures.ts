@@ -83,6 +83,10 @@ export function fakeNative(overrides: Partial<FakeNative> = {}): FakeNative {
   };
 }
 
+export function fakeMemoryRelease() {
+  return { buffersFreed: vi.fn(), runEnded: vi.fn(), close: vi.fn() };
+}
+
 /** The report of a run without output. */
 export function reportOf(part: Partial<RunReport> = {}): RunReport {
   return {

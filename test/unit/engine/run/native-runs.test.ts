@@ -7,6 +7,7 @@ import {
 } from "../../../../src/engine/run/native-runs.js";
 import {
   failed,
+  fakeMemoryRelease,
   fakeModule,
   fakeNative,
   reportOf,
@@ -26,7 +27,7 @@ afterEach(() => {
 function setUp(ids?: { lastId?: number; maxId?: number }) {
   const native = fakeNative();
   const onError = vi.fn<(thrown: unknown) => void>();
-  const runs = createNativeRuns(onError, ids);
+  const runs = createNativeRuns(onError, fakeMemoryRelease(), ids);
   const start = (ended = vi.fn<RunEnded>()) => ({
     ended,
     id: runs.start(native, fakeModule(), new Uint8Array(), bounds, ended),

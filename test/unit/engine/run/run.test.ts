@@ -21,6 +21,7 @@ import {
 import { recordingMetrics } from "../../function/fixtures.js";
 import {
   failed,
+  fakeMemoryRelease,
   fakeModule,
   fakeNative,
   reportOf,
@@ -47,7 +48,7 @@ function setUp(
   const onError = vi.fn<(thrown: unknown) => void>();
   const onEnded = vi.fn<() => void>();
   const metrics = recordingMetrics();
-  const runs = createNativeRuns(onError);
+  const runs = createNativeRuns(onError, fakeMemoryRelease());
   const startedAtMs = clock.monotonicMs();
   let started: Parameters<NativeEngine["run"]> | undefined;
   // Like the addon, uses the earlier of timeout and deadline. Tests add `extraMs` to simulate
