@@ -34,6 +34,7 @@ export class ResponseBody {
   }
 
   /**
+   * @param chunk may be freed after the current synchronous code
    * @returns a promise if the caller must wait for it before it reads more
    * @throws EgressFailure when the body is too large, or does not fit the run's memory
    */
@@ -51,6 +52,7 @@ export class ResponseBody {
     }
     new Uint8Array(this.#buffer).set(chunk, this.#length);
     this.#length = length;
+    freeReadBuffer(chunk);
     if (charged === true) return undefined;
     this.onWait?.(charged);
     return charged;
@@ -60,4 +62,15 @@ export class ResponseBody {
     this.#buffer?.resize(0);
     this.#length = 0;
   }
+}
+
+/**
+ * Frees a socket's read buffer if it holds nothing but `chunk`. Node.js 24 otherwise accumulates
+ * about 50 MB of them between garbage collections. Node.js 20 has no `transfer`, and collects sooner.
+ */
+function freeReadBuffer({ buffer, length }: Uint8Array): void {
+  if (length === 0 || length < buffer.byteLength || !("transfer" in buffer))
+    return;
+  // The HTTP parser uses the buffer until its current call returns.
+  queueMicrotask(() => buffer.transfer(0));
 }
