@@ -78,7 +78,9 @@ export class RunMemory {
   }
 }
 
-function finishingOrder(runs: Iterable<MemoryHolder>): MemoryHolder[] {
+export function finishingOrder<Run extends MemoryHolder>(
+  runs: Iterable<Run>,
+): Run[] {
   return [...runs].sort((a, b) => headroomOf(a) - headroomOf(b));
 }
 

@@ -4,7 +4,7 @@ import { onRequestEnd } from "../../common/request-scope.js";
 import { FairQueue } from "../../util/fair-queue.js";
 import { Holdings } from "../../util/share.js";
 import { EngineError } from "../error.js";
-import { type MemoryHolder, RunMemory } from "./run-memory.js";
+import { finishingOrder, type MemoryHolder, RunMemory } from "./run-memory.js";
 
 /** The memory that the last run of a group and module needed. Its next runs start with that much. */
 export interface MemoryEstimate {
@@ -97,8 +97,8 @@ const GROWTH = 1.125;
 const FIRST_GRANT_PART = 1 / 8;
 
 /**
- * Scheduling is round-robin across groups, and FIFO within each. Runs that wait to grow come before
- * runs that wait to start. A waiting run never blocks another group's.
+ * Runs start round-robin across groups, and FIFO within each. Runs that wait to grow come before them,
+ * in finishing order. A waiting run never blocks another group's.
  */
 export function createSlots(
   options: SlotOptions,
@@ -109,7 +109,7 @@ export function createSlots(
   const slots = new Holdings(options.maxConcurrentRuns);
   const memory = new RunMemory(totalBytes);
   const starting = new FairQueue<string, Run>();
-  const growing = new FairQueue<string, Run>();
+  const growing = new Set<Run>();
   const stepRuns = new Map<string, number>();
   let closed = false;
 
@@ -229,7 +229,7 @@ export function createSlots(
       return undefined;
     }
     const wait = (run.wait ??= newWait(memoryBlocker(run)));
-    growing.add(run, run.group.key);
+    growing.add(run);
     return new Promise((resolve) => wait.listeners.push(() => resolve()));
   }
 
@@ -278,8 +278,7 @@ export function createSlots(
   /** Starts or resumes every waiting run that now fits. */
   function advance(): void {
     while (growing.size > 0 || starting.size > 0) {
-      const [grower] =
-        growing.take((run) => (hasMemoryFor(run) ? "start" : "skip")) ?? [];
+      const grower = finishingOrder(growing).find(hasMemoryFor);
       const [run] = grower ? [grower] : (starting.take(startAdmitter()) ?? []);
       if (run === undefined) return;
       if (grower) memory.set(run, nextGrantOf(run));

@@ -889,6 +889,45 @@ describe("engine/run/slots shares", () => {
     expect(healthy.outcome).toBe("runs");
   });
 
+  it.each([
+    { mb: 0, warmRounds: 2 },
+    { mb: 12, warmRounds: 3 },
+    { mb: 60, warmRounds: 12 },
+    { mb: 100, warmRounds: 20 },
+    { mb: 200, warmRounds: 30 },
+  ])(
+    "finishes the first burst of a $mb MB step at most three rounds later than a warm one",
+    async ({ mb, warmRounds }) => {
+      const { enqueue } = open(CHART_DEFAULTS);
+      const request = { estimate: { bytes: 0 }, maxMb: 520 };
+      /** In each round, the runs grow side by side, and those that got all their memory end. */
+      async function countRounds() {
+        const left = new Set(flood(enqueue, groupOf(0), 60, request));
+        let rounds = 0;
+        for (; left.size > 0; rounds++) {
+          for (let size = 0; size <= mb; size++) {
+            await settle();
+            for (const { slot } of left)
+              if (slot?.grantedBytes >= (size - 1) * MiB)
+                void slot.grow(size * MiB);
+          }
+          await settle();
+          const grown = [...left].filter(
+            ({ slot }) => slot?.grantedBytes >= mb * MiB,
+          );
+          for (const client of grown) {
+            left.delete(client);
+            client.release(mb * MiB);
+          }
+        }
+        return rounds;
+      }
+
+      expect(await countRounds()).toBeLessThanOrEqual(warmRounds + 3);
+      expect(await countRounds()).toBe(warmRounds);
+    },
+  );
+
   it("names the tenant's share in the error when a waiting run's deadline passes", async () => {
     const { enqueue } = open();
     const request = { group: tenantGroup("a"), maxGroupRuns: 4 };
