@@ -48,6 +48,8 @@ const ENDINGS = {
   log: "(loop $again (call $log (i32.const 0) (i32.const 640) (i32.const 14)) (br_if $again (i32.lt_u (local.tee $count (i32.add (local.get $count) (i32.const 1))) (i32.const 2000))))",
 } as const;
 
+/** A TTL of 60 s, as the SDKs set it. */
+const META = [0x0a, 4, 0x12, 2, 0x08, 60];
 /** Field 15, length-delimited. */
 const UNKNOWN_FIELD_TAG = 0x7a;
 
@@ -161,9 +163,9 @@ export async function writeStep(
   return { path, manifestPath: await writeManifest(moduleDir, name, 1, api) };
 }
 
-/** Instructions that return a response with one unknown field of this many zeros. */
+/** Instructions that return a response with `meta` and one unknown field of this many zeros. */
 function returnPadding(bytes: number): string {
-  const header = [UNKNOWN_FIELD_TAG, ...leb128(bytes)];
+  const header = [...META, UNKNOWN_FIELD_TAG, ...leb128(bytes)];
   const total = header.length + bytes;
   const stores = header.map(
     (byte, offset) =>
