@@ -17,7 +17,11 @@ import { languages } from "./languages.js";
 import { responsePolicy } from "./response-policy.js";
 import { loader } from "./loader.js";
 import { memory } from "./memory.js";
-import { memoryBudget, memoryBudgetCpu } from "./memory-budget.js";
+import {
+  memoryBudget,
+  memoryBudgetCpu,
+  responseMemory,
+} from "./memory-budget.js";
 import { neighbours } from "./neighbours.js";
 import { perMegabyte } from "./per-megabyte.js";
 import { presence } from "./presence.js";
@@ -64,6 +68,7 @@ export const cases: readonly Case[] = [
   memory,
   memoryBudget,
   memoryBudgetCpu,
+  responseMemory,
   hostMemory,
   burstMemory,
   returnedMemory,

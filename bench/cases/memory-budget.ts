@@ -13,6 +13,12 @@ import {
 import { cpuPerCall } from "../cpu-per-call.js";
 import { connectFunction, type FunctionClient } from "../function-client.js";
 import { assemble, customSection } from "../guests.js";
+import {
+  startApi,
+  startWithBudget,
+  stepRequest,
+  writeStep,
+} from "../platform-steps.js";
 import { anonymousMb } from "../process-usage.js";
 import {
   type RequestParts,
@@ -58,6 +64,44 @@ export const memoryBudget: Case = {
       );
       bench.progress(`  ${row.measurement}: ${row.result}`);
       rows.push(row);
+    }
+    return rows;
+  },
+};
+
+/** Peak memory while responses are produced faster than the client reads them. */
+export const responseMemory: Case = {
+  name: "memory:responses",
+  async run(bench) {
+    const api = await startApi();
+    const behaviour = { responseBytes: 3_500_000 };
+    const module = await writeStep(bench.moduleDir, "large", behaviour, api);
+    api.close();
+    const rows: Row[] = [];
+    for (const budget of ["1Gi", "4Gi"]) {
+      const server = await startWithBudget(bench.moduleDir, budget);
+      const client = connectFunction(server.address);
+      const call = async () => {
+        const fatal = fatalIn(await client.call(stepRequest(module)));
+        if (fatal !== null) throw new Error(fatal);
+      };
+      const { peakMb } = await withPeak(server, () =>
+        Promise.all(Array.from({ length: 250 }, call)),
+      ).finally(() => {
+        client.close();
+        return server.stop();
+      });
+      rows.push({
+        measurement: `peak anonymous memory with 250 responses of 3.5 MB`,
+        result: `${peakMb.toFixed(0)} MB`,
+        baseline: `--memory-budget=${budget}`,
+        comparison: "",
+        target: checkTarget(peakMb, {
+          kind: "at-most",
+          limit: 500,
+          unit: "MB",
+        }),
+      });
     }
     return rows;
   },
@@ -130,18 +174,17 @@ async function peakRow(
   budgetMb: number,
 ): Promise<Row> {
   const client = connectFunction(server.address);
-  let peakMb = 0;
-  const sampler = setInterval(() => {
-    peakMb = Math.max(peakMb, anonymousMb(server.pid));
-  }, SAMPLE_MS);
   const done = new AbortController();
   try {
-    const [[outcome]] = await Promise.all([
-      Promise.all([compileLarge(server, client), delay(MIN_LOAD_MS)]).finally(
-        () => done.abort(),
-      ),
-      sendBursts(bench, client, done.signal),
-    ]);
+    const { peakMb, result } = await withPeak(server, () =>
+      Promise.all([
+        Promise.all([compileLarge(server, client), delay(MIN_LOAD_MS)]).finally(
+          () => done.abort(),
+        ),
+        sendBursts(bench, client, done.signal),
+      ]),
+    );
+    const [[outcome]] = result;
     const { size } = await stat(join(bench.moduleDir, "budget-go.wasm"));
     return {
       measurement: `peak anonymous memory; Go (${Math.round(size / 1e6)} MB) ${outcome}`,
@@ -155,9 +198,21 @@ async function peakRow(
       }),
     };
   } finally {
-    clearInterval(sampler);
     client.close();
   }
+}
+
+/** Samples the anonymous memory of the server and its children during `work`. */
+async function withPeak<T>(
+  server: ServerProcess,
+  work: () => Promise<T>,
+): Promise<{ peakMb: number; result: T }> {
+  let peakMb = 0;
+  const sampler = setInterval(() => {
+    peakMb = Math.max(peakMb, anonymousMb(server.pid));
+  }, SAMPLE_MS);
+  const result = await work().finally(() => clearInterval(sampler));
+  return { peakMb, result };
 }
 
 /** Compiles TypeScript, a module that exhausts the compiler's memory, and Go, and returns the outcome for Go. */

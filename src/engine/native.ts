@@ -208,7 +208,7 @@ export interface NativeEngine {
     stepEnv: readonly EnvVariable[],
     stepSnapshot: NativeModule | null,
   ): void;
-  /** Lets a run use this much of the memory of all runs. Does nothing if the run has ended. */
+  /** Lets a run use this much run memory. Does nothing if the run has ended. */
   grantMemory(id: number, bytes: number): void;
   /** Delivers the response to an HTTP request. Does nothing if the request is no longer pending. */
   answer(requestId: number, response: NativeResponse): void;

@@ -24,7 +24,7 @@ const COPIES_PER_REQUEST = 4;
 /** A slot's stack, its host memory allowance, and the pages that the pool keeps resident. */
 const SLOT_BYTES = 4 * MIB;
 const BUDGET_BYTES_PER_SLOT = 64 * MIB;
-/** The most that one run may take of the memory of all runs, so that others can run beside it. */
+/** The most that one run may take of the run memory, so that others can run beside it. */
 const MAX_RUN_PART = 8 / 9;
 const MIN_RUN_BYTES = 64 * MIB;
 /** Enough for a module of a few megabytes. */

@@ -1,4 +1,4 @@
-/** Checks what docs/sandbox.md and the help say about the memory budget against the code. */
+/** Checks what the manual and the help say about the memory budget against the code. */
 import { isDeepStrictEqual } from "node:util";
 
 import { Command } from "commander";
@@ -6,9 +6,12 @@ import { describe, expect, it } from "vitest";
 
 import { addFlags } from "../../src/config/config.js";
 import type { FlagName } from "../../src/config/flags.js";
+import { createSlots } from "../../src/engine/run/slots.js";
 import { applyMemoryBudget } from "../../src/runtime/memory-budget.js";
 import { silentLogger } from "../../src/runtime/noop.js";
 import { readSettings, type Settings } from "../../src/runtime/settings.js";
+import { clock, scope } from "../support/engine.js";
+import { recordingMetrics } from "../unit/function/fixtures.js";
 import { textOf } from "./committed-files.js";
 
 const MIB = 2 ** 20;
@@ -33,10 +36,10 @@ function megabytes(bytes: number): string {
   return `${(bytes / MIB).toLocaleString("en-US")} MB`;
 }
 
-/** The tables under "Memory budget", each as rows of cells, without the separator row. */
-function documentedTables(): string[][][] {
+/** The tables under a heading, each as rows of cells, without the separator row. */
+function documentedTables(page: string, heading: string): string[][][] {
   const [section = ""] =
-    /\n## Memory budget\n.*?\n## /su.exec(textOf("docs/sandbox.md")) ?? [];
+    new RegExp(`# ${heading}\\n.*?\\n##`, "su").exec(textOf(page)) ?? [];
   return section
     .split("\n\n")
     .filter((block) => block.startsWith("|"))
@@ -54,7 +57,10 @@ function valuesOf(row: readonly string[]): string[] {
 }
 
 describe("the memory budget in docs/sandbox.md", () => {
-  const [defaults = [], withRecording = []] = documentedTables();
+  const [defaults = [], withRecording = []] = documentedTables(
+    "docs/sandbox.md",
+    "Memory budget",
+  );
 
   it("lists the limits that the server derives", () => {
     const plans = BUDGETS.map((budget) =>
@@ -104,6 +110,61 @@ describe("the memory budget in docs/sandbox.md", () => {
     expect(new Set(changed)).toEqual(
       new Set([...Object.values(SETTING_OF), "compileBudget"]),
     );
+  });
+});
+
+describe("the shares in docs/operating.md", () => {
+  const [concurrency] = documentedTables(
+    "docs/operating.md",
+    "Concurrent runs",
+  );
+  const [, stuck] = documentedTables(
+    "docs/operating.md",
+    "When one step fails",
+  );
+
+  /** Returns a function that starts 100 runs of a step with egress, and counts those that get a slot. */
+  function openSlots(budget) {
+    const settings = settingsFor({ MEMORY_BUDGET: budget });
+    const plan = applyMemoryBudget(settings, silentLogger);
+    const slots = createSlots(plan, clock, recordingMetrics());
+    return (key, family, neededMb = 2) => {
+      const before = slots.running;
+      const request = {
+        group: { key, family, name: key },
+        maxGroupRuns: Infinity,
+        stepConcurrency: null,
+        estimate: { bytes: (neededMb - 2) * MIB },
+        maxBytes: 520 * MIB,
+      };
+      for (let run = 0; run < 100; run++) void slots.acquire(request, scope());
+      return slots.running - before;
+    };
+  }
+
+  it.each(concurrency.slice(1))(
+    "lists the concurrent runs that need %s",
+    (need, ...want) => {
+      const runs = BUDGETS.map((budget) =>
+        openSlots(budget)("step", "module", Number.parseInt(need)),
+      );
+
+      expect(runs.map(String)).toEqual(valuesOf(want));
+    },
+  );
+
+  it.each([
+    { what: "modules", row: stuck[1], familyOf: (key) => key },
+    { what: "Compositions", row: stuck[2], familyOf: () => "module" },
+  ])("lists the stuck $what that block the next", ({ familyOf, row }) => {
+    const counts = BUDGETS.map((budget) => {
+      const flood = openSlots(budget);
+      let count = 0;
+      while (flood(`${count}`, familyOf(`${count}`)) > 0) count += 1;
+      return String(count);
+    });
+
+    expect(counts).toEqual(valuesOf(row));
   });
 });
 

@@ -59,8 +59,8 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: Runs of {{ $labels.job }} wait for a slot
-          description: One run in a hundred waits longer than {{ $value | humanizeDuration }} before it starts.
+          summary: Runs of {{ $labels.job }} wait for a slot or memory
+          description: One run in a hundred waits longer than {{ $value | humanizeDuration }}.
           runbook: docs/metrics.md#functionwasmrunswait
 
       - alert: FunctionWasmRunMemoryExhausted

@@ -2,7 +2,9 @@
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:http";
+import { connect } from "node:http2";
 import { join } from "node:path";
+import { buffer } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
 
 import {
@@ -14,8 +16,21 @@ import {
   onTestFinished,
 } from "vitest";
 
+import { stepRequest } from "../../../bench/platform-steps.js";
 import { digestOf } from "../../../bench/registry.js";
 import { errorsOf, usePlatform } from "../../support/platform-steps.js";
+
+/** Returns the stream of a call. Flow control holds back its response until the stream is read. */
+function callWithoutReading(session, request) {
+  const prefix = Buffer.alloc(5);
+  prefix.writeUInt32BE(request.length, 1);
+  const call = session.request({
+    ":method": "POST",
+    ":path": "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
+    "content-type": "application/grpc",
+  });
+  return call.end(Buffer.concat([prefix, request]));
+}
 
 describe("platform steps at the chart's defaults", () => {
   const platform = usePlatform("4Gi");
@@ -125,6 +140,27 @@ describe("platform steps at the chart's defaults", () => {
     await expectWaiting(1);
 
     await expectResponseWhileBlocked(healthy, { sizeBytes: 100_000 });
+  });
+
+  it("runs no more XRs of a step while its responses are unsent, and then completes all", async () => {
+    const behaviour = { get: "/0", responseBytes: 3_500_000 };
+    const large = await platform.load("large", behaviour);
+    const healthy = await platform.load("healthy", {});
+    const before = platform.api.requests;
+    const session = connect(`http://${platform.server.address}`);
+    onTestFinished(() => session.destroy());
+    const calls = Array.from({ length: 100 }, () =>
+      callWithoutReading(session, stepRequest(large)),
+    );
+
+    // 12 responses fill the request memory, and 36 more runs may have started by then.
+    await expect.poll(() => platform.api.requests - before).toBeGreaterThan(12);
+    await delay(2_000);
+    expect(await errorsOf(platform.call(healthy))).toEqual([]);
+    expect(platform.api.requests - before).toBeLessThanOrEqual(50);
+
+    for (const response of await Promise.all(calls.map((call) => buffer(call))))
+      expect(response.length).toBeGreaterThan(3_500_000);
   });
 
   it("responds while seven modules wait for one dead API", async () => {
