@@ -3,7 +3,8 @@ import { runInNewContext } from "node:vm";
 
 import { loadAddon } from "./native.js";
 
-const TRIM_DELAY_MS = 500;
+/** The later trim is for a process that is short of CPU. */
+const TRIM_DELAYS_MS = [500, 5_000];
 
 let collectGarbage: (() => void) | undefined;
 
@@ -17,7 +18,7 @@ export function returnMemory(): void {
   trimMemory();
   // Trim again after a delay: V8 frees collected buffers on a background thread, and frees the
   // addon's buffers in a later event-loop turn.
-  setTimeout(trimMemory, TRIM_DELAY_MS).unref();
+  for (const delayMs of TRIM_DELAYS_MS) setTimeout(trimMemory, delayMs).unref();
 }
 
 /** Returns the C library's free memory to the operating system, without a garbage collection. */
