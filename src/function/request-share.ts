@@ -57,10 +57,9 @@ export class RequestShare {
     scope: RequestScope,
   ): Promise<() => void> {
     const mayStart = () => this.#started.admits(group, bytes);
-    const holder = this.#started.largest() ?? group;
     if (this.#queue.sizeOf(group.key) === 0 && mayStart())
       this.#started.add(group, bytes);
-    else await this.#wait({ group, bytes, mayStart }, holder, scope);
+    else await this.#wait({ group, bytes, mayStart }, this.#started, scope);
     return () => this.#leave(group, bytes);
   }
 
@@ -73,8 +72,7 @@ export class RequestShare {
     const mayStart = () =>
       this.#unsent.ofFamily(group.family) === 0 || !this.#memory.isExceeded();
     if (mayStart()) return;
-    const holder = this.#unsent.largest() ?? group;
-    await this.#wait({ group, bytes: 0, mayStart }, holder, scope);
+    await this.#wait({ group, bytes: 0, mayStart }, this.#unsent, scope);
   }
 
   /**
@@ -94,11 +92,12 @@ export class RequestShare {
 
   #wait(
     call: Pick<Waiter, "bytes" | "group" | "mayStart">,
-    holder: Group,
+    holdings: Holdings,
     scope: RequestScope,
   ): Promise<void> {
     const clock = this.#clock;
     const queuedAtMs = clock.monotonicMs();
+    const holder = holdings.largest() ?? call.group;
     return new Promise((resolve, reject) => {
       const stopWatching = onRequestEnd(scope, clock, (why) =>
         settle(why === "deadline" ? "deadline exceeded" : why),

@@ -11,7 +11,6 @@ import { applyMemoryBudget } from "../../src/runtime/memory-budget.js";
 import { silentLogger } from "../../src/runtime/noop.js";
 import { readSettings, type Settings } from "../../src/runtime/settings.js";
 import { clock, scope } from "../support/engine.js";
-import { recordingMetrics } from "../unit/function/fixtures.js";
 import { textOf } from "./committed-files.js";
 
 const MIB = 2 ** 20;
@@ -127,9 +126,11 @@ describe("the shares in docs/operating.md", () => {
   function openSlots(budget) {
     const settings = settingsFor({ MEMORY_BUDGET: budget });
     const plan = applyMemoryBudget(settings, silentLogger);
-    const slots = createSlots(plan, clock, recordingMetrics());
+    let running = 0;
+    const runsInFlight = (count) => (running = count);
+    const slots = createSlots(plan, clock, { runsInFlight });
     return (key, family, neededMb = 2) => {
-      const before = slots.running;
+      const before = running;
       const request = {
         group: { key, family, name: key },
         maxGroupRuns: Infinity,
@@ -138,7 +139,7 @@ describe("the shares in docs/operating.md", () => {
         maxBytes: 520 * MIB,
       };
       for (let run = 0; run < 100; run++) void slots.acquire(request, scope());
-      return slots.running - before;
+      return running - before;
     };
   }
 

@@ -54,8 +54,6 @@ export interface Slot {
 export interface Slots {
   /** @throws EngineError slot-wait, run-cancelled */
   acquire(request: SlotRequest, scope: RequestScope): Promise<Slot>;
-  /** The number of runs that hold a slot. */
-  readonly running: number;
   /** Fails all current and future waits for a slot with run-cancelled. */
   close(): void;
 }
@@ -114,9 +112,6 @@ export function createSlots(
   let closed = false;
 
   return {
-    get running() {
-      return slots.total;
-    },
     async acquire(request, scope) {
       if (closed) throw cancelled("shutting down");
       const run: Run = {

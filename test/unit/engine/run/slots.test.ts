@@ -8,7 +8,6 @@ import {
   createSlots,
   type Slot,
   type SlotOptions,
-  type Slots,
   createTurnEnd,
 } from "../../../../src/engine/run/slots.js";
 import type { RequestScope } from "../../../../src/common/ports.js";
@@ -43,15 +42,23 @@ function open({
 }: Partial<SlotOptions> & { totalMb?: number } = {}) {
   const metrics = recordingMetrics();
   const waits: string[] = [];
-  const slots = createSlots(
+  const scheduler = createSlots(
     {
       maxConcurrentRuns: Infinity,
       maxTotalRunMemoryBytes: totalMb * MiB,
       ...options,
     },
     clock,
-    { ...metrics, waitedFor: (...wait) => waits.push(wait.join(" ")) },
+    {
+      ...metrics,
+      waitedFor: (...wait) => waits.push(wait.join(" ")),
+      runsInFlight(count) {
+        slots.running = count;
+        metrics.runsInFlight(count);
+      },
+    },
   );
+  const slots = { ...scheduler, running: 0 };
   const order: string[] = [];
   const enqueue = (
     name: string,
@@ -98,7 +105,7 @@ function outcomes(...clients: Client[]): string[] {
 }
 
 /** Releases slots repeatedly until none is held. */
-async function drain(slots: Slots, clients: readonly Client[]): Promise<void> {
+async function drain(slots, clients: readonly Client[]): Promise<void> {
   for (let turn = 0; slots.running > 0 && turn <= clients.length; turn++) {
     for (const client of clients) client.release();
     await settle();
