@@ -168,6 +168,12 @@ export default defineConfig(
           property: "now",
           message: "take a Clock (src/common/ports.ts) as an argument",
         },
+        {
+          object: "URL",
+          property: "canParse",
+          message:
+            "use URL.parse: on Node 20, optimized calls of canParse reject Latin-1 characters",
+        },
       ],
       "no-restricted-syntax": [
         "error",

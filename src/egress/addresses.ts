@@ -89,7 +89,7 @@ function rangeOf(address: Address): string {
  */
 function withoutDots(text: string): string {
   const url = `http://[${text}]`;
-  return URL.canParse(url) ? new URL(url).hostname.slice(1, -1) : text;
+  return URL.parse(url)?.hostname.slice(1, -1) ?? text;
 }
 
 function embeddedIpv4(address: ipaddr.IPv6): ipaddr.IPv4[] {

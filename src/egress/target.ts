@@ -33,10 +33,10 @@ export interface Target {
 export function parseTarget(text: string, base?: URL): Target {
   if (text.length > MAX_URL_CHARS)
     throw refused(`the URL is longer than ${MAX_URL_CHARS} characters`);
-  if (!URL.canParse(text, base?.href)) throw refused("the URL is not valid");
+  const url = URL.parse(text, base?.href);
+  if (url === null) throw refused("the URL is not valid");
   // URL parsers disagree on whether a backslash ends the host.
   if (/^[^?#]*\\/u.test(text)) throw refused("the URL has a backslash");
-  const url = new URL(text, base);
   const scheme = schemeOf(url);
   if (url.username !== "" || url.password !== "")
     throw refused("the URL has a user or a password");

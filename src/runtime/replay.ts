@@ -124,7 +124,7 @@ function hasModuleFrom({ module }: JsonObject): boolean {
 function refusingEgress(calls: Set<string>): RunEgress {
   return {
     send({ url }) {
-      const host = URL.canParse(url) ? new URL(url).host : "";
+      const host = URL.parse(url)?.host ?? "";
       if (calls.size < MAX_CALLS) calls.add(printable(host, 300) || "a server");
       return Promise.resolve({
         kind: "refused",

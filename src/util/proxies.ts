@@ -75,7 +75,7 @@ export function readProxyBypass(
 /** Parses `[http[s]://][user:password@]host[:port]`; null if it is invalid. */
 export function parseProxy(text: string): Proxy | null {
   const href = SCHEME.test(text) ? text : `http://${text}`;
-  const url = URL.canParse(href) ? new URL(href) : null;
+  const url = URL.parse(href);
   if (url?.protocol !== "http:" && url?.protocol !== "https:") return null;
   const authorization = authorizationOf(url);
   if (authorization === undefined) return null;

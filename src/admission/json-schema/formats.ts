@@ -13,7 +13,7 @@ const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 /** The supported `format` values. Others are ignored. */
 export const formats: ReadonlyMap<string, Format> = new Map([
-  ["uri", (text) => URI.test(text) && URL.canParse(text)],
+  ["uri", (text) => URI.test(text) && URL.parse(text) !== null],
   ["email", isEmail],
   ["ipv4", isIPv4],
   ["ipv6", (text) => isIPv6(text) && !text.includes("%")],

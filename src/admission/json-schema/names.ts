@@ -97,9 +97,8 @@ function textAt(
 
 /** Returns null if `text` is not a valid URL or has a fragment. */
 function resolve(text: string, base: string): string | null {
-  if (!URL.canParse(text, base)) return null;
-  const { hash, href } = new URL(text, base);
-  return hash === "" ? href.replace(/#$/, "") : null;
+  const url = URL.parse(text, base);
+  return url?.hash === "" ? url.href.replace(/#$/, "") : null;
 }
 
 /** Returns null if the percent encoding is invalid. */

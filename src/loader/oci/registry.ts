@@ -231,8 +231,8 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
   const links = response.headers("link").join(", ");
   const target = /<(?<target>[^<>]*)>[^<]*;\s*rel="?next"?/iu.exec(links)
     ?.groups?.["target"];
-  if (target === undefined || !URL.canParse(target, list.href)) return null;
-  const url = new URL(target, list);
+  const url = target === undefined ? null : URL.parse(target, list.href);
+  if (url === null) return null;
   const isSameList =
     url.origin === list.origin && url.pathname === list.pathname;
   return isSameList ? url.search.slice(1) : null;

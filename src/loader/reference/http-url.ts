@@ -61,7 +61,7 @@ function findSyntaxProblem(text: string): string | undefined {
   if (character !== undefined)
     return `a URL must not contain ${quoted(character)}`;
   if (text.includes("#")) return "a URL with a fragment (#) is refused";
-  if (!URL.canParse(text))
+  if (URL.parse(text) === null)
     return "the URL does not parse, expected one such as https://example.com/fn.wasm";
   return undefined;
 }

@@ -122,7 +122,7 @@ function targetOf(from: URL, response: HttpResponse, first: URL): URL {
   if (
     text === undefined ||
     others.length > 0 ||
-    !URL.canParse(text, from.href)
+    URL.parse(text, from.href) === null
   ) {
     throw withRedirect(
       refuse(

@@ -74,7 +74,7 @@ function embedsIpv4(literal: string): boolean {
 
 function hostOfUrl(host: string): string | undefined {
   const url = `https://${host}/`;
-  return URL.canParse(url) ? new URL(url).hostname : undefined;
+  return URL.parse(url)?.hostname;
 }
 
 /**

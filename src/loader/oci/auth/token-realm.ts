@@ -104,7 +104,7 @@ function isAlibabaPair(registry: string, host: string): boolean {
 }
 
 function parseRealm(realm: string, registry: string): Parsed<URL> {
-  const url = URL.canParse(realm) ? new URL(realm) : undefined;
+  const url = URL.parse(realm) ?? undefined;
   if (url === undefined || !/^https?:$/u.test(url.protocol)) {
     return error(
       `${registry} directs token requests to a realm that is not an http or https URL`,

@@ -115,13 +115,13 @@ export function uploadUrl(
       `${name}: expected one Location header in the response that opens an upload, got ${locations.length}`,
     );
   }
-  if (!URL.canParse(location, response.url.href)) {
+  const url = URL.parse(location, response.url.href);
+  if (url === null) {
     throw refuse(
       "answer-invalid",
       `${name}: the Location header of the response that opens an upload is not a valid URL`,
     );
   }
-  const url = new URL(location, response.url);
   if (!isSchemeAllowed(response.url, url)) {
     throw refuse(
       "redirect-refused",
