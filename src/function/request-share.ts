@@ -59,7 +59,10 @@ export class RequestShare {
     const mayStart = () => this.#started.admits(group, bytes);
     if (this.#queue.sizeOf(group.key) === 0 && mayStart())
       this.#started.add(group, bytes);
-    else await this.#wait({ group, bytes, mayStart }, this.#started, scope);
+    else {
+      const holder = this.#started.largest() ?? group;
+      await this.#wait({ group, bytes, mayStart }, holder, scope);
+    }
     return () => this.#leave(group, bytes);
   }
 
@@ -71,8 +74,8 @@ export class RequestShare {
   async waitForResponses(group: Group, scope: RequestScope): Promise<void> {
     const mayStart = () =>
       this.#unsent.ofFamily(group.family) === 0 || !this.#memory.isExceeded();
-    if (mayStart()) return;
-    await this.#wait({ group, bytes: 0, mayStart }, this.#unsent, scope);
+    if (!mayStart())
+      await this.#wait({ group, bytes: 0, mayStart }, group, scope);
   }
 
   /**
@@ -92,12 +95,11 @@ export class RequestShare {
 
   #wait(
     call: Pick<Waiter, "bytes" | "group" | "mayStart">,
-    holdings: Holdings,
+    holder: Group,
     scope: RequestScope,
   ): Promise<void> {
     const clock = this.#clock;
     const queuedAtMs = clock.monotonicMs();
-    const holder = holdings.largest() ?? call.group;
     return new Promise((resolve, reject) => {
       const stopWatching = onRequestEnd(scope, clock, (why) =>
         settle(why === "deadline" ? "deadline exceeded" : why),

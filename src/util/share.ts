@@ -8,6 +8,9 @@ const FIRST_CALL_RESERVE = 1 / 4;
 /** Besides that, a group leaves this much for each unit that it holds. */
 const GROUP_RESERVE = 1 / 3;
 
+/** Covers a run of a real function. A family's first call gets this much if it fits at all. */
+export const ORDINARY_BYTES = 64 * 1024 * 1024;
+
 /** The amounts of one resource, as they would be after a call has taken its part. */
 export interface ShareUsage {
   readonly free: number;
@@ -27,12 +30,17 @@ export interface ShareUsage {
  */
 export function isWithinShare(usage: ShareUsage): boolean {
   const { family, free, group, own } = usage;
-  const reserve =
-    group === 0
-      ? FAMILY_RESERVE * (free + own + family)
-      : FIRST_CALL_RESERVE * (free + own + usage.class) + GROUP_RESERVE * group;
-  // Rounding down lets a step use both of only two slots.
-  return free >= Math.floor(reserve);
+  const leaves = (reserve: number) => free >= Math.floor(reserve);
+  if (group === 0) {
+    const isOrdinaryFirst = family === 0 && own <= ORDINARY_BYTES;
+    return leaves(isOrdinaryFirst ? 0 : FAMILY_RESERVE * (free + own + family));
+  }
+  const available = free + own + usage.class;
+  return (
+    leaves(FIRST_CALL_RESERVE * available + GROUP_RESERVE * group) &&
+    // Room for another group's call of this size. Subtracting one lets a step use both of only two slots.
+    leaves(own - 1)
+  );
 }
 
 /** Counts how much of a resource each group and family holds. */

@@ -136,6 +136,7 @@ describe("the shares in docs/operating.md", () => {
         maxGroupRuns: Infinity,
         stepConcurrency: null,
         estimate: { bytes: (neededMb - 2) * MIB },
+        minBytes: (neededMb - 2) * MIB,
         maxBytes: 520 * MIB,
       };
       for (let run = 0; run < 100; run++) void slots.acquire(request, scope());

@@ -218,7 +218,7 @@ describe("security/host-memory", () => {
     expect(memoryDenied.mock.calls).toEqual([["limit", 1]]);
   });
 
-  it("makes HTTP bodies wait for the memory of all runs, and repeats no request", async () => {
+  it("makes HTTP bodies wait for run memory, and repeats no request", async () => {
     const waitedFor = vi.fn();
     const bounded = await startEngine({
       maxTotalRunMemoryBytes: 34 * MiB,

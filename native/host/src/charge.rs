@@ -28,7 +28,7 @@ impl Charge {
         self.memory.check()
     }
 
-    /// What the run needs of the memory of all runs, with this charge.
+    /// The run memory that the run needs, with this charge.
     #[must_use]
     pub fn needed_bytes(&self) -> usize {
         self.memory.needed_bytes()

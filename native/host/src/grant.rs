@@ -1,4 +1,4 @@
-//! The part of the memory of all runs that one run may use. The scheduler raises it as the run grows.
+//! The part of the run memory that one run may use. The scheduler raises it as the run grows.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 

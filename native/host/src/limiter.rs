@@ -53,7 +53,7 @@ pub struct HeldMemory {
     host_peak: AtomicUsize,
     /// Set for good when a check fails.
     exceeded: CancelToken,
-    /// `None` = the memory of all runs is unbounded.
+    /// `None` = run memory is unbounded.
     grant: Option<Arc<MemoryGrant>>,
 }
 
@@ -117,7 +117,7 @@ impl HeldMemory {
         self.host.load(Relaxed)
     }
 
-    /// What the run needs of the memory of all runs. Its slot covers the base allowance.
+    /// The run memory that the run needs. Its slot covers the base allowance.
     pub(crate) fn needed_bytes(&self) -> usize {
         let total = self.used.load(Relaxed).saturating_add(self.host_bytes());
         total.saturating_sub(BASE_ALLOWANCE_BYTES)

@@ -207,7 +207,7 @@ impl Questions {
         true
     }
 
-    /// Returns what the run then needs of the memory of all runs. `None` when the run is over its budget,
+    /// Returns the run memory that the run then needs. `None` when the run is over its budget,
     /// which fails it, or has ended.
     pub fn charge(&self, number: u32, bytes: usize) -> Option<usize> {
         let mut waiting = self.open.lock();

@@ -30,6 +30,7 @@ export function createMemoryLender(
       stepKey: "",
       stepConcurrency: null,
       estimate: { bytes },
+      minBytes: bytes,
       maxBytes: bytes,
     };
     return await slots.acquire(request, scopeFromSignal(Infinity, signal)).then(

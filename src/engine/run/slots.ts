@@ -2,7 +2,7 @@ import { type Group, holderText, isTenant } from "../../common/group.js";
 import type { Clock, Metrics, RequestScope } from "../../common/ports.js";
 import { onRequestEnd } from "../../common/request-scope.js";
 import { FairQueue } from "../../util/fair-queue.js";
-import { Holdings } from "../../util/share.js";
+import { Holdings, ORDINARY_BYTES } from "../../util/share.js";
 import { EngineError } from "../error.js";
 import { finishingOrder, type MemoryHolder, RunMemory } from "./run-memory.js";
 
@@ -22,6 +22,8 @@ export interface SlotRequest {
   /** `null` = no per-step limit. */
   readonly stepConcurrency: number | null;
   readonly estimate: MemoryEstimate;
+  /** The memory without which the run cannot start. Default 0. */
+  readonly minBytes?: number;
   /** The memory to which the run may grow. */
   readonly maxBytes: number;
 }
@@ -65,7 +67,7 @@ type SlotMetrics = Pick<
 
 interface Run extends MemoryHolder {
   readonly request: SlotRequest;
-  /** What the run has asked for; 0 until it grows. */
+  /** The most that the run has asked for. */
   neededBytes: number;
   /** Set while the run waits to start, or to grow. */
   wait?: Wait | undefined;
@@ -120,7 +122,7 @@ export function createSlots(
         // Unbounded run memory has the total 0. A run then holds its maximum from the start.
         maxBytes: Math.min(request.maxBytes, totalBytes),
         heldBytes: 0,
-        neededBytes: 0,
+        neededBytes: request.minBytes ?? 0,
         waitedMs: 0,
       };
       const blocker = blockerOf(run);
@@ -138,9 +140,11 @@ export function createSlots(
   /** The grant with which a run starts or continues. */
   function nextGrantOf(run: Run): number {
     const { group, heldBytes, maxBytes, neededBytes, request } = run;
-    const isFurtherRun = heldBytes === 0 && memory.byGroup.of(group) > 0;
     let expectedBytes = request.estimate.bytes;
-    if (expectedBytes === 0 && neededBytes > 0 && isFurtherRun)
+    if (memory.byGroup.of(group) === heldBytes)
+      // The group's only run must not wait because an earlier XR was unusually large.
+      expectedBytes = Math.min(expectedBytes, ORDINARY_BYTES);
+    else if (expectedBytes === 0 && heldBytes === 0 && neededBytes > 0)
       expectedBytes = FIRST_GRANT_PART * (totalBytes - maxBytes);
     const bytes = Math.max(expectedBytes, neededBytes, GROWTH * heldBytes);
     // Rounds up, so that a slightly larger request needs no further grant.

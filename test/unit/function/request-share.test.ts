@@ -92,15 +92,15 @@ describe("the share of request memory", () => {
       share
         .waitForResponses(groupOf(path), scope())
         .then(() => started.push(path));
-    const sent = share.chargeResponse(groupOf("a.wasm"), 60 * MB);
+    const sent = [share.chargeResponse(groupOf("a.wasm"), 60 * MB)];
     await run("a.wasm");
-    share.chargeResponse(groupOf("a.wasm"), 60 * MB);
+    sent.push(share.chargeResponse(groupOf("a.wasm"), 60 * MB));
 
     void run("a.wasm");
     void run("b.wasm");
     await vi.advanceTimersByTimeAsync(60_000);
     expect(started).toEqual(["a.wasm", "b.wasm"]);
-    sent();
+    for (const release of sent) release();
     await settle();
 
     expect(started).toEqual(["a.wasm", "b.wasm", "a.wasm"]);

@@ -74,6 +74,7 @@ function open({
           stepKey: name,
           stepConcurrency: null,
           estimate: { bytes: mb * MiB },
+          minBytes: mb * MiB,
           maxBytes: maxMb * MiB,
           ...request,
         },
@@ -346,7 +347,7 @@ describe("engine/run/slots run memory", () => {
     const step = { stepKey: "step", stepConcurrency: 1, mb: 6 };
     enqueue("first", step);
     const second = enqueue("second", step);
-    const other = enqueue("other", { mb: 3, group: groupOf(1) });
+    const other = enqueue("other", { mb: 4, group: groupOf(1) });
     await settle();
 
     expect(outcomes(second, other)).toEqual(["waits", "runs"]);
@@ -884,6 +885,55 @@ describe("engine/run/slots shares", () => {
       expect(platform.outcome).toBe("runs");
     },
   );
+
+  it.each([
+    { totalMb: 576, mb: 20 },
+    { totalMb: 576, mb: 30 },
+    { totalMb: 640, mb: 28 },
+    { totalMb: 640, mb: 58 },
+    { totalMb: 1024, mb: 58 },
+  ])(
+    "starts a platform run of $mb MB beside 40 tenants with such runs, in $totalMb MB",
+    async ({ totalMb, mb }) => {
+      const { enqueue } = open({ totalMb });
+      const request = { mb, maxMb: 512 };
+      for (let index = 0; index < 40; index++)
+        flood(enqueue, tenantGroup(`${index}`), 4, request);
+
+      const platform = enqueue("platform", request);
+      await settle();
+
+      expect(platform.outcome).toBe("runs");
+    },
+  );
+
+  it.each([576, 640, 1024])(
+    "starts a run of any ordinary size beside a step that is stuck with such runs, in %i MB",
+    async (totalMb) => {
+      for (let mb = 1; mb <= Math.min(64, totalMb - 512); mb++) {
+        const { enqueue } = open({ totalMb });
+        flood(enqueue, groupOf("stuck"), 30, { mb, maxMb: 512 });
+
+        const healthy = enqueue("healthy", { mb, maxMb: 512 });
+        await settle();
+
+        expect(healthy.outcome, `${mb} MB`).toBe("runs");
+      }
+    },
+  );
+
+  it("starts a step whose last XR was unusually large beside a hung run", async () => {
+    const { enqueue } = open(CHART_DEFAULTS);
+    enqueue("hung", { mb: 500, maxMb: 512, group: groupOf("hung") });
+
+    const next = enqueue("next", {
+      estimate: { bytes: 450 * MiB },
+      maxMb: 512,
+    });
+    await settle();
+
+    expect(next.outcome).toBe("runs");
+  });
 
   it("starts a healthy Composition while its module hangs in six others", async () => {
     const { enqueue } = open(CHART_DEFAULTS);
