@@ -12,6 +12,7 @@ export interface FunctionClient {
 export function connectFunction(address: string): FunctionClient {
   const client = new Client(address, credentials.createInsecure(), {
     "grpc.max_receive_message_length": -1,
+    "grpc.use_local_subchannel_pool": 1,
   });
   return {
     call: (request, signal) =>

@@ -31,15 +31,15 @@ export interface ShareUsage {
 export function isWithinShare(usage: ShareUsage): boolean {
   const { family, free, group, own } = usage;
   const leaves = (reserve: number) => free >= Math.floor(reserve);
-  if (group === 0) {
-    const isOrdinaryFirst = family === 0 && own <= ORDINARY_BYTES;
-    return leaves(isOrdinaryFirst ? 0 : FAMILY_RESERVE * (free + own + family));
-  }
-  const available = free + own + usage.class;
+  const familyReserve = FAMILY_RESERVE * (free + own + family);
+  if (group === 0)
+    return leaves(family === 0 && own <= ORDINARY_BYTES ? 0 : familyReserve);
+  const firstCallReserve = FIRST_CALL_RESERVE * (free + own + usage.class);
+  // Subtracting one lets a step use both of only two slots.
+  const similarCall = Math.min(own, ORDINARY_BYTES) - 1;
   return (
-    leaves(FIRST_CALL_RESERVE * available + GROUP_RESERVE * group) &&
-    // Room for another group's call of this size. Subtracting one lets a step use both of only two slots.
-    leaves(own - 1)
+    leaves(firstCallReserve + GROUP_RESERVE * group) &&
+    leaves(familyReserve + similarCall)
   );
 }
 

@@ -25,6 +25,11 @@ export function usePlatform(budget) {
     dir,
     api: undefined,
     server: undefined,
+    /** Node.js closes a connection whose client cancels a thousand calls in a short time. */
+    reconnect() {
+      client?.close();
+      client = connectFunction(platform.server.address);
+    },
     /** Writes and loads a module. Returns the Input's `module` for it. */
     async load(kind, behaviour) {
       const name = `${kind}-${written++}`;
@@ -49,7 +54,7 @@ export function usePlatform(budget) {
     platform.api = await startApi();
     const checkout = process.env["BASELINE_CHECKOUT"];
     platform.server = await startWithBudget(dir, budget, checkout);
-    client = connectFunction(platform.server.address);
+    platform.reconnect();
   });
   afterAll(async () => {
     client.close();

@@ -67,6 +67,7 @@ describe.each([
   }
 
   async function checkMix(faults, healthySteps) {
+    platform.reconnect();
     const faultySteps = faults.map((step) => ({
       ...step,
       ...FAULTS[step.fault],

@@ -38,6 +38,7 @@ describe("platform steps at the chart's defaults", () => {
   let pending;
   let ended;
   beforeEach(() => {
+    platform.reconnect();
     stop = new AbortController();
     pending = [];
     ended = [];

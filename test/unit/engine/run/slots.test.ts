@@ -922,6 +922,17 @@ describe("engine/run/slots shares", () => {
     },
   );
 
+  it("starts a tenant's run of 58 MB beside two tenants that are stuck with such runs", async () => {
+    const { enqueue } = open(CHART_DEFAULTS);
+    const request = { mb: 58, maxMb: 520 };
+    for (const name of "ab") flood(enqueue, tenantGroup(name), 12, request);
+
+    const victim = enqueue("victim", { ...request, group: tenantGroup("c") });
+    await settle();
+
+    expect(victim.outcome).toBe("runs");
+  });
+
   it("starts a step whose last XR was unusually large beside a hung run", async () => {
     const { enqueue } = open(CHART_DEFAULTS);
     enqueue("hung", { mb: 500, maxMb: 512, group: groupOf("hung") });
