@@ -128,7 +128,10 @@ describe("the shares in docs/operating.md", () => {
     const plan = applyMemoryBudget(settings, silentLogger);
     let running = 0;
     const runsInFlight = (count) => (running = count);
-    const slots = createSlots(plan, clock, { runsInFlight });
+    const slots = createSlots(plan, clock, {
+      runsInFlight,
+      runQueued: () => undefined,
+    });
     return (key, family, neededMb = 2) => {
       const before = running;
       const request = {

@@ -126,8 +126,11 @@ export function createSlots(
         waitedMs: 0,
       };
       const blocker = blockerOf(run);
-      if (blocker === null) start(run);
-      else await waitToStart(run, blocker, scope);
+      if (blocker !== null) await waitToStart(run, blocker, scope);
+      else {
+        metrics.runQueued(0);
+        start(run);
+      }
       return slotOf(run);
     },
     close() {
@@ -206,7 +209,8 @@ export function createSlots(
         if (!isHeld) return;
         isHeld = false;
         endWait(run);
-        metrics.runQueued(run.waitedMs / 1000);
+        const memoryWaitMs = run.waitedMs - startWaitMs;
+        if (memoryWaitMs > 0) metrics.runQueued(memoryWaitMs / 1000);
         if (neededBytes !== undefined) run.request.estimate.bytes = neededBytes;
         count(run.request, -1);
         memory.set(run, 0);
@@ -246,9 +250,9 @@ export function createSlots(
     return new Promise((resolve, reject) =>
       wait.listeners.push((error) => {
         stopWatching();
-        if (error === undefined) return resolve();
         metrics.runQueued(run.waitedMs / 1000);
-        reject(error);
+        if (error === undefined) resolve();
+        else reject(error);
       }),
     );
   }

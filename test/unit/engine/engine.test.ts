@@ -319,7 +319,7 @@ describe("engine/engine run", () => {
 
     expect(counted).toEqual([
       ...["compiled miss", "loaded 1", "artifact hit"],
-      ...["running 1", "run ok 0.03", "queued 0", "running 0"],
+      ...["queued 0", "running 1", "run ok 0.03", "running 0"],
     ]);
   });
 

@@ -541,24 +541,21 @@ describe("engine/run/slots metrics", () => {
     clients[1]?.release();
 
     expect(counted).toEqual([
-      ...["running 1", "running 2", "queued 0", "running 1"],
+      ...["queued 0", "running 1", "queued 0", "running 2", "running 1"],
     ]);
   });
 
   it("records the wait time of a queued run", async () => {
     const { enqueue, counted } = open({ maxConcurrentRuns: 1 });
     const first = enqueue("first");
-    const second = enqueue("second");
+    enqueue("second");
     await settle();
 
     await vi.advanceTimersByTimeAsync(1_500);
     first.release();
-    await settle();
-    second.release();
 
-    expect(counted.filter((line) => line.startsWith("queued"))).toEqual([
-      "queued 0",
-      "queued 1.5",
+    expect(counted).toEqual([
+      ...["queued 0", "running 1", "running 0", "running 1", "queued 1.5"],
     ]);
   });
 
