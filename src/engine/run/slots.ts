@@ -209,7 +209,7 @@ export function createSlots(
         if (!isHeld) return;
         isHeld = false;
         endWait(run);
-        const memoryWaitMs = run.waitedMs - startWaitMs;
+        const memoryWaitMs = slot.memoryWaitMs();
         if (memoryWaitMs > 0) metrics.runQueued(memoryWaitMs / 1000);
         if (neededBytes !== undefined) run.request.estimate.bytes = neededBytes;
         count(run.request, -1);
