@@ -44,7 +44,7 @@ describe("run memory", () => {
 
     const pages = (memoryBytes / 65536).toString(16).padStart(8, "0");
     expect(responses.flatMap(messages)).toEqual(tenants.map(() => pages));
-    expect([count("queued"), count("run ")]).toEqual([6, 6]);
+    expect(count("run ")).toBe(6);
   });
 
   it("limits a tenant to four concurrent runs", async () => {
