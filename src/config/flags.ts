@@ -28,7 +28,7 @@ export const flags = [
   { name: "insecure", env: "INSECURE", default: "false", unit: null, group: "Server", help: "serve without TLS, even if --tls-certs-dir is set" },
   { name: "tls-certs-dir", alias: "tls-server-certs-dir", env: "TLS_SERVER_CERTS_DIR", default: null, unit: "dir", group: "Server", help: "directory with tls.crt, tls.key and ca.crt for mutual TLS" },
   { name: "metrics-address", env: "METRICS_ADDRESS", default: ":8080", unit: "host:port", group: "Server", help: "listen address for /metrics, in the format of --address; --metrics-address= disables the endpoint" },
-  { name: "metrics-by-module", env: "METRICS_BY_MODULE", default: "false", unit: null, group: "Server", help: "also export run metrics per module; this reveals module sources to anyone who can read the metrics" },
+  { name: "metrics-by-module", env: "METRICS_BY_MODULE", default: "false", unit: null, group: "Server", help: "also export run metrics per module, which name every module that runs. Without it, the holder label still names the modules and tenants that others waited for" },
   { name: "health-address", env: "HEALTH_ADDRESS", default: ":8081", unit: "host:port", group: "Server", help: "listen address for /livez and /readyz, in the format of --address; --health-address= disables the endpoints" },
   { name: "max-recv-message-size", env: "MAX_RECV_MESSAGE_SIZE", default: "4", unit: "MB", group: "Server", help: "maximum size of a gRPC request" },
   { name: "max-request-memory", env: "MAX_REQUEST_MEMORY", default: null, derived: true, unit: "MB", group: "Server", help: "maximum total size of in-flight requests and unsent responses; further calls wait. Without a memory budget, the default is one eighth of the available memory" },

@@ -68,7 +68,7 @@ const SEQUENTIAL = {
 /** Engine presets, by how many times a command runs a module. */
 export const WORKLOADS = {
   compileOnly: SEQUENTIAL,
-  /** Favors a short cold start. */
+  /** Favors a short cold start: a local file runs as baseline code. */
   fewRuns: {
     ...SEQUENTIAL,
     fastFirstCompile: true,

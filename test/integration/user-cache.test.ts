@@ -11,11 +11,19 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import {
+  afterEach,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
 
 import { guest } from "../support/guests.js";
 import { interpreterModule } from "../support/interpreter-module.js";
 import { readLogLine } from "../support/log-lines.js";
+import { startScriptedRegistry } from "../support/scripted-registry.js";
 import { connect } from "./loader/caller.js";
 
 const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
@@ -165,6 +173,40 @@ describe("integration/user-cache", () => {
 
     // A miss would have added a file or replaced this one.
     expect(cacheFiles()).toEqual(before);
+  });
+
+  it("runs a local file with Winch, but never a module from a registry", async () => {
+    const wasm = await interpreterModule("one");
+    writeFileSync(at("fn.wasm"), wasm);
+    const registry = await startScriptedRegistry();
+    onTestFinished(() => registry.stop());
+    const { manifestDigest } = registry.addModule("fn", { wasm });
+    const input = {
+      apiVersion: "wasm.fn.crossplane.io/v1",
+      kind: "Input",
+      module: {
+        type: "OCI",
+        oci: { ref: `${registry.authority}/fn@${manifestDigest}` },
+      },
+    };
+    writeFileSync(at("request.json"), JSON.stringify({ input }));
+    const explain = () => run("module", "explain", at("request.json"));
+    const compilers = () =>
+      compiled()
+        .filter((name) =>
+          /compiled\/.*(sha256-[0-9a-f]{64}|\.quick)$/u.test(name),
+        )
+        .map((name) => (name.endsWith(".quick") ? "Winch" : "Cranelift"))
+        .sort();
+
+    expect(await run("module", "run", at("fn.wasm"))).toMatchObject({
+      code: 0,
+    });
+    expect(compilers()).toEqual(["Winch"]);
+
+    // The cache has Winch code for the same digest.
+    expect(await explain()).toMatchObject({ code: 0 });
+    expect(compilers()).toEqual(["Cranelift", "Winch"]);
   });
 
   it("is not used by a server in a cluster", async () => {

@@ -85,7 +85,7 @@ export function withDiskCache(
       return null;
     }
 
-    if (baselineOnDisk !== null) {
+    if (baselineOnDisk !== null && module.repository === undefined) {
       let baseline = shared.map(baselineRef);
       let result = await loadFirst(baseline, NO_SNAPSHOT);
       if (result === undefined) {

@@ -24,7 +24,8 @@ import type { Snapshots } from "../artifacts/snapshots.js";
 
 /**
  * How baseline code on disk is used. `enough`: it is stored for the next process and never
- * optimized. `improved`: it runs until optimized code replaces it.
+ * optimized. `improved`: it runs until optimized code replaces it. Both apply only to local files:
+ * the baseline compiler has had sandbox escapes, and a downloaded module may be a tenant's.
  */
 export type BaselineOnDisk = "enough" | "improved";
 

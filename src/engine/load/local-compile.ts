@@ -58,10 +58,12 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
       next.progress.key = next.digest;
       return null;
     };
+    const isLocalFile = job.module.repository === undefined;
     const isBaselineFirst =
       parts.fastFirstCompile &&
       module.sizeBytes > SMALL_MODULE_BYTES &&
-      !isUpgrade;
+      !isUpgrade &&
+      (isLocalFile || baselineOnDisk !== "enough");
     if (!isBaselineFirst) return await optimize(job);
     const baselineFailure = await loadBaseline(module, checked, job);
     if (baselineFailure !== null) return await optimize(job);

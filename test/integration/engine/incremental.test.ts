@@ -41,6 +41,7 @@ import {
 const MOST_FUNCTIONS = INTERPRETER_FUNCTIONS * 0.6;
 const TEAM_A = "registry.example.org/team-a/fn";
 const TEAM_B = "registry.example.org/team-b/fn";
+const LOCAL_FILE = undefined;
 const KEY = Buffer.from("hunter2".padEnd(32, "a"));
 const OTHER_KEY = Buffer.from("hunter2".padEnd(32, "b"));
 
@@ -137,21 +138,13 @@ describe.each([
     hits: expect.toSatisfy((hits: number) => hits >= entries) as unknown,
   };
 
-  it.each([
-    [TEAM_A, "a module from a repository"],
-    [undefined, "a local module file"],
-  ])(
-    "reuses the code of an earlier version of $1, also in a new process",
-    async (repository) => {
-      const engine = await start(options);
+  it("reuses the code of an earlier version of a local file, also in a new process", async () => {
+    const engine = await start(options);
 
-      expect(await run(engine, "one", repository)).toMatchObject({ hits: 0 });
-      expect(await run(engine, "second", repository)).toMatchObject(reused);
-      expect(
-        await run(await start(options), "the third", repository),
-      ).toMatchObject(reused);
-    },
-  );
+    expect(await run(engine, "one")).toMatchObject({ hits: 0 });
+    expect(await run(engine, "second")).toMatchObject(reused);
+    expect(await run(await start(options), "the third")).toMatchObject(reused);
+  });
 
   it("starts every run of reused code with fresh state", async () => {
     const engine = await start(options);
@@ -161,73 +154,6 @@ describe.each([
     await run(engine, "second");
 
     expect(engine.compiles()).toBe(2);
-  });
-
-  it("shares no cache entries between repositories and local files", async () => {
-    const engine = await start(options);
-    await run(engine, "one", TEAM_A);
-
-    expect(await run(engine, "two", TEAM_B)).toMatchObject({ hits: 0 });
-    expect(await run(engine, "three")).toMatchObject({ hits: 0 });
-  });
-
-  it("runs an artifact built from reused code only for its own repository", async () => {
-    const engine = await start(options);
-    await run(engine, "one", TEAM_A);
-    await run(engine, "second", TEAM_A);
-    await run(engine, "third", TEAM_A);
-    const restarted = await start(options);
-
-    await run(restarted, "third", TEAM_A);
-    expect(restarted.compiles()).toBe(0);
-
-    expect(await run(restarted, "third", TEAM_B)).toMatchObject({ hits: 0 });
-    expect(await run(engine, "second")).toMatchObject({ hits: 0 });
-  });
-
-  it("compiles once per repository when two repositories request the same digest concurrently", async () => {
-    const engine = await start(options);
-    await run(engine, "one", TEAM_A);
-
-    await Promise.all([
-      run(engine, "second", TEAM_A),
-      run(engine, "second", TEAM_A),
-    ]);
-    expect(engine.compiles()).toBe(2);
-
-    const bytes = await interpreterModule("third");
-    const ofA = await publish(engine, bytes, TEAM_A);
-    const ofB = { ...ofA, repository: TEAM_B };
-    const responses = await Promise.all([call(engine, ofA), call(engine, ofB)]);
-
-    expect(responses).toEqual([["third a"], ["third a"]]);
-    expect(engine.compiles()).toBe(4);
-    expect(lastCompile(engine)).toMatchObject({ hits: 0 });
-  });
-
-  it("writes no cache file for a repository when another repository supplied the module's bytes", async () => {
-    const engine = await start(options);
-    const ofA = await publish(engine, await interpreterModule("one"), TEAM_A);
-    const claimed = {
-      ...ofA,
-      repository: TEAM_B,
-      locate: () => Promise.reject(new Error("not found")),
-    };
-
-    await Promise.all([call(engine, claimed), call(engine, ofA)]);
-
-    expect(await cacheFiles(engine)).toEqual([]);
-  });
-
-  it("ignores a cache file that was copied from another repository's scope", async () => {
-    const engine = await start(options);
-    await run(engine, "one", TEAM_B, "b");
-    const ofB = await onlyCacheFile(engine);
-    await run(engine, "one", TEAM_A);
-    const ofA = (await cacheFiles(engine)).find((path) => path !== ofB);
-    await copyFile(ofA ?? "", ofB);
-
-    expect(await run(engine, "second", TEAM_B)).toMatchObject({ hits: 0 });
   });
 
   it.each([false, true])(
@@ -317,20 +243,20 @@ describe.each([
     expect(last.size).toBeLessThan(size * 1.05);
   });
 
-  it("keeps cache files for a repository's three most recently used interpreters", async () => {
+  it("keeps cache files for the three most recently used interpreters", async () => {
     const engine = await start(options);
     for (const interpreter of "abc")
-      await run(engine, "one", TEAM_A, interpreter);
-    expect(await run(engine, "two", TEAM_A, "a")).toMatchObject(reused);
+      await run(engine, "one", LOCAL_FILE, interpreter);
+    expect(await run(engine, "two", LOCAL_FILE, "a")).toMatchObject(reused);
 
-    await run(engine, "one", TEAM_A, "d");
+    await run(engine, "one", LOCAL_FILE, "d");
 
     expect(await cacheFiles(engine)).toHaveLength(3);
     for (const interpreter of "acd")
-      expect(await run(engine, "six", TEAM_A, interpreter)).toMatchObject(
+      expect(await run(engine, "six", LOCAL_FILE, interpreter)).toMatchObject(
         reused,
       );
-    expect(await run(engine, "six", TEAM_A, "b")).not.toMatchObject(reused);
+    expect(await run(engine, "six", LOCAL_FILE, "b")).not.toMatchObject(reused);
   });
 
   it("is not used for small modules, for Go modules or when disabled", async () => {
@@ -353,6 +279,84 @@ describe.each([
 });
 
 describe("incremental compilation", () => {
+  it("reuses the code of an earlier version from a repository, also in a new process", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+
+    const second = await run(engine, "second", TEAM_A);
+    const third = await run(await start(), "the third", TEAM_A);
+
+    expect(second.hits).toBeGreaterThanOrEqual(MOST_FUNCTIONS);
+    expect(third.hits).toBeGreaterThanOrEqual(MOST_FUNCTIONS);
+  });
+
+  it("shares no cache entries between repositories and local files", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+
+    expect(await run(engine, "two", TEAM_B)).toMatchObject({ hits: 0 });
+    expect(await run(engine, "three")).toMatchObject({ hits: 0 });
+  });
+
+  it("runs an artifact built from reused code only for its own repository", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+    await run(engine, "second", TEAM_A);
+    await run(engine, "third", TEAM_A);
+    const restarted = await start();
+
+    await run(restarted, "third", TEAM_A);
+    expect(restarted.compiles()).toBe(0);
+
+    expect(await run(restarted, "third", TEAM_B)).toMatchObject({ hits: 0 });
+    expect(await run(engine, "second")).toMatchObject({ hits: 0 });
+  });
+
+  it("compiles once per repository when two repositories request the same digest concurrently", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_A);
+
+    await Promise.all([
+      run(engine, "second", TEAM_A),
+      run(engine, "second", TEAM_A),
+    ]);
+    expect(engine.compiles()).toBe(2);
+
+    const bytes = await interpreterModule("third");
+    const ofA = await publish(engine, bytes, TEAM_A);
+    const ofB = { ...ofA, repository: TEAM_B };
+    const responses = await Promise.all([call(engine, ofA), call(engine, ofB)]);
+
+    expect(responses).toEqual([["third a"], ["third a"]]);
+    expect(engine.compiles()).toBe(4);
+    expect(lastCompile(engine)).toMatchObject({ hits: 0 });
+  });
+
+  it("writes no cache file for a repository when another repository supplied the module's bytes", async () => {
+    const engine = await start();
+    const ofA = await publish(engine, await interpreterModule("one"), TEAM_A);
+    const claimed = {
+      ...ofA,
+      repository: TEAM_B,
+      locate: () => Promise.reject(new Error("not found")),
+    };
+
+    await Promise.all([call(engine, claimed), call(engine, ofA)]);
+
+    expect(await cacheFiles(engine)).toEqual([]);
+  });
+
+  it("ignores a cache file that was copied from another repository's scope", async () => {
+    const engine = await start();
+    await run(engine, "one", TEAM_B, "b");
+    const ofB = await onlyCacheFile(engine);
+    await run(engine, "one", TEAM_A);
+    const ofA = (await cacheFiles(engine)).find((path) => path !== ofB);
+    await copyFile(ofA ?? "", ofB);
+
+    expect(await run(engine, "second", TEAM_B)).toMatchObject({ hits: 0 });
+  });
+
   it("shares an artifact by digest when its compile had no cache entries to reuse", async () => {
     const engine = await start();
     await run(engine, "one", TEAM_A);

@@ -357,6 +357,25 @@ describe("engine/load/compiled-modules baseline code", () => {
     expect(parts.sealed.has(onDisk)).toBe(false);
   });
 
+  it.each([
+    { baselineOnDisk: "enough", fastFirstCompile: true },
+    { baselineOnDisk: "improved", fastFirstCompile: false },
+  ])(
+    "neither loads nor compiles baseline code for a downloaded module when it is $baselineOnDisk",
+    async (options) => {
+      const parts = setUp(0, options);
+      parts.sealed.set(onDisk, "core");
+
+      await parts.loader.load({ ...large, repository: "a.test/fn" }, scope());
+      await settle();
+
+      expect(baselineFlags(parts)).toEqual([false]);
+      expect(parts.load).not.toHaveBeenCalledWith(
+        expect.objectContaining({ filePath: onDisk }),
+      );
+    },
+  );
+
   it("ignores baseline code on disk by default", async () => {
     const parts = setUp(0, { fastFirstCompile: true });
     parts.sealed.set(onDisk, "core");
