@@ -24,10 +24,7 @@ export const goCompile: Case = {
     const moduleDir = join(await buildTemplate("go"), "out");
     const { size } = await stat(join(moduleDir, MODULE));
     const { bytes, us } = await compile(bench, moduleDir);
-    const baseline =
-      bench.baselineDir === undefined
-        ? null
-        : await compile(bench, moduleDir, bench.baselineDir);
+    const secondsPerMb = us / 1e6 / (size / 1e6);
     return [
       {
         measurement: "Go template: compiled code and snapshot",
@@ -43,15 +40,13 @@ export const goCompile: Case = {
       {
         measurement: "Go template: CPU from module file to snapshot",
         result: formatUs(us),
-        baseline: baseline ? `--baseline ${formatUs(baseline.us)}` : "",
-        comparison: baseline ? formatRatio(us / baseline.us) : "",
-        target: baseline
-          ? checkTarget(us / baseline.us, {
-              kind: "at-most",
-              limit: 0.8,
-              unit: "× cee7fbd",
-            })
-          : "",
+        baseline: `module ${(size / 1e6).toFixed(0)} MB`,
+        comparison: `${secondsPerMb.toFixed(2)} s per MB`,
+        target: checkTarget(secondsPerMb, {
+          kind: "at-most",
+          limit: 1.15,
+          unit: "s per MB",
+        }),
       },
     ];
   },
@@ -60,10 +55,9 @@ export const goCompile: Case = {
 async function compile(
   bench: Bench,
   moduleDir: string,
-  checkout?: string,
 ): Promise<{ bytes: number; us: number }> {
   const cacheDir = await mkdtemp(join(bench.workDir, "go-compile-"));
-  const server = await startFunction({ moduleDir, cacheDir, checkout });
+  const server = await startFunction({ moduleDir, cacheDir });
   const client = connectFunction(server.address);
   try {
     const beforeUs = cpuWithChildrenUs(server.pid);
