@@ -8,9 +8,14 @@ import { appendFileSync, cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
+import { parse } from "yaml";
 
 import { isListening } from "../../src/cli/module/run/native-server.js";
-import { root } from "../repo/committed-files.js";
+import { root, textOf } from "../repo/committed-files.js";
+import {
+  haveDockerRegistry,
+  startDockerRegistry,
+} from "../support/docker-registry.js";
 import { freePort } from "../support/free-port.js";
 import { local, requireFromModuleCache } from "../support/go-project.js";
 import { CLI, project } from "../support/project.js";
@@ -73,48 +78,97 @@ function uneditedComposition() {
   return { ...rest, spec: { ...spec, pipeline: [step] } };
 }
 
-describe.skipIf(missingTool("go"))("a Go platform", () => {
-  it("converts by the build's recipe, and equals its container with the same environment", async () => {
-    const { dir, run, write } = await platform();
-    await run("go -C platform build -o ../container .");
-    await run(`${CLI} module init platform`);
+/** Runs the CLI commands of steps 2 to 4 in docs/migration.md, and switches the step as that page says. */
+async function followMigration({ dir, run, write }, server, module) {
+  const registry = await startDockerRegistry();
+  onTestFinished(() => registry.stop());
+  const [steps] = /^## 2\. .*(?=^## Secrets)/msu.exec(
+    textOf("docs/migration.md"),
+  );
+  const [compare, push, step, ...checks] = steps
+    .replaceAll("\\\n", "")
+    .replaceAll("grpc://127.0.0.1:9443", server)
+    .replaceAll("out/function-hello.wasm", module)
+    .replaceAll("function-hello", "function-storage")
+    .replaceAll("registry.example.org", registry.authority)
+    .match(/(?<=^function-wasm ).*/gmu);
+  const cli = (args) =>
+    run(`XDG_CACHE_HOME=${dir}/cache DOCKER_CONFIG=${dir} ${CLI} ${args}`);
+  write({
+    "xrs.yaml": xr("a/public", {}),
+    "observed.yaml": { apiVersion: "v1", kind: "List", items: [] },
+  });
 
-    expect(await run("platform/build", 1)).toMatch(
-      /import chain: \S+ -> \S+\/controller\n.*1\. Write cmd\/function\/main\.go/su,
-    );
+  expect(await cli(compare)).toContain("1 of 1 the same");
+  await cli(push);
 
-    write({ "platform/cmd/function/main.go": FUNCTION_MAIN });
-    await run(`cd platform && mv module.go warmup.json cmd/function &&
+  const [printed] = parse(await cli(step));
+  const [documented] = parse(/```yaml\n(.*?)```/su.exec(steps)[1]);
+  const switched = uneditedComposition();
+  const [former] = switched.spec.pipeline;
+  former.functionRef = printed.functionRef;
+  former.input = {
+    ...printed.input,
+    env: documented.input.env,
+    config: former.input,
+  };
+  write({ "switched.yaml": switched });
+
+  const outputs = [];
+  for (const check of checks) outputs.push(await cli(check));
+  expect(outputs).toEqual([
+    expect.stringContaining("1 admitted, 0 refused"),
+    expect.stringContaining("1 of 1 the same"),
+  ]);
+}
+
+describe.skipIf(missingTool("go") || !haveDockerRegistry())(
+  "a Go platform",
+  () => {
+    it("converts by the build's recipe, equals its container with the same environment, and switches by the manual", async () => {
+      const { dir, run, write } = await platform();
+      await run("go -C platform build -o ../container .");
+      await run(`${CLI} module init platform`);
+
+      expect(await run("platform/build", 1)).toMatch(
+        /import chain: \S+ -> \S+\/controller\n.*1\. Write cmd\/function\/main\.go/su,
+      );
+
+      write({ "platform/cmd/function/main.go": FUNCTION_MAIN });
+      await run(`cd platform && mv module.go warmup.json cmd/function &&
       sed 's|^package=.*|package=./cmd/function|' build >edited && cat edited >build`);
-    const module = "platform/out/function-greeter.wasm";
+      const module = "platform/out/function-greeter.wasm";
 
-    expect(await run("platform/build")).toMatch(
-      /^note: \S+serve\.go:\d+ reads WORKSPACE.*\nbuilt /u,
-    );
-    const marker = "marker-terraform";
-    expect(readFileSync(join(dir, "container")).includes(marker)).toBe(true);
-    expect(readFileSync(join(dir, module)).includes(marker)).toBe(false);
+      expect(await run("platform/build")).toMatch(
+        /^note: \S+serve\.go:\d+ reads WORKSPACE.*\nbuilt /u,
+      );
+      const marker = "marker-terraform";
+      expect(readFileSync(join(dir, "container")).includes(marker)).toBe(true);
+      expect(readFileSync(join(dir, module)).includes(marker)).toBe(false);
 
-    write({
-      "composition.yaml": uneditedComposition(),
-      "xrs/public.yaml": xr("a/public", {}),
-      "xrs/private.yaml": xr("a/private", { private: true }),
-    });
-    const server = await startContainer(join(dir, "container"));
-    const compare = `XDG_CACHE_HOME=${dir}/cache ${CLI} module compare ${server} ${module} --composition composition.yaml`;
-    const env = "--env WORKSPACE=payments";
+      write({
+        "composition.yaml": uneditedComposition(),
+        "xrs/public.yaml": xr("a/public", {}),
+        "xrs/private.yaml": xr("a/private", { private: true }),
+      });
+      const server = await startContainer(join(dir, "container"));
+      const compare = `XDG_CACHE_HOME=${dir}/cache ${CLI} module compare ${server} ${module} --composition composition.yaml`;
+      const env = "--env WORKSPACE=payments";
 
-    expect(await run(`${compare} --xrs xrs/public.yaml`, 1)).toMatch(
-      /spec\.workspace: payments → \(none\)/u,
-    );
-    expect(await run(`${compare} --xrs xrs/public.yaml ${env}`)).toContain(
-      "the same",
-    );
-    expect(await run(`${compare} --xrs xrs ${env}`, 2)).toMatch(
-      /a\/private +inconclusive.*\n.*spec\.token: unstable/u,
-    );
-    expect(await run(`${compare} --xrs xrs ${env} ${env}`, 2)).toMatch(
-      /--env.*WORKSPACE/u,
-    );
-  }, 900_000);
-});
+      expect(await run(`${compare} --xrs xrs/public.yaml`, 1)).toMatch(
+        /spec\.workspace: payments → \(none\)/u,
+      );
+      expect(await run(`${compare} --xrs xrs/public.yaml ${env}`)).toContain(
+        "the same",
+      );
+      expect(await run(`${compare} --xrs xrs ${env}`, 2)).toMatch(
+        /a\/private +inconclusive.*\n.*spec\.token: unstable/u,
+      );
+      expect(await run(`${compare} --xrs xrs ${env} ${env}`, 2)).toMatch(
+        /--env.*WORKSPACE/u,
+      );
+
+      await followMigration({ dir, run, write }, server, module);
+    }, 900_000);
+  },
+);
