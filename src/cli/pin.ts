@@ -66,8 +66,9 @@ file is preserved. Steps without a tag are skipped and listed on stderr. Registr
 from the Docker config (DOCKER_CONFIG).
 
 Nothing is written if a file with an Input is invalid, a tag cannot be resolved, or a Kustomize
-overlay certainly breaks a pin. A suspected conflict, such as an update bot that may change ref,
-is a warning on stderr and does not change the exit code. --exclude ignores the file of either.
+overlay certainly breaks a pin. An overlay that might break one is a warning on stderr and does not
+change the exit code. --exclude ignores an overlay. If another tool updates ref, such as Flux or
+Renovate, use --in-ref and make that tool write digests.
 
 Examples:
   # Pin every tag in a directory

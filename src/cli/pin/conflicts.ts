@@ -1,12 +1,10 @@
-/** Checks pins against the other tools of a repository that change `module.oci.ref`. */
+/** Checks pins against the Kustomize overlays of a repository, which can change `module.oci.ref`. */
 import { excluder, type IsExcluded } from "../files/input-files.js";
 import type { Compositions } from "./compositions.js";
 import type { Finding } from "./findings.js";
 import { findBuilds, searchRootOf } from "./kustomizations.js";
 import { checkOverlays, type PinOptions } from "./overlay-conflicts.js";
 import { realPathOf } from "./text-file.js";
-import { findToolFiles, repositoryOf } from "./tool-files.js";
-import { checkUpdaters } from "./updater-conflicts.js";
 
 interface Options extends PinOptions {
   readonly exclude: readonly string[];
@@ -28,7 +26,6 @@ export async function findConflicts(
   const paths = files.map(({ file }) => file.path);
   const roots = new Set([
     ...(await Promise.all(locations.map(realPathOf))),
-    ...paths.flatMap(repositoryOf),
     ...paths.flatMap(searchRootOf),
   ]);
   const dirs = [...roots].filter(
@@ -39,12 +36,5 @@ export async function findConflicts(
     excluders.some((matches) => matches(path));
 
   const builds = await findBuilds(paths, dirs);
-  const overlays = checkOverlays(files, builds, isExcluded, options);
-  const toolFiles = await findToolFiles(dirs, isExcluded);
-  // Both checks read the `images` of a kustomization, and the first is more precise.
-  const updaters = checkUpdaters(files, toolFiles, options.inRef).filter(
-    ({ file, module }) =>
-      !overlays.some((other) => other.module === module && other.file === file),
-  );
-  return [...overlays, ...updaters];
+  return checkOverlays(files, builds, isExcluded, options);
 }

@@ -1,4 +1,4 @@
-/** The result of checking a pin against another tool's configuration. */
+/** The result of checking a pin against a Kustomize overlay. */
 import { relative } from "node:path";
 
 import { escaped } from "../../common/errors.js";
@@ -6,8 +6,8 @@ import type { NamedModule } from "./named-modules.js";
 
 export interface Finding {
   readonly module: NamedModule;
-  /** The absolute path of the tool's configuration, or null for a comment in the step. */
-  readonly file: string | null;
+  /** The absolute path of the file that changes `ref`. */
+  readonly file: string;
   /** Only a certain conflict fails the command. The others are printed as warnings. */
   readonly isCertain: boolean;
   readonly text: string;
@@ -24,14 +24,6 @@ export function pathText(path: string): string {
 export function excludeFlag(path: string): string {
   const name = pathText(path);
   return `--exclude ${name.startsWith("..") ? escaped(path, MAX_PATH_CHARS) : name}`;
-}
-
-/** Whether the step has an `expectedDigest` once it is pinned. */
-export function usesExpectedDigest(
-  { hasExpectedDigest, ref }: NamedModule,
-  inRef: boolean,
-): boolean {
-  return hasExpectedDigest || (ref.digest === null && !inRef);
 }
 
 /** The distinct messages of the certain conflicts, and of the warnings. */

@@ -122,12 +122,12 @@ function buildOf(
   return edits;
 }
 
-/** The Git repository, or else the parent, of a kustomization that contains the file. */
+/** The file's Git repository, or else the parent of the nearest kustomization that contains it. */
 export function searchRootOf(file: string): string[] {
   let base: string | undefined;
   for (let dir = dirname(file); ; dir = dirname(dir)) {
     if (NAMES.some((name) => existsSync(join(dir, name)))) base ??= dir;
-    if (existsSync(join(dir, ".git"))) return base === undefined ? [] : [dir];
+    if (existsSync(join(dir, ".git"))) return [dir];
     if (dir === dirname(dir)) return base === undefined ? [] : [dirname(base)];
   }
 }

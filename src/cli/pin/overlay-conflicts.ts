@@ -8,12 +8,7 @@ import { RE2JS } from "re2js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import type { IsExcluded } from "../files/input-files.js";
 import type { CompositionFile } from "./compositions.js";
-import {
-  excludeFlag,
-  type Finding,
-  pathText,
-  usesExpectedDigest,
-} from "./findings.js";
+import { excludeFlag, type Finding, pathText } from "./findings.js";
 import type { Build, Edit, ImageEdit, Patch } from "./kustomizations.js";
 import { type NamedModule, locationText } from "./named-modules.js";
 
@@ -169,7 +164,8 @@ function describe(
   const needsDigest = isImage && valueDigest === undefined;
   const addDigest = "add the new tag's digest to that entry";
 
-  if (!usesExpectedDigest(module, inRef)) {
+  const isDigestInRef = !hasExpectedDigest && (inRef || ref.digest !== null);
+  if (isDigestInRef) {
     if (needsDigest) return finding("drops the digest", addDigest, doubt);
     if (isImage) return [];
     const text = `${pathText(file)}: the ref in this patch was not checked: pipe the output of kustomize build to pin --check -, and silence this warning with ${excludeFlag(file)}`;

@@ -354,12 +354,12 @@ describe("pin with Kustomize and Helm", () => {
       expect((await run("pin --check repo")).code).toBe(1);
     });
 
-    it("only warns if the overlay does not include the file", async () => {
+    it("ignores an overlay that does not include the file", async () => {
       writeImage({ newTag: "v2" }, ["https://example.org/other"]);
 
       expect(await run("pin repo")).toMatchObject({
         code: 0,
-        stderr: expect.stringContaining("warning"),
+        stderr: expect.not.stringContaining("warning"),
       });
     });
   });
@@ -382,6 +382,20 @@ describe("pin with Kustomize and Helm", () => {
       stderr: expect.stringContaining(
         "repo/prod/module.yaml: the ref in this patch was not checked",
       ),
+    });
+  });
+
+  it("finds an overlay in the Git repository of a file without a kustomization", async () => {
+    rmSync(at("repo/base/kustomization.yaml"));
+    write("repo/.git/HEAD", "");
+    writeOverlay({
+      resources: ["../base/composition.yaml"],
+      patches: inline(replace),
+    });
+
+    expect(await run("pin repo/base/composition.yaml")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("--exclude repo/prod/kustomization.yaml"),
     });
   });
 
