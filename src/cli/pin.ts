@@ -5,6 +5,7 @@ import { commandFlags } from "../config/flag-groups.js";
 import { createSourceParsers } from "../loader/index.js";
 import type { Clock } from "../common/ports.js";
 import { createRequestScope } from "../common/request-scope.js";
+import type { ExitCode } from "./common/exit-code.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
 import { excludeOption } from "./files/input-files.js";
@@ -23,7 +24,7 @@ import {
 } from "./pin/resolve-tags.js";
 import { hasTag, type NamedModule, locationText } from "./pin/named-modules.js";
 import { findConflicts } from "./pin/conflicts.js";
-import { messagesOf, printWarning } from "./pin/findings.js";
+import { messagesOf, printError, printWarning } from "./pin/findings.js";
 import { pinsOf } from "./pin/pins.js";
 import { reportLine } from "./pin/report.js";
 import { failureText } from "./common/error-text.js";
@@ -88,8 +89,6 @@ interface Options {
   readonly inRef?: true;
   readonly output: "text" | "json";
 }
-
-type ExitCode = 0 | 1 | 2;
 
 /** Does not throw. */
 async function pin(
@@ -204,8 +203,4 @@ function noInputError({ skipped }: Compositions): FileError {
 function fail(...thrown: readonly unknown[]): 2 {
   for (const each of thrown) printError(failureText(each));
   return 2;
-}
-
-function printError(line: string): void {
-  process.stderr.write(`pin: ${line}\n`);
 }

@@ -38,6 +38,10 @@ export function messagesOf(findings: readonly Finding[]): {
   return { conflicts: [...conflicts], warnings: [...warnings] };
 }
 
+export function printError(line: string): void {
+  process.stderr.write(`pin: ${line}\n`);
+}
+
 export function printWarning(text: string): void {
-  process.stderr.write(`pin: warning: ${text}\n`);
+  printError(`warning: ${text}`);
 }

@@ -30,6 +30,10 @@ interface RefChange {
 
 type Match = "yes" | "maybe" | "no";
 
+/** What a patch operation does to one step. */
+type Effect =
+  "none" | "renumbers" | "replaces-digest" | "sets-ref" | "sets-ref-by-index";
+
 const STEP_PATH =
   /^\/spec(?:\/operationTemplate\/spec)?\/pipeline\/(?<step>[^/]+)(?<field>.*)$/u;
 const REF_FIELD = "/input/module/oci/ref";
@@ -67,7 +71,6 @@ export function checkOverlays(
 function refChanges(build: Build, module: NamedModule): RefChange[] {
   const { position } = module;
   if (position === null) return [];
-  const ownSteps = [String(position.index), "*", `[step=${position.name}]`];
   const changes: RefChange[] = [];
   let repository = module.ref.location;
   let isRenumbered = false;
@@ -86,30 +89,16 @@ function refChanges(build: Build, module: NamedModule): RefChange[] {
     const match = matchTarget(edit, module.container);
     if (match === "no") continue;
     for (const operation of edit.operations) {
-      const op = textOrEmpty(operation["op"]);
-      const path = textOrEmpty(operation["path"]);
-      const { step = "", field = "" } = STEP_PATH.exec(path)?.groups ?? {};
-      const isOwnStep = ownSteps.includes(step);
-      if (op === "test") continue;
-      if (step !== "" && field === "" && op !== "replace") {
-        isRenumbered ||= op === "move" || Number(step) <= position.index;
-      } else if (isOwnStep && field === REF_FIELD) {
-        let doubt: string | null = null;
-        if (match === "maybe")
-          doubt = "its target could not be matched against this step";
-        else if (isRenumbered && step === String(position.index))
-          doubt = "an earlier patch renumbers the steps";
-        else if (edit.isPartial) doubt = "it changes only a part of ref";
-        const value = textOrEmpty(operation["value"]);
-        changes.push({ edit, value, doubt });
-        if (doubt === null) repository = value.replace(/[:@][^/]{1,256}$/u, "");
-      } else if (
-        (isOwnStep && `${DIGEST_FIELD}/`.startsWith(`${field}/`)) ||
-        PIPELINE_PATHS.some((pipeline) => pipeline.startsWith(`${path}/`))
-      ) {
-        if (match === "yes") return [];
-        mayReplaceDigest = true;
-      }
+      const effect = effectOf(operation, position);
+      if (effect === "replaces-digest" && match === "yes") return [];
+      mayReplaceDigest ||= effect === "replaces-digest";
+      isRenumbered ||= effect === "renumbers";
+      const isByIndex = effect === "sets-ref-by-index";
+      if (effect !== "sets-ref" && !isByIndex) continue;
+      const value = textOrEmpty(operation["value"]);
+      const doubt = doubtAbout(edit, match, isByIndex && isRenumbered);
+      changes.push({ edit, value, doubt });
+      if (doubt === null) repository = value.replace(/[:@][^/]{1,256}$/u, "");
     }
   }
   return changes.map((change, index) => {
@@ -120,6 +109,36 @@ function refChanges(build: Build, module: NamedModule): RefChange[] {
       ? { ...change, doubt: "another patch may replace expectedDigest" }
       : change;
   });
+}
+
+function effectOf(
+  operation: JsonObject,
+  { index, name }: NonNullable<NamedModule["position"]>,
+): Effect {
+  const op = textOrEmpty(operation["op"]);
+  const path = textOrEmpty(operation["path"]);
+  const { step = "", field = "" } = STEP_PATH.exec(path)?.groups ?? {};
+  if (op === "test") return "none";
+  if (step !== "" && field === "" && op !== "replace")
+    return op === "move" || Number(step) <= index ? "renumbers" : "none";
+  const isOwnStep = [String(index), "*", `[step=${name}]`].includes(step);
+  if (isOwnStep && field === REF_FIELD)
+    return step === String(index) ? "sets-ref-by-index" : "sets-ref";
+  const replacesDigest =
+    (isOwnStep && `${DIGEST_FIELD}/`.startsWith(`${field}/`)) ||
+    PIPELINE_PATHS.some((pipeline) => pipeline.startsWith(`${path}/`));
+  return replacesDigest ? "replaces-digest" : "none";
+}
+
+function doubtAbout(
+  { isPartial }: Patch,
+  match: Match,
+  isIndexStale: boolean,
+): RefChange["doubt"] {
+  if (match === "maybe")
+    return "its target could not be matched against this step";
+  if (isIndexStale) return "an earlier patch renumbers the steps";
+  return isPartial ? "it changes only a part of ref" : null;
 }
 
 /** Kustomize looks for an image in `ref` only if a field specification lists that field. */
