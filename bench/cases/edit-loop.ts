@@ -129,16 +129,19 @@ async function createProject(
   const dir = join(parent, "greeter");
   const cli = [join(checkout, "dist/main.js"), "module"];
   await run(process.execPath, [...cli, "init", dir, `--lang=${language}`]);
-  const env = { ...process.env, XDG_CACHE_HOME: join(parent, "cache") };
+  const env = {
+    ...process.env,
+    XDG_CACHE_HOME: join(parent, "cache"),
+    // Go would otherwise move its build cache too, and start without the compiled SDK.
+    GOCACHE: language === "go" ? await goCache() : undefined,
+  };
   let edits = 0;
 
   async function moduleRun(...args: string[]): Promise<string> {
-    // Go would otherwise move its build cache too, and start without the compiled SDK.
-    const GOCACHE = language === "go" ? await goCache() : undefined;
     const { stdout } = await run(
       process.execPath,
       [...cli, "run", ...args, "--xr=xr.yaml"],
-      { cwd: dir, env: { ...env, GOCACHE } },
+      { cwd: dir, env },
     );
     return stdout;
   }

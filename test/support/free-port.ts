@@ -1,6 +1,6 @@
 import { randomInt } from "node:crypto";
-import { once } from "node:events";
-import { createServer } from "node:net";
+
+import { probePort } from "../../src/cli/module/run/native-server.js";
 
 /** The ranges end below 32768, where ephemeral ports start. */
 const FIRST_PORT = 12_000;
@@ -16,14 +16,10 @@ let offset = randomInt(PORTS_PER_RANGE);
  */
 export async function freePort(): Promise<number> {
   offset = (offset + 1) % PORTS_PER_RANGE;
-  const port = FIRST_PORT + range * PORTS_PER_RANGE + offset;
-  const probe = createServer().listen(port, "127.0.0.1");
   try {
-    await once(probe, "listening");
+    return await probePort(FIRST_PORT + range * PORTS_PER_RANGE + offset);
   } catch (thrown) {
     if ((thrown as NodeJS.ErrnoException).code !== "EADDRINUSE") throw thrown;
     return await freePort();
   }
-  await once(probe.close(), "close");
-  return port;
 }

@@ -30,7 +30,7 @@ export async function startNativeServer(
   env: Environment,
   onStart?: (address: string) => void,
 ): Promise<NativeServer> {
-  const port = await freePort();
+  const port = await probePort(0);
   const address = `${HOST}:${port}`;
   onStart?.(address);
   const child = spawn(
@@ -94,8 +94,12 @@ function pause(ms: number): Promise<void> {
   return setTimeout(ms, undefined, { ref: false });
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, HOST);
+/**
+ * Binds a local port, releases it and returns its number. Throws if it is in use.
+ * @param wanted 0 lets the kernel choose
+ */
+export async function probePort(wanted: number): Promise<number> {
+  const server = createServer().listen(wanted, HOST);
   await once(server, "listening");
   const { port } = server.address() as AddressInfo;
   await once(server.close(), "close");
