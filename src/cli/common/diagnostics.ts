@@ -36,8 +36,8 @@ export const WARNING_CODES = [
 export type WarningCode = (typeof WARNING_CODES)[number];
 
 /** Something that a cluster would ignore or reject, or that makes the preview unreliable. */
-export interface Warning {
-  readonly code: WarningCode;
+export interface Warning<Code extends string = WarningCode> {
+  readonly code: Code;
   /** One line, escaped. */
   readonly message: string;
 }

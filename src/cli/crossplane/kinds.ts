@@ -3,14 +3,9 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import type { TypeMeta } from "../files/kubernetes-object.js";
 
 type Scope = "namespaced" | "cluster" | "unknown";
-
-/** One version of a kind. */
-export interface SchemaSelector {
-  readonly apiVersion: string;
-  readonly kind: string;
-}
 
 /** What the API server knows about one version of a kind. */
 export interface KindDefinition {
@@ -24,7 +19,7 @@ export interface KindDefinition {
  * Returns the definition of a kind, or null if the files have none.
  * @throws FileError file-invalid
  */
-export type FindKind = (selector: SchemaSelector) => KindDefinition | null;
+export type FindKind = (selector: TypeMeta) => KindDefinition | null;
 
 /** Looks up the kinds that a pipeline uses. */
 export interface Kinds {
@@ -37,7 +32,7 @@ export interface Kinds {
    * Returns the scope of a kind that a function requires.
    * @throws FileError file-invalid
    */
-  scopeOfRequired(selector: SchemaSelector): Scope;
+  scopeOfRequired(selector: TypeMeta): Scope;
 }
 
 type KindsByGroup = ReadonlyMap<string, readonly string[]>;

@@ -8,8 +8,8 @@ import {
   path,
   textOrEmpty,
 } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { isSameKind, type SchemaSelector } from "./kinds.js";
+import type { KubernetesObject, TypeMeta } from "../files/kubernetes-object.js";
+import { isSameKind } from "./kinds.js";
 import { ownFieldsOf, type XrStyle } from "./xr/own-fields.js";
 
 /** A Composition or a CompositionRevision. */
@@ -17,7 +17,7 @@ export interface Candidate {
   readonly isRevision?: boolean;
   readonly name: string;
   /** Its `compositeTypeRef`. */
-  readonly type: SchemaSelector;
+  readonly type: TypeMeta;
   /** Null if they are unknown, in which case any selector matches. */
   readonly labels: ReadonlyMap<string, string> | null;
 }

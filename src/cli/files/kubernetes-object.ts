@@ -18,10 +18,14 @@ import { openExport } from "./read-export.js";
 import { readExportText, yamlFiles } from "./text.js";
 import { UNRENDERED } from "./yaml.js";
 
-/** A Kubernetes object that came from a file. */
-export interface KubernetesObject {
+/** One version of a kind. */
+export interface TypeMeta {
   readonly apiVersion: string;
   readonly kind: string;
+}
+
+/** A Kubernetes object that came from a file. */
+export interface KubernetesObject extends TypeMeta {
   /** Empty if unset, as in an object with only a generateName. */
   readonly name: string;
   /** Empty if unset. */

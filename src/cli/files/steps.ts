@@ -9,6 +9,7 @@ import {
   optionalText,
   path,
 } from "./fields.js";
+import type { TypeMeta } from "./kubernetes-object.js";
 import { unpackLists } from "./lists.js";
 import { packageName } from "./package-name.js";
 import { findPipeline, type Pipeline } from "./pipeline.js";
@@ -44,19 +45,13 @@ export interface PipelineStep {
    * The Composition's `compositeTypeRef`; its strings may be empty. Null for an Operation, which
    * has no XR.
    */
-  readonly compositeType: CompositeType | null;
+  readonly compositeType: TypeMeta | null;
   /** "" if unset. */
   readonly name: string;
   /** Zero-based. */
   readonly index: number;
   /** Names of the credentials that the step passes to its function. */
   readonly credentials: ReadonlySet<string>;
-}
-
-/** The kind of a composite resource. */
-export interface CompositeType {
-  readonly apiVersion: string;
-  readonly kind: string;
 }
 
 /**
@@ -189,7 +184,7 @@ function stepsOf(
   });
 }
 
-function compositeTypeOf(spec: Field): CompositeType {
+function compositeTypeOf(spec: Field): TypeMeta {
   return {
     apiVersion: optionalText(path(spec, "compositeTypeRef", "apiVersion")),
     kind: optionalText(path(spec, "compositeTypeRef", "kind")),
@@ -222,7 +217,7 @@ function credentialsOf(step: Field): Set<string> {
 }
 
 /** Returns an object's apiVersion and kind. Each is "" unless it is a string. */
-function typeOf({ value }: Field): CompositeType {
+function typeOf({ value }: Field): TypeMeta {
   const { apiVersion, kind } = objectOrEmpty(value);
   return { apiVersion: textOrEmpty(apiVersion), kind: textOrEmpty(kind) };
 }

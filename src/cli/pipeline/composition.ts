@@ -16,9 +16,12 @@ import {
   text,
   texts,
 } from "../files/fields.js";
-import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
+import {
+  type KubernetesObject,
+  namesOf,
+  type TypeMeta,
+} from "../files/kubernetes-object.js";
 import type { Pipeline } from "../files/pipeline.js";
-import type { SchemaSelector } from "../crossplane/kinds.js";
 
 /** One step of a Composition's pipeline. */
 export interface Step {
@@ -29,7 +32,7 @@ export interface Step {
   readonly credentials: readonly StepCredential[];
   /** The resources that the step declares up front, sent with its first request. */
   readonly requiredResources: ReadonlyMap<string, Selector>;
-  readonly requiredSchemas: ReadonlyMap<string, SchemaSelector>;
+  readonly requiredSchemas: ReadonlyMap<string, TypeMeta>;
 }
 
 /** Maps a credential name to its Secret. */

@@ -14,6 +14,7 @@ import {
 import {
   type KubernetesObject,
   parseManifest,
+  type TypeMeta,
 } from "../files/kubernetes-object.js";
 import { unpackLists } from "../files/lists.js";
 import { type Export, openExport } from "../files/read-export.js";
@@ -28,7 +29,6 @@ import {
   type FindKind,
   groupOf,
   type KindDefinition,
-  type SchemaSelector,
 } from "../crossplane/kinds.js";
 import { compositeSchema } from "../crossplane/xr/definition.js";
 import { scopeOf } from "../crossplane/xr/own-fields.js";
@@ -141,7 +141,7 @@ export function isDefinition({ kind }: JsonObject): boolean {
  */
 export function findDefinition(
   definitions: readonly KubernetesObject[],
-  { apiVersion, kind }: SchemaSelector,
+  { apiVersion, kind }: TypeMeta,
 ): KindDefinition | null {
   for (const definition of definitions.toReversed()) {
     const spec = member(definition.root, "spec");

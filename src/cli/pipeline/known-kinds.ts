@@ -5,12 +5,12 @@ import { escaped, listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { textOrEmpty } from "../files/fields.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
+import type { TypeMeta } from "../files/kubernetes-object.js";
 import { findDefinition, isDefinition, readCrds } from "./crds.js";
 import {
   isBuiltInGroup,
   type KindDefinition,
   type Kinds,
-  type SchemaSelector,
   scopeOfKind,
 } from "../crossplane/kinds.js";
 import type { RequestFiles } from "./request-files.js";
@@ -34,7 +34,7 @@ export async function readKinds(
 ): Promise<KnownKinds> {
   const findCrd = await withFlagPrefix("--crds", () => readCrds(crds ?? []));
   const stored = pool.resources.filter(({ object }) => isDefinition(object));
-  const lookUp = (selector: SchemaSelector): KindDefinition | null =>
+  const lookUp = (selector: TypeMeta): KindDefinition | null =>
     builtInDefinition(selector) ??
     findCrd(selector) ??
     findDefinition(stored, selector) ??
@@ -81,7 +81,7 @@ export async function readKinds(
   };
 }
 
-function nameOf({ apiVersion, kind }: SchemaSelector): string {
+function nameOf({ apiVersion, kind }: TypeMeta): string {
   return escaped(`${apiVersion} ${kind}`, 600);
 }
 

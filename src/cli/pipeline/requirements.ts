@@ -17,12 +17,12 @@ import {
 import { quoted } from "../../common/errors.js";
 import type { Selector } from "./composition.js";
 import { RenderError } from "../crossplane/error.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import type { KubernetesObject, TypeMeta } from "../files/kubernetes-object.js";
 import { withExactIntegers } from "../files/rounded.js";
 import { compare } from "../common/compare-strings.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { groupBy } from "../common/group-by.js";
-import { groupOf, type SchemaSelector } from "../crossplane/kinds.js";
+import { groupOf } from "../crossplane/kinds.js";
 import { upsert } from "./object-store.js";
 import type { FindSchema } from "./schemas.js";
 
@@ -226,10 +226,7 @@ export function warnAboutRounding(
 }
 
 /** Returns the schema of a kind, or an empty message if there is none. */
-export function schemaFor(
-  selector: SchemaSelector,
-  { findSchema }: Pool,
-): Schema {
+export function schemaFor(selector: TypeMeta, { findSchema }: Pool): Schema {
   const openapiV3 = findSchema(selector);
   return create(SchemaSchema, openapiV3 === null ? {} : { openapiV3 });
 }

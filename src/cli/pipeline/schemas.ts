@@ -3,16 +3,13 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import type { TypeMeta } from "../files/kubernetes-object.js";
 import { jsonFilesBelow, readFileText } from "../files/text.js";
 import { isJsonObject } from "../../util/formats/json.js";
-import type {
-  FindKind,
-  KindDefinition,
-  SchemaSelector,
-} from "../crossplane/kinds.js";
+import type { FindKind, KindDefinition } from "../crossplane/kinds.js";
 
 /** Returns the OpenAPI schema of a kind with all references inlined, or null if there is none. */
-export type FindSchema = (selector: SchemaSelector) => JsonObject | null;
+export type FindSchema = (selector: TypeMeta) => JsonObject | null;
 
 /** The lookups in a set of OpenAPI documents. */
 export interface Schemas {
@@ -30,7 +27,7 @@ export async function readSchemas(location: string | null): Promise<Schemas> {
   const documents: JsonObject[] = [];
   for (const file of location === null ? [] : await jsonFilesBelow(location))
     documents.push(parse(await readFileText(file), file));
-  const find = (selector: SchemaSelector) => {
+  const find = (selector: TypeMeta) => {
     for (const { components, paths } of documents) {
       const schemas = objectOrEmpty(objectOrEmpty(components)["schemas"]);
       const found = Object.keys(schemas).find((name) =>
@@ -56,7 +53,7 @@ export async function readSchemas(location: string | null): Promise<Schemas> {
  * a kind that is not stored, such as a list.
  */
 function definitionOf(
-  selector: SchemaSelector,
+  selector: TypeMeta,
   schema: JsonObject,
   paths: JsonObject,
 ): KindDefinition | null {
@@ -93,10 +90,7 @@ function parse(text: string, file: string): JsonObject {
 
 const GROUP_VERSION_KIND = "x-kubernetes-group-version-kind";
 
-function isOfKind(
-  schema: JsonValue | undefined,
-  selector: SchemaSelector,
-): boolean {
+function isOfKind(schema: JsonValue | undefined, selector: TypeMeta): boolean {
   const kinds = objectOrEmpty(schema)[GROUP_VERSION_KIND];
   // Skip shared types such as DeleteOptions, which list every API group.
   if (!Array.isArray(kinds) || kinds.length !== 1) return false;
@@ -105,7 +99,7 @@ function isOfKind(
 
 function isSelected(
   { group, kind, version }: JsonObject,
-  selector: SchemaSelector,
+  selector: TypeMeta,
 ): boolean {
   // The core group's apiVersion has no group name and no slash.
   const prefix = group === "" ? "" : `${textOrEmpty(group)}/`;

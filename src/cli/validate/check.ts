@@ -26,7 +26,7 @@ import type { Findings, ModuleFinding, Verdict } from "./finding.js";
 import { validationErrorsFrom, thrownBy } from "./validation-errors.js";
 import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
-import type { CompositeType, FoundInput } from "../files/steps.js";
+import type { FoundInput } from "../files/steps.js";
 import {
   admissionPolicyWarnings,
   inputWarnings,
@@ -36,6 +36,7 @@ import {
   unsafeKindWarnings,
   withheldWarnings,
 } from "./warning.js";
+import type { TypeMeta } from "../files/kubernetes-object.js";
 
 /** The dependencies for checking an Input. */
 export interface CheckParts {
@@ -59,7 +60,7 @@ export interface CheckParts {
 
 /** An XR with its apiVersion and kind. */
 export interface ObservedXr {
-  readonly type: CompositeType;
+  readonly type: TypeMeta;
   readonly resource: CompositeResource;
 }
 
@@ -249,7 +250,7 @@ function matchingXr(
   return null;
 }
 
-function typeText({ apiVersion, kind }: CompositeType): string {
+function typeText({ apiVersion, kind }: TypeMeta): string {
   return escaped(`${apiVersion} ${kind}`.trim(), 400);
 }
 

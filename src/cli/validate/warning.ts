@@ -14,14 +14,12 @@ import {
 import { escaped, quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
 import type { ModuleSource } from "../../common/ports.js";
+import type { Warning as CodedWarning } from "../common/diagnostics.js";
 import { objectOrEmpty } from "../files/fields.js";
 import type { FoundInput } from "../files/steps.js";
 
 /** A setting that is admitted but may be unintended. A warning never changes the exit code. */
-export interface Warning {
-  readonly code: WarningCode;
-  /** One line, escaped. */
-  readonly message: string;
+export interface Warning extends CodedWarning<WarningCode> {
   /** The path of the field within the Input, if the code does not imply it. */
   readonly field?: readonly string[];
 }

@@ -5,12 +5,8 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../common/errors.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import {
-  groupOf,
-  isBuiltInGroup,
-  type KindDefinition,
-  type SchemaSelector,
-} from "../kinds.js";
+import type { TypeMeta } from "../../files/kubernetes-object.js";
+import { groupOf, isBuiltInGroup, type KindDefinition } from "../kinds.js";
 import { pathText, unmetPaths, valueAt } from "../overrides.js";
 import {
   DNS_SUBDOMAIN,
@@ -70,7 +66,7 @@ export function needsFinalizerPrefix(apiVersion: string): boolean {
 export function builtInDefinition({
   apiVersion,
   kind,
-}: SchemaSelector): KindDefinition | null {
+}: TypeMeta): KindDefinition | null {
   const dataFields = apiVersion === "v1" ? DATA_FIELDS.get(kind) : undefined;
   if (dataFields === undefined) return null;
   const properties: JsonObject = { immutable: { type: "boolean" } };

@@ -8,7 +8,6 @@ import {
   type Requirements,
   type ResourceSelector,
   type RunFunctionResponse,
-  type SchemaSelector,
   SeveritySchema,
   Status,
   StatusSchema,
@@ -18,6 +17,7 @@ import { type Diagnostics, withCode } from "../../common/diagnostics.js";
 import type { Kinds } from "../kinds.js";
 import type { PipelineOutput, Reconcile } from "../reconcile.js";
 import { SYSTEM_CONDITIONS } from "../xr/conditions.js";
+import type { TypeMeta } from "../../files/kubernetes-object.js";
 
 /** The event recorder of Kubernetes clients allows a burst of this many events for one object. */
 const MAX_EVENTS = 25;
@@ -116,7 +116,7 @@ function selectorWarnings(
 }
 
 function selectorProblem(
-  selector: ResourceSelector | SchemaSelector,
+  selector: ResourceSelector | TypeMeta,
   kinds: Kinds,
 ): string | null {
   if (selector.apiVersion === "") return "whose apiVersion is empty";

@@ -3,13 +3,10 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
-
-/** A Composition's `compositeTypeRef`. */
-export interface CompositeType {
-  readonly apiVersion: string;
-  readonly kind: string;
-}
+import type {
+  KubernetesObject,
+  TypeMeta,
+} from "../../files/kubernetes-object.js";
 
 /**
  * Whether an object looks like a claim of an XR type: it is in the same group, and either its
@@ -17,7 +14,7 @@ export interface CompositeType {
  */
 export function isClaimOf(
   { apiVersion, kind, object }: KubernetesObject,
-  composite: CompositeType,
+  composite: TypeMeta,
 ): boolean {
   const [group = ""] = apiVersion.split("/");
   return (

@@ -2,7 +2,7 @@ import { locationOf } from "../../../common/describe-source.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import type { Pair } from "../../common/options.js";
-import { isSameKind, type SchemaSelector } from "../../crossplane/kinds.js";
+import { isSameKind } from "../../crossplane/kinds.js";
 import { versionGap } from "../../crossplane/observed.js";
 import { candidateOf } from "../../crossplane/selection.js";
 import { FileError } from "../../files/error.js";
@@ -12,6 +12,7 @@ import {
   namesOf,
   readFiles,
   readObjects,
+  type TypeMeta,
 } from "../../files/kubernetes-object.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { filterByXr } from "../../files/recorded-requests.js";
@@ -71,7 +72,7 @@ export interface CompositionOptions extends SampleChoice {
 interface Shared {
   readonly compositions: readonly KubernetesObject[];
   /** The XR types of the Compositions. */
-  readonly types: readonly SchemaSelector[];
+  readonly types: readonly TypeMeta[];
   readonly options: CompositionOptions;
   readonly files: RequestFiles;
   readonly functions: FunctionsFile | null;

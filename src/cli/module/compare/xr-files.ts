@@ -3,11 +3,7 @@ import { listed } from "../../../common/errors.js";
 import { logXrOf } from "../../../function/index.js";
 import { compare } from "../../common/compare-strings.js";
 import type { Print } from "../../common/exit-code.js";
-import {
-  identityOf,
-  isSameKind,
-  type SchemaSelector,
-} from "../../crossplane/kinds.js";
+import { identityOf, isSameKind } from "../../crossplane/kinds.js";
 import { assignObjects } from "../../crossplane/ownership.js";
 import {
   boundXrName,
@@ -20,6 +16,7 @@ import { FileError } from "../../files/error.js";
 import {
   type KubernetesObject,
   readObjects,
+  type TypeMeta,
 } from "../../files/kubernetes-object.js";
 import { yamlFilesBelow } from "../../files/text.js";
 import type { ExportedXr } from "../../pipeline/read-xr.js";
@@ -53,7 +50,7 @@ export async function readXrs(
  */
 export function withObjects(
   all: readonly NamedXr[],
-  types: readonly SchemaSelector[],
+  types: readonly TypeMeta[],
   files: RequestFiles,
   note: Print,
 ): (NamedXr & ExportedXr)[] {
@@ -88,7 +85,7 @@ export function withObjects(
 export function missingXrOfClaim(
   claim: KubernetesObject,
   names: ReadonlySet<string>,
-  types: readonly SchemaSelector[],
+  types: readonly TypeMeta[],
 ): string | null {
   const type = types.find((one) => isClaimOf(claim, one));
   const name = boundXrName(claim);
