@@ -34,12 +34,20 @@ export async function readKinds(
 ): Promise<KnownKinds> {
   const findCrd = await withFlagPrefix("--crds", () => readCrds(crds ?? []));
   const stored = pool.resources.filter(({ object }) => isDefinition(object));
-  const lookUp = (selector: TypeMeta): KindDefinition | null =>
-    builtInDefinition(selector) ??
-    findCrd(selector) ??
-    findDefinition(stored, selector) ??
-    fromOpenApi(findOpenApiKind(selector), selector.apiVersion);
-  const found = new Map<string, KindDefinition | null>();
+  const definitions = new Map<string, KindDefinition | null>();
+  const lookUp = (selector: TypeMeta): KindDefinition | null => {
+    const name = nameOf(selector);
+    if (!definitions.has(name))
+      definitions.set(
+        name,
+        builtInDefinition(selector) ??
+          findCrd(selector) ??
+          findDefinition(stored, selector) ??
+          fromOpenApi(findOpenApiKind(selector), selector.apiVersion),
+      );
+    return definitions.get(name) ?? null;
+  };
+  const appliedKinds = new Set<string>();
   const undefinedKinds = new Set<string>();
   return {
     find(resource) {
@@ -47,10 +55,10 @@ export async function readKinds(
         apiVersion: textOrEmpty(resource["apiVersion"]),
         kind: textOrEmpty(resource["kind"]),
       };
-      const name = nameOf(selector);
-      if (!found.has(name)) found.set(name, lookUp(selector));
-      const definition = found.get(name) ?? null;
-      if (definition === null) undefinedKinds.add(name);
+      const definition = lookUp(selector);
+      (definition === null ? undefinedKinds : appliedKinds).add(
+        nameOf(selector),
+      );
       return definition;
     },
     scopeOfRequired(selector) {
@@ -70,9 +78,9 @@ export async function readKinds(
           code: "schema-missing",
           message: `the given schemas do not define ${listed(undefinedKinds)}: check the spelling, or add the schema`,
         });
-      const withRules = [...found]
-        .filter(([, definition]) => hasCelRules(definition?.schema))
-        .map(([name]) => name);
+      const withRules = [...appliedKinds].filter((name) =>
+        hasCelRules(definitions.get(name)?.schema),
+      );
       if (withRules.length > 0)
         note(
           `unchecked: the CEL rules of ${listed(withRules)} were not evaluated: pipe the output of render into crossplane resource validate`,

@@ -184,14 +184,22 @@ function checkDiscardedStatus({
 }: Apply): Pick<Checked, "errors" | "unknown"> {
   if (!definition?.hasStatusSubresource || status === undefined)
     return { errors: [], unknown: [] };
-  const { schema } = definition;
-  const properties = {
-    status: valueAt(schema, ["properties", "status"]) ?? ANY_FIELDS,
-  };
-  const types = mapSchema({ ...schema, properties }, (part) =>
-    pick(part, STRUCTURE),
-  );
+  const types = statusTypesOf(definition);
   return check(withDefaults({ status }, types), types, "");
+}
+
+const statusTypes = new WeakMap<JsonObject, JsonObject>();
+
+/** The schema of an object that has only a status, reduced to field names and types. */
+function statusTypesOf({ schema }: KindDefinition): JsonObject {
+  const status = valueAt(schema, ["properties", "status"]) ?? ANY_FIELDS;
+  const types =
+    statusTypes.get(schema) ??
+    mapSchema({ ...schema, properties: { status } }, (part) =>
+      pick(part, STRUCTURE),
+    );
+  statusTypes.set(schema, types);
+  return types;
 }
 
 const STRUCTURE = [
