@@ -114,11 +114,15 @@ export interface Recordings {
 }
 
 /** An entry that is neither a recorded request nor a gap. */
-export interface UnreadableEntry extends Pick<
-  FoundRecording,
-  "value" | "where"
-> {
+interface UnreadableEntry {
+  readonly where: string;
   readonly reason: string;
+}
+
+/** An entry of files that have plain RunFunctionRequests instead of a recording. */
+export interface PlainEntry {
+  readonly where: string;
+  readonly json: Parsed<JsonObject>;
 }
 
 /**
@@ -128,25 +132,38 @@ export interface UnreadableEntry extends Pick<
 export async function readRecordings(
   locations: readonly string[],
 ): Promise<Recordings> {
-  return requireRequests(await readEntries(locations), locations);
+  const { recordings } = await readEntries(locations);
+  return requireRequests(recordings, locations);
 }
 
-/** Like {@link readRecordings}, but the files need not have a recorded request. */
-export async function readEntries(
+/** Like {@link readRecordings}, but also accepts files of plain requests, which have no `kind`. */
+export async function readRecordingsOrPlain(
   locations: readonly string[],
-): Promise<Recordings> {
+): Promise<Recordings | PlainEntry[]> {
+  const { plain, recordings } = await readEntries(locations);
+  const isPlain =
+    recordings.requests.length + recordings.gaps.length === 0 &&
+    plain.some(({ json }) => json.kind === "ok" && !("kind" in json.value));
+  return isPlain ? plain : requireRequests(recordings, locations);
+}
+
+async function readEntries(
+  locations: readonly string[],
+): Promise<{ recordings: Recordings; plain: PlainEntry[] }> {
   const newest = new Map<string, Recording>();
   const gaps: Gap[] = [];
   const unreadable: UnreadableEntry[] = [];
+  const plain: PlainEntry[] = [];
   for (const location of locations)
     for await (const { recorded, value, ...source } of readRecordedRequests(
       location,
     )) {
       if (recorded.kind === "error") {
-        unreadable.push({
-          where: source.where,
-          reason: recorded.message,
-          value,
+        const { where } = source;
+        unreadable.push({ where, reason: recorded.message });
+        plain.push({
+          where,
+          json: isJsonObject(value) ? { kind: "ok", value } : recorded,
         });
         continue;
       }
@@ -163,11 +180,11 @@ export async function readEntries(
     }
   gaps.sort(byNameAndAge);
   const requests = [...newest.values()].sort(byNameAndAge);
-  return { requests, gaps, unreadable };
+  return { recordings: { requests, gaps, unreadable }, plain };
 }
 
 /** @throws FileError file-invalid if there is no recorded request */
-export function requireRequests(
+function requireRequests(
   found: Recordings,
   locations: readonly string[],
 ): Recordings {

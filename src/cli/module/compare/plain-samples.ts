@@ -2,16 +2,11 @@
 import { type JsonObject, toJson } from "@bufbuild/protobuf";
 
 import { RunFunctionRequestSchema } from "../../../gen/run_function_pb.js";
-import { isJsonObject } from "../../../util/formats/json.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
 import { styleOf } from "../../crossplane/xr/own-fields.js";
 import { FileError } from "../../files/error.js";
 import { objectOrEmpty } from "../../files/fields.js";
-import {
-  filterByXr,
-  type Recordings,
-  type UnreadableEntry,
-} from "../../files/recorded-requests.js";
+import { filterByXr, type PlainEntry } from "../../files/recorded-requests.js";
 import { markersIn, plainRequest } from "../../files/request-file.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
 
@@ -20,22 +15,12 @@ export interface PlainOptions extends SampleChoice {
   readonly liveXrs?: readonly string[];
 }
 
-/** Whether the files have plain requests instead of a recording, whose entries have a `kind`. */
-export function hasPlainRequests(found: Recordings): boolean {
-  return (
-    found.requests.length + found.gaps.length === 0 &&
-    found.unreadable.some(
-      ({ value }) => isJsonObject(value) && value["kind"] === undefined,
-    )
-  );
-}
-
 /**
  * Returns one sample for each request, named after its file.
  * @throws FileError file-invalid
  */
 export function plainSamples(
-  entries: readonly UnreadableEntry[],
+  entries: readonly PlainEntry[],
   options: PlainOptions,
   diagnostics: Diagnostics,
   atUnixMs: number,
@@ -52,17 +37,17 @@ export function plainSamples(
   }));
   const samples: Sample[] = [];
   const unusable: Unusable[] = [];
-  for (const { name, reason, value, where } of filterByXr(named, only)) {
-    if (!isJsonObject(value)) {
-      unusable.push({ name, reason });
+  for (const { json, name, where } of filterByXr(named, only)) {
+    if (json.kind === "error") {
+      unusable.push({ name, reason: json.message });
       continue;
     }
     try {
-      const request = plainRequest(value, where, {
+      const request = plainRequest(json.value, where, {
         ...diagnostics,
         note: () => undefined,
       });
-      const isRedacted = !allowRedacted && markersIn(value).length > 0;
+      const isRedacted = !allowRedacted && markersIn(json.value).length > 0;
       samples.push({
         name,
         where,

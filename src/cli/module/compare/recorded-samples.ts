@@ -18,17 +18,12 @@ import {
   filterByModule,
   filterByStep,
   filterByXr,
-  readEntries,
+  readRecordingsOrPlain,
   type Recording,
   type Recordings,
-  requireRequests,
 } from "../../files/recorded-requests.js";
 import { sourceOf } from "./find-step.js";
-import {
-  hasPlainRequests,
-  type PlainOptions,
-  plainSamples,
-} from "./plain-samples.js";
+import { type PlainOptions, plainSamples } from "./plain-samples.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
@@ -52,15 +47,12 @@ export async function recordedSamples(
   diagnostics: Diagnostics,
 ): Promise<Samples> {
   const { liveXrs = [], only = [] } = options;
-  const recordings = await withFlagPrefix("--requests", async () => {
-    const found = await readEntries(options.requests);
-    return hasPlainRequests(found)
-      ? found
-      : requireRequests(found, options.requests);
-  });
-  if (hasPlainRequests(recordings)) {
+  const recordings = await withFlagPrefix("--requests", () =>
+    readRecordingsOrPlain(options.requests),
+  );
+  if (Array.isArray(recordings)) {
     const nowMs = compareContext.parts.clock.nowMs();
-    return plainSamples(recordings.unreadable, options, diagnostics, nowMs);
+    return plainSamples(recordings, options, diagnostics, nowMs);
   }
   const live = await withFlagPrefix("--live-xrs", () => readLiveXrs(liveXrs));
   const chosen = choose(recordings, compareContext.versions, options.module);
