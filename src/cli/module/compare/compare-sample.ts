@@ -105,9 +105,7 @@ export function createComparer(
     const first = await runRound(0);
     const blocker = inconclusiveReason(first, sample);
     if (blocker !== null) return notCompared(name, blocker);
-    // Every further round would time out too.
-    if (SIDES.some((side) => first[side].code === "run-timeout"))
-      return findingOf(first, sample);
+    if (hasTimeout(first)) return findingOf(first, sample);
 
     const hasNewDifference = first.differences.some(
       (one) => !confirmed.has(fieldOf(one)),
@@ -130,12 +128,8 @@ export function createComparer(
     const needed = [
       ...(isRefused(first, sample)
         ? []
-        : SIDES.flatMap((side) =>
-            missingCredentials(compareContext.versions[side], sample),
-          )),
-      ...(isStable
-        ? []
-        : await findNeeded(sample, first, ALTERNATE_PLACEHOLDER, runRound)),
+        : missingCredentials(compareContext.versions, sample)),
+      ...(isStable ? [] : await findNeeded(sample, first, runRound)),
     ];
     // A module that parses a redacted value as a key or number fails with both placeholders, but an
     // empty value may change its response.
@@ -144,7 +138,7 @@ export function createComparer(
       first.differences.length > 0 &&
       hasFailure(first)
     )
-      needed.push(...(await findNeeded(sample, first, "", runRound)));
+      needed.push(...(await findNeeded(sample, first, runRound, "")));
     const inconclusive = (
       reason: string,
       others: readonly Round[],
@@ -156,11 +150,7 @@ export function createComparer(
             (one) => !involvesPlaceholder(one),
           ),
     });
-    if (needed.length > 0)
-      return inconclusive(
-        `needs ${pathsText(needed)}, which is redacted or missing`,
-        [varied],
-      );
+    if (needed.length > 0) return inconclusive(needsText(needed), [varied]);
     const overwritten = first.differences.filter(involvesPlaceholder);
     if (overwritten.length > 0)
       return inconclusive(
@@ -244,6 +234,15 @@ function isRefused(
   );
 }
 
+/** Whether a side timed out, as it would in every further round. */
+export function hasTimeout(round: Round): boolean {
+  return SIDES.some((side) => round[side].code === "run-timeout");
+}
+
+export function needsText(paths: readonly string[]): string {
+  return `needs ${pathsText(paths)}, which is redacted or missing`;
+}
+
 function hasFailure(round: Round): boolean {
   return SIDES.some((side) => round[side].failure !== null);
 }
@@ -267,8 +266,8 @@ function driftIn(a: Round, b: Round): Difference[] {
 export async function findNeeded(
   { leftOut, request }: Sample,
   first: Round,
-  placeholder: string,
   runRound: RunRound,
+  placeholder = ALTERNATE_PLACEHOLDER,
 ): Promise<readonly string[]> {
   const matters = async (paths: readonly string[]) =>
     driftIn(

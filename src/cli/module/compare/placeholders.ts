@@ -65,6 +65,13 @@ export function isPlaceholder(value: JsonValue | undefined): boolean {
  * missing. A server may read any credential, but a recording's placeholders reveal whether it does.
  */
 export function missingCredentials(
+  versions: Versions,
+  sample: Sample,
+): string[] {
+  return SIDES.flatMap((side) => missingCredentialsOf(versions[side], sample));
+}
+
+function missingCredentialsOf(
   version: Version,
   { leftOut, outcome }: Sample,
 ): string[] {

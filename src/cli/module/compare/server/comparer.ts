@@ -7,18 +7,20 @@ import { toBinary } from "@bufbuild/protobuf";
 import { AdmissionError } from "../../../../admission/index.js";
 import { secretRedactor } from "../../../../function/index.js";
 import { RunFunctionRequestSchema } from "../../../../gen/run_function_pb.js";
-import { pathsText, requestOf } from "../../../files/recorded-requests.js";
+import { requestOf } from "../../../files/recorded-requests.js";
 import {
   findingOf,
   type Finding,
   findNeeded,
+  hasTimeout,
   inconclusiveReason,
+  needsText,
   notCompared,
   orNotCompared,
 } from "../compare-sample.js";
 import { compareResponses, type Difference } from "../differences.js";
 import { effectiveChanges } from "../ignored-changes.js";
-import { ALTERNATE_PLACEHOLDER, missingCredentials } from "../placeholders.js";
+import { missingCredentials } from "../placeholders.js";
 import {
   type CompareContext,
   createRoundRunner,
@@ -60,19 +62,16 @@ export function createServerComparer(
 
   async function compareSample(sample: Sample): Promise<Finding> {
     const { name } = sample;
-    const credentials = SIDES.flatMap((side) =>
-      missingCredentials(versions[side], sample),
-    );
-    if (credentials.length > 0) return needs(name, credentials);
+    const credentials = missingCredentials(versions, sample);
+    if (credentials.length > 0)
+      return notCompared(name, needsText(credentials));
 
     const first = await runnerOf(sample, 0)(0);
     const blocker = blockerOf(first, first, sample);
     if (blocker !== null) return notCompared(name, blocker);
     let rounds: Rounds = [first];
     let finding = findingOfRounds(rounds, sample);
-    // Every further round would time out too.
-    if (SIDES.some((side) => first[side].code === "run-timeout"))
-      return finding;
+    if (hasTimeout(first)) return finding;
     while (rounds.length < (isUnconfirmed(finding) ? MAX_ROUNDS : MIN_ROUNDS)) {
       const round = await runnerOf(sample, rounds.length)(rounds.length);
       const reason = blockerOf(round, first, sample);
@@ -83,14 +82,8 @@ export function createServerComparer(
     for (const one of finding.differences) confirmed.add(fieldOf(one));
     if (finding.verdict !== "same") return finding;
 
-    const runRound = runnerOf(sample, 0);
-    const needed = await findNeeded(
-      sample,
-      first,
-      ALTERNATE_PLACEHOLDER,
-      runRound,
-    );
-    return needed.length > 0 ? needs(name, needed) : finding;
+    const needed = await findNeeded(sample, first, runnerOf(sample, 0));
+    return needed.length > 0 ? notCompared(name, needsText(needed)) : finding;
   }
 
   return async (sample) => {
@@ -101,11 +94,6 @@ export function createServerComparer(
     );
     return withoutRequestSecrets(finding, sample);
   };
-}
-
-function needs(name: string, paths: readonly string[]): Finding {
-  const text = pathsText([...new Set(paths)]);
-  return notCompared(name, `needs ${text}, which is redacted or missing`);
 }
 
 /** Why a round cannot be compared, or null if it can. */
