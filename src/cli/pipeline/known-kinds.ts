@@ -56,9 +56,8 @@ export async function readKinds(
         kind: textOrEmpty(resource["kind"]),
       };
       const definition = lookUp(selector);
-      (definition === null ? undefinedKinds : appliedKinds).add(
-        nameOf(selector),
-      );
+      if (definition === null) undefinedKinds.add(nameOf(selector));
+      else appliedKinds.add(nameOf(selector));
       return definition;
     },
     scopeOfRequired(selector) {
