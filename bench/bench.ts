@@ -15,8 +15,6 @@ export interface Bench {
   readonly workDir: string;
   /** Makes fewer calls, which gives less precise figures. */
   readonly quick: boolean;
-  /** A built checkout of another version, for cases that compare with one. */
-  readonly baselineDir?: string | undefined;
   /** Prints a progress message. */
   progress(line: string): void;
 }

@@ -1,6 +1,6 @@
 /**
  * `npm run bench`: measures the built function and prints one table. `--quick` makes fewer calls,
- * `--baseline` names a built checkout to compare with, and positional arguments select cases by name.
+ * and positional arguments select cases by name.
  */
 import { mkdir, mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -33,16 +33,12 @@ async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
     options: {
       quick: { type: "boolean", default: false },
-      baseline: { type: "string" },
     },
     allowPositionals: true,
   });
   const workDir = await mkdtemp(join(tmpdir(), "function-wasm-bench-"));
   try {
-    const bench = {
-      ...(await prepare(workDir, values.quick)),
-      baselineDir: values.baseline,
-    };
+    const bench = await prepare(workDir, values.quick);
     const chosen = chooseCases(positionals);
     const { rows, failures } = await measure(bench, chosen);
     report(bench, rows, failures);

@@ -91,7 +91,6 @@ export async function startApi(): Promise<Api> {
 export async function startWithBudget(
   moduleDir: string,
   budget: string,
-  checkout?: string,
 ): Promise<ServerProcess> {
   const policy = join(moduleDir, "egress.cedar");
   await writeFile(policy, POLICY);
@@ -103,7 +102,6 @@ export async function startWithBudget(
       `--sandbox-policy-file=${policy}`,
       "--trust-cache-dir",
     ],
-    checkout,
   });
 }
 

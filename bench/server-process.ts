@@ -32,8 +32,6 @@ export interface FunctionOptions {
   readonly cacheDir: string;
   /** Additional flags for `serve`. `--insecure` is added unless they include `--tls-certs-dir`. */
   readonly flags?: readonly string[];
-  /** The built checkout to run; by default, this one. */
-  readonly checkout?: string | undefined;
 }
 
 const START_TIMEOUT_MS = 30_000;
@@ -45,7 +43,7 @@ export function startFunction(
 ): Promise<ServerProcess> {
   const flags = options.flags ?? [];
   return startServer([
-    join(options.checkout ?? join(import.meta.dirname, ".."), "dist/main.js"),
+    join(import.meta.dirname, "../dist/main.js"),
     "serve",
     ...(flags.includes("--tls-certs-dir") ? [] : ["--insecure"]),
     // Overrides DEBUG, because the address is read from JSON log lines.

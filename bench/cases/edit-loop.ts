@@ -51,7 +51,7 @@ export const editLoop: readonly Case[] = TEMPLATES.map((template) => ({
 async function measure(bench: Bench, template: Template): Promise<Row[]> {
   const { language, native } = template;
   bench.progress(`  editing the ${language} template`);
-  const project = await createProject(bench, template, ROOT, "current");
+  const project = await createProject(bench, template);
   const rebuildUs = await project.cpuPerEdit(project.rebuildAndRun);
   const nativeLoopUs = await project.cpuPerEdit(() =>
     startAndCall(`cd "${project.dir}" && exec ${native}`),
@@ -59,7 +59,7 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
   const nativeRunUs = await project.cpuPerEdit(() =>
     project.moduleRun("--native", native),
   );
-  const rows: Row[] = [
+  return [
     {
       ...compared(
         `${language}, edit and module run --native, CPU`,
@@ -80,30 +80,6 @@ async function measure(bench: Bench, template: Template): Promise<Row[]> {
       nativeLoopUs,
     ),
   ];
-  if (bench.baselineDir === undefined) return rows;
-  const old = await createProject(
-    bench,
-    template,
-    bench.baselineDir,
-    "baseline",
-  );
-  const oldUs = await old.cpuPerEdit(old.rebuildAndRun);
-  return [
-    ...rows,
-    {
-      ...compared(
-        `${language}, edit, build and module run, CPU`,
-        rebuildUs,
-        "baseline",
-        oldUs,
-      ),
-      target: checkTarget(rebuildUs / oldUs, {
-        kind: "at-most",
-        limit: 0.5,
-        unit: "× baseline",
-      }),
-    },
-  ];
 }
 
 interface Project {
@@ -118,16 +94,13 @@ interface Project {
   readonly cpuPerEdit: (loop: () => Promise<string>) => Promise<number>;
 }
 
-/** @param checkout the built checkout whose CLI and template to use */
 async function createProject(
   bench: Bench,
   { file, language }: Template,
-  checkout: string,
-  name: string,
 ): Promise<Project> {
-  const parent = join(bench.workDir, `edit-loop-${language}-${name}`);
+  const parent = join(bench.workDir, `edit-loop-${language}`);
   const dir = join(parent, "greeter");
-  const cli = [join(checkout, "dist/main.js"), "module"];
+  const cli = [join(ROOT, "dist/main.js"), "module"];
   await run(process.execPath, [...cli, "init", dir, `--lang=${language}`]);
   const env = {
     ...process.env,
