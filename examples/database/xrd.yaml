@@ -31,17 +31,20 @@ spec:
                     - rule: self == oldSelf
                       message: version is immutable
                 size:
-                  description: A large database also has a standby in another availability zone.
+                  description: >-
+                    A large database also has a standby in another availability zone.
+                    A change restarts the database immediately, which causes downtime.
                   type: string
                   enum: [small, medium, large]
                   default: small
                 storageGB:
                   type: integer
                   minimum: 20
+                  maximum: 65536
                   default: 20
                   x-kubernetes-validations:
-                    - rule: self >= oldSelf
-                      message: storage cannot shrink
+                    - rule: self == oldSelf || self * 10 >= oldSelf * 11
+                      message: storage cannot shrink, and must grow by at least 10%
                 network:
                   type: object
                   required: [region, vpcId, subnetIds]

@@ -106,10 +106,30 @@ describe("examples/database", () => {
     });
   });
 
-  it("refuses a change that would replace the instance", async () => {
-    await expect(api.patch(xr, { spec: { version: "16" } })).rejects.toThrow(
-      "version is immutable",
-    );
+  it.each([
+    [{ version: "16" }, "version is immutable"],
+    [{ storageGB: 21 }, "must grow by at least 10%"],
+  ])("refuses the change %j, which AWS cannot apply", async (spec, want) => {
+    await expect(api.patch(xr, { spec })).rejects.toThrow(want);
+  });
+
+  it("overrides the provider's late-initialized IOPS at 400 GB, and keeps its identifier", async () => {
+    const identifier = "terraform-1";
+    await api.patch(await composed("instance"), {
+      spec: { forProvider: { identifier, iops: 3000, storageThroughput: 125 } },
+    });
+
+    await api.patch(xr, { spec: { storageGB: 400 } });
+
+    await expect
+      .poll(async () => (await composed("instance")).spec.forProvider, SLOW)
+      .toMatchObject({
+        allocatedStorage: 400,
+        iops: 12_000,
+        storageThroughput: 500,
+        identifier,
+        autoGeneratePassword: false,
+      });
   });
 
   it("upgrades in place, as the plan of render predicts", async () => {

@@ -24,16 +24,24 @@ spec:
               type: object
               required: [forProvider]
               properties:
+                initProvider:
+                  type: object
+                  properties:
+                    identifier: { type: string }
                 forProvider:
                   type: object
                   required: [region, instanceClass]
                   properties:
                     region: { type: string }
+                    identifier: { type: string }
                     engine: { type: string }
                     engineVersion: { type: string }
                     instanceClass: { type: string }
                     multiAz: { type: boolean }
                     allocatedStorage: { type: number }
+                    iops: { type: number }
+                    storageThroughput: { type: number }
+                    applyImmediately: { type: boolean }
                     storageType: { type: string }
                     storageEncrypted: { type: boolean }
                     backupRetentionPeriod: { type: number }

@@ -63,6 +63,14 @@ async function desiredFor(
   return desired;
 }
 
+async function instanceFor(
+  observed: object,
+  spec: Partial<Database["spec"]> = {},
+): Promise<Instance["spec"]> {
+  const { resources } = await desiredFor(observed, spec);
+  return (resources["instance"]?.resource as Instance).spec;
+}
+
 test("creates everything but the Secret in the first reconcile", async () => {
   const { resources } = await desiredFor({});
 
@@ -78,11 +86,45 @@ test("creates everything but the Secret in the first reconcile", async () => {
 });
 
 test("gives a large database a standby", async () => {
-  const { resources } = await desiredFor({}, { size: "large" });
+  const { forProvider } = await instanceFor({}, { size: "large" });
 
-  const { forProvider } = (resources["instance"]?.resource as Instance).spec;
   assert.equal(forProvider.instanceClass, "db.m7g.2xlarge");
   assert.equal(forProvider.multiAz, true);
+});
+
+test("sets the identifier only for creation, so that no instance is renamed", async () => {
+  for (const observed of [{}, { instance: AVAILABLE }]) {
+    const { initProvider, forProvider } = await instanceFor(observed);
+
+    assert.equal(initProvider?.identifier, "db-1234");
+    assert.ok(!("identifier" in forProvider));
+  }
+});
+
+test("resizes without waiting for the maintenance window", async () => {
+  const { forProvider } = await instanceFor({ instance: AVAILABLE });
+
+  assert.equal(forProvider.applyImmediately, true);
+});
+
+test("sets IOPS and throughput only from 400 GB", async () => {
+  const { forProvider: small } = await instanceFor({}, { storageGB: 399 });
+  const { forProvider: large } = await instanceFor({}, { storageGB: 400 });
+
+  assert.ok(!("iops" in small || "storageThroughput" in small));
+  assert.equal(large.iops, 12_000);
+  assert.equal(large.storageThroughput, 500);
+});
+
+test("generates a password only until the instance exists, even if its Secrets are deleted", async () => {
+  const creating = { resource: { status: CREATING } };
+  const withoutSecrets = { resource: AVAILABLE.resource };
+
+  const before = await instanceFor({ instance: creating });
+  const after = await instanceFor({ instance: withoutSecrets });
+
+  assert.equal(before.forProvider.autoGeneratePassword, true);
+  assert.equal(after.forProvider.autoGeneratePassword, false);
 });
 
 test("removing a range removes only its rule", async () => {

@@ -19,9 +19,10 @@ import { resourcesOf } from "./resources.ts";
 
 export const compose: ComposeFunction = (request, response) => {
   const { desired } = response;
+  const instance = getObserved<Instance>(request, "instance");
 
   // Return every resource on every call, ready or not. Crossplane deletes a resource that is omitted.
-  const resources = resourcesOf(getDatabase(request));
+  const resources = resourcesOf(getDatabase(request), instance);
   for (const [name, resource] of Object.entries(resources)) {
     const ready = readiness(request, name);
     desired.resources[name] = fromObject({ ...resource }, {}, ready);

@@ -1,4 +1,4 @@
-/** The AWS resources of a Database, and the Usages that order their deletion. They depend only on the XR. */
+/** The AWS resources of a Database, and the Usages that order their deletion. */
 import type { ObservedDatabase } from "./helpers.ts";
 import type {
   Instance,
@@ -16,13 +16,19 @@ const INSTANCE_CLASSES: Record<ObservedDatabase["spec"]["size"], string> = {
   medium: "db.m7g.large",
   large: "db.m7g.2xlarge",
 };
+/** From this size, gp3 storage has a higher baseline. Below it, AWS refuses both of these fields. */
+const LARGE_VOLUME_GB = 400;
+const LARGE_VOLUME_BASELINE = { iops: 12_000, storageThroughput: 500 };
 
 /** Selects the resource of the same XR. The provider waits until that resource exists. */
 const SAME_XR = { matchControllerRef: true };
 
 /** The keys identify the resources: if you change one, Crossplane deletes that resource and creates another. */
-export function resourcesOf(xr: ObservedDatabase): Record<string, object> {
-  const database = instance(xr);
+export function resourcesOf(
+  xr: ObservedDatabase,
+  observedInstance: Instance | undefined,
+): Record<string, object> {
+  const database = instance(xr, observedInstance);
   const resources: Record<string, object> = { instance: database };
 
   // AWS refuses to delete these while the instance exists.
@@ -110,11 +116,18 @@ function parameterGroup({ spec }: ObservedDatabase): ParameterGroup {
   };
 }
 
-function instance({ metadata, spec }: ObservedDatabase): Instance {
+function instance(
+  { metadata, spec }: ObservedDatabase,
+  observed: Instance | undefined,
+): Instance {
+  const existsInAws = Boolean(observed?.status?.atProvider?.address);
   return {
     apiVersion: "rds.aws.m.upbound.io/v1beta1",
     kind: "Instance",
     spec: {
+      // With a fixed identifier, a repeated creation fails instead of making a second database. initProvider
+      // applies only at creation. In forProvider, the UID of a restored XR would rename the running instance.
+      initProvider: { identifier: `db-${metadata.uid}` },
       forProvider: {
         region: spec.network.region,
         engine: "postgres",
@@ -122,6 +135,10 @@ function instance({ metadata, spec }: ObservedDatabase): Instance {
         instanceClass: INSTANCE_CLASSES[spec.size],
         multiAz: spec.size === "large",
         allocatedStorage: spec.storageGB,
+        // Overrides the small volume's values, which the provider has copied into the spec (late initialization).
+        ...(spec.storageGB >= LARGE_VOLUME_GB && LARGE_VOLUME_BASELINE),
+        // Otherwise a change waits for the weekly maintenance window.
+        applyImmediately: true,
         storageType: "gp3",
         storageEncrypted: true,
         backupRetentionPeriod: 7,
@@ -129,8 +146,9 @@ function instance({ metadata, spec }: ObservedDatabase): Instance {
         finalSnapshotIdentifier: `final-${metadata.uid}`,
         dbName: DATABASE_NAME,
         username: "app",
-        // The provider generates the password once. A function would generate another on every reconcile.
-        autoGeneratePassword: true,
+        // The provider generates the password, because a function would generate another on every reconcile.
+        // If this stayed on, deletion would fail in a terminating namespace, where the Secret cannot be recreated.
+        autoGeneratePassword: !existsInAws,
         passwordSecretRef: {
           name: `${metadata.name}-rds-password`,
           key: "password",
