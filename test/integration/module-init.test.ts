@@ -247,8 +247,8 @@ describe("integration/module init", () => {
 
       expect(init(folder).code).toBe(0);
 
-      expect(readFileSync(join(folder, "build"), "utf8")).toContain(
-        `out/${want}.wasm`,
+      expect(readFileSync(join(folder, "wasmfn.yaml"), "utf8")).toContain(
+        `name: "${want}"`,
       );
     });
 

@@ -28,7 +28,7 @@ export function goProject(files: Record<string, unknown>, requires = "") {
   const built = project({
     "start.mjs": START,
     ...Object.fromEntries(copied),
-    "wasmfn.yaml": "abi: 1\n",
+    "wasmfn.yaml": "abi: 1\nname: greeter\n",
     "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
     ...files,
   });

@@ -6,7 +6,7 @@ import { type Command, Option } from "commander";
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { addition, applyChanges, type Change } from "./init/changes.js";
-import { convert, detectLanguage } from "./init/convert.js";
+import { convert, detectLanguage, manifestNameOf } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
 import { readSchemas, readTemplate } from "./init/template.js";
 import { hasAdapter, planUpgrade } from "./init/upgrade.js";
@@ -97,8 +97,10 @@ async function initExisting(
 ): Promise<void> {
   const language = await detectLanguage(folder, shown(path), lang);
   const hadAdapter = await hasAdapter(folder, language);
-  const { files, name, notes = [] } = await convert(folder, language);
-  const upgrade = await planUpgrade(folder, language);
+  const additions = await convert(folder, language);
+  const { files, name, notes = [] } = additions;
+  const manifestName = await manifestNameOf(additions, folder);
+  const upgrade = await planUpgrade(folder, language, manifestName);
   const changes = [...files.map(addition), ...upgrade.changes];
   await applyChanges(changes, folder, shown(path));
 
@@ -113,7 +115,7 @@ async function initExisting(
   for (const warning of upgrade.warnings) print(`warning: ${warning}`);
   for (const note of notes) print(note);
   process.stdout.write(`${cdCommand(folder)}./build
-function-wasm module run out/${upgrade.name ?? name}.wasm
+function-wasm module run out/${upgrade.name ?? manifestName ?? name}.wasm
 `);
 }
 

@@ -42,7 +42,7 @@ import "os"
 func main() { println(os.Getenv("TOKEN"), os.Getenv("BASE_URL"), os.Getenv("BASE_URL")) }
 var region, _ = os.LookupEnv("REGION")`,
       "wasmfn.yaml":
-        "abi: 1\nrequires:\n  env:\n    - name: TOKEN\n      fromCredential: {name: api, key: token}\n    # - name: REGION\n",
+        "abi: 1\nname: greeter\nrequires:\n  env:\n    - name: TOKEN\n      fromCredential: {name: api, key: token}\n    # - name: REGION\n",
     });
 
     const output = await run("bash build");

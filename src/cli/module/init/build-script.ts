@@ -11,7 +11,12 @@ const SIGNATURES: Readonly<Record<string, RegExp>> = {
   typescript: /wasmfn\/build\.js/u,
 };
 
-/** The values that `module init` sets for each project, apart from the module's name. */
+/** Overrides the module manifest's name. Empty in the templates. */
+const NAME_OVERRIDE = /(?<=^name=)[\w.-]*$/mu;
+/** Scripts from before that setting have the name in each path. */
+const LITERAL_OUTPUT = /\bout\/(?<name>[\w.-]+)\.wasm\b/gu;
+
+/** The other values that `module init` sets for each project. */
 const SETTINGS = [
   // Go: the main package.
   /(?<=^package=).+$/mu,
@@ -26,17 +31,38 @@ export function isTemplateScript(language: string, script: string): boolean {
   return SIGNATURES[language]?.test(script) ?? false;
 }
 
-/** The name of the module that a script builds, or null if it cannot be found. */
-export function moduleNameIn(script: string): string | null {
-  const outputs = [...script.matchAll(/\bout\/(?<name>[\w.-]+)\.wasm\b/gu)];
+/**
+ * The name that a build script reads from a module manifest, or null if it would fail. This is not a
+ * YAML parser, because it must not accept more than the scripts do.
+ */
+export function nameInManifest(manifest: string): string | null {
+  const lines = manifest.match(/(?<=^\uFEFF?name:).*/gmu) ?? [];
+  const value = /^\s*(["']?)(?<name>[\w.-]+)\1(?:[ \t]+(?:#.*)?)?$/u;
+  return value.exec(lines.join("\n"))?.groups?.["name"] ?? null;
+}
+
+/** The name that a script uses instead of the module manifest's, or null. */
+export function nameInScript(script: string): string | null {
+  const override = NAME_OVERRIDE.exec(script)?.[0];
+  if (override !== undefined) return override === "" ? null : override;
   // The first match is in a comment.
-  return outputs.at(-1)?.groups?.["name"] ?? null;
+  return [...script.matchAll(LITERAL_OUTPUT)].at(-1)?.groups?.["name"] ?? null;
+}
+
+/** Makes a template's script write `out/<name>.wasm`, whatever the module manifest specifies. */
+export function withNameOverride(script: string, name: string): string {
+  return script.replace(NAME_OVERRIDE, name);
+}
+
+/** Explains a name that `module init` has set with {@link withNameOverride}. */
+export function overrideWarning(name: string): string {
+  return `${BUILD_SCRIPT} writes out/${name}.wasm, and wasmfn.yaml has no line \`name: ${name}\`; to take the name from wasmfn.yaml, remove the value of \`name=\` in ${BUILD_SCRIPT}`;
 }
 
 /** Removes everything that differs between the unmodified scripts of two projects. */
 export function withoutSettings(script: string): string {
-  const name = moduleNameIn(script) ?? "";
-  return SETTINGS.reduce(
+  const name = nameInScript(script) ?? "";
+  return [NAME_OVERRIDE, ...SETTINGS].reduce(
     (text, setting) => text.replace(setting, ""),
     script
       .replaceAll(`out/${name}.wasm`, "out/.wasm")

@@ -2,7 +2,7 @@ import type { NewFile } from "./template.js";
 
 /** The files that an existing function needs to become a module, besides the adapter's sources. */
 export interface Additions {
-  /** The build writes `out/<name>.wasm`. */
+  /** Derived from the project. The name in an existing module manifest takes precedence. */
   readonly name: string;
   /** Only files that do not exist yet. */
   readonly files: readonly NewFile[];

@@ -4,8 +4,14 @@ import { join } from "node:path";
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists } from "../shared/manifest-file.js";
-import { BUILD_SCRIPT } from "./build-script.js";
+import { exists, MANIFEST_NAME } from "../shared/manifest-file.js";
+import {
+  BUILD_SCRIPT,
+  nameInManifest,
+  overrideWarning,
+  withNameOverride,
+} from "./build-script.js";
+import { readContent } from "./changes.js";
 import type { Additions, Conversion } from "./conversion.js";
 import { missingInGoFunction } from "./go-function.js";
 import { pythonFunction } from "./python-function.js";
@@ -63,7 +69,8 @@ export async function convert(
   const conversion = CONVERSIONS[language];
   if (conversion === undefined) throw new Error(`cannot convert ${language}`);
   try {
-    return await withLineEndings(await conversion.additions(folder), folder);
+    const additions = await conversion.additions(folder);
+    return await withLineEndings(await withName(additions, folder), folder);
   } catch (thrown) {
     const isConverted =
       (await hasAdapter(folder, language)) &&
@@ -71,6 +78,37 @@ export async function convert(
     if (!(thrown instanceof FileError) || !isConverted) throw thrown;
     return { name: "<name>", files: [], notes: [`warning: ${thrown.message}`] };
   }
+}
+
+/**
+ * The name in the project's module manifest, which may be among the files to add. Returns null if a
+ * build script would find none.
+ * @throws FileError file-unreadable
+ */
+export async function manifestNameOf(
+  { files }: Additions,
+  folder: string,
+): Promise<string | null> {
+  const added = files.find(({ path }) => path === MANIFEST_NAME);
+  const existing = await readContent(folder, MANIFEST_NAME);
+  return nameInManifest(added?.text ?? existing?.bytes.toString() ?? "");
+}
+
+/** A manifest needs no name, so a new build script may need the derived one. */
+async function withName(
+  additions: Additions,
+  folder: string,
+): Promise<Additions> {
+  const { files, name, notes = [] } = additions;
+  const script = files.find(({ path }) => path === BUILD_SCRIPT);
+  if (!script || (await manifestNameOf(additions, folder)) !== null)
+    return additions;
+  const named = { ...script, text: withNameOverride(script.text, name) };
+  return {
+    name,
+    files: files.map((file) => (file === script ? named : file)),
+    notes: [...notes, `warning: ${overrideWarning(name)}`],
+  };
 }
 
 /** An adapter decides the language, because a project may have files of other languages' tools. */

@@ -11,8 +11,6 @@ import { readTemplate } from "./template.js";
 
 /** The template's files that a conversion adds, besides the adapter's sources. */
 const ADDED = /^(?:build$|wasmfn\.yaml$)/u;
-/** The Go module path of the template. */
-const TEMPLATE_PATH = /example\.com\/function-[a-z0-9-]+/gu;
 
 /**
  * The files to add so that a Go function builds as a module. Existing files are never replaced.
@@ -36,16 +34,14 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
   if (files.length > 0 && !(await exists(join(folder, warmUp))))
     files.push({ path: warmUp, text: "{}\n", mode: 0o644 });
   const assignment = `package=${shellWord(mainPackage)}`;
-  for (const added of await readTemplate("go", name)) {
+  for (const added of await readTemplate("go")) {
     if (!ADDED.test(added.path) || (await exists(join(folder, added.path))))
       continue;
     const text =
       added.path === "wasmfn.yaml"
         ? // The template's config schema does not apply to this function.
           `abi: 1\nname: "${name}"\nversion: 0.1.0\n`
-        : added.text
-            .replaceAll(TEMPLATE_PATH, () => path)
-            .replace(/^package=\.$/mu, () => assignment);
+        : added.text.replace(/^package=\.$/mu, () => assignment);
     files.push({ ...added, text });
   }
   return { name, files, notes: entry.notes };

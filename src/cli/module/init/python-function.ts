@@ -73,7 +73,7 @@ async function additions(folder: string): Promise<Additions> {
         return text;
     }
   };
-  for (const file of await readTemplate("python", name)) {
+  for (const file of await readTemplate("python")) {
     if (!ADDED.test(file.path)) continue;
     if (!(await exists(join(folder, file.path)))) {
       files.push({ ...file, text: await adapt(file) });

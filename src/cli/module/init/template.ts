@@ -12,8 +12,8 @@ export interface NewFile {
   readonly mode: number;
 }
 
-/** The module name that the templates use in file contents and paths. */
-export const TEMPLATE_NAME = "greeter";
+/** The module name that the templates use in their files. */
+const TEMPLATE_NAME = "greeter";
 
 const SCHEMAS = "package/schemas/";
 /** The folder in which a project has its copies of the schemas. */
@@ -31,19 +31,19 @@ export async function readSchemas(): Promise<NewFile[]> {
   );
 }
 
-/** Reads the files of `examples/<language>`, with the module renamed to `name`. */
+/** Reads the files of `examples/<example>`, with the module renamed to `name`. */
 export async function readTemplate(
-  language: string,
-  name: string,
+  example: string,
+  name = TEMPLATE_NAME,
 ): Promise<NewFile[]> {
-  const root = fileURLToPath(new URL(`dist/init/${language}/`, packageRoot));
+  const root = fileURLToPath(new URL(`dist/init/${example}/`, packageRoot));
   const entries = await readdir(root, { recursive: true, withFileTypes: true });
   return await Promise.all(
     entries
       .filter((entry) => entry.isFile())
       .map(async (entry) => {
         const file = join(entry.parentPath, entry.name);
-        const path = relative(root, file).replaceAll(TEMPLATE_NAME, name);
+        const path = relative(root, file);
         const text = await readFile(file, "utf8");
         return {
           // npm omits .gitignore and .npmrc from packages, so dotfiles are stored without the dot.

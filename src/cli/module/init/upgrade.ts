@@ -14,16 +14,13 @@ import {
 import {
   BUILD_SCRIPT,
   isTemplateScript,
-  moduleNameIn,
+  nameInScript,
+  overrideWarning,
+  withNameOverride,
   withSettingsOf,
 } from "./build-script.js";
 import { addition, type Change, type Content, readContent } from "./changes.js";
-import {
-  type NewFile,
-  readSchemas,
-  readTemplate,
-  TEMPLATE_NAME,
-} from "./template.js";
+import { type NewFile, readSchemas, readTemplate } from "./template.js";
 
 /** Go, Cargo, tsc and the Python build all ignore a hidden folder. */
 const BACKUP_FOLDER = ".wasmfn-backup";
@@ -43,7 +40,7 @@ export interface Upgrade {
   readonly warnings: readonly string[];
   /** The adapter's version after the changes. */
   readonly version: number;
-  /** The module name in the project's build script; null = unknown. */
+  /** The name that the project's build script had; null = it reads the module manifest. */
   readonly name: string | null;
 }
 
@@ -61,19 +58,22 @@ export async function hasAdapter(
  * Compares a project's files with the adapter's history. Files that no adapter has had are ignored.
  * An edited file is kept if the project already has this version, and is otherwise backed up and
  * replaced, so that the recorded version never covers older code.
+ * @param manifestName the name in the module manifest. A script with another name keeps its own
  * @throws FileError, also if the project's adapter is newer
  */
 export async function planUpgrade(
   folder: string,
   language: string,
+  manifestName: string | null,
 ): Promise<Upgrade> {
   const record = adapters.get(language);
   if (record === undefined) throw new Error(`no adapter for ${language}`);
   const { files: history, version } = record;
   const isCurrent = await hasVersion(folder, language, version);
   const script = await readTemplateScript(folder, language);
-  const name = script === null ? null : moduleNameIn(script);
-  const wanted = await wantedFiles(folder, language, name, script);
+  const name = script === null ? null : nameInScript(script);
+  const override = name === manifestName ? null : name;
+  const wanted = await wantedFiles(folder, language, override, script);
 
   const changes: Change[] = [];
   const warnings: string[] = [];
@@ -108,6 +108,7 @@ export async function planUpgrade(
     warnings.push(
       `${BUILD_SCRIPT} is not the template's script, so it was not upgraded; to get the current one, rename it and repeat this command`,
     );
+  if (!isCurrent && override !== null) warnings.push(overrideWarning(override));
   return { changes, warnings, version, name };
 }
 
@@ -160,15 +161,17 @@ async function hasOwnScript(
 async function wantedFiles(
   folder: string,
   language: string,
-  name: string | null,
+  nameOverride: string | null,
   script: string | null,
 ): Promise<Map<string, NewFile>> {
   const wanted = new Map<string, NewFile>();
-  for (const file of await readTemplate(language, name ?? TEMPLATE_NAME)) {
+  for (const file of await readTemplate(language)) {
     const { path, text } = file;
     if (isAdapterSource(path)) wanted.set(path, file);
-    if (path === BUILD_SCRIPT && script !== null)
-      wanted.set(path, { ...file, text: withSettingsOf(script, text) });
+    if (path === BUILD_SCRIPT && script !== null) {
+      const named = withNameOverride(text, nameOverride ?? "");
+      wanted.set(path, { ...file, text: withSettingsOf(script, named) });
+    }
   }
   const schemas = await readSchemas();
   for (const { path } of schemas)

@@ -63,7 +63,10 @@ describe("cli/module/init upgrades an adapter", () => {
 
     it("backs up edited adapter files, and leaves the user's files alone", async () => {
       const { dir, current } = await oldProject(lang);
-      const own = { [`${folder}/mine.txt`]: EDIT, "wasmfn.yaml": EDIT };
+      const own = {
+        [`${folder}/mine.txt`]: EDIT,
+        "wasmfn.yaml": `${EDIT}name: tags\n`,
+      };
       write(dir, own);
       const edited = [source, "build", ".schemas/input.json"];
       for (const path of edited) appendFileSync(join(dir, path), EDIT);
@@ -104,6 +107,7 @@ describe("cli/module/init upgrades an adapter", () => {
   it.each([
     { lang: "go", from: "package=.", to: "package='./cmd/my function'" },
     { lang: "python", from: ".venv ", to: ".venv-module --package function " },
+    { lang: "typescript", from: "\nname=\n", to: "\nname=mine\n" },
     { lang: "rust", from: "function-tags", to: "renamed_crate" },
   ])(
     "keeps the setting $to in a $lang build script",
@@ -117,6 +121,27 @@ describe("cli/module/init upgrades an adapter", () => {
       expect(stderr).not.toContain("warning");
       expect(build).toContain(to);
       expect(filesIn(dir).build).toBe(build);
+    },
+  );
+
+  it.each([
+    "name: renamed\n",
+    "name: My Tags\n",
+    "abi: 1\n",
+    '{"name":"tags"}',
+  ])(
+    "keeps the output file of an old build script when wasmfn.yaml is %j",
+    async (manifest) => {
+      const { dir, current } = await oldProject("go");
+      write(dir, { "wasmfn.yaml": manifest });
+
+      const { stderr, stdout } = await init(dir);
+
+      expect(stderr).toContain("warning: build writes out/tags.wasm");
+      expect(stdout).toContain("module run out/tags.wasm\n");
+      expect(filesIn(dir).build).toBe(
+        current.build.replace("\nname=\n", "\nname=tags\n"),
+      );
     },
   );
 
