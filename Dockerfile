@@ -28,6 +28,7 @@ RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
 COPY scripts/bundle.mjs scripts/
 COPY scripts/lib/content.mjs scripts/lib/init-files.mjs scripts/lib/
+COPY examples/database examples/database
 COPY examples/go examples/go
 COPY examples/python examples/python
 COPY examples/rust examples/rust

@@ -17,17 +17,20 @@ const LANGUAGES = /** @type {string[]} */ (
   createRequire(import.meta.url)("../../src/cli/module/init/languages.json")
 );
 
+/** Also the choice of `module init --example`. */
+const FOLDERS = [...LANGUAGES, "database"];
+
 /** What builds and tests leave in them. */
 const BUILT = new Set([
-  ...["out", "node_modules", "target", ".venv", "build", "__pycache__"],
+  ...["out", "node_modules", "target", ".venv", "build", "gen", "__pycache__"],
 ]);
 
 /**
- * Copies what `module init` writes, one example for each language, under names that npm lets into
- * packages: without the dot of `.gitignore` and `.npmrc`.
+ * Copies what `module init` writes, the templates and the Database example, under names that npm
+ * lets into packages: without the dot of `.gitignore` and `.npmrc`.
  *
  * @param {string} root the clone, or its files without git
- * @param {string} to gets a folder for each language
+ * @param {string} to gets a folder for each of them
  */
 export function copyInitFiles(root, to) {
   for (const file of initFiles(root)) {
@@ -61,7 +64,7 @@ export function initFiles(root) {
   const examples = path.join(root, "examples");
   const files =
     trackedFiles(root) ??
-    LANGUAGES.flatMap((language) => filesBelow(examples, language, BUILT));
+    FOLDERS.flatMap((folder) => filesBelow(examples, folder, BUILT));
   return files.sort();
 }
 
@@ -75,7 +78,7 @@ function trackedFiles(root) {
   const examples = path.join(root, "examples");
   const { status, stdout } = spawnSync(
     "git",
-    ["ls-files", "-z", "--", ...LANGUAGES],
+    ["ls-files", "-z", "--", ...FOLDERS],
     { cwd: examples, encoding: "utf8" },
   );
   if (status !== 0) return null;

@@ -7,7 +7,6 @@ import { parse } from "yaml";
 import { textOf } from "../repo/committed-files.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
 import {
-  copyExample,
   linkDependencies,
   upgradeSource,
 } from "../support/database-example.js";
@@ -126,9 +125,8 @@ async function publishDatabase(
   edit?: (project: string) => void,
 ): Promise<void> {
   const project = inWorkspace(name, "database");
-  copyExample(project);
+  runModuleCommand("init", project, "--example", "database");
   edit?.(project);
-  runModuleCommand("init", project);
   await linkDependencies(project);
   run(join(project, "build"), []);
   push(name, "database/out/database.wasm", `database:${name}`);

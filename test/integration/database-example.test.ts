@@ -1,4 +1,5 @@
 import { generateKeyPairSync } from "node:crypto";
+import { once } from "node:events";
 import {
   mkdirSync,
   mkdtempSync,
@@ -6,18 +7,25 @@ import {
   rmSync,
   writeFileSync,
 } from "node:fs";
+import { createServer } from "node:http";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import {
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
 import { parse } from "yaml";
 
 import { codeBlocks } from "../cluster/code-blocks.js";
 import { patternOf, root, textOf } from "../repo/committed-files.js";
 import {
   applyEdit,
-  copyExample,
   EDIT,
   exampleFiles,
   linkDependencies,
@@ -29,6 +37,7 @@ import {
   REGISTRY,
   startNamespace,
 } from "../support/loopback-namespace.js";
+import { project as temporaryProject } from "../support/project.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import { missingTool } from "../support/tools.js";
 
@@ -59,6 +68,30 @@ describe("docs/database-example.md", () => {
   });
 });
 
+describe("the Database example's workflow", () => {
+  it.each(["check", "release"])(
+    "installs the CLI in the job %s when npm refuses URLs, as npm 12 does",
+    async (job) => {
+      const { dir, run } = temporaryProject({
+        "package/package.json": { name: "stand-in", version: "1.0.0" },
+      });
+      await run("tar -czf served.tgz package");
+      const server = createServer((_request, response) =>
+        response.end(readFileSync(join(dir, "served.tgz"))),
+      ).listen(0, "127.0.0.1");
+      onTestFinished(() => void server.close());
+      await once(server, "listening");
+
+      await run(`
+        export FUNCTION_WASM_PACKAGE=http://127.0.0.1:${server.address().port}/cli.tgz RUNNER_TEMP=$PWD no_proxy=127.0.0.1
+        export npm_config_prefix=$PWD npm_config_allow_remote=none npm_config_offline=true
+        ${scriptOf("Install the CLI", job)}`);
+
+      expect(await run("ls lib/node_modules")).toBe("stand-in\n");
+    },
+  );
+});
+
 /** The tests are the stages of one project, outside the repository, and run in order. */
 describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
   let dir = "";
@@ -69,7 +102,6 @@ describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
   beforeAll(async () => {
     dir = mkdtempSync(join(tmpdir(), "database-example-"));
     project = join(dir, "database");
-    copyExample(project);
     mkdirSync(join(dir, "bin"));
     writeFileSync(
       join(dir, "bin/function-wasm"),
@@ -95,9 +127,9 @@ describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
         else if (language === "text") expect(output).toMatch(patternOf(text));
         else
           for (const command of text.trim().split(/(?<!\\)\n/u)) {
-            const result = await run(command);
-            if (command.includes("module init"))
-              await linkDependencies(project);
+            const isCopy = command.includes("--example");
+            const result = await run(command, {}, isCopy ? dir : project);
+            if (isCopy) await linkDependencies(project);
             ({ output } = result);
             if (result.code !== 0) failed.push(output);
             expect(output).not.toContain("warning:");
@@ -239,8 +271,8 @@ describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
     return output;
   }
 
-  function run(script: string, env = {}) {
-    return namespace.shell(script, project, {
+  function run(script: string, env = {}, cwd = project) {
+    return namespace.shell(script, cwd, {
       PATH: `${join(dir, "bin")}:${process.env["PATH"] ?? ""}`,
       ...SHARED_CACHE,
       DOCKER_CONFIG: dir,
@@ -252,6 +284,6 @@ describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
   }
 });
 
-function scriptOf(step: string): string {
-  return WORKFLOW.jobs.check.steps.find(({ name }) => name === step).run;
+function scriptOf(step: string, job = "check"): string {
+  return WORKFLOW.jobs[job].steps.find(({ name }) => name === step).run;
 }

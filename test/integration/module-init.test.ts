@@ -15,6 +15,7 @@ import { dirname, join, relative } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { committedFiles, root, textOf } from "../repo/committed-files.js";
+import { exampleFiles } from "../support/database-example.js";
 
 const LANGUAGES = ["go", "rust", "typescript", "python"];
 const UNCHANGED = /^module init: all files already exist.*\n$/u;
@@ -101,6 +102,23 @@ describe("integration/module init", () => {
       );
     },
   );
+
+  it("copies the Database example with an adapter, and never over an existing directory", () => {
+    const { code, stderr, stdout } = init("network", "--example", "database");
+
+    expect(code, stderr).toBe(0);
+    expect(stdout).toContain("module run out/database.wasm\n");
+    expect(filesIn(join(dir, "network"))).toContain("wasmfn/build.js");
+    for (const file of exampleFiles()) {
+      const copy = join(dir, "network", relative("examples/database", file));
+      expect(readFileSync(copy, "utf8"), file).toBe(textOf(file));
+    }
+    expect(init("network", "--example", "database")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("network already exists"),
+    });
+    expect(filesIn(join(dir, "network"))).toContain("xrd.yaml");
+  });
 
   it("converts an existing Go function without changing its files", () => {
     const own = {

@@ -1,8 +1,8 @@
 /** Copies of examples/database, as a user would make one. */
-import { cpSync, readFileSync, writeFileSync } from "node:fs";
-import { join, relative } from "node:path";
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
 
-import { committedFiles, root, textOf } from "../repo/committed-files.js";
+import { committedFiles, textOf } from "../repo/committed-files.js";
 import { linkInstalled } from "./typescript-example.js";
 
 const EXAMPLE = "examples/database";
@@ -16,13 +16,7 @@ export function exampleFiles(): string[] {
   return committedFiles().filter((file) => file.startsWith(`${EXAMPLE}/`));
 }
 
-/** @param project a folder that is named `database` */
-export function copyExample(project: string): void {
-  for (const file of exampleFiles())
-    cpSync(join(root, file), join(project, relative(EXAMPLE, file)));
-}
-
-/** Links the installed dependencies into a copy in which `module init` has run. */
+/** Links the installed dependencies into a copy that is named `database`. */
 export async function linkDependencies(project: string): Promise<void> {
   // linkInstalled resolves each folder against both the TypeScript template and the project.
   await linkInstalled(project, ["../database", "wasmfn"]);

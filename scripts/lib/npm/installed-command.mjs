@@ -24,6 +24,11 @@ const INPUT = [
   ...["go/xr.yaml", "go/composition.yaml", "go/wasmfn.yaml"],
   "package/policy.cedar",
 ];
+/** Files of `module init` that npm is liable to omit from a package. */
+const EASILY_OMITTED = [
+  ...["new/.gitignore", "new/.npmrc", "db/.gitignore", "db/.npmrc"],
+  ...["db/package-lock.json", "db/.github/workflows/module.yaml"],
+];
 const RENDER = ["render", "xr.yaml", "composition.yaml", "-r"];
 const SERVE = [
   ...["serve", "--insecure", "--module-dir", ".", "--cache-dir", "cache"],
@@ -64,12 +69,10 @@ export async function checkCommand(command, dir) {
 
   await check(["--version"], version());
   await check(["--help"], "Usage: function-wasm");
-  await check(
-    ["module", "init", "new-function", "--lang", "typescript"],
-    "cd new-function",
-  );
-  for (const name of [".gitignore", ".npmrc"]) {
-    if (!existsSync(path.join(dir, "new-function", name)))
+  await check(["module", "init", "new", "--lang", "typescript"], "cd new");
+  await check(["module", "init", "db", "--example", "database"], "cd db");
+  for (const name of EASILY_OMITTED) {
+    if (!existsSync(path.join(dir, name)))
       throw new XpkgError(`function-wasm module init: it wrote no ${name}`);
   }
   await check(["module", "inspect", "greeter.wasm"], "abi: 1");

@@ -8,10 +8,15 @@ import { FileError } from "../files/error.js";
 import { addition, applyChanges, type Change } from "./init/changes.js";
 import { convert, detectLanguage, manifestNameOf } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
-import { readSchemas, readTemplate } from "./init/template.js";
+import { type NewFile, readSchemas, readTemplate } from "./init/template.js";
 import { hasAdapter, planUpgrade } from "./init/upgrade.js";
 import { exists } from "./shared/manifest-file.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
+
+interface InitOptions {
+  readonly lang?: string;
+  readonly example?: string;
+}
 
 /** Adds `module init`, which creates, converts or upgrades a module project. */
 export function addInitCommand(group: Command): void {
@@ -31,10 +36,18 @@ export function addInitCommand(group: Command): void {
         "language of the module; detected in an existing project",
       ).choices(LANGUAGES),
     )
+    .addOption(
+      new Option(
+        "--example <example>",
+        "copy a complete example, which keeps its own module name",
+      )
+        .choices(["database"])
+        .conflicts("lang"),
+    )
     .addHelpText("after", HELP)
-    .action(async (path: string, { lang }: { lang?: string }) => {
+    .action(async (path: string, options: InitOptions) => {
       process.exitCode = await withExitCode("module init", (print) =>
-        init(path, lang, print),
+        init(path, options, print),
       );
     });
 }
@@ -49,6 +62,7 @@ and src/fnv1.rs), build and .schemas/. It first copies adapter files that you ed
 
 Examples:
   function-wasm module init greeter --lang go
+  function-wasm module init database --example database
   function-wasm module init .
 
 Exit codes:
@@ -57,12 +71,15 @@ Exit codes:
 
 async function init(
   path: string,
-  lang: string | undefined,
+  { lang, example }: InitOptions,
   print: Print,
 ): Promise<void> {
   // `resolve` would turn an unset shell variable into the current directory.
   if (path === "") requireName(path);
   const folder = resolve(path);
+  // An example has no adapter, so its copy is then converted like any other function.
+  if (example !== undefined)
+    await createProject(await readTemplate(example), folder, path);
   if (await exists(folder)) {
     await initExisting(folder, path, lang, print);
     return;
@@ -75,6 +92,19 @@ async function init(
       `--lang is required for a new project: expected one of ${LANGUAGES.join(", ")}`,
     );
   const files = [...(await readTemplate(lang, name)), ...(await readSchemas())];
+  await createProject(files, folder, path);
+  print(`${shown(path)} created with ${files.length} files`);
+  process.stdout.write(`${cdCommand(folder)}./build
+function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hello}'
+`);
+}
+
+/** Writes the files to a new folder, and removes the folder on failure. */
+async function createProject(
+  files: readonly NewFile[],
+  folder: string,
+  path: string,
+): Promise<void> {
   await makeFolder(folder, path);
   try {
     await applyChanges(files.map(addition), folder, shown(path));
@@ -82,10 +112,6 @@ async function init(
     await rm(folder, { recursive: true, force: true });
     throw thrown;
   }
-  print(`${shown(path)} created with ${files.length} files`);
-  process.stdout.write(`${cdCommand(folder)}./build
-function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hello}'
-`);
 }
 
 /** Adds the files that a project lacks, and installs or upgrades its adapter. */

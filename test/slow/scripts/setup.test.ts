@@ -343,8 +343,8 @@ function newClone(name: string, env: Record<string, string> = {}): Clone {
   clone.write("native/engine/src/lib.rs", "one");
   clone.write("src/main.ts", "one");
   clone.write("scripts/bundle.mjs", BUNDLER);
-  for (const language of ["go", "python", "rust", "typescript"])
-    clone.write(`examples/${language}/main.go`, "one");
+  for (const folder of ["database", "go", "python", "rust", "typescript"])
+    clone.write(`examples/${folder}/main.go`, "one");
   writeTools();
   return clone;
 }

@@ -33,7 +33,10 @@ jobs:
         with:
           node-version: 24
       - name: Install the CLI
-        run: npm install --global "$FUNCTION_WASM_PACKAGE"
+        run: |
+          # npm 12 refuses to install from a URL.
+          curl --fail --silent --show-error --location --output "$RUNNER_TEMP/cli.tgz" "$FUNCTION_WASM_PACKAGE"
+          npm install --global "$RUNNER_TEMP/cli.tgz"
       - name: Build
         run: |
           function-wasm module init .
@@ -55,7 +58,7 @@ jobs:
           if [[ ! -f deploy/composition.yaml ]]; then exit 0; fi
           released=$(function-wasm pin --check deploy/composition.yaml --output json | jq --raw-output '.ref + "@" + .oldDigest')
           # Exit code 1 means differences, which are for the reviewer. Exit code 2 is inconclusive, and fails the job.
-          function-wasm module compare "$released" out/database.wasm --xrs xr.yaml --xrd xrd.yaml \
+          function-wasm module compare "$released" out/*.wasm --xrs xr.yaml --xrd xrd.yaml \
             --composition deploy/composition.yaml --observed-resources observed.yaml \
             --output markdown >>"$GITHUB_STEP_SUMMARY" || [[ $? == 1 ]]
       # Every TypeScript build has another digest, so the release publishes the file that was checked.
@@ -63,7 +66,7 @@ jobs:
         with:
           name: module
           path: |
-            out/database.wasm
+            out/*.wasm
             out/wasmfn.yaml
 
   # A separate job, so that the project's npm packages never run where the signing keys are.
@@ -86,7 +89,10 @@ jobs:
           name: module
           path: out
       - name: Install the CLI
-        run: npm install --global "$FUNCTION_WASM_PACKAGE"
+        run: |
+          # npm 12 refuses to install from a URL.
+          curl --fail --silent --show-error --location --output "$RUNNER_TEMP/cli.tgz" "$FUNCTION_WASM_PACKAGE"
+          npm install --global "$RUNNER_TEMP/cli.tgz"
       - name: Log in to the registry
         run: printenv TOKEN | docker login "${MODULE%%/*}" --username "$GITHUB_ACTOR" --password-stdin
         env:
@@ -94,7 +100,7 @@ jobs:
       - name: Push and precompile
         run: |
           (umask 077 && printenv COMPILED_CODE_KEY >"$RUNNER_TEMP/compiled-code.pem")
-          ref=$(function-wasm module push out/database.wasm "$MODULE:$GITHUB_REF_NAME" \
+          ref=$(function-wasm module push out/*.wasm "$MODULE:$GITHUB_REF_NAME" \
             --compiled-code-key "$RUNNER_TEMP/compiled-code.pem" --output json | jq --raw-output .ref)
           echo "REF=$ref" >>"$GITHUB_ENV"
         env:

@@ -16,6 +16,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { copyInitFiles } from "../../../../scripts/lib/init-files.mjs";
 
 const EXAMPLE_FILES = [
+  "database/.github/module.yaml",
   "go/main.go",
   "python/gitignore",
   "python/pkg/gitignore",
@@ -27,6 +28,7 @@ let root: string;
 
 beforeEach(() => {
   root = mkdtempSync(path.join(tmpdir(), "init-files-"));
+  write("examples/database/.github/module.yaml");
   write("examples/go/main.go");
   write("examples/python/.gitignore");
   write("examples/python/pkg/.gitignore");
@@ -65,10 +67,10 @@ describe("scripts/lib/init-files", () => {
     git("init", "--quiet");
     const outer = root;
     root = path.join(outer, "node_modules/function-wasm");
-    for (const name of ["go", "python", "rust", "typescript"])
+    for (const name of ["database", "go", "python", "rust", "typescript"])
       write(`examples/${name}/main`);
 
-    expect(copied()).toHaveLength(4);
+    expect(copied()).toHaveLength(5);
     root = outer;
   });
 
@@ -80,7 +82,7 @@ describe("scripts/lib/init-files", () => {
       (name) => statSync(path.join(root, "copy", name)).mode & 0o777,
     );
     expect(text).toBe("examples/go/main.go");
-    expect(modes).toEqual([0o644, 0o644, 0o644, 0o644, 0o755]);
+    expect(modes).toEqual([0o644, 0o644, 0o644, 0o644, 0o644, 0o755]);
   });
 });
 
