@@ -109,7 +109,7 @@ describe("examples/database", () => {
   it.each([
     [{ version: "16" }, "version is immutable"],
     [{ storageGB: 21 }, "must grow by at least 10%"],
-  ])("refuses the change %j, which AWS cannot apply", async (spec, want) => {
+  ])("refuses the change %j", async (spec, want) => {
     await expect(api.patch(xr, { spec })).rejects.toThrow(want);
   });
 
