@@ -1,4 +1,5 @@
 /** Checks what the manual and the help say about the memory budget against the code. */
+import { setImmediate } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 
 import { Command } from "commander";
@@ -8,7 +9,7 @@ import { addFlags } from "../../src/config/config.js";
 import type { FlagName } from "../../src/config/flags.js";
 import { createSlots } from "../../src/engine/run/slots.js";
 import { applyMemoryBudget } from "../../src/runtime/memory-budget.js";
-import { silentLogger } from "../../src/runtime/noop.js";
+import { noMetrics, silentLogger } from "../../src/runtime/noop.js";
 import { readSettings, type Settings } from "../../src/runtime/settings.js";
 import { clock, scope } from "../support/engine.js";
 import { textOf } from "./committed-files.js";
@@ -122,54 +123,53 @@ describe("the shares in docs/operating.md", () => {
     "When one step fails",
   );
 
-  /** Returns a function that starts 100 runs of a step with egress, and counts those that get a slot. */
+  /** Returns a function that starts 100 runs of a step with egress, and counts those that get a slot and their memory. */
   function openSlots(budget) {
     const settings = settingsFor({ MEMORY_BUDGET: budget });
     const plan = applyMemoryBudget(settings, silentLogger);
-    let running = 0;
-    const runsInFlight = (count) => (running = count);
-    const slots = createSlots(plan, clock, {
-      runsInFlight,
-      runQueued: () => undefined,
-    });
-    return (key, family, neededMb = 2) => {
-      const before = running;
+    const slots = createSlots(plan, clock, noMetrics);
+    return async (key, family, neededMb = 2) => {
       const request = {
         group: { key, family, name: key },
         maxGroupRuns: Infinity,
         stepConcurrency: null,
         estimate: { bytes: (neededMb - 2) * MIB },
-        minBytes: (neededMb - 2) * MIB,
         maxBytes: 520 * MIB,
       };
-      for (let run = 0; run < 100; run++) void slots.acquire(request, scope());
-      return running - before;
+      let running = 0;
+      for (let run = 0; run < 100; run++)
+        void slots.acquire(request, scope()).then(async (slot) => {
+          await slot.grow(request.estimate.bytes);
+          running += 1;
+        });
+      await setImmediate();
+      return running;
     };
   }
 
   it.each(concurrency.slice(1))(
     "lists the concurrent runs that need %s",
-    (need, ...want) => {
+    async (need, ...want) => {
       const runs = BUDGETS.map((budget) =>
         openSlots(budget)("step", "module", Number.parseInt(need)),
       );
 
-      expect(runs.map(String)).toEqual(valuesOf(want));
+      expect((await Promise.all(runs)).map(String)).toEqual(valuesOf(want));
     },
   );
 
   it.each([
     { what: "modules", row: stuck[1], familyOf: (key) => key },
     { what: "Compositions", row: stuck[2], familyOf: () => "module" },
-  ])("lists the stuck $what that block the next", ({ familyOf, row }) => {
-    const counts = BUDGETS.map((budget) => {
+  ])("lists the stuck $what that block the next", async ({ familyOf, row }) => {
+    const counts = BUDGETS.map(async (budget) => {
       const flood = openSlots(budget);
       let count = 0;
-      while (flood(`${count}`, familyOf(`${count}`)) > 0) count += 1;
+      while ((await flood(`${count}`, familyOf(`${count}`))) > 0) count += 1;
       return String(count);
     });
 
-    expect(counts).toEqual(valuesOf(row));
+    expect(await Promise.all(counts)).toEqual(valuesOf(row));
   });
 });
 

@@ -29,8 +29,7 @@ export function createMemoryLender(
       maxGroupRuns: Infinity,
       stepKey: "",
       stepConcurrency: null,
-      estimate: { bytes },
-      minBytes: bytes,
+      estimate: null,
       maxBytes: bytes,
     };
     return await slots.acquire(request, scopeFromSignal(Infinity, signal)).then(

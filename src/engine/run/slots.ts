@@ -21,9 +21,8 @@ export interface SlotRequest {
   readonly stepKey: string;
   /** `null` = no per-step limit. */
   readonly stepConcurrency: number | null;
-  readonly estimate: MemoryEstimate;
-  /** The memory without which the run cannot start. Default 0. */
-  readonly minBytes?: number;
+  /** `null` = the run starts with `maxBytes`. */
+  readonly estimate: MemoryEstimate | null;
   /** The memory to which the run may grow. */
   readonly maxBytes: number;
 }
@@ -122,7 +121,7 @@ export function createSlots(
         // Unbounded run memory has the total 0. A run then holds its maximum from the start.
         maxBytes: Math.min(request.maxBytes, totalBytes),
         heldBytes: 0,
-        neededBytes: request.minBytes ?? 0,
+        neededBytes: 0,
         waitedMs: 0,
       };
       const blocker = blockerOf(run);
@@ -143,6 +142,7 @@ export function createSlots(
   /** The grant with which a run starts or continues. */
   function nextGrantOf(run: Run): number {
     const { group, heldBytes, maxBytes, neededBytes, request } = run;
+    if (request.estimate === null) return maxBytes;
     let expectedBytes = request.estimate.bytes;
     if (memory.byGroup.of(group) === heldBytes)
       // The group's only run must not wait because an earlier XR was unusually large.
@@ -211,7 +211,8 @@ export function createSlots(
         endWait(run);
         const memoryWaitMs = slot.memoryWaitMs();
         if (memoryWaitMs > 0) metrics.runQueued(memoryWaitMs / 1000);
-        if (neededBytes !== undefined) run.request.estimate.bytes = neededBytes;
+        const { estimate } = run.request;
+        if (estimate && neededBytes !== undefined) estimate.bytes = neededBytes;
         count(run.request, -1);
         memory.set(run, 0);
         // Runs that were queued while this run was active start before its group's next run.

@@ -73,15 +73,15 @@ function open({
           maxGroupRuns: Infinity,
           stepKey: name,
           stepConcurrency: null,
-          estimate: { bytes: mb * MiB },
-          minBytes: mb * MiB,
+          estimate: mb === maxMb ? null : { bytes: mb * MiB },
           maxBytes: maxMb * MiB,
           ...request,
         },
         within,
       )
       .then(
-        (slot) => {
+        async (slot) => {
+          await slot.grow(mb * MiB);
           client.outcome = "runs";
           client.slot = slot;
           client.release = slot.release;
@@ -327,6 +327,15 @@ describe("engine/run/slots run memory", () => {
     });
 
     await expect(Promise.all(finished)).resolves.toHaveLength(8);
+  });
+
+  it("grants a run without an estimate its whole limit at the start", async () => {
+    const { enqueue } = open({ totalMb: 1024 });
+
+    const loan = enqueue("loan", { estimate: null, maxMb: 200 });
+    await settle();
+
+    expect(loan.slot.grantedBytes).toBe(Infinity);
   });
 
   it("runs a request larger than the total memory alone", async () => {
