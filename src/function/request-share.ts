@@ -15,16 +15,18 @@ const CHECK_INTERVAL_MS = 100;
 
 type ShareMetrics = Pick<Metrics, "runQueued" | "waitedFor">;
 
-interface Waiter {
-  readonly group: Group;
-  /** What it adds to its group's share when it starts. */
-  readonly bytes: number;
-  readonly mayStart: () => boolean;
+/** What a call waits for: `bytes` of its group's share, or the sending of its family's responses. */
+type Wait = { readonly group: Group; readonly mayStart: () => boolean } & (
+  | { readonly kind: "share"; readonly bytes: number }
+  | { readonly kind: "responses" }
+);
+
+type Waiter = Wait & {
   /** When it began to wait, or a call of its group last ended. */
   progressAtMs: number;
   /** Starts the call, or refuses it with a reason. */
   readonly settle: (refusal?: string) => void;
-}
+};
 
 /**
  * Shares `--max-request-memory` among groups. A request must be read before its group is known, so a
@@ -61,7 +63,11 @@ export class RequestShare {
       this.#started.add(group, bytes);
     else {
       const holder = this.#started.largest() ?? group;
-      await this.#wait({ group, bytes, mayStart }, holder, scope);
+      await this.#wait(
+        { kind: "share", group, bytes, mayStart },
+        holder,
+        scope,
+      );
     }
     return () => this.#leave(group, bytes);
   }
@@ -75,7 +81,7 @@ export class RequestShare {
     const mayStart = () =>
       this.#unsent.ofFamily(group.family) === 0 || !this.#memory.isExceeded();
     if (!mayStart())
-      await this.#wait({ group, bytes: 0, mayStart }, group, scope);
+      await this.#wait({ kind: "responses", group, mayStart }, group, scope);
   }
 
   /**
@@ -93,11 +99,7 @@ export class RequestShare {
     };
   }
 
-  #wait(
-    call: Pick<Waiter, "bytes" | "group" | "mayStart">,
-    holder: Group,
-    scope: RequestScope,
-  ): Promise<void> {
+  #wait(wait: Wait, holder: Group, scope: RequestScope): Promise<void> {
     const clock = this.#clock;
     const queuedAtMs = clock.monotonicMs();
     return new Promise((resolve, reject) => {
@@ -114,10 +116,10 @@ export class RequestShare {
         const message = `waiting for request memory (held by ${holderText(holder)}): ${refusal}`;
         reject(new EngineError("slot-wait", message));
       };
-      const [earlier] = this.#waitersOf(call.group);
+      const [earlier] = this.#waitersOf(wait.group);
       const progressAtMs = earlier?.progressAtMs ?? queuedAtMs;
-      const waiter = { ...call, progressAtMs, settle };
-      this.#queue.add(waiter, call.group.key);
+      const waiter = { ...wait, progressAtMs, settle };
+      this.#queue.add(waiter, wait.group.key);
       this.#advance();
     });
   }
@@ -139,7 +141,7 @@ export class RequestShare {
         this.#queue.take(({ mayStart }) => (mayStart() ? "start" : "skip")) ??
         [];
       if (next === undefined) break;
-      this.#started.add(next.group, next.bytes);
+      if (next.kind === "share") this.#started.add(next.group, next.bytes);
       next.settle();
     }
     if (this.#memory.hasUnreadRequests()) this.#refuseStalled();
@@ -157,7 +159,7 @@ export class RequestShare {
   /** Refuses the newest calls of stalled groups, until the reserve and one such call fit. */
   #refuseStalled(): void {
     const { maxBytes } = this.#memory;
-    const waiters = this.#queue.items().filter(({ bytes }) => bytes > 0);
+    const waiters = this.#queue.items().filter((one) => one.kind === "share");
     let freeBytes = maxBytes - this.#started.total;
     for (const { bytes } of waiters) freeBytes -= bytes;
     const nowMs = this.#clock.monotonicMs();
