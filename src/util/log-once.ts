@@ -1,5 +1,7 @@
 import { LRUCache } from "lru-cache";
 
+import type { Clock } from "../common/ports.js";
+
 /** Tracks what has been logged. Callers do the logging, so that messages stay searchable literals. */
 export interface LogOnce {
   /** True for a new key, a changed `state`, or when the repeat interval has passed. */
@@ -14,6 +16,15 @@ export interface LogOnce {
  */
 const MAX_CHARS = 1024 * 1024;
 const ENTRY_OVERHEAD_CHARS = 128;
+const REMINDER_INTERVAL_MS = 600_000;
+
+/** Logs a persisting condition at most once every 10 minutes. */
+export function createLogReminder(clock: Clock): LogOnce {
+  return createLogOnce({
+    afterMs: REMINDER_INTERVAL_MS,
+    nowMs: () => clock.monotonicMs(),
+  });
+}
 
 /**
  * When the limit is reached, the least recently seen keys are evicted and log again.

@@ -9,7 +9,7 @@ import {
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { Requirements } from "../manifest/manifest.js";
 import { requirementsOf } from "../policy/requirements.js";
-import { createLogOnce } from "../../util/log-once.js";
+import { createLogReminder } from "../../util/log-once.js";
 import type { Presence } from "./host.js";
 import type { SignedManifest } from "./manifest.js";
 
@@ -51,14 +51,9 @@ export interface GateOptions {
   readonly onDecided: (decision: PresenceDecision) => void;
 }
 
-const auditRepeatMs = 600_000;
-
 /** Logs each distinct unenforced refusal at most once every 10 minutes. */
 export function createAuditLog(clock: Clock): Audit {
-  const logOnce = createLogOnce({
-    afterMs: auditRepeatMs,
-    nowMs: () => clock.monotonicMs(),
-  });
+  const logOnce = createLogReminder(clock);
   return ({ code, message }, logger) => {
     if (!logOnce.shouldLog(message)) return;
     logger.warn(

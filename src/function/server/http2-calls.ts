@@ -38,7 +38,7 @@ export function onEverySession(
 }
 
 /** HTTP/2 flow control windows, per request and per connection. */
-const requestWindowBytes = 1 << 18;
+export const requestWindowBytes = 1 << 18;
 const connectionWindowBytes = 4 << 20;
 
 /**

@@ -2,7 +2,8 @@ import type { Duplex } from "node:stream";
 
 import type { Clock, Logger, Metrics } from "../../common/ports.js";
 import { FairQueue } from "../../util/fair-queue.js";
-import { createLogOnce } from "../../util/log-once.js";
+import { createLogReminder } from "../../util/log-once.js";
+import { requestWindowBytes } from "./http2-calls.js";
 
 export interface RequestMemoryOptions {
   /** A request above this limit is processed alone. */
@@ -26,10 +27,9 @@ export interface RequestMemory {
 }
 
 /** Smaller messages are not charged, because a paused call buffers this much anyway. */
-export const SMALL_MESSAGE_BYTES = 256 * 1024;
+export const SMALL_MESSAGE_BYTES = requestWindowBytes;
 /** A gRPC message starts with a 1-byte compression flag and a 4-byte length. */
 const PREFIX_BYTES = 5;
-const WARNING_INTERVAL_MS = 600_000;
 
 interface UnreadRequest {
   readonly call: Duplex;
@@ -45,10 +45,7 @@ export function createRequestMemory(
 ): RequestMemory {
   // The step of an unread request is unknown, so size classes take turns instead.
   const unread = new FairQueue<number, UnreadRequest>();
-  const warning = createLogOnce({
-    afterMs: WARNING_INTERVAL_MS,
-    nowMs: () => clock.monotonicMs(),
-  });
+  const warning = createLogReminder(clock);
   let usedBytes = 0;
 
   function hasRoomFor(bytes: number): boolean {

@@ -9,7 +9,7 @@ import {
 } from "@grpc/grpc-js";
 
 import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
-import { createLogOnce } from "../../util/log-once.js";
+import { createLogReminder } from "../../util/log-once.js";
 import {
   sendGoaway,
   closeIdle,
@@ -128,10 +128,7 @@ export async function startServer(
   const injector = server.createConnectionInjector(
     ServerCredentials.createInsecure(),
   );
-  const shortageWarning = createLogOnce({
-    afterMs: warnEveryMs,
-    nowMs: () => clock.monotonicMs(),
-  });
+  const shortageWarning = createLogReminder(clock);
   beforeEveryCall(server, (stream, headers) => {
     recordDeadline(headers, clock.monotonicMs());
     refuseCompression(headers);
@@ -218,8 +215,6 @@ export async function startServer(
     },
   };
 }
-
-const warnEveryMs = 600_000;
 
 /** Time allowed for a GOAWAY or a final response to reach all clients. */
 const deliveryMs = 1_000;

@@ -15,7 +15,7 @@ import type {
 } from "./oci.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 import { detachedScope } from "../../common/request-scope.js";
-import { createLogOnce } from "../../util/log-once.js";
+import { createLogReminder } from "../../util/log-once.js";
 
 export interface MirroredModulesDeps {
   /** Resolves a source at the registry in its reference, without mirror lookup. */
@@ -32,7 +32,6 @@ export interface MirroredModulesDeps {
 
 /** How long a mirror is skipped for a digest that it failed to serve. */
 const SKIP_MIRROR_MS = 10 * 60_000;
-const WARN_INTERVAL_MS = 10 * 60_000;
 const MAX_SKIPPED = 2_000;
 
 /**
@@ -47,10 +46,7 @@ export function createMirroredModules(
   const { clock, freshModules, isPlainHttp, logger, modules } = deps;
   const mirrorRefOf = createMirrorLookup(options, isPlainHttp);
   const skippedAtMs = new LRUCache<string, number>({ max: MAX_SKIPPED });
-  const logOnce = createLogOnce({
-    afterMs: WARN_INTERVAL_MS,
-    nowMs: () => clock.monotonicMs(),
-  });
+  const logOnce = createLogReminder(clock);
 
   function isRecent(atMs: number | undefined): boolean {
     return atMs !== undefined && clock.monotonicMs() - atMs < SKIP_MIRROR_MS;

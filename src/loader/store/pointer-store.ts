@@ -4,7 +4,7 @@ import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
 import { type OnStep, writeFileAtomic } from "../../util/atomic-file.js";
-import { createLogOnce } from "../../util/log-once.js";
+import { createLogReminder } from "../../util/log-once.js";
 import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readRecord, readTime, timeText } from "./record-file.js";
@@ -39,7 +39,6 @@ export interface PointerStore {
 }
 
 const MIN_REWRITE_INTERVAL_MS = 10_000;
-const WARN_EVERY_MS = 10 * 60_000;
 
 /**
  * Opens `<cacheDir>/refs` and removes leftover temporary files.
@@ -54,10 +53,7 @@ export function createPointerStore(
 ): PointerStore {
   const directory = openCacheDir(cacheDir, "refs");
   const serialize = createKeyedQueue();
-  const logOnce = createLogOnce({
-    afterMs: WARN_EVERY_MS,
-    nowMs: () => clock.monotonicMs(),
-  });
+  const logOnce = createLogReminder(clock);
   tidyStore(directory, null, clock.nowMs(), logger);
 
   async function read(key: string): Promise<Pointer | null> {
