@@ -62,7 +62,7 @@ async function measure(bench: Bench, port: number): Promise<Row> {
     ],
     dial: DIAL,
     digest: `sha256:${"0".repeat(64)}` as const,
-    family: "bench",
+    dnsKey: "bench",
     isTenant: false,
     logger: silentLogger,
   };

@@ -7,6 +7,10 @@ export interface Group {
   readonly key: string;
   /** The groups of a family also have a share together: all steps of one release of a module, or all tenants. */
   readonly family: string;
+  /** Groups with equal keys have one CPU share: the steps of one release, or one tenant. */
+  readonly cpuKey: string;
+  /** Groups with equal keys have one share of the DNS lookups: all releases of a module, or all tenants. */
+  readonly dnsKey: string;
   /** For errors and metrics. It has no digest, so it is the same for all versions of a module. */
   readonly name: string;
 }
@@ -20,7 +24,12 @@ export function isTenant({ family }: Group): boolean {
 
 export function tenantGroup(tenant: string): Group {
   const name = `tenant ${escaped(tenant, 63)}`;
-  return { key: name, family: TENANTS, name };
+  return { key: name, family: TENANTS, cpuKey: name, dnsKey: TENANTS, name };
+}
+
+/** A group that has no share in common with another. */
+export function standaloneGroup(key: string, name: string): Group {
+  return { key, family: key, cpuKey: key, dnsKey: key, name };
 }
 
 /**
@@ -33,8 +42,10 @@ export function stepGroup(
   inputBytes: number,
 ): Group {
   const family = releaseOf(source);
-  const name = `module ${escaped(locationOf(source))} for ${escaped(xrKind, 63) || "an Operation"}`;
-  return { key: `${inputBytes} ${name} ${family}`, family, name };
+  const location = locationOf(source);
+  const name = `module ${escaped(location)} for ${escaped(xrKind, 63) || "an Operation"}`;
+  const key = `${inputBytes} ${name} ${family}`;
+  return { key, family, cpuKey: family, dnsKey: location, name };
 }
 
 /** Releases have separate shares, so that a rollback does not queue behind the faulty release. */

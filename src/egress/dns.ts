@@ -11,11 +11,11 @@ import { EgressFailure } from "./failure.js";
 
 /**
  * Resolves a hostname to all its addresses. Rejects with an error code such as ENOTFOUND.
- * @param family whose share of the lookups it takes
+ * @param dnsKey whose share of the lookups it takes
  */
 export type FindAddresses = (
   host: string,
-  family?: string,
+  dnsKey?: string,
 ) => Promise<readonly string[]>;
 
 /** The maximum wait for a lookup, equal to the timeout of a module's HTTP request. */
@@ -31,9 +31,9 @@ export function createEgressResolver(
   queue: DnsQueue = dnsQueues.module,
 ): FindAddresses {
   const { resolve } = createDnsResolver(clock, queue, MAX_WAIT_MS, find);
-  return async (host, family) => {
+  return async (host, dnsKey) => {
     try {
-      const found = await resolve(host, { order: "verbatim" }, family);
+      const found = await resolve(host, { order: "verbatim" }, dnsKey);
       return found.map(({ address }) => address);
     } catch (thrown) {
       if (!(thrown instanceof DnsQueueTimeout)) throw thrown;

@@ -44,8 +44,8 @@ export interface EgressRun {
   readonly dial: DialRules;
   /** The module's digest. All runs of a module share one rate limit. */
   readonly digest: Digest;
-  /** Has one share of the DNS lookups: a module's location, or all tenants. */
-  readonly family: string;
+  /** Runs with equal keys have one share of the DNS lookups. */
+  readonly dnsKey: string;
   /** Whether a tenant chose the module. */
   readonly isTenant: boolean;
   /** Receives an audit line for each request. */
@@ -94,13 +94,13 @@ const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 /** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
   shared: SharedEgress,
-  { digest, family, isTenant, logger, rules }: EgressRun,
+  { digest, dnsKey, isTenant, logger, rules }: EgressRun,
   addressFilter: AddressFilter,
 ): RunEgress {
   const { calls, clock, connections, metrics, takeToken } = shared;
   const dialler: Dialler = {
     ...shared.dialler,
-    findAddresses: (host) => shared.dialler.findAddresses(host, family),
+    findAddresses: (host) => shared.dialler.findAddresses(host, dnsKey),
   };
   const maxRequests = isTenant
     ? Math.min(shared.maxRequests, MAX_TENANT_REQUESTS)

@@ -4,7 +4,6 @@ import {
   isTenantStep,
   type Admission,
   type CompositeResource,
-  type Grants,
   type ModuleManifest,
   type ResponsePolicy,
 } from "../admission/index.js";
@@ -16,15 +15,8 @@ import {
   type RunRequest,
 } from "../engine/index.js";
 import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
-import { locationOf } from "../common/describe-source.js";
-import { type Group, isTenant, TENANTS } from "../common/group.js";
-import type {
-  Digest,
-  Logger,
-  RequestFailure,
-  RequestScope,
-  RunEgress,
-} from "../common/ports.js";
+import type { Group } from "../common/group.js";
+import type { Logger, RequestFailure, RequestScope } from "../common/ports.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
 import { describeXr } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";
@@ -249,7 +241,7 @@ async function runInSandbox(
   { env, grants, lease }: PreparedModule,
   bytes: Uint8Array,
 ): Promise<FinishedRun> {
-  const { engine, requestShare, responseCache } = options;
+  const { egress, engine, requestShare, responseCache } = options;
   const { group, step, request, scope, tenantCall, trace, xr } = call;
   const { digest } = found.module;
   const hasSecrets = () => grants.carried.size > 0 || containsSecrets(bytes);
@@ -259,16 +251,15 @@ async function runInSandbox(
     limits: step.input.limits,
     env,
     stepEnv: step.input.env,
-    egress: openEgress(
-      grants,
-      {
+    egress:
+      grants.egress &&
+      egress.open({
+        ...grants.egress,
         digest,
-        family: isTenant(group) ? TENANTS : locationOf(chosen.source),
+        dnsKey: group.dnsKey,
         isTenant: isTenantStep(step.input),
         logger,
-      },
-      options,
-    ),
+      }),
     privateTmp: grants.privateTmp,
     hasSecrets,
     onEgressFailures: (failures) => (egressFailures = failures),
@@ -423,21 +414,6 @@ function logIgnoredFailures(
     },
     "the module succeeded after a failed HTTP request",
   );
-}
-
-/** Opens HTTP egress for a run, limited to the hosts that its module was granted. */
-function openEgress(
-  { egress }: Grants,
-  run: {
-    readonly digest: Digest;
-    readonly family: string;
-    readonly isTenant: boolean;
-    readonly logger: Logger;
-  },
-  options: RunModuleOptions,
-): RunEgress | null {
-  if (egress === null) return null;
-  return options.egress.open({ ...egress, ...run });
 }
 
 /** The pull credential, redirect policy and signature requirement for pulling the module. */

@@ -1,4 +1,5 @@
 /** Lends run memory to a snapshot that does not fit into the memory for compiles. */
+import { standaloneGroup } from "../../common/group.js";
 import { scopeFromSignal } from "../../common/request-scope.js";
 import type { Slots } from "./slots.js";
 
@@ -14,7 +15,7 @@ export type BorrowMemory = (
 ) => Promise<MemoryLoan>;
 
 const NO_LOAN: MemoryLoan = { bytes: 0, release: () => undefined };
-const GROUP = { key: "snapshot", family: "snapshot", name: "a snapshot" };
+const GROUP = standaloneGroup("snapshot", "a snapshot");
 
 /** A loan is scheduled like a run, and is no larger than a run's limit, `maxBytes`. */
 export function createMemoryLender(

@@ -1,4 +1,3 @@
-import { isTenant } from "../../common/group.js";
 import type { EnvVariable, Replay, RunEgress } from "../../common/ports.js";
 import { createEgressCalls } from "./egress-calls.js";
 import type {
@@ -100,7 +99,6 @@ export function createNativeRuns(
     },
     start(native, module, request, bounds, ended) {
       const { egress, slot } = bounds;
-      const { group } = slot;
       const id = nextFreeId();
       native.run(
         id,
@@ -115,9 +113,8 @@ export function createNativeRuns(
         bounds.privateTmp,
         bounds.replay,
         slot.grantedBytes,
-        group.key,
-        // Tenants are independent of each other, so each has its own CPU share.
-        isTenant(group) ? group.key : group.family,
+        slot.group.key,
+        slot.group.cpuKey,
         bounds.stepEnv,
         bounds.stepSnapshot,
       );

@@ -2,7 +2,7 @@
 import { LRUCache } from "lru-cache";
 
 import { demandOf } from "../../common/demand.js";
-import { type Group, isTenant } from "../../common/group.js";
+import { type Group, isTenant, standaloneGroup } from "../../common/group.js";
 import type { Logger, RequestScope } from "../../common/ports.js";
 import type { StepSnapshots } from "../artifacts/step-snapshots.js";
 import { EngineError } from "../error.js";
@@ -168,5 +168,5 @@ function capMemory(
 }
 
 function moduleGroup({ description, digest }: EngineLease): Group {
-  return { key: digest, family: digest, name: `module ${description}` };
+  return standaloneGroup(digest, `module ${description}`);
 }

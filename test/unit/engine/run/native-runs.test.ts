@@ -39,7 +39,7 @@ const bounds: RunBounds = {
   timeoutMs: 1_000,
   deadlineInMs: Infinity,
   memoryLimitBytes: 65_536,
-  slot: { grantedBytes: Infinity, group: { key: "step", family: "release" } },
+  slot: { grantedBytes: Infinity, group: { key: "step", cpuKey: "release" } },
   env: [{ name: "A", value: "1" }],
   maySnapshot: true,
   egress: null,

@@ -91,7 +91,7 @@ function setUp(
         within,
         {
           grantedBytes: 4096,
-          group: { key: "step", family: "release" },
+          group: { key: "step", cpuKey: "release" },
           memoryWaitMs: () => 0,
           deadlineError: () => null,
           release: onEnded,
