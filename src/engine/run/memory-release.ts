@@ -1,9 +1,11 @@
+import { returnMemory, trimMemory } from "../process.js";
+
 const MEBIBYTE = 1024 * 1024;
 /** Smaller buffers are short-lived, and the next call reuses their memory. */
 const MAX_IGNORED_BUFFER_BYTES = 128 * 1024;
 /** The next run reuses less host memory than this. `report.rs` omits the report below this size. */
 const MIN_RUN_BYTES = 4 * MEBIBYTE;
-/** Less freed memory than this is not worth a full garbage collection. */
+/** Less freed memory than this is not worth a full garbage collection, which delays every call in progress. */
 const MIN_TOTAL_BYTES = 32 * MEBIBYTE;
 const CHECK_INTERVAL_MS = 1_000;
 /** A process that is never idle releases its memory after this many checks. */
@@ -18,19 +20,12 @@ export interface MemoryRelease {
   close(): void;
 }
 
-export interface ProcessMemory {
-  /** Returns the C library's free memory. */
-  readonly trimMemory: () => void;
-  /** Runs a full garbage collection first, which delays every call in progress. */
-  readonly returnMemory: () => void;
-}
-
 /**
  * Once enough memory has been freed, returns it after the first second in which no call or run
  * ends, or after 15 s at the latest. The host memory of a large run is trimmed within a second
  * anyway, because the memory budget has already given it to other runs.
  */
-export function createMemoryRelease(memory: ProcessMemory): MemoryRelease {
+export function createMemoryRelease(): MemoryRelease {
   let freedBytes = 0;
   let isBusy = false;
   let needsTrim = false;
@@ -54,8 +49,8 @@ export function createMemoryRelease(memory: ProcessMemory): MemoryRelease {
     if (checks >= (isBusy ? MAX_BUSY_CHECKS : 1)) {
       freedBytes = 0;
       checks = 0;
-      memory.returnMemory();
-    } else if (needsTrim) memory.trimMemory();
+      returnMemory();
+    } else if (needsTrim) trimMemory();
     isBusy = false;
     needsTrim = false;
     scheduleCheck();

@@ -1,14 +1,16 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
+import { returnMemory, trimMemory } from "../../../../src/engine/process.js";
 import { createMemoryRelease } from "../../../../src/engine/run/memory-release.js";
+
+vi.mock("../../../../src/engine/process.js");
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
 function setUp() {
-  const returnMemory = vi.fn();
-  const trimMemory = vi.fn();
-  const release = createMemoryRelease({ returnMemory, trimMemory });
+  vi.clearAllMocks();
+  const release = createMemoryRelease();
   /** Ends ten calls of this size per second. */
   const traffic = (seconds: number, bytes: number) => {
     for (let call = 0; call < 10 * seconds; call++) {
@@ -16,7 +18,7 @@ function setUp() {
       vi.advanceTimersByTime(100);
     }
   };
-  return { release, returnMemory, trimMemory, traffic };
+  return { release, traffic };
 }
 
 describe("engine/run/memory-release", () => {
@@ -30,7 +32,7 @@ describe("engine/run/memory-release", () => {
   ])(
     "returns memory once, 2 s after a burst of $name",
     ({ buffersMiB, runsMiB }) => {
-      const { release, returnMemory } = setUp();
+      const { release } = setUp();
 
       for (const size of buffersMiB) release.buffersFreed(size * MiB);
       for (const size of runsMiB) release.runEnded(size * MiB);
@@ -53,7 +55,7 @@ describe("engine/run/memory-release", () => {
   });
 
   it("returns memory once after a burst under steady light traffic", () => {
-    const { release, returnMemory, traffic } = setUp();
+    const { release, traffic } = setUp();
 
     release.buffersFreed(400 * MiB);
     traffic(15, KiB);
@@ -64,7 +66,7 @@ describe("engine/run/memory-release", () => {
   });
 
   it("collects at most every 15 s under steady large calls, and again after they stop", () => {
-    const { returnMemory, trimMemory, traffic } = setUp();
+    const { traffic } = setUp();
 
     traffic(70, 4 * MiB);
     expect(returnMemory).toHaveBeenCalledTimes(4);
@@ -77,7 +79,7 @@ describe("engine/run/memory-release", () => {
   it.each([5, 60])(
     "trims a run's %i MiB within a second, without a collection on a busy server",
     (sizeMiB) => {
-      const { release, returnMemory, trimMemory, traffic } = setUp();
+      const { release, traffic } = setUp();
 
       release.runEnded(sizeMiB * MiB);
       traffic(1, KiB);
