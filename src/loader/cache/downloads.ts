@@ -72,7 +72,7 @@ export function createDownloads(
         );
       }
       const reservation =
-        quota && new Reservation(quota, digest, demand.tenant);
+        quota && createReservation(quota, digest, demand.tenant);
       try {
         await reservation?.reserve(expectedBytes, expectedBytes);
         const blob = await write(
@@ -93,45 +93,33 @@ export function createDownloads(
  * A cache space reservation for one module, which grows as the file is written. It leaves room for
  * the module's compile, or downloads could fill the cache with modules that can never run.
  */
-class Reservation {
-  readonly #reserve: (
-    bytes: number,
-    headroomBytes: number,
-  ) => ReturnType<CacheQuota["reserve"]>;
-  readonly #releases: (() => void)[] = [];
-  #bytes = 0;
-
-  constructor(quota: CacheQuota, digest: Digest, tenant: Tenant) {
-    this.#reserve = (bytes, headroomBytes) =>
-      quota.reserve(bytes, digest, tenant, headroomBytes);
-  }
+function createReservation(quota: CacheQuota, digest: Digest, tenant: Tenant) {
+  const releases: (() => void)[] = [];
+  let reservedBytes = 0;
 
   /** @param moduleBytes the module's size, as far as it is known */
-  async reserve(bytes: number, moduleBytes: number): Promise<void> {
+  async function reserve(bytes: number, moduleBytes: number): Promise<void> {
     const headroomBytes = CODE_BYTES_PER_MODULE_BYTE * moduleBytes;
-    const release = await this.#reserve(bytes, headroomBytes);
+    const release = await quota.reserve(bytes, digest, tenant, headroomBytes);
     if (release === null) throw refuse("cache-full", CACHE_FULL);
-    this.#releases.push(release);
-    this.#bytes += bytes;
+    releases.push(release);
+    reservedBytes += bytes;
   }
 
-  async *meter(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
-    let writtenBytes = 0;
-    for await (const chunk of chunks) {
-      writtenBytes += chunk.length;
-      if (writtenBytes > this.#bytes)
-        await this.reserve(
-          Math.max(
-            chunk.length,
-            Math.min(this.#bytes / 4, MAX_RESERVATION_STEP_BYTES),
-          ),
-          writtenBytes,
-        );
-      yield chunk;
-    }
-  }
-
-  release(): void {
-    for (const release of this.#releases) release();
-  }
+  return {
+    reserve,
+    async *meter(chunks: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
+      let writtenBytes = 0;
+      for await (const chunk of chunks) {
+        writtenBytes += chunk.length;
+        const step = Math.min(reservedBytes / 4, MAX_RESERVATION_STEP_BYTES);
+        if (writtenBytes > reservedBytes)
+          await reserve(Math.max(chunk.length, step), writtenBytes);
+        yield chunk;
+      }
+    },
+    release(): void {
+      for (const release of releases) release();
+    },
+  };
 }

@@ -26,16 +26,6 @@ const RESCAN_AFTER_MS = 10_000;
  */
 const UNKNOWN_USERS: ReadonlySet<Tenant> = new Set(["(unknown)"]);
 
-/** The arguments of {@link CacheQuota.reserve}. */
-interface SpaceRequest {
-  readonly bytes: number;
-  readonly digest: Digest | null;
-  readonly tenant: Tenant;
-  readonly headroomBytes: number;
-}
-
-const NO_SPACE = { bytes: 0, digest: null, tenant: null, headroomBytes: 0 };
-
 export interface CacheQuotaOptions extends SweeperOptions {
   readonly usesSince: (atMs: number) => Iterable<DigestUse>;
 }
@@ -54,7 +44,7 @@ export function createCacheQuota(
   metrics: Pick<Metrics, "cacheSwept" | "tenantThrottled">,
 ): CacheQuota {
   const serially = pLimit(1);
-  const reservations = new Set<SpaceRequest>();
+  const reservations = new Set<{ bytes: number; digest: Digest }>();
   /** The size at the last scan, plus the bytes written since. */
   let storedBytes = 0;
   let scannedAtMs = -Infinity;
@@ -63,9 +53,13 @@ export function createCacheQuota(
     return [...reservations].reduce((sum, { bytes }) => sum + bytes, 0);
   }
 
-  async function makeRoom(request: SpaceRequest): Promise<boolean> {
-    const { bytes, digest, tenant } = request;
-    let neededBytes = bytes + request.headroomBytes;
+  async function makeRoom(
+    bytes = 0,
+    digest: Digest | null = null,
+    tenant: Tenant = null,
+    headroomBytes = 0,
+  ): Promise<boolean> {
+    let neededBytes = bytes + headroomBytes;
     const fits = () => storedBytes + reservedBytes() + neededBytes <= maxBytes;
     const nowMs = clock.monotonicMs();
     if (nowMs - scannedAtMs < RESCAN_AFTER_MS && fits()) return true;
@@ -99,27 +93,27 @@ export function createCacheQuota(
   /** Call it through `serially`, because a scan in progress would overwrite `storedBytes`. */
   async function addStored(bytes: number): Promise<void> {
     storedBytes += bytes;
-    if (serially.pendingCount === 0) await makeRoom(NO_SPACE);
+    if (serially.pendingCount === 0) await makeRoom();
   }
 
   return {
     wrote: (bytes) => void serially(addStored, bytes),
     freeBytes: () =>
       serially(async () => {
-        await makeRoom(NO_SPACE);
+        await makeRoom();
         return Math.max(0, maxBytes - storedBytes - reservedBytes());
       }),
-    reserve: (bytes, digest, tenant, headroomBytes = 0) =>
+    reserve: (bytes, digest, tenant, headroomBytes) =>
       serially(async () => {
-        const request = { bytes, digest, tenant, headroomBytes };
-        if (!(await makeRoom(request))) {
+        if (!(await makeRoom(bytes, digest, tenant, headroomBytes))) {
           metrics.tenantThrottled("cache-full");
           return null;
         }
-        reservations.add(request);
+        const reservation = { bytes, digest };
+        reservations.add(reservation);
         return (writtenBytes = bytes) =>
           void serially(async () => {
-            if (reservations.delete(request)) await addStored(writtenBytes);
+            if (reservations.delete(reservation)) await addStored(writtenBytes);
           });
       }),
   };
