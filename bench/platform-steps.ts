@@ -113,7 +113,7 @@ export async function writeManifest(
   moduleDir: string,
   name: string,
   abi: 1 | 2,
-  { port }: Api,
+  { port }: Pick<Api, "port">,
 ): Promise<string> {
   const rule = { host: "127.0.0.1", scheme: "http", port, methods: ["GET"] };
   const manifest = { abi, requires: { egress: { http: [rule] } } };
@@ -130,7 +130,7 @@ export async function writeStep(
   moduleDir: string,
   name: string,
   behaviour: Behaviour,
-  api: Api,
+  api: Pick<Api, "port">,
 ): Promise<Readonly<Record<string, Json>>> {
   const { get, memoryMb = 0, then = "return" } = behaviour;
   const { minRequestBytes = 0, responseBytes = 0 } = behaviour;

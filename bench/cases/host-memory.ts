@@ -9,6 +9,7 @@ import { BIG_TIMEOUT, requestFile, type Bench, type Case } from "../bench.js";
 import { assemble } from "../guests.js";
 import { BODY_BYTES, httpComponent, repeat, steps } from "../http-guests.js";
 import { requireAllOk, type TargetResult } from "../load-client.js";
+import { stepRequest, writeStep } from "../platform-steps.js";
 import { treeState } from "../request.js";
 import { fatalIn } from "../response.js";
 import { startFunction, type ServerProcess } from "../server-process.js";
@@ -130,10 +131,10 @@ export const returnedMemory: Case = {
   run: (bench) =>
     withUpstream(async (port) => {
       const tmp = await prepareTmp(bench);
-      const responder = await assemble(bench.moduleDir, "large-response");
-      const responses = await requestFile(bench, responder.name, responder, {
-        timeout: BIG_TIMEOUT,
-      });
+      const large = { responseBytes: 2_000_000 };
+      const module = await writeStep(bench.moduleDir, "large", large, { port });
+      const responses = join(bench.workDir, "large.request");
+      await writeFile(responses, stepRequest(module));
       const body = repeat(16, steps.post, steps.read);
       const posts = await prepare(bench, { body, hasGrant: true }, port);
       return [
