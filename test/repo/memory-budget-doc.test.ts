@@ -11,11 +11,14 @@ import { createSlots } from "../../src/engine/run/slots.js";
 import { applyMemoryBudget } from "../../src/runtime/memory-budget.js";
 import { noMetrics, silentLogger } from "../../src/runtime/noop.js";
 import { readSettings, type Settings } from "../../src/runtime/settings.js";
+import { isWithinShare } from "../../src/util/share.js";
 import { clock, scope } from "../support/engine.js";
 import { textOf } from "./committed-files.js";
 
 const MIB = 2 ** 20;
 const BUDGETS = ["1Gi", "2Gi", "4Gi"];
+/** The default memory limit of a run with an egress grant. */
+const LIMIT_MB = 520;
 
 /** The settings of the flags in the page's first table, in the order of its rows. */
 const SETTING_OF = {
@@ -30,6 +33,11 @@ const DERIVED_FLAGS = Object.keys(SETTING_OF).map((name) => `--${name}`);
 
 function settingsFor(env: Record<string, string>): Settings {
   return readSettings(addFlags(new Command()), env);
+}
+
+function planFor(budget, env = {}) {
+  const settings = settingsFor({ MEMORY_BUDGET: budget, ...env });
+  return applyMemoryBudget(settings, silentLogger);
 }
 
 function megabytes(bytes: number): string {
@@ -63,9 +71,7 @@ describe("the memory budget in docs/sandbox.md", () => {
   );
 
   it("lists the limits that the server derives", () => {
-    const plans = BUDGETS.map((budget) =>
-      applyMemoryBudget(settingsFor({ MEMORY_BUDGET: budget }), silentLogger),
-    );
+    const plans = BUDGETS.map((budget) => planFor(budget));
     const expected = Object.values(SETTING_OF).map((setting) =>
       plans.map((plan) =>
         setting.endsWith("Bytes")
@@ -82,10 +88,7 @@ describe("the memory budget in docs/sandbox.md", () => {
 
   it("lists the limits that remain with recording", () => {
     const plans = BUDGETS.map((budget) =>
-      applyMemoryBudget(
-        settingsFor({ MEMORY_BUDGET: budget, RECORD_DIR: "/recorded" }),
-        silentLogger,
-      ),
+      planFor(budget, { RECORD_DIR: "/recorded" }),
     );
 
     expect(withRecording.map(valuesOf)).toEqual([
@@ -125,16 +128,14 @@ describe("the shares in docs/operating.md", () => {
 
   /** Returns a function that starts 100 runs of a step with egress, and counts those that get a slot and their memory. */
   function openSlots(budget) {
-    const settings = settingsFor({ MEMORY_BUDGET: budget });
-    const plan = applyMemoryBudget(settings, silentLogger);
-    const slots = createSlots(plan, clock, noMetrics);
+    const slots = createSlots(planFor(budget), clock, noMetrics);
     return async (key, family, neededMb = 2) => {
       const request = {
         group: { key, family, name: key },
         maxGroupRuns: Infinity,
         stepConcurrency: null,
         estimate: { bytes: (neededMb - 2) * MIB },
-        maxBytes: 520 * MIB,
+        maxBytes: LIMIT_MB * MIB,
       };
       let running = 0;
       for (let run = 0; run < 100; run++)
@@ -170,6 +171,19 @@ describe("the shares in docs/operating.md", () => {
     });
 
     expect(await Promise.all(counts)).toEqual(valuesOf(row));
+  });
+
+  it("lists the run memory that further runs leave for first runs", () => {
+    const kept = BUDGETS.map((budget) => {
+      const marginMb = planFor(budget).maxTotalRunMemoryBytes / MIB - LIMIT_MB;
+      const smallRun = { own: 1, group: 1, family: 1 };
+      let free = 0;
+      while (!isWithinShare({ ...smallRun, free, class: marginMb - free - 1 }))
+        free += 1;
+      return `${free} MB`;
+    });
+
+    expect(kept).toEqual(valuesOf(stuck[3]));
   });
 });
 
