@@ -29,6 +29,7 @@ import {
   type NativeEngine,
 } from "./native.js";
 import type { EngineOptions } from "./options.js";
+import { returnMemory, trimMemory } from "./process.js";
 import { createPrecompiledModules } from "./artifacts/precompiled-modules.js";
 import { createNativeRuns, type NativeRuns } from "./run/native-runs.js";
 import type { RunRequest } from "./run/run.js";
@@ -133,7 +134,7 @@ export function createEngine(
   const addon = loadAddon();
   const maxConcurrentRuns =
     options.maxConcurrentRuns || DEFAULT_CONCURRENT_RUNS;
-  const memoryRelease = createMemoryRelease();
+  const memoryRelease = createMemoryRelease({ returnMemory, trimMemory });
   const runs = createNativeRuns((thrown) => {
     logger.error({ err: thrown }, "cannot report a run's outcome");
   }, memoryRelease);

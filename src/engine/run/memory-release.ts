@@ -1,4 +1,4 @@
-import { returnMemory, trimMemory } from "../process.js";
+import type * as Process from "../process.js";
 
 const MEBIBYTE = 1024 * 1024;
 /** Smaller buffers are short-lived, and the next call reuses their memory. */
@@ -25,7 +25,9 @@ export interface MemoryRelease {
  * ends, or after 15 s at the latest. The host memory of a large run is trimmed within a second
  * anyway, because the memory budget has already given it to other runs.
  */
-export function createMemoryRelease(): MemoryRelease {
+export function createMemoryRelease(
+  memory: Pick<typeof Process, "returnMemory" | "trimMemory">,
+): MemoryRelease {
   let freedBytes = 0;
   let isBusy = false;
   let needsTrim = false;
@@ -49,8 +51,8 @@ export function createMemoryRelease(): MemoryRelease {
     if (checks >= (isBusy ? MAX_BUSY_CHECKS : 1)) {
       freedBytes = 0;
       checks = 0;
-      returnMemory();
-    } else if (needsTrim) trimMemory();
+      memory.returnMemory();
+    } else if (needsTrim) memory.trimMemory();
     isBusy = false;
     needsTrim = false;
     scheduleCheck();

@@ -1,16 +1,14 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
-import { returnMemory, trimMemory } from "../../../../src/engine/process.js";
 import { createMemoryRelease } from "../../../../src/engine/run/memory-release.js";
-
-vi.mock("../../../../src/engine/process.js");
 
 const KiB = 1024;
 const MiB = 1024 * KiB;
 
 function setUp() {
-  vi.clearAllMocks();
-  const release = createMemoryRelease();
+  const returnMemory = vi.fn();
+  const trimMemory = vi.fn();
+  const release = createMemoryRelease({ returnMemory, trimMemory });
   /** Ends ten calls of this size per second. */
   const traffic = (seconds: number, bytes: number) => {
     for (let call = 0; call < 10 * seconds; call++) {
@@ -18,7 +16,7 @@ function setUp() {
       vi.advanceTimersByTime(100);
     }
   };
-  return { release, traffic };
+  return { release, returnMemory, trimMemory, traffic };
 }
 
 describe("engine/run/memory-release", () => {
@@ -32,7 +30,7 @@ describe("engine/run/memory-release", () => {
   ])(
     "returns memory once, 2 s after a burst of $name",
     ({ buffersMiB, runsMiB }) => {
-      const { release } = setUp();
+      const { release, returnMemory } = setUp();
 
       for (const size of buffersMiB) release.buffersFreed(size * MiB);
       for (const size of runsMiB) release.runEnded(size * MiB);
@@ -55,7 +53,7 @@ describe("engine/run/memory-release", () => {
   });
 
   it("returns memory once after a burst under steady light traffic", () => {
-    const { release, traffic } = setUp();
+    const { release, returnMemory, traffic } = setUp();
 
     release.buffersFreed(400 * MiB);
     traffic(15, KiB);
@@ -66,7 +64,7 @@ describe("engine/run/memory-release", () => {
   });
 
   it("collects at most every 15 s under steady large calls, and again after they stop", () => {
-    const { traffic } = setUp();
+    const { returnMemory, trimMemory, traffic } = setUp();
 
     traffic(70, 4 * MiB);
     expect(returnMemory).toHaveBeenCalledTimes(4);
@@ -79,7 +77,7 @@ describe("engine/run/memory-release", () => {
   it.each([5, 60])(
     "trims a run's %i MiB within a second, without a collection on a busy server",
     (sizeMiB) => {
-      const { release, traffic } = setUp();
+      const { release, returnMemory, trimMemory, traffic } = setUp();
 
       release.runEnded(sizeMiB * MiB);
       traffic(1, KiB);
