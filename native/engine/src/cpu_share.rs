@@ -119,6 +119,17 @@ mod tests {
         Deadline::new(Duration::from_hours(1), None, cancel)
     }
 
+    /// A run that computes forever, and yields at every poll.
+    async fn run_loop(share: &CpuShare) {
+        let looping = deadline(CancelToken::default());
+        looping.begin();
+        let ticking = poll_fn(|_| {
+            assert!(looping.on_tick().is_ok());
+            Poll::<()>::Pending
+        });
+        share.run(&looping, ticking).await;
+    }
+
     #[tokio::test]
     async fn a_waiting_run_takes_no_turn() {
         let (share, open) = (CpuShare::new(1), deadline(CancelToken::default()));
@@ -133,13 +144,7 @@ mod tests {
         let share = CpuShare::new(1);
         let cancel = CancelToken::default();
         let (open, cancelled) = (deadline(CancelToken::default()), deadline(cancel.clone()));
-        let looping = deadline(CancelToken::default());
-        looping.begin();
-        let ticking = poll_fn(|_| {
-            assert!(looping.on_tick().is_ok());
-            Poll::<()>::Pending
-        });
-        let mut endless = pin!(share.run(&looping, ticking));
+        let mut endless = pin!(run_loop(&share));
         assert_eq!((&mut endless).now_or_never(), None);
 
         assert_eq!(share.run(&open, ready(1)).now_or_never(), None);
@@ -155,13 +160,7 @@ mod tests {
     async fn a_sibling_waits_for_one_turn_of_a_looping_group() {
         let share = CpuShare::new(1);
         let (sibling, open) = (share.for_sibling(1), deadline(CancelToken::default()));
-        let looping = deadline(CancelToken::default());
-        looping.begin();
-        let ticking = poll_fn(|_| {
-            assert!(looping.on_tick().is_ok());
-            Poll::<()>::Pending
-        });
-        let mut endless = pin!(share.run(&looping, ticking));
+        let mut endless = pin!(run_loop(&share));
         let mut same_group = pin!(share.run(&open, ready(1)));
         let mut other_group = pin!(sibling.run(&open, ready(2)));
         assert_eq!((&mut endless).now_or_never(), None);
