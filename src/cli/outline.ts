@@ -13,7 +13,7 @@ const purposes = {
   render: {
     summary: "run a pipeline locally and print the resulting resources",
     description:
-      "Run the pipeline of a Composition or Operation and print the resources that Crossplane would apply. Needs no cluster or Docker.",
+      "Run the pipeline of a Composition or Operation and print the resources that Crossplane would apply. Modules need no cluster or Docker.",
   },
   validate: {
     summary: "check Inputs as the server would, without a cluster",

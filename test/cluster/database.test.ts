@@ -128,7 +128,6 @@ describe("examples/database", () => {
         iops: 12_000,
         storageThroughput: 500,
         identifier,
-        autoGeneratePassword: false,
       });
   });
 

@@ -71,11 +71,12 @@ async function startContainer(binary) {
 function uneditedComposition() {
   const { spec, ...rest } = composition({});
   const step = {
-    step: "storage",
+    step: "hello",
     functionRef: { name: "function-storage" },
     input: { apiVersion: "example.org/v1", kind: "Input", region: "eu-west-1" },
   };
-  return { ...rest, spec: { ...spec, pipeline: [step] } };
+  const ready = { step: "ready", functionRef: { name: "function-auto-ready" } };
+  return { ...rest, spec: { ...spec, pipeline: [step, ready] } };
 }
 
 /** Runs the CLI commands of steps 2 to 4 in docs/migration.md, and switches the step as that page says. */
@@ -152,7 +153,7 @@ describe.skipIf(missingTool("go") || !haveDockerRegistry())(
         "xrs/private.yaml": xr("a/private", { private: true }),
       });
       const server = await startContainer(join(dir, "container"));
-      const compare = `XDG_CACHE_HOME=${dir}/cache ${CLI} module compare ${server} ${module} --composition composition.yaml`;
+      const compare = `XDG_CACHE_HOME=${dir}/cache ${CLI} module compare ${server} ${module} --composition composition.yaml --function function-storage`;
       const env = "--env WORKSPACE=payments";
 
       expect(await run(`${compare} --xrs xrs/public.yaml`, 1)).toMatch(

@@ -116,17 +116,6 @@ test("sets IOPS and throughput only from 400 GB", async () => {
   assert.equal(large.storageThroughput, 500);
 });
 
-test("generates a password only until the instance exists, even if its Secrets are deleted", async () => {
-  const creating = { resource: { status: CREATING } };
-  const withoutSecrets = { resource: AVAILABLE.resource };
-
-  const before = await instanceFor({ instance: creating });
-  const after = await instanceFor({ instance: withoutSecrets });
-
-  assert.equal(before.forProvider.autoGeneratePassword, true);
-  assert.equal(after.forProvider.autoGeneratePassword, false);
-});
-
 test("removing a range removes only its rule", async () => {
   const before = await desiredFor({});
 

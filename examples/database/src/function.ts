@@ -19,10 +19,9 @@ import { resourcesOf } from "./resources.ts";
 
 export const compose: ComposeFunction = (request, response) => {
   const { desired } = response;
-  const instance = getObserved<Instance>(request, "instance");
 
   // Return every resource on every call, ready or not. Crossplane deletes a resource that is omitted.
-  const resources = resourcesOf(getDatabase(request), instance);
+  const resources = resourcesOf(getDatabase(request));
   for (const [name, resource] of Object.entries(resources)) {
     const ready = readiness(request, name);
     desired.resources[name] = fromObject({ ...resource }, {}, ready);

@@ -1,4 +1,4 @@
-/** The AWS resources of a Database, and the Usages that order their deletion. */
+/** The AWS resources of a Database, and the Usages that order their deletion. They depend only on the XR. */
 import type { ObservedDatabase } from "./helpers.ts";
 import type {
   Instance,
@@ -24,11 +24,8 @@ const LARGE_VOLUME_BASELINE = { iops: 12_000, storageThroughput: 500 };
 const SAME_XR = { matchControllerRef: true };
 
 /** The keys identify the resources: if you change one, Crossplane deletes that resource and creates another. */
-export function resourcesOf(
-  xr: ObservedDatabase,
-  observedInstance: Instance | undefined,
-): Record<string, object> {
-  const database = instance(xr, observedInstance);
+export function resourcesOf(xr: ObservedDatabase): Record<string, object> {
+  const database = instance(xr);
   const resources: Record<string, object> = { instance: database };
 
   // AWS refuses to delete these while the instance exists.
@@ -116,11 +113,7 @@ function parameterGroup({ spec }: ObservedDatabase): ParameterGroup {
   };
 }
 
-function instance(
-  { metadata, spec }: ObservedDatabase,
-  observed: Instance | undefined,
-): Instance {
-  const existsInAws = Boolean(observed?.status?.atProvider?.address);
+function instance({ metadata, spec }: ObservedDatabase): Instance {
   return {
     apiVersion: "rds.aws.m.upbound.io/v1beta1",
     kind: "Instance",
@@ -146,9 +139,8 @@ function instance(
         finalSnapshotIdentifier: `final-${metadata.uid}`,
         dbName: DATABASE_NAME,
         username: "app",
-        // The provider generates the password, because a function would generate another on every reconcile.
-        // If this stayed on, deletion would fail in a terminating namespace, where the Secret cannot be recreated.
-        autoGeneratePassword: !existsInAws,
+        // The provider generates the password once. A function would generate another on every reconcile.
+        autoGeneratePassword: true,
         passwordSecretRef: {
           name: `${metadata.name}-rds-password`,
           key: "password",

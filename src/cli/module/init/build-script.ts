@@ -12,7 +12,7 @@ const SIGNATURES: Readonly<Record<string, RegExp>> = {
 };
 
 /** Overrides the module manifest's name. Empty in the templates. */
-const NAME_OVERRIDE = /(?<=^name=)[\w.-]*$/mu;
+const NAME_OVERRIDE = /(?<=^name=)(["']?)(?<name>[\w.-]*)\1(?: +#.*)?$/mu;
 /** Scripts from before that setting have the name in each path. */
 const LITERAL_OUTPUT = /\bout\/(?<name>[\w.-]+)\.wasm\b/gu;
 
@@ -43,7 +43,7 @@ export function nameInManifest(manifest: string): string | null {
 
 /** The name that a script uses instead of the module manifest's, or null. */
 export function nameInScript(script: string): string | null {
-  const override = NAME_OVERRIDE.exec(script)?.[0];
+  const override = NAME_OVERRIDE.exec(script)?.groups?.["name"];
   if (override !== undefined) return override === "" ? null : override;
   // The first match is in a comment.
   return [...script.matchAll(LITERAL_OUTPUT)].at(-1)?.groups?.["name"] ?? null;
@@ -56,7 +56,7 @@ export function withNameOverride(script: string, name: string): string {
 
 /** Explains a name that `module init` has set with {@link withNameOverride}. */
 export function overrideWarning(name: string): string {
-  return `${BUILD_SCRIPT} writes out/${name}.wasm, and wasmfn.yaml has no line \`name: ${name}\`; to take the name from wasmfn.yaml, remove the value of \`name=\` in ${BUILD_SCRIPT}`;
+  return `${BUILD_SCRIPT} writes out/${name}.wasm, and wasmfn.yaml has no line \`name: ${name}\`; to take the name from wasmfn.yaml, set it there, and remove the value of \`name=\` in ${BUILD_SCRIPT}`;
 }
 
 /** Removes everything that differs between the unmodified scripts of two projects. */

@@ -145,6 +145,21 @@ describe("cli/module/init upgrades an adapter", () => {
     },
   );
 
+  it.each(['"other"', "'other' # as before"])(
+    "keeps the build script's name=%s in an upgrade",
+    async (value) => {
+      const dir = await newProject("go");
+      const withName = (name) =>
+        script.replace("\nname=\n", `\nname=${name}\n`);
+      const script = filesIn(dir).build;
+      write(dir, { "wasmfn/VERSION": "go 0\n", build: withName(value) });
+
+      await init(dir);
+
+      expect(filesIn(dir).build).toBe(withName("other"));
+    },
+  );
+
   it("moves an edited obsolete file, without overwriting an earlier backup", async () => {
     const { dir } = await oldProject("python");
     const obsolete = "wasmfn/guest/wasmfn_protobuf.py";
