@@ -199,7 +199,7 @@ describe("with more kinds", () => {
     }
   };
   const task = { apiVersion: API_VERSION, kind: "OrdinaryTask", spec: {} };
-  afterAll(() => setAdmissionKinds(null));
+  afterAll(() => setAdmissionKinds());
 
   it("covers a listed kind, but not the other kinds of its group", async () => {
     setAdmissionKinds(["core/Secret", `${GROUP}/Widget`]);

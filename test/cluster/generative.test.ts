@@ -35,7 +35,7 @@ beforeAll(async () => {
   api = await connect();
 });
 afterAll(async () => {
-  setAdmissionKinds(null);
+  setAdmissionKinds();
   await api?.close();
 });
 

@@ -73,8 +73,11 @@ export async function setModuleFromProfile(
   );
 }
 
-/** Upgrades the release to other `admissionPolicy.kinds`; null = the default. No pod restarts. */
-export function setAdmissionKinds(kinds: readonly string[] | null): void {
+/**
+ * Upgrades the release to other `admissionPolicy.kinds`, by default the chart's. No pod restarts.
+ * With `--reuse-values`, null would keep the previous list.
+ */
+export function setAdmissionKinds(kinds = ["core/ConfigMap"]): void {
   helm(["upgrade", ...CHART, "--reuse-values"], { admissionPolicy: { kinds } });
 }
 

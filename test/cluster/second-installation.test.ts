@@ -97,7 +97,7 @@ describe("a second installation", () => {
     create(dependent);
     waitFor("Healthy", dependent);
     // This upgrades the first release, which must not be refused because of the second.
-    setAdmissionKinds(null);
+    setAdmissionKinds();
 
     for (const { status } of list("functions.pkg"))
       expect(status.conditions).toContainEqual(
