@@ -220,16 +220,21 @@ describe.skipIf(!haveDockerRegistry())(
       onTestFinished(() => proxy.stop());
       let release = () => undefined;
       const released = new Promise((resolve) => (release = resolve));
+      /** Only the body waits, because headers must arrive within 5 s. */
+      async function* afterRelease(body: Buffer) {
+        await released;
+        yield body;
+      }
       proxy.intercept(async ({ path, headers: { accept = "*/*" } }) => {
         const response = await fetch(`http://${registry.authority}${path}`, {
           headers: { accept },
         });
         const body = Buffer.from(await response.arrayBuffer());
-        if (body.toString("hex", 0, 4) === ZSTD_MAGIC) await released;
+        const isCode = body.toString("hex", 0, 4) === ZSTD_MAGIC;
         return {
           status: response.status,
           headers: Object.fromEntries(response.headers),
-          body,
+          body: isCode ? afterRelease(body) : body,
         };
       });
       return { ref: ref.replace(registry.authority, proxy.authority), release };
