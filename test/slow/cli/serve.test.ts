@@ -72,7 +72,6 @@ function createTestHost(
       });
       return {
         ...engine,
-        buffersFreed: () => undefined,
         async load(module, scope) {
           await onLoad();
           return await engine.load(module, scope);

@@ -85,6 +85,7 @@ export function fakeEngine(
     },
     hashRequest: () => Promise.resolve(null),
     whyNoSnapshot: () => Promise.resolve(null),
+    buffersFreed: () => undefined,
     compiledDir: "/cache/compiled/0",
     trustsCacheDir: false,
     snapshotsSettled: () => Promise.resolve(),
