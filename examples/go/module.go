@@ -14,7 +14,7 @@ import (
 var warmUp []byte
 
 // The host starts a module, which runs this, and never calls its main. Read environment variables and /tmp in
-// RunFunction, not here or in a sync.Once; otherwise remove SnapshotWithGrants.
+// RunFunction, not here, so that calls that are granted them can start from the snapshot.
 func init() {
 	wasmfn.Run(&Function{log: wasmfn.Logger()}, wasmfn.WarmUp(warmUp), wasmfn.SnapshotWithGrants())
 }

@@ -8,11 +8,13 @@ import { root, textOf } from "../repo/committed-files.js";
 
 export async function copyLifecycleGuest(dir: string): Promise<void> {
   await cp(join(root, "test/guests/go-lifecycle"), dir, { recursive: true });
-  const exports = textOf("examples/go/wasmfn/lifecycle_wasip1.go");
-  await writeFile(
-    join(dir, "lifecycle.go"),
-    exports.replace("package wasmfn", "package main"),
-  );
+  for (const file of ["lifecycle_wasip1.go", "grants_wasip1.go"]) {
+    const source = textOf(`examples/go/wasmfn/${file}`);
+    await writeFile(
+      join(dir, file),
+      source.replace("package wasmfn", "package main"),
+    );
+  }
 }
 
 /** Builds the copy in `dir`, and returns the path of `<behaviour>.wasm` there. */

@@ -1,7 +1,7 @@
 //go:build ignore
 
-// This program builds the module. It adds its own settings to those in GOFLAGS, routes every http.Transport through the
-// runtime, omits controller code and unused Kubernetes API types, and explains build failures.
+// This program builds the module. It adds its own settings to those in GOFLAGS, adds hooks to the standard
+// library, omits controller code and unused Kubernetes API types, and explains build failures.
 //
 //	go run wasmfn/build.go wasmfn/build_*.go <main package> <module.wasm>
 package main
@@ -10,6 +10,7 @@ import (
 	"bytes"
 	"encoding/binary"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"os"
@@ -20,8 +21,8 @@ import (
 	"strings"
 )
 
-// grpcnotrace omits gRPC's debug pages, which would be a third of the module.
-var moduleTags = []string{"timetzdata", "grpcnotrace"}
+// grpcnotrace omits gRPC's debug pages, which would be a third of the module. wasmfn selects hooks_wasip1.go.
+var moduleTags = []string{"timetzdata", "grpcnotrace", "wasmfn"}
 
 var wasi = []string{"GOOS=wasip1", "GOARCH=wasm"}
 
@@ -38,13 +39,32 @@ type goModule struct {
 	Replace                   *goModule
 }
 
+// isLocal reports whether the module is the project's, or a dependency in a local directory.
+func (m goModule) isLocal() bool {
+	return m.Main || m.Replace != nil && m.Replace.Version == ""
+}
+
+func (p goPackage) isAdapter() bool {
+	return p.Module.Main && p.Name == "wasmfn"
+}
+
+// packageNames maps import paths to package names.
+func packageNames(packages []goPackage) map[string]string {
+	names := map[string]string{}
+	for _, pkg := range packages {
+		names[pkg.ImportPath] = pkg.Name
+	}
+	return names
+}
+
 // A builder runs one Go toolchain with the project's settings.
 type builder struct {
 	work, goroot, moduleCache, mainPackage, tags string
 	// The go.work file in effect, or "".
 	workspace string
 	// The flags in GOFLAGS, by name. The same flag on the command line would replace them.
-	flags map[string]string
+	flags    map[string]string
+	manifest manifest
 }
 
 func main() {
@@ -76,24 +96,26 @@ func build(mainPackage, output string) error {
 	if err := loadErrors(packages); err != nil {
 		return err
 	}
+	if err := checkEmbeddedFiles(packages); err != nil {
+		return err
+	}
 	if err := b.compile(packages, output); err != nil {
 		return err
+	}
+	if err := b.checkPodAPIs(packages, output); err != nil {
+		return errors.Join(err, os.Remove(output))
 	}
 	if err := recordAdapterVersion(output); err != nil {
 		return err
 	}
-	if err := b.warn(packages, output); err != nil {
+	if err := b.warn(packages); err != nil {
 		return err
 	}
 	if err := warnIfTooLarge(output); err != nil {
 		return err
 	}
-	manifest, err := os.ReadFile("wasmfn.yaml")
-	if err != nil {
-		return err
-	}
-	noteUnrequestedVariables(packages, manifest)
-	return os.WriteFile(filepath.Join(filepath.Dir(output), "wasmfn.yaml"), manifest, 0o666)
+	noteUnrequestedVariables(packages, b.manifest)
+	return os.WriteFile(filepath.Join(filepath.Dir(output), "wasmfn.yaml"), []byte(b.manifest), 0o666)
 }
 
 func newBuilder(work, mainPackage string) (*builder, error) {
@@ -106,6 +128,11 @@ func newBuilder(work, mainPackage string) (*builder, error) {
 		return nil, err
 	}
 	b := &builder{work: work, goroot: env.GOROOT, moduleCache: env.GOMODCACHE, mainPackage: mainPackage, flags: map[string]string{}}
+	text, err := os.ReadFile("wasmfn.yaml")
+	if err != nil {
+		return nil, err
+	}
+	b.manifest = manifest(text)
 	if env.GOWORK != "off" {
 		b.workspace = env.GOWORK
 	}
@@ -165,6 +192,9 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	}
 	packages, err = b.omitControllerCode(edits, packages)
 	if err != nil {
+		return err
+	}
+	if err := b.hookKubernetesClient(edits, packages); err != nil {
 		return err
 	}
 	if canOmitAPITypes(packages) {

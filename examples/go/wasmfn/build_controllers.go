@@ -44,24 +44,9 @@ type omission struct {
 
 // omitControllerCode edits the controllerMethods that no other code calls, and returns the remaining packages.
 func (b *builder) omitControllerCode(o overlay, packages []goPackage) ([]goPackage, error) {
-	result, err := omitMethods(o, packages, controllerMethods)
+	result, err := omitUncalledMethods(o, packages, controllerMethods)
 	if err != nil {
 		return nil, err
-	}
-	var unused []string
-	calls := findCalls(result)
-	for _, method := range slices.Sorted(maps.Keys(result.methods)) {
-		if calls[method] == "" {
-			unused = append(unused, method)
-			continue
-		}
-		fmt.Fprintf(os.Stderr, "note: the module keeps the providers' %s methods, because %s may call one; "+
-			"their imports can double its size\n", method, calls[method])
-	}
-	if len(calls) > 0 {
-		if result, err = omitMethods(o, packages, unused); err != nil {
-			return nil, err
-		}
 	}
 	for path, source := range result.sources {
 		if err := b.replace(o, path, source); err != nil {
@@ -71,13 +56,32 @@ func (b *builder) omitControllerCode(o overlay, packages []goPackage) ([]goPacka
 	return result.packages, nil
 }
 
+// omitUncalledMethods repeats its search after it keeps a method, because that method or its imports may call another.
+func omitUncalledMethods(o overlay, packages []goPackage, methods []string) (omission, error) {
+	result, err := omitMethods(o, packages, methods)
+	if err != nil {
+		return omission{}, err
+	}
+	calls := findCalls(result)
+	if len(calls) == 0 {
+		return result, nil
+	}
+	var uncalled []string
+	for _, method := range methods {
+		if calls[method] == "" {
+			uncalled = append(uncalled, method)
+			continue
+		}
+		fmt.Fprintf(os.Stderr, "note: the module keeps the providers' %s methods, because %s may call one; "+
+			"their imports can double its size\n", method, calls[method])
+	}
+	return omitUncalledMethods(o, packages, uncalled)
+}
+
 // omitMethods edits the generated files of every package that main still imports after the edits.
 func omitMethods(base overlay, packages []goPackage, methods []string) (omission, error) {
 	result := omission{base: base, sources: map[string][]byte{}, methods: map[string]int{}}
-	names := map[string]string{}
-	for _, pkg := range packages {
-		names[pkg.ImportPath] = pkg.Name
-	}
+	names := packageNames(packages)
 	isImported := map[string]bool{packages[len(packages)-1].ImportPath: true}
 	// In reverse, a package follows all that import it.
 	for _, pkg := range slices.Backward(packages) {

@@ -56,9 +56,13 @@ func loadErrors(packages []goPackage) error {
 func compileError(packages []goPackage, output string) error {
 	var failures []error
 	for _, pkg := range packages {
-		if !pkg.Module.Main && strings.Contains(output, "# "+pkg.ImportPath+"\n") {
-			failures = append(failures, refusal(packages, pkg, pkg.ImportPath+" does not compile for WASI"))
+		if pkg.Module.Main || !strings.Contains(output, "# "+pkg.ImportPath+"\n") {
+			continue
 		}
+		if pkg.Module.Path == "" {
+			return fmt.Errorf("%s: package %s does not compile with the adapter's hooks", unsupportedGo, pkg.ImportPath)
+		}
+		failures = append(failures, refusal(packages, pkg, pkg.ImportPath+" does not compile for WASI"))
 	}
 	if len(failures) == 0 {
 		return errors.New("go build failed")

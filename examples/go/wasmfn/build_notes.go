@@ -15,12 +15,7 @@ import (
 )
 
 // warn reports where the module will behave differently from the container.
-func (b *builder) warn(packages []goPackage, output string) error {
-	// The SDK imports this package too, but the linker keeps the function only if code creates a client.
-	if fileContains(output, "k8s.io/client-go/rest.HTTPClientFor") {
-		fmt.Fprintln(os.Stderr, "warning: the module contains a Kubernetes client, but has no kubeconfig: "+
-			"request resources from Crossplane with Requirements")
-	}
+func (b *builder) warn(packages []goPackage) error {
 	compiled := map[string][]string{}
 	for _, pkg := range packages {
 		if pkg.Module.Main && filepath.Base(pkg.Dir) != "wasmfn" {
@@ -70,12 +65,11 @@ var variableReads = []*regexp.Regexp{
 
 // noteUnrequestedVariables lists the environment variables that the function's code reads by a literal name, and that the
 // manifest does not request.
-func noteUnrequestedVariables(packages []goPackage, manifest []byte) {
-	requested := regexp.MustCompile(`(?m)^[^#\n]*\bname["']?:\s*["']?(\w+)`)
+func noteUnrequestedVariables(packages []goPackage, manifest manifest) {
 	// Only a native server needs certificates.
 	known := map[string]bool{"TLS_SERVER_CERTS_DIR": true}
-	for _, match := range requested.FindAllSubmatch(manifest, -1) {
-		known[string(match[1])] = true
+	for _, name := range manifest.requestedNames() {
+		known[name] = true
 	}
 	for _, path := range functionSources(packages) {
 		source, _ := os.ReadFile(path) // A file that only an overlay has is skipped.
@@ -91,21 +85,23 @@ func noteUnrequestedVariables(packages []goPackage, manifest []byte) {
 	}
 }
 
-// functionSources lists the files of the project, of its local dependencies, and of libraries that are built on the SDK.
-func functionSources(packages []goPackage) []string {
+// functionPackages lists the packages of the project, of its local dependencies, and of libraries that are built on the SDK.
+func functionPackages(packages []goPackage) []goPackage {
 	const sdk = "github.com/crossplane/function-sdk-go"
 	isOwn := map[string]bool{}
 	for _, pkg := range packages {
 		module := pkg.Module
-		isLocal := module.Main || module.Replace != nil && module.Replace.Version == ""
 		usesSDK := slices.ContainsFunc(pkg.Imports, func(path string) bool { return strings.HasPrefix(path+"/", sdk+"/") })
-		isOwn[module.Path] = isOwn[module.Path] || isLocal || usesSDK && module.Path != sdk
+		isOwn[module.Path] = isOwn[module.Path] || module.isLocal() || usesSDK && module.Path != sdk
 	}
+	return slices.DeleteFunc(slices.Clone(packages), func(pkg goPackage) bool {
+		return !isOwn[pkg.Module.Path] || pkg.isAdapter()
+	})
+}
+
+func functionSources(packages []goPackage) []string {
 	var paths []string
-	for _, pkg := range packages {
-		if !isOwn[pkg.Module.Path] {
-			continue
-		}
+	for _, pkg := range functionPackages(packages) {
 		for _, name := range pkg.GoFiles {
 			paths = append(paths, filepath.Join(pkg.Dir, name))
 		}

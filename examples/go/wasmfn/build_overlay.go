@@ -5,7 +5,6 @@
 package main
 
 import (
-	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -20,7 +19,7 @@ import (
 // An overlay is the JSON file of `go build -overlay`.
 type overlay struct{ Replace map[string]string }
 
-// requiredOverlay combines the overlay in GOFLAGS with those for main and for net/http.
+// requiredOverlay combines the overlay in GOFLAGS with those for main and for the standard library.
 func (b *builder) requiredOverlay(packages []goPackage) (overlay, error) {
 	main := packages[len(packages)-1]
 	combined := overlay{Replace: map[string]string{}}
@@ -40,7 +39,10 @@ func (b *builder) requiredOverlay(packages []goPackage) (overlay, error) {
 			return overlay{}, err
 		}
 	}
-	return combined, b.routeTransports(combined)
+	if err := b.finishStartup(combined, packages); err != nil {
+		return overlay{}, err
+	}
+	return combined, b.hookStandardLibrary(combined)
 }
 
 func (o overlay) clone() overlay {
@@ -85,31 +87,17 @@ func (o overlay) include(path string) error {
 	return nil
 }
 
-// routeTransports adds a hook to http.Transport.RoundTrip. The file that sets the hook replaces the one that would only
-// reconfigure http.DefaultTransport.
-func (b *builder) routeTransports(o overlay) error {
-	const (
-		call = "return t.roundTrip(req)"
-		hook = `if WasmfnRoundTrip != nil && req.URL != nil && (req.URL.Scheme == "http" || req.URL.Scheme == "https") {
-			return WasmfnRoundTrip(t, req)
-		}; `
-		declaration = "\nvar WasmfnRoundTrip func(*Transport, *Request) (*Response, error)\n"
-		setter      = `package wasmfn; import "net/http"; func init() { http.WasmfnRoundTrip = roundTripWith }`
-	)
-	roundTrip := filepath.Join(b.goroot, "src/net/http/roundtrip.go")
-	source, err := os.ReadFile(roundTrip)
-	if err != nil || !bytes.Contains(source, []byte(call)) {
-		return fmt.Errorf("this Go version is not supported: expected %q in %s", call, roundTrip)
+// finishStartup adds a last init function, which calls the adapter's FinishStartup.
+func (b *builder) finishStartup(o overlay, packages []goPackage) error {
+	// Go runs init functions in the order of their file names. This one follows that of overlay.go, which starts main.
+	const name = "zzzzzzzzz_wasmfn.go"
+	adapter := slices.IndexFunc(packages, goPackage.isAdapter)
+	if adapter < 0 {
+		return nil
 	}
-	for path, text := range map[string]string{
-		roundTrip:                       strings.Replace(string(source), call, hook+call, 1) + declaration,
-		"wasmfn/http_default_wasip1.go": setter,
-	} {
-		if err := b.replace(o, path, []byte(text)); err != nil {
-			return err
-		}
-	}
-	return nil
+	source := fmt.Sprintf("package main\n\nimport wasmfnOverlay %q\n\nfunc init() { wasmfnOverlay.FinishStartup(%#v...) }\n",
+		packages[adapter].ImportPath, b.manifest.requestedNames())
+	return b.replace(o, filepath.Join(packages[len(packages)-1].Dir, name), []byte(source))
 }
 
 // relocateEdited returns a copy of the overlay that relocates each dependency with an edited file in the module cache,

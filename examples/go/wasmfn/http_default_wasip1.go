@@ -1,3 +1,5 @@
+//go:build !wasmfn
+
 package wasmfn
 
 import (

@@ -3,9 +3,8 @@ package wasmfn
 import (
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
-	"fmt"
 	"net/http"
+	"net/url"
 	"os"
 	"strings"
 )
@@ -16,8 +15,6 @@ func roundTripWith(transport *http.Transport, req *http.Request) (*http.Response
 		if req.Body != nil {
 			req.Body.Close()
 		}
-		// The host never sees this request, and the caller may discard the error.
-		fmt.Fprintln(os.Stderr, "warning: an HTTP request was refused:", err)
 		return nil, err
 	}
 	if transport.DisableCompression && req.Header != nil && req.Header.Get("Accept-Encoding") == "" {
@@ -34,15 +31,26 @@ func checkTransport(transport *http.Transport, req *http.Request) error {
 		if err != nil {
 			return err
 		}
-		if proxy != nil {
-			return errors.New("a module cannot use a proxy: remove Transport.Proxy, and set the runtime's --egress-proxy")
+		if proxy != nil && !isFromEnvironment(proxy) {
+			return denyHTTP("a module cannot use a proxy: remove Transport.Proxy, and set the runtime's --egress-proxy")
 		}
 	}
 	if setting := unsupportedTLSSetting(transport, req.URL.Hostname()); setting != "" && req.URL.Scheme == "https" {
-		return fmt.Errorf("a module cannot use %s, because the runtime makes the TLS connection: "+
-			"remove the setting, and add any private CA to the runtime's --egress-ca", setting)
+		return denyHTTP("a module cannot use " + setting + ", because the runtime makes the TLS connection: " +
+			"remove the setting, and add any private CA to the runtime's --egress-ca")
 	}
 	return nil
+}
+
+// isFromEnvironment reports whether a proxy variable names the proxy. Those variables describe the pod's network, so they
+// are ignored: the runtime makes the connection, with its own proxy settings.
+func isFromEnvironment(proxy *url.URL) bool {
+	for _, name := range []string{"HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "http_proxy", "https_proxy", "all_proxy"} {
+		if strings.Contains(os.Getenv(name), proxy.Host) {
+			return true
+		}
+	}
+	return false
 }
 
 func unsupportedTLSSetting(transport *http.Transport, host string) string {

@@ -56,6 +56,8 @@ type hostTransport struct{}
 // inFlight serializes requests, because callHost changes global settings.
 var inFlight sync.Mutex
 
+var sentRequests int
+
 func (hostTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if req.Body != nil {
 		defer req.Body.Close()
@@ -81,11 +83,18 @@ func (hostTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	if err != nil {
 		return nil, err
 	}
+	sentRequests++
 	reply := callHost(document)
 	if err := contextError(req.Context()); err != nil {
 		return nil, err
 	}
 	return decodeResponse(req, reply)
+}
+
+// denyHTTP reports a request that a pod would send, and that the host never sees. It returns the reason as an error.
+func denyHTTP(reason string) error {
+	deny("http", reason)
+	return errors.New(reason)
 }
 
 // validate rejects a request that would not reach the server as it is.
@@ -95,7 +104,7 @@ func validate(req *http.Request) error {
 	}
 	if redirect := req.Response; redirect != nil && redirect.Request != nil &&
 		redirect.Request.URL.Scheme == "https" && req.URL.Scheme == "http" {
-		return errors.New("redirects from https to http are not followed")
+		return denyHTTP("redirects from https to http are not followed")
 	}
 	defaultPort := ":80"
 	if req.URL.Scheme == "https" {
@@ -103,18 +112,19 @@ func validate(req *http.Request) error {
 	}
 	if req.Host != "" &&
 		!strings.EqualFold(strings.TrimSuffix(req.Host, defaultPort), strings.TrimSuffix(req.URL.Host, defaultPort)) {
+		deny("http", "a module cannot send a Request.Host other than the URL's host")
 		return fmt.Errorf("expected Request.Host to be the URL's host %q, got %q", req.URL.Host, req.Host)
 	}
 	if len(req.Trailer) > 0 {
-		return errors.New("request trailers are not supported")
+		return denyHTTP("request trailers are not supported")
 	}
 	// encoding/json would replace invalid bytes.
 	if !utf8.ValidString(req.URL.String()) {
-		return errors.New("the URL is not valid UTF-8")
+		return denyHTTP("the URL is not valid UTF-8")
 	}
 	for name, values := range req.Header {
 		if !utf8.ValidString(strings.Join(values, " ")) {
-			return fmt.Errorf("header %q is not valid UTF-8", name)
+			return denyHTTP(fmt.Sprintf("header %q is not valid UTF-8", name))
 		}
 	}
 	return nil
@@ -130,7 +140,7 @@ func encodeRequest(req *http.Request, body []byte) ([]byte, error) {
 	}
 	document, err := json.Marshal(request)
 	if len(document) > maxDocument {
-		return nil, fmt.Errorf("the request exceeds %d bytes as JSON: expected a body of at most 4 MiB", maxDocument)
+		return nil, denyHTTP(fmt.Sprintf("the request exceeds %d bytes as JSON: expected a body of at most 4 MiB", maxDocument))
 	}
 	return document, err
 }

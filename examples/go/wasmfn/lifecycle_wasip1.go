@@ -28,6 +28,7 @@ func wasmfnWarmUpRequest() uint64 {
 func wasmfnBeforeSnapshot() {
 	pinned = nil
 	runtime.GC()
+	rejectWarmUpWithGrants()
 }
 
 //go:wasmimport wasi_snapshot_preview1 environ_sizes_get
@@ -40,6 +41,9 @@ func environGet(pointers, text unsafe.Pointer) uint32
 //
 //go:wasmexport wasmfn_resume
 func wasmfnResume() bool {
+	if usedTmp && hasTmp() {
+		return false
+	}
 	var count, size uint32
 	if !snapshotWithGrants || environSizesGet(unsafe.Pointer(&count), unsafe.Pointer(&size)) != 0 {
 		return false
@@ -50,6 +54,9 @@ func wasmfnResume() bool {
 	}
 	for _, variable := range strings.Split(string(text), "\x00")[:count] {
 		name, value, _ := strings.Cut(variable, "=")
+		if usedVariable(name) {
+			return false
+		}
 		// Without the snapshot, init would have replaced a variable that is set, and the runtime would have read its own.
 		if _, isSet := os.LookupEnv(name); isSet || runtimeVariables[name] || os.Setenv(name, value) != nil {
 			return false

@@ -26,8 +26,8 @@ func WarmUp(request []byte) Option {
 	return func() { warmUpJSON = request }
 }
 
-// SnapshotWithGrants keeps the snapshot for calls that are granted environment variables or /tmp. Use it only if the
-// function reads them in every call: neither exists during init or the warm-up.
+// SnapshotWithGrants keeps the snapshot for calls that are granted environment variables or /tmp. A call still runs
+// without the snapshot if startup or the warm-up looked for something that the call is granted.
 func SnapshotWithGrants() Option {
 	return func() { snapshotWithGrants = true }
 }

@@ -69,7 +69,7 @@ func answer(request []byte) ([]byte, error) {
 	return response, err
 }
 
-// finalYields is a limit, because some goroutines never block, such as that of os/signal.
+// finalYields is a limit, because some goroutines never block.
 const finalYields = 32
 
 // runGoroutines runs the goroutines and timers that are ready. A module has one thread, so they may not have started

@@ -1,0 +1,73 @@
+package wasmfn
+
+import (
+	"os"
+	"path"
+	"slices"
+	"strings"
+)
+
+var (
+	serviceAccountMounts = []string{"/var/run/secrets/kubernetes.io", "/run/secrets/kubernetes.io"}
+	secretMounts         = []string{"/var/run/secrets", "/run/secrets", "/vault/secrets", "/mnt/secrets-store"}
+	devices              = []string{"/dev/null", "/dev/random", "/dev/stderr", "/dev/stdout", "/dev/urandom", "/dev/zero"}
+	// These variables name files that a module does not need, or directories that libraries search.
+	optionalPathVariables = []string{
+		"CURL_CA_BUNDLE", "GOPATH", "GOROOT", "NODE_EXTRA_CA_CERTS", "PATH", "PWD", "REQUESTS_CA_BUNDLE", "SSL_CERT_DIR",
+		"SSL_CERT_FILE", "TLS_SERVER_CERTS_DIR", "TMPDIR", "ZONEINFO",
+	}
+)
+
+// checkPath denies access to a file that the pod evidently has. Any other file is only missing, because libraries probe
+// for optional files.
+func checkPath(file string) {
+	switch {
+	case file == "/" || isWithin(file, "/tmp"):
+		usedTmp = true
+	case isWithin(file, serviceAccountMounts...):
+		deny("kubernetes", "the function reads the pod's service account, but "+noCluster)
+	case isWithin(file, devices...):
+		deny("files", "a module has no devices in /dev: use crypto/rand, io.Discard or os.Stderr")
+	default:
+		if name := variableNaming(file); name != "" {
+			deny("files", name+" names a path, but a module has no files: use go:embed, or a step credential")
+		} else if isWithin(file, secretMounts...) {
+			deny("files", "a module has no mounted secrets or identity tokens: use a step credential")
+		}
+	}
+}
+
+func checkWrite(file string) {
+	switch {
+	case isWithin(file, devices...):
+		// checkPath has a more specific reason.
+	case isWithin(file, "/tmp"):
+		if !hasTmp() {
+			deny("files", "the module has no /tmp: set requires.filesystem.privateTmp in wasmfn.yaml")
+		}
+	case isWithin(file, os.TempDir()):
+		deny("files", "TMPDIR is outside /tmp, where a module cannot write: remove the variable")
+	default:
+		deny("files", "a module cannot write outside /tmp: write there, and set requires.filesystem.privateTmp in wasmfn.yaml")
+	}
+}
+
+// variableNaming returns a variable that the function has read, and whose value is the file or one of its directories.
+func variableNaming(file string) string {
+	for _, name := range usedVariableNames() {
+		if slices.Contains(optionalPathVariables, name) || strings.HasSuffix(name, "HOME") || strings.HasPrefix(name, "XDG_") {
+			continue
+		}
+		if isWithin(file, os.Getenv(name)) {
+			return name
+		}
+	}
+	return ""
+}
+
+// isWithin reports whether an absolute path is one of the locations, or below one. The root contains nothing.
+func isWithin(file string, locations ...string) bool {
+	return slices.ContainsFunc(locations, func(location string) bool {
+		return strings.HasPrefix(file+"/", path.Clean(location)+"/")
+	})
+}
