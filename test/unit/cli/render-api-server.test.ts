@@ -357,6 +357,27 @@ describe("cli/render predicts the API server's verdict", () => {
   const configMap = { apiVersion: "v1", kind: "ConfigMap" };
   const tls = { type: "kubernetes.io/tls" };
   const finalizers = { metadata: { finalizers: ["plain"] } };
+  const rbac = "rbac.authorization.k8s.io";
+  it.each([
+    [secret, { type: "" }, { type: "Opaque" }, "accepted"],
+    [secret, { type: "" }, { type: "example.org/other" }, "rejected"],
+    [
+      { apiVersion: `${rbac}/v1`, kind: "RoleBinding" },
+      { roleRef: { apiGroup: "" } },
+      { roleRef: { apiGroup: rbac } },
+      "accepted",
+    ],
+  ])(
+    "for a %j with the immutable field %j, stored as %j",
+    async (type, sent, existing, verdict) => {
+      const stderr = await stderrOf({ ...type, ...sent }, [
+        stored(type, existing),
+      ]);
+
+      expect(verdictOf(stderr)).toBe(verdict);
+    },
+  );
+
   it.each([
     [
       "a TLS Secret whose keys another controller wrote",

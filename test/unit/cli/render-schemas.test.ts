@@ -240,6 +240,27 @@ spec: {mode: Pipeline, pipeline: [{step: one, functionRef: {name: fn}}]}`,
 describe("cli/render with the schema of a built-in kind", () => {
   useRig();
 
+  it.each([
+    { rule: { operator: "In", effect: "" }, want: /^$/u },
+    { rule: { operator: "In", effect: "in" }, want: /rules\[\]\.effect/u },
+    { rule: { operator: "" }, want: /rules\[\]\.operator/u },
+  ])(
+    "treats only an optional enum's empty string as unset: $rule",
+    async ({ rule, want }) => {
+      const choice = { type: "string", enum: ["In"] };
+      const items = object({ operator: choice, effect: choice }, ["operator"]);
+      const root = object({ rules: { type: "array", items } });
+      const file = await write("v1.json", openApi("apps", "Deployment", root));
+      const resource = {
+        apiVersion: "apps/v1",
+        kind: "Deployment",
+        rules: [rule],
+      };
+
+      expect(await stderrOf(resource, "-s", file)).toMatch(want);
+    },
+  );
+
   it("accepts nulls and free-form objects, unlike in a CRD", async () => {
     const root = object({
       data: { type: "object" },

@@ -14,6 +14,7 @@ import {
   builtInErrors,
   nameRuleOf,
   needsFinalizerPrefix,
+  withoutEmptyEnums,
 } from "./built-in-kinds.js";
 import { allErrors } from "./embedded-resource.js";
 import { applyTo, fieldsOfOthers } from "./field-ownership.js";
@@ -171,7 +172,11 @@ function checkSchema(
     ? without(object, "status")
     : object;
   if (isBuiltInGroup(textOrEmpty(object["apiVersion"])))
-    return check(withDefaults(body, schema), schema, "");
+    return check(
+      withDefaults(withoutEmptyEnums(body, schema), schema),
+      schema,
+      "",
+    );
   // A handwritten object has no UID, and the API server has never accepted its values.
   const isAccepted = valueAt(existing, ["metadata", "uid"]) !== undefined;
   return checkApplied(body, { value: existing, isAccepted }, schema, "");

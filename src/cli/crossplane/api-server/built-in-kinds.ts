@@ -1,9 +1,10 @@
 /** The API server's rules for the most often composed built-in kinds, where no schema states them. */
 import { isDeepStrictEqual } from "node:util";
 
-import type { JsonObject } from "@bufbuild/protobuf";
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../common/errors.js";
+import { isJsonObject } from "../../../util/formats/json.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { TypeMeta } from "../../files/kubernetes-object.js";
 import { groupOf, isBuiltInGroup, type KindDefinition } from "../kinds.js";
@@ -15,6 +16,7 @@ import {
   nonStringKeys,
   PATH_SEGMENT,
 } from "./metadata.js";
+import { fieldSchema } from "./structural-schema.js";
 
 const MAX_DATA_BYTES = 1024 * 1024;
 const DATA_KEY = /^(?!\.$|\.\.)[\w.-]{1,253}$/u;
@@ -81,6 +83,31 @@ export function builtInDefinition({
 }
 
 /**
+ * The API server decodes a built-in kind into a Go struct, in which an empty string is an unset field.
+ * The few optional enums that are pointers reject it, but their schema does not show that.
+ */
+export function withoutEmptyEnums(
+  value: JsonValue,
+  schema: JsonObject,
+): JsonValue {
+  if (Array.isArray(value))
+    return value.map((item) =>
+      withoutEmptyEnums(item, objectOrEmpty(schema["items"])),
+    );
+  if (!isJsonObject(value)) return value;
+  const required = Array.isArray(schema["required"]) ? schema["required"] : [];
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, field]) => {
+      const inner = fieldSchema(schema, name);
+      if (inner === null) return [[name, field]];
+      const isUnset =
+        field === "" && "enum" in inner && !required.includes(name);
+      return isUnset ? [] : [[name, withoutEmptyEnums(field, inner)]];
+    }),
+  );
+}
+
+/**
  * Returns one error for each invalid field. Errors never include the values of data.
  * @param resource the object after the apply
  * @param existing the object before it, if there is one
@@ -101,9 +128,23 @@ export function builtInErrors(
   const path = IMMUTABLE_FIELDS.get(`${group}/${kind}`);
   const stored = path && valueAt(existing, path);
   if (path && stored !== undefined)
-    if (unmetPaths(valueAt(resource, path), stored, "").length > 0)
+    if (
+      unmetPaths(valueAt(withImmutableDefaults(resource), path), stored, "")
+        .length > 0
+    )
       errors.push(`${pathText(path)}: the field is immutable`);
   return errors;
+}
+
+/** The API server defaults these empty strings before it compares them with the stored object. */
+function withImmutableDefaults(resource: JsonObject): JsonObject {
+  if (resource["type"] === "") return { ...resource, type: "Opaque" };
+  const roleRef = objectOrEmpty(resource["roleRef"]);
+  if (roleRef["apiGroup"] !== "") return resource;
+  return {
+    ...resource,
+    roleRef: { ...roleRef, apiGroup: "rbac.authorization.k8s.io" },
+  };
 }
 
 export function dataKeyErrors(key: string): string[] {
