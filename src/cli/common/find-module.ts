@@ -25,6 +25,7 @@ import type { Runtime } from "../../runtime/create.js";
 import { warningText } from "./error-text.js";
 import type { Settings } from "../../runtime/settings.js";
 import { exists, MANIFEST_NAME } from "../module/shared/manifest-file.js";
+import { findManifestMismatch } from "../module/shared/stale-manifest.js";
 import { isFile, pinnedText, readReferenceArgument } from "./references.js";
 
 /** A module that the command line names. */
@@ -37,7 +38,7 @@ export interface FoundModule {
   /** The Input's `module` field to use in requests for this module. */
   readonly source: JsonObject;
   readonly manifest: ModuleManifest | null;
-  /** Warnings: the tag's digest may be stale, or the signature was not verified. */
+  /** Warnings: the tag's digest or the manifest may be stale, or the signature was not verified. */
   readonly warnings: readonly string[];
 }
 
@@ -88,14 +89,19 @@ export async function findModule(
     ? findFile(text, option?.file, settings)
     : resolve(ref, signature, loader()));
   const delivered = await found.readModuleManifest(scope);
+  const usesDefaultManifest = ref === null && option?.file === undefined;
+  const mismatch = usesDefaultManifest
+    ? await findManifestMismatch(text)
+    : null;
   return {
     name: ref?.text ?? escaped(text, 1_000),
     ref,
     source,
-    warnings:
-      found.warning === null
-        ? warnings
-        : [...warnings, warningText(found.warning)],
+    warnings: [
+      ...warnings,
+      ...(found.warning === null ? [] : [warningText(found.warning)]),
+      ...(mismatch === null ? [] : [mismatch.message]),
+    ],
     found: {
       ...found,
       warning: null,

@@ -50,7 +50,9 @@ import { withExitCode, type Print } from "../common/exit-code.js";
 import { withShortRegistryErrors } from "../common/registry-errors.js";
 import { pinnedText, readReference } from "../common/references.js";
 import { progressText } from "./shared/progress-text.js";
+import { findManifestMismatch } from "./shared/stale-manifest.js";
 import { createdDate } from "./push/reproducible-date.js";
+import { FileError } from "../files/error.js";
 import { excludeOption } from "../files/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
@@ -102,6 +104,7 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
 const HELP = `
 Registry credentials come from the Docker config (DOCKER_CONFIG).
 Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation time.
+Nothing is published if wasmfn.yaml was edited after ./build copied it to out/.
 With --pin, nothing is published if no step uses the reference or a file is not writable.
 
 Examples:
@@ -144,6 +147,8 @@ async function push(
   const { compiledCodeKey: keyFile, cpu } = options;
   if (keyFile === undefined && cpu !== undefined)
     throw new ConfigError("flag-invalid", "--cpu requires --compiled-code-key");
+  if (options.manifest === undefined)
+    await requireCurrentManifest(wasmFile, print);
   const publisher = openPublisher(config, host, print);
   const precompiler =
     keyFile === undefined
@@ -282,4 +287,17 @@ function report(
 
 function requiresOf(manifest: ModuleManifest | null) {
   return manifest === null ? null : requiresObject(manifest);
+}
+
+/** @throws FileError */
+async function requireCurrentManifest(
+  wasmFile: string,
+  print: Print,
+): Promise<void> {
+  const mismatch = await findManifestMismatch(wasmFile);
+  if (mismatch === null) return;
+  const message = `${mismatch.message}, or choose one with --manifest`;
+  if (mismatch.isStale)
+    throw new FileError("file-invalid", `the manifest is stale: ${message}`);
+  print(`warning: ${message}`);
 }

@@ -53,7 +53,8 @@ export async function readManifestFile(
   return read.value;
 }
 
-const MAX_SHOWN_CHARS = 1_000;
+/** The longest path that a message quotes in full. */
+export const MAX_SHOWN_CHARS = 1_000;
 
 /**
  * Checks that this runtime satisfies the manifest's `minRuntime`.

@@ -1,0 +1,39 @@
+/** Detects that a project's module manifest was edited after `./build` copied it to `out/`. */
+import { stat } from "node:fs/promises";
+import { basename, dirname, join, resolve } from "node:path";
+
+import { toManifestLayer } from "../../../admission/index.js";
+import { escaped } from "../../../common/errors.js";
+import { readFileText } from "../../files/text.js";
+import { exists, MANIFEST_NAME, MAX_SHOWN_CHARS } from "./manifest-file.js";
+
+export interface ManifestMismatch {
+  readonly message: string;
+  /** False if the copy was written last, as by a release job that sets its version. */
+  readonly isStale: boolean;
+}
+
+/**
+ * Compares the manifest next to a module with its project's. Comments and formatting are ignored.
+ * @throws FileError
+ */
+export async function findManifestMismatch(
+  wasmFile: string,
+): Promise<ManifestMismatch | null> {
+  const directory = dirname(wasmFile);
+  if (basename(resolve(directory)) !== "out") return null;
+  const copy = join(directory, MANIFEST_NAME);
+  const source = join(directory, "..", MANIFEST_NAME);
+  if (!(await exists(copy)) || !(await exists(source))) return null;
+  if ((await contentOf(copy)).equals(await contentOf(source))) return null;
+  return {
+    message: `${escaped(copy, MAX_SHOWN_CHARS)} differs from ${escaped(source, MAX_SHOWN_CHARS)}: run ./build again`,
+    isStale: (await stat(copy)).mtimeMs <= (await stat(source)).mtimeMs,
+  };
+}
+
+async function contentOf(file: string): Promise<Buffer> {
+  const bytes = Buffer.from(await readFileText(file));
+  const layer = toManifestLayer(bytes);
+  return layer.kind === "ok" ? Buffer.from(layer.value.layerBytes) : bytes;
+}
