@@ -20,6 +20,8 @@ export interface ServerProcess {
   logged(message: string): Promise<LoggedFields>;
   /** Returns how often the server has logged this message. */
   count(message: string): number;
+  /** Returns the fields of the last ten log lines. */
+  recentLines(): LoggedFields[];
   /** Sends SIGTERM, and SIGKILL after 30 s. Resolves like `ended`. */
   stop(): Promise<number | null>;
 }
@@ -163,6 +165,7 @@ async function startServer(args: readonly string[]): Promise<ServerProcess> {
       );
     },
     count: (message) => counts.get(message) ?? 0,
+    recentLines: () => lastLines.map(fieldsOf),
     async stop() {
       if (child.exitCode !== null || child.signalCode !== null)
         return child.exitCode;

@@ -14,6 +14,7 @@ import {
 import { egressMethods } from "../../src/admission/manifest/manifest.js";
 import { CONTRACT } from "../../src/admission/manifest/read-manifest.js";
 import { VARIABLE } from "../../src/admission/manifest/requirements.js";
+import { FEATURES } from "../../src/common/denials.js";
 
 interface Schema {
   type?: string | string[];
@@ -92,6 +93,7 @@ function manifestSchema(): Schema {
       object({ kind, by: list({ enum: SELECTOR_TYPES }) }, "kind"),
     ),
     composes: list(object({ kind, changes: list({ enum: CHANGES }) }, "kind")),
+    fallbacks: list({ enum: FEATURES }),
     snapshot: { enum: ["on", "off", true, false] },
     "config.schema": { type: ["object", "boolean"] },
   });

@@ -35,7 +35,9 @@ export function readStepEnv(
       written.map(({ name }) => name),
       (index) => `${pathOf(index)}.name`,
     );
-    return expand(written).sort((a, b) => (a.name < b.name ? -1 : 1));
+    return expand(written)
+      .map(withOneThread)
+      .sort((a, b) => (a.name < b.name ? -1 : 1));
   } catch (cause) {
     if (!(cause instanceof AdmissionError)) throw cause;
     // An error's field path has no list indexes.
@@ -123,6 +125,13 @@ function expand(written: readonly EnvVariable[]): EnvVariable[] {
     values.set(name, expanded);
   }
   return Array.from(values, ([name, value]) => ({ name, value }));
+}
+
+/** Go crashes at startup if `GOMAXPROCS` makes it start a second thread. */
+function withOneThread(variable: EnvVariable): EnvVariable {
+  return variable.name === "GOMAXPROCS"
+    ? { ...variable, value: "1" }
+    : variable;
 }
 
 function requireSize(bytes: number, path: string): void {

@@ -406,6 +406,8 @@ export interface RequestFailure {
   readonly summary: string;
   /** Whether the request failed while the runtime followed a redirect. */
   readonly afterRedirect: boolean;
+  /** Set if the request could have succeeded in a pod. */
+  readonly isDenial?: true;
   /** Set if one of the module's {@link PhaseTimeouts} expired; selects the wasi:http error code. */
   readonly timeout?: "connect" | "read";
 }
@@ -603,6 +605,7 @@ export type SnapshotMiss = (typeof SNAPSHOT_MISSES)[number];
 /** Why a run's response is not stored; `docs/response-cache.md` describes each. */
 export const UNCACHEABLE_REASONS = [
   "egress",
+  "denied",
   "failed",
   "fatal",
   "zero-ttl",

@@ -7,7 +7,7 @@ import {
   type DnsQueue,
   type Lookup,
 } from "../util/dns.js";
-import { EgressFailure } from "./failure.js";
+import { asDenial, EgressFailure } from "./failure.js";
 
 /**
  * Resolves a hostname to all its addresses. Rejects with an error code such as ENOTFOUND.
@@ -37,7 +37,7 @@ export function createEgressResolver(
       return found.map(({ address }) => address);
     } catch (thrown) {
       if (!(thrown instanceof DnsQueueTimeout)) throw thrown;
-      throw new EgressFailure("error", thrown.message);
+      throw asDenial(new EgressFailure("error", thrown.message));
     }
   };
 }

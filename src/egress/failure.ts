@@ -17,6 +17,8 @@ export class EgressFailure extends Error {
   /** The message without any text that the module or a server chose. */
   readonly summary: string;
   timeout: RequestFailure["timeout"];
+  /** Whether the request could have succeeded in a pod. */
+  isDenial: boolean;
 
   constructor(
     outcome: Exclude<EgressOutcome, "ok">,
@@ -27,18 +29,27 @@ export class EgressFailure extends Error {
     super(message, { cause });
     this.outcome = outcome;
     this.summary = summary;
+    this.isDenial = outcome !== "error" || isUntrustedCa(cause);
   }
 }
 
 /** A failure while following a redirect. */
 export class RedirectFailure extends EgressFailure {
-  constructor({ cause, message, outcome, summary, timeout }: EgressFailure) {
+  constructor({
+    cause,
+    isDenial,
+    message,
+    outcome,
+    summary,
+    timeout,
+  }: EgressFailure) {
     super(
       outcome,
       { message: `redirected: ${message}`, summary: `redirected: ${summary}` },
       cause,
     );
     this.timeout = timeout;
+    this.isDenial = isDenial;
   }
 }
 
@@ -50,13 +61,30 @@ export function overBudget(message: string): EgressFailure {
   return new EgressFailure("budget", message);
 }
 
+/** Marks a refusal or timeout that a pod's HTTP client has too, so that a function may catch it. */
+export function asInPod(failure: EgressFailure): EgressFailure {
+  failure.isDenial = false;
+  return failure;
+}
+
+/** Marks a connection error that the runtime causes. */
+export function asDenial(failure: EgressFailure): EgressFailure {
+  failure.isDenial = true;
+  return failure;
+}
+
+/** A pod's image or volumes may have the CA. */
+export function isUntrustedCa(cause: unknown): boolean {
+  return UNTRUSTED_CA.test(errnoOf(cause));
+}
+
 /** Builds the failure for an expired wasi:http timeout that the module set. */
 export function timedOut(
   phase: "between-bytes" | "connect" | "first-byte",
 ): EgressFailure {
   const failure = overBudget(`the module's ${phase} timeout expired`);
   failure.timeout = phase === "connect" ? "connect" : "read";
-  return failure;
+  return asInPod(failure);
 }
 
 export function outOfMemory(): EgressFailure {

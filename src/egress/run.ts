@@ -9,6 +9,7 @@ import type {
   EgressResult,
   EgressRequest,
   EgressRule,
+  EnvVariable,
   LogFields,
   Logger,
   Metrics,
@@ -21,6 +22,7 @@ import { exchange, type HttpResponse } from "./exchange.js";
 import {
   EgressFailure,
   failureOf,
+  isUntrustedCa,
   outOfMemory,
   overBudget,
   RedirectFailure,
@@ -30,6 +32,7 @@ import type { RateLimit } from "./rate-limit.js";
 import { type Hop, nextHop } from "./redirect.js";
 import { MAX_BODY_BYTES, ResponseBody } from "./response-body.js";
 import { admitByRules } from "./rules.js";
+import { caVariable, proxyVariableFor } from "./step-variables.js";
 import { parseTarget, type Target } from "./target.js";
 import {
   type InFlightRequests,
@@ -46,6 +49,8 @@ export interface EgressRun {
   readonly digest: Digest;
   /** Runs with equal keys have one share of the DNS lookups. */
   readonly dnsKey: string;
+  /** The module's variables. They only explain failures. */
+  readonly env?: readonly EnvVariable[];
   /** Whether a tenant chose the module. */
   readonly isTenant: boolean;
   /** Receives an audit line for each request. */
@@ -94,7 +99,7 @@ const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 /** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
   shared: SharedEgress,
-  { digest, dnsKey, isTenant, logger, rules }: EgressRun,
+  { digest, dnsKey, env = [], isTenant, logger, rules }: EgressRun,
   addressFilter: AddressFilter,
 ): RunEgress {
   const { calls, clock, connections, metrics, takeToken } = shared;
@@ -224,6 +229,19 @@ export function openRun(
     }
   }
 
+  /** Names a variable with which a pod could have connected, as the end of an error message. */
+  function ignoredVariableHint(failure: EgressFailure, trace: Trace): string {
+    const ca = isUntrustedCa(failure.cause) ? caVariable(env) : undefined;
+    if (ca !== undefined) return `; ${ca} has no effect in a module`;
+    const target = trace.redirectedTo ?? trace.target;
+    const isUnreachable =
+      trace.dialled === null && failure.outcome !== "refused";
+    if (target === null || !isUnreachable || dialler.proxy !== null) return "";
+    const proxy = proxyVariableFor(target.url, env);
+    if (proxy === undefined) return "";
+    return `; ${proxy} has no effect in a module: the operator can set --egress-proxy`;
+  }
+
   return {
     async send(request, signal, charge): Promise<EgressResult> {
       const startedAtMs = clock.monotonicMs();
@@ -270,13 +288,15 @@ export function openRun(
         body.release();
         const failure = failureOf(thrown, "the request failed");
         const { message, outcome, summary, timeout } = failure;
+        const hint = ignoredVariableHint(failure, trace);
         metrics.egressEnded(outcome);
         log({ outcome, reason: message });
         return {
           kind: "refused",
-          error: `sandbox.egress: ${message}`,
-          summary: `sandbox.egress: ${summary}`,
+          error: `sandbox.egress: ${message}${hint}`,
+          summary: `sandbox.egress: ${summary}${hint}`,
           afterRedirect: failure instanceof RedirectFailure,
+          ...((failure.isDenial || hint !== "") && { isDenial: true }),
           ...(timeout !== undefined && { timeout }),
         };
       }

@@ -5,7 +5,7 @@ import {
   hasEncodedSeparator,
 } from "../util/formats/ambiguous-path.js";
 import { quoted } from "../common/errors.js";
-import { type FailureText, refused } from "./failure.js";
+import { asInPod, type FailureText, refused } from "./failure.js";
 
 const MAX_URL_CHARS = 8 * 1024;
 
@@ -34,7 +34,7 @@ export function parseTarget(text: string, base?: URL): Target {
   if (text.length > MAX_URL_CHARS)
     throw refused(`the URL is longer than ${MAX_URL_CHARS} characters`);
   const url = URL.parse(text, base?.href);
-  if (url === null) throw refused("the URL is not valid");
+  if (url === null) throw asInPod(refused("the URL is not valid"));
   // URL parsers disagree on whether a backslash ends the host.
   if (/^[^?#]*\\/u.test(text)) throw refused("the URL has a backslash");
   const scheme = schemeOf(url);
@@ -77,5 +77,5 @@ function schemeOf({ protocol }: URL): "http" | "https" {
   if (protocol === "https:") return "https";
   const summary = "expected a URL with http or https";
   const message = `${summary}, got ${quoted(protocol.slice(0, -1))}`;
-  throw refused({ message, summary });
+  throw asInPod(refused({ message, summary }));
 }

@@ -1,7 +1,7 @@
 import { setMaxListeners } from "node:events";
 
 import type { Clock } from "../common/ports.js";
-import { EgressFailure, overBudget, timedOut } from "./failure.js";
+import { asInPod, EgressFailure, overBudget, timedOut } from "./failure.js";
 
 /** Stops a request's timeout until `wait` resolves. */
 export type PauseTimeout = (wait: Promise<void>) => void;
@@ -41,12 +41,14 @@ export function createInFlightRequests(
       const controller = new AbortController();
       const onAbort = (): void => controller.abort(runEnded());
       signal.addEventListener("abort", onAbort);
-      const [limitMs, limit] =
-        timeoutMs < maxCallMs
-          ? [timeoutMs + TIMER_MARGIN_MS, "the module's timeout"]
-          : [maxCallMs, `${maxCallMs / 1_000} s`];
+      const isOwnTimeout = timeoutMs <= maxCallMs;
+      const limitMs = isOwnTimeout ? timeoutMs + TIMER_MARGIN_MS : maxCallMs;
       const timer = startPausableTimer(limitMs, clock, () => {
-        controller.abort(overBudget(`it took longer than ${limit}`));
+        controller.abort(
+          isOwnTimeout
+            ? asInPod(overBudget("it took longer than the module's timeout"))
+            : overBudget(`it took longer than ${maxCallMs / 1_000} s`),
+        );
       });
       const result = Promise.race([
         work(controller.signal, timer.pause),

@@ -25,6 +25,8 @@ export type EngineErrorCode =
   | "run-cancelled"
   /** The run hit `limits.memory`. */
   | "run-memory"
+  /** The guest returned a response after a denial, and its manifest declares no fallback. */
+  | "run-denied"
   /** The guest trapped, or called `proc_exit`. */
   | "run-trap"
   /** The guest returned an error. */

@@ -79,12 +79,23 @@ export interface RunReport {
   /** The peak host memory allocated on the run's behalf, including `/tmp`. */
   peakHostBytes: number;
   memoryDenials: number;
+  /** The first limit of the private `/tmp` that the run reached. */
+  tmpDenial?: string;
+  reportedDenials: ReportedDenial[];
+  /** The comma-separated features of the guest's `wasmfn.strict` message. */
+  strictFeatures: string;
   /** Distinct reasons why HTTP requests failed, earliest request first. */
   egressFailures: RequestFailure[];
   /** Whether the run attempted an HTTP request, granted or not. */
   attemptedEgress: boolean;
   /** Set when a Go module ran without a snapshot. */
   snapshotMiss?: SnapshotMiss;
+}
+
+/** A guest's `wasmfn.denied` message. Both fields are untrusted. */
+export interface ReportedDenial {
+  feature: string;
+  reason: string;
 }
 
 /**

@@ -76,6 +76,7 @@ const MODULE_FAILURES: ReadonlySet<Code> = new Set([
   "tenant-throttled",
   "run-timeout",
   "run-memory",
+  "run-denied",
   "run-trap",
   "run-error",
   "response-invalid",

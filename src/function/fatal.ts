@@ -132,6 +132,7 @@ const permanenceByCode = {
   "run-deadline": "transient",
   "run-cancelled": "transient",
   "run-memory": "transient",
+  "run-denied": "transient",
   "run-trap": "transient",
   "run-error": "transient",
   "response-invalid": "transient",

@@ -9,6 +9,7 @@ import {
   type ModuleManifest,
   NO_GRANTS,
 } from "../admission/index.js";
+import type { Feature } from "../common/denials.js";
 import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
 import type { Engine, ModuleLease } from "../engine/index.js";
 import type { ResolvedModule } from "../loader/index.js";
@@ -61,6 +62,7 @@ export interface PreparedModule {
   readonly grants: Grants;
   /** The variables that were granted from credentials. */
   readonly env: readonly EnvVariable[];
+  readonly fallbacks: readonly Feature[];
   readonly warnings: readonly string[];
 }
 
@@ -129,5 +131,5 @@ export async function prepareModule(
     lease.release();
     throw thrown;
   }
-  return { lease, grants, env, warnings };
+  return { lease, grants, env, fallbacks: manifest?.fallbacks ?? [], warnings };
 }

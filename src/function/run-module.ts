@@ -15,12 +15,14 @@ import {
   type RunRequest,
 } from "../engine/index.js";
 import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
+import type { Denial } from "../common/denials.js";
 import type { Group } from "../common/group.js";
 import type { Logger, RequestFailure, RequestScope } from "../common/ports.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
 import { describeXr } from "./composite.js";
 import { findConfig, type StepConfig } from "./config.js";
 import { readCredentials, withholdCredentials } from "./credentials.js";
+import { requireFallbacks } from "./denials.js";
 import { FunctionError } from "./error.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import { withModuleName } from "./fatal.js";
@@ -104,6 +106,7 @@ interface ModuleCall {
 interface FinishedRun {
   readonly response: Uint8Array;
   readonly egressFailures: readonly RequestFailure[];
+  readonly denials: readonly Denial[];
   /** Whether the module received any secret. */
   readonly hasSecrets: () => boolean;
 }
@@ -126,6 +129,8 @@ export async function runModule(
       const run = await execute(moduleCall, prepared);
       let bytes = addTtlAndWarnings(moduleCall, prepared, run.response);
       const reason = findFatalResult(run.response);
+      if (reason === null)
+        requireFallbacks(run, prepared.fallbacks, found.module.description);
       outcome = reason === null ? "ok" : "fatal";
       await checkResponse(moduleCall, run.response, reason !== null);
       found.warning?.markReported();
@@ -246,6 +251,7 @@ async function runInSandbox(
   const { digest } = found.module;
   const hasSecrets = () => grants.carried.size > 0 || containsSecrets(bytes);
   let egressFailures: readonly RequestFailure[] = [];
+  let denials: readonly Denial[] = [];
   const runRequest: RunRequest = {
     bytes,
     limits: step.input.limits,
@@ -257,12 +263,14 @@ async function runInSandbox(
         ...grants.egress,
         digest,
         dnsKey: group.dnsKey,
+        env: [...(step.input.env ?? []), ...env],
         isTenant: isTenantStep(step.input),
         logger,
       }),
     privateTmp: grants.privateTmp,
     hasSecrets,
     onEgressFailures: (failures) => (egressFailures = failures),
+    onDenials: (reported) => (denials = reported),
     source: chosen.source,
     async beforeRun() {
       await requestShare?.waitForResponses(group, scope);
@@ -284,7 +292,7 @@ async function runInSandbox(
       })
     : engine.run(lease, runRequest, scope));
   trace?.begin("answer");
-  return { response, egressFailures, hasSecrets };
+  return { response, egressFailures, denials, hasSecrets };
 }
 
 function addTtlAndWarnings(
@@ -402,10 +410,14 @@ function reportFatalResult(
 
 /** A module that ignores a client's error may return an incomplete response. */
 function logIgnoredFailures(
-  { found, logger }: ModuleCall,
-  { egressFailures }: FinishedRun,
+  { call, found, logger }: ModuleCall,
+  { denials, egressFailures }: FinishedRun,
 ): void {
   const detail = egressDetail(egressFailures, "");
+  for (const denial of denials) {
+    const isInDetail = denial.feature === "http" && detail !== undefined;
+    if (!isInDetail) call.warnings.warnOfDenial(call, denial, found.module);
+  }
   if (detail === undefined) return;
   logger.warn(
     {

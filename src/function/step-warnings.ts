@@ -3,8 +3,9 @@ import {
   ANY_CREDENTIAL,
   type Grants,
 } from "../admission/index.js";
+import type { Denial } from "../common/denials.js";
 import { escaped } from "../common/errors.js";
-import type { Logger, ModuleSource } from "../common/ports.js";
+import type { Logger, ModuleFile, ModuleSource } from "../common/ports.js";
 import { createLogOnce } from "../util/log-once.js";
 import { credentialNames, withheldNames } from "./credentials.js";
 import { type AdmittedStep, stepId } from "./input-cache.js";
@@ -31,6 +32,12 @@ export interface StepWarnings {
     grants: Grants,
     module: string,
   ): void;
+  /** Warns about a denial that did not fail the call, once for each module and feature. */
+  warnOfDenial(
+    call: Call,
+    denial: Denial,
+    module: Pick<ModuleFile, "description" | "digest">,
+  ): void;
 }
 
 const MAX_LOGGED_NAMES = 10;
@@ -40,6 +47,7 @@ export function createStepWarnings(
 ): StepWarnings {
   const checked = createLogOnce();
   const withheld = createLogOnce();
+  const denied = createLogOnce();
   return {
     async warnIfUnrestricted({ step, logger }) {
       const { module } = step.input;
@@ -77,6 +85,24 @@ export function createStepWarnings(
         grants.credentials.includes(ANY_CREDENTIAL)
           ? "step credentials are withheld, because a policy or the signed module manifest does not permit them"
           : "step credentials are withheld, because no module manifest requires them",
+      );
+    },
+
+    warnOfDenial(
+      { step, logger },
+      { feature, reason },
+      { description, digest },
+    ) {
+      const key = JSON.stringify([stepId(step.input), digest, feature]);
+      if (!denied.shouldLog(key)) return;
+      logger.warn(
+        {
+          module: description,
+          digest,
+          feature,
+          detail: `the module returned a response, although ${reason}`,
+        },
+        "the module succeeded after a sandbox denial",
       );
     },
   };

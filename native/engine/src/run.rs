@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use futures::FutureExt as _;
 use host::{
-    Clocks, Deadline, EgressFailure, EgressFailures, HeldMemory, Line, MemoryBudget, MemoryGrant,
+    Clocks, Deadline, DenialReports, EgressFailure, EgressFailures, HeldMemory, Line, MemoryGrant,
     MemoryHook, Outlet, Output, OverBudget, Replay, RunConfig, RunState,
 };
 use wasmtime::{Engine, Error, PoolConcurrencyLimitError, Store};
@@ -70,6 +70,8 @@ pub struct Report {
     /// The most that the host held for the run at once.
     pub peak_host_bytes: usize,
     pub memory_denials: u32,
+    pub tmp_denial: Option<&'static str>,
+    pub denial_reports: DenialReports,
     /// Why HTTP requests failed, earliest request first.
     pub egress_failures: Vec<EgressFailure>,
     /// Whether it started an HTTP request, granted or not.
@@ -102,6 +104,8 @@ impl Report {
             peak_memory_bytes: 0,
             peak_host_bytes: 0,
             memory_denials: 0,
+            tmp_denial: None,
+            denial_reports: DenialReports::default(),
             egress_failures: Vec::new(),
             attempted_egress: false,
             snapshot_miss: None,
@@ -128,6 +132,7 @@ impl Sandbox {
             output: Output::default(),
             peak_memory_bytes: 0,
             memory_denials: 0,
+            tmp_denial: None,
             held: None,
             egress_failures: None,
             snapshot_miss: None,
@@ -155,6 +160,8 @@ impl Sandbox {
             memory_denials: run
                 .memory_denials
                 .saturating_add(run.is_over_budget().into()),
+            tmp_denial: run.tmp_denial,
+            denial_reports: run.output.take_denial_reports(),
             snapshot_miss: run.snapshot_miss.filter(|_| module.is_go()),
             attempted_egress: run
                 .egress_failures
@@ -173,6 +180,8 @@ struct Run<'a> {
     output: Output,
     peak_memory_bytes: usize,
     memory_denials: u32,
+    /// Of the latest attempt.
+    tmp_denial: Option<&'static str>,
     /// Of the latest attempt; it outlives a call that the deadline interrupts.
     held: Option<Arc<HeldMemory>>,
     /// Of the latest attempt.
@@ -305,7 +314,7 @@ impl Run<'_> {
                     &mut self.tuning,
                 );
                 let called = held.enforce(call).await;
-                self.account(&store.data().budget);
+                self.account(store.data());
                 called
             }
             Linked::Component(pre) => {
@@ -314,7 +323,7 @@ impl Run<'_> {
                 let held = self.held.insert(store.data().budget.held());
                 let call = call_component(&mut store, pre, self.request, max_response_bytes);
                 let called = held.enforce(call.map(|answer| answer.map(Some))).await;
-                self.account(&store.data().budget);
+                self.account(store.data());
                 called
             }
         };
@@ -335,7 +344,9 @@ impl Run<'_> {
         self.held.as_ref().is_some_and(|held| held.check().is_err())
     }
 
-    fn account(&mut self, budget: &MemoryBudget) {
+    fn account(&mut self, state: &RunState) {
+        let budget = &state.budget;
+        self.tmp_denial = state.tmp_denial();
         self.peak_memory_bytes = self.peak_memory_bytes.max(budget.peak_bytes());
         self.memory_denials = self.memory_denials.saturating_add(budget.denials());
     }

@@ -8,7 +8,7 @@ use tokio::sync::Notify;
 /// Failures wait only for this many of a run's first requests, which bounds the wake-ups that a guest
 /// can cause. It exceeds the default of `--egress-max-requests`.
 const MAX_ORDERED_REQUESTS: u64 = 128;
-/// Distinct failures kept of one run.
+/// Distinct failures kept of one run, of denials and of other failures each.
 const MAX_FAILURES: usize = 8;
 
 /// Why a request has no response.
@@ -21,6 +21,8 @@ pub struct EgressFailure {
     /// Whether the request failed while the host followed a redirect.
     pub after_redirect: bool,
     pub timeout: Option<Timeout>,
+    /// Whether the request could have succeeded in a pod.
+    pub is_denial: bool,
 }
 
 /// Which of the guest's `wasi:http` timeouts expired.
@@ -41,6 +43,7 @@ impl EgressFailure {
             message,
             after_redirect: false,
             timeout: None,
+            is_denial: true,
         }
     }
 
@@ -150,7 +153,15 @@ impl EgressFailures {
             None => failures.push((position, failure.clone())),
         }
         failures.sort_by_key(|(position, _)| *position);
-        failures.truncate(MAX_FAILURES);
+        // Other failures must not displace a denial, which fails the call.
+        let mut of_same_kind = 0;
+        failures.retain(|(_, known)| {
+            if known.is_denial != failure.is_denial {
+                return true;
+            }
+            of_same_kind += 1;
+            of_same_kind <= MAX_FAILURES
+        });
     }
 
     /// Removes and returns the distinct failures, earliest request first.
@@ -181,6 +192,23 @@ mod tests {
         failures.record(first, &a);
 
         assert_eq!(failures.take(), [a, b]);
+    }
+
+    #[test]
+    fn keeps_a_denial_after_many_other_failures() {
+        let failures = EgressFailures::default();
+        let denial = EgressFailure::new("no rule");
+
+        for position in 1..=100_u64 {
+            let failure = EgressFailure {
+                is_denial: false,
+                ..EgressFailure::new(&position.to_string())
+            };
+            failures.record(position, &failure);
+        }
+        failures.record(101, &denial);
+
+        assert_eq!(failures.take()[MAX_FAILURES..], [denial]);
     }
 
     #[test]

@@ -11,6 +11,8 @@ use tokio::io::AsyncWrite;
 use wasmtime_wasi::cli::{IsTerminal, StdoutStream};
 use wasmtime_wasi::p2::{OutputStream, Pollable, StreamResult};
 
+use crate::denials::DenialReports;
+
 /// Lines kept of one run; the rest is counted.
 const MAX_LINES: usize = 1_000;
 /// Text kept of one run, keys and values included.
@@ -52,12 +54,22 @@ struct Captured {
     dropped: u64,
     stdout: Vec<u8>,
     stderr: Vec<u8>,
+    reports: DenialReports,
 }
 
 impl Output {
     /// Adds a log line; past the caps it is only counted.
     pub fn log(&self, source: Source, message: &str, pairs: Vec<(String, String)>) {
-        self.lock().push(source, message, pairs);
+        let mut captured = self.lock();
+        if !captured.reports.record(message, &pairs) {
+            captured.push(source, message, pairs);
+        }
+    }
+
+    /// Removes and returns the reserved log messages, to which the caps do not apply.
+    #[must_use]
+    pub fn take_denial_reports(&self) -> DenialReports {
+        std::mem::take(&mut self.lock().reports)
     }
 
     /// Ends the run's output: the lines, and how many were dropped.

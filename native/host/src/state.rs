@@ -117,6 +117,12 @@ impl RunState {
         self.egress.failures.clone()
     }
 
+    /// The first limit of the private `/tmp` that the guest reached.
+    #[must_use]
+    pub fn tmp_denial(&self) -> Option<&'static str> {
+        self.files.as_ref()?.denial()
+    }
+
     pub(crate) fn p1(&mut self) -> &mut WasiP1Ctx {
         &mut self.wasi
     }

@@ -50,6 +50,7 @@ pub struct RequestFailure {
     pub error: String,
     pub summary: String,
     pub after_redirect: bool,
+    pub is_denial: Option<bool>,
     /// Set only on the way from JavaScript.
     pub timeout: Option<String>,
 }
@@ -60,6 +61,7 @@ impl From<EgressFailure> for RequestFailure {
             error: failure.message,
             summary: failure.summary,
             after_redirect: failure.after_redirect,
+            is_denial: failure.is_denial.then_some(true),
             timeout: None,
         }
     }
@@ -283,6 +285,7 @@ fn result_of(answer: Answer, charge: Charge) -> EgressResult {
             message: failure.error,
             summary: failure.summary,
             after_redirect: failure.after_redirect,
+            is_denial: failure.is_denial == Some(true),
             timeout: match failure.timeout.as_deref() {
                 Some("connect") => Some(Timeout::Connect),
                 Some("read") => Some(Timeout::Read),

@@ -31,6 +31,8 @@ impl Completion {
             peak_memory_bytes,
             peak_host_bytes,
             memory_denials,
+            tmp_denial,
+            denial_reports,
             egress_failures,
             attempted_egress,
             snapshot_miss,
@@ -43,6 +45,8 @@ impl Completion {
             && lines.is_empty()
             && dropped_lines == 0
             && memory_denials == 0
+            && tmp_denial.is_none()
+            && denial_reports.denials.is_empty()
             && !attempted_egress
             && snapshot_miss.is_none()
             && peak_host_bytes < REPORTED_HOST_BYTES;
@@ -58,6 +62,16 @@ impl Completion {
             peak_memory_bytes: as_number(peak_memory_bytes as u64),
             peak_host_bytes: as_number(peak_host_bytes as u64),
             memory_denials,
+            tmp_denial: tmp_denial.map(str::to_owned),
+            reported_denials: denial_reports
+                .denials
+                .into_iter()
+                .map(|denial| ReportedDenial {
+                    feature: denial.feature,
+                    reason: denial.reason,
+                })
+                .collect(),
+            strict_features: denial_reports.strict_features,
             egress_failures: egress_failures.into_iter().map(Into::into).collect(),
             attempted_egress,
             snapshot_miss: snapshot_miss.map(|miss| {
@@ -112,9 +126,19 @@ pub struct RunReport {
     pub peak_memory_bytes: f64,
     pub peak_host_bytes: f64,
     pub memory_denials: u32,
+    pub tmp_denial: Option<String>,
+    pub reported_denials: Vec<ReportedDenial>,
+    pub strict_features: String,
     pub egress_failures: Vec<RequestFailure>,
     pub attempted_egress: bool,
     pub snapshot_miss: Option<String>,
+}
+
+/// `ReportedDenial` of native.ts.
+#[napi(object)]
+pub struct ReportedDenial {
+    pub feature: String,
+    pub reason: String,
 }
 
 /// `RunFailure` of native.ts.

@@ -1,3 +1,4 @@
+import type { Feature } from "../../common/denials.js";
 import type { EgressRule } from "../../common/ports.js";
 import type { JsonValue } from "../../util/formats/json.js";
 
@@ -74,6 +75,8 @@ export interface ModuleManifest {
   readonly minRuntime: string | null;
   readonly requires: Requirements;
   readonly declares: Declarations;
+  /** The features whose denial the function handles, so that it does not fail the call. */
+  readonly fallbacks: readonly Feature[];
   /** Whether runs may start from a snapshot of the initialized module. */
   readonly snapshot: boolean;
   /** Validates a step's `config`; null when the manifest has no schema. */

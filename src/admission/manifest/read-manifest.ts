@@ -1,3 +1,4 @@
+import { type Feature, FEATURES, isFeature } from "../../common/denials.js";
 import { printable } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 import { deepFreeze } from "../../util/deep-freeze.js";
@@ -26,7 +27,7 @@ import type {
 } from "./manifest.js";
 import { readRequirements } from "./requirements.js";
 import { parseShortVersion, parseVersion } from "./semantic-version.js";
-import { lineOf, required } from "./values.js";
+import { lineOf, listOf, required } from "./values.js";
 
 const FIELDS = [
   "name",
@@ -38,6 +39,7 @@ const FIELDS = [
   "minRuntime",
   "requires",
   "composes",
+  "fallbacks",
   "snapshot",
   "config",
 ];
@@ -47,6 +49,7 @@ const MAX_DESCRIPTION_CHARS = 1024;
 const MAX_NAME_CHARS = 128;
 const MAX_VERSION_CHARS = 256;
 const MAX_SOURCE_CHARS = 2048;
+const MAX_FALLBACKS = 64;
 
 /**
  * Parses and validates a module manifest. Unknown fields are refused, except at the top level of an
@@ -94,6 +97,7 @@ function manifestOf(
       ) ?? undefined,
       purpose,
     ),
+    fallbacks: readFallbacks(fields.get("fallbacks"), purpose),
     snapshot: readSnapshot(fields.get("snapshot")),
     configSchema: readConfigSchema(fields.get("config"), purpose),
   };
@@ -184,6 +188,22 @@ function readVersion(
   const version = parse(text);
   if (version.kind === "error") throw invalidAt(name, version.message);
   return version.value;
+}
+
+/** The runtime ignores invalid entries, which a newer tool may have added. That fails closed. */
+function readFallbacks(
+  value: JsonValue | undefined,
+  purpose: ManifestPurpose,
+): readonly Feature[] {
+  if (purpose === "run")
+    return Array.isArray(value) ? value.filter(isFeature) : [];
+  return listOf(value, "fallbacks", MAX_FALLBACKS).map((item, index) => {
+    if (isFeature(item)) return item;
+    throw invalidAt(
+      `fallbacks[${index}]`,
+      `expected one of ${FEATURES.join(", ")}, got ${describe(item)}`,
+    );
+  });
 }
 
 /**

@@ -33,6 +33,7 @@ const FAILED: EgressResult = {
   error: RUNTIME_FAILED,
   summary: RUNTIME_FAILED,
   afterRedirect: false,
+  isDenial: true,
 };
 const NO_BYTES = new Uint8Array(0);
 

@@ -173,6 +173,8 @@ const CANCELLED: RunReport = {
   peakMemoryBytes: 0,
   peakHostBytes: 0,
   memoryDenials: 0,
+  reportedDenials: [],
+  strictFeatures: "",
   egressFailures: [],
   attemptedEgress: false,
 };

@@ -1,3 +1,4 @@
+import type { Denial } from "../../common/denials.js";
 import type { Group } from "../../common/group.js";
 import type {
   Clock,
@@ -12,6 +13,7 @@ import type {
   RunLimits,
   RunOutcome,
 } from "../../common/ports.js";
+import { denialsOf } from "./denials.js";
 import { egressDetail, egressNote } from "./egress-failures.js";
 import { EngineError, type EngineErrorCode } from "../error.js";
 import { crashText, logGuestLines } from "./guest-log.js";
@@ -60,6 +62,8 @@ export interface RunRequest {
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Called before a run ends, if it attempted an HTTP request, granted or not. */
   readonly onEgressAttempt?: () => void;
+  /** Called before a run ends, if the sandbox denied it anything. */
+  readonly onDenials?: (denials: readonly Denial[]) => void;
   /** Called when the run has a slot. The run starts when the promise resolves. */
   readonly beforeRun?: (() => Promise<void>) | undefined;
   /** Whose share the run takes. By default, its module's. */
@@ -189,7 +193,7 @@ const EMPTY = new Uint8Array(0);
 /** Updates the metrics and calls the request's callbacks. Returns a promise if output remains to be logged. */
 function applyReport(
   report: RunReport,
-  request: RunRequest,
+  request: BoundedRunRequest,
   metrics: Metrics,
 ): Promise<void> | undefined {
   const { droppedLines, egressFailures, failure, lines } = report;
@@ -200,6 +204,8 @@ function applyReport(
   if (report.attemptedEgress) request.onEgressAttempt?.();
   if (failure === undefined && egressFailures.length > 0)
     request.onEgressFailures?.(egressFailures);
+  const denials = denialsOf(report, outOfMemory(request));
+  if (denials.length > 0) request.onDenials?.(denials);
   return logGuestLines(
     lines,
     droppedLines,
@@ -300,17 +306,17 @@ function guestText(
 /** The runtime's description of a failure. It must not contain text that the module wrote. */
 function explain(
   { kind, detail }: RunFailure,
-  { limits, memoryBoundBy }: BoundedRunRequest,
+  request: BoundedRunRequest,
 ): string {
   switch (kind) {
     case "timeout":
-      return `it ran longer than limits.timeout allows: ${String(limits.timeoutMs)} ms of compute`;
+      return `it ran longer than limits.timeout allows: ${String(request.limits.timeoutMs)} ms of compute`;
     case "deadline":
       return "the request's deadline passed during the run: deadline exceeded";
     case "cancelled":
       return "the caller cancelled the request";
     case "memory":
-      return `it ran out of memory, ${memoryBoundBy} is ${String(limits.memoryBytes)} bytes: ${detail}`;
+      return `${outOfMemory(request)}: ${detail}`;
     case "exit":
       return `it exited with status ${detail} without returning a response`;
     case "guest":
@@ -322,4 +328,8 @@ function explain(
     case "internal":
       return "the sandbox failed";
   }
+}
+
+function outOfMemory({ limits, memoryBoundBy }: BoundedRunRequest): string {
+  return `it ran out of memory, ${memoryBoundBy} is ${String(limits.memoryBytes)} bytes`;
 }

@@ -64,9 +64,11 @@ export function createResponseCache(
       }
 
       const expiresAtMs = clock.monotonicMs() + call.maxAgeMs;
-      const egress = { isAttempted: false };
+      const run = { attemptedEgress: false, wasDenied: false };
       const keep = (bytes: Uint8Array): MissOutcome => {
-        if (egress.isAttempted) return "egress";
+        if (run.attemptedEgress) return "egress";
+        // A hit would not report the denial, and so would not fail the call.
+        if (run.wasDenied) return "denied";
         if (hashes === null) return "request";
         const response = cacheable(bytes);
         if (typeof response === "string") return response;
@@ -81,10 +83,16 @@ export function createResponseCache(
       };
       let outcome: MissOutcome = "failed";
       try {
-        const onEgressAttempt = () => (egress.isAttempted = true);
         const bytes = await engine.run(
           lease,
-          { ...request, onEgressAttempt },
+          {
+            ...request,
+            onEgressAttempt: () => (run.attemptedEgress = true),
+            onDenials(denials) {
+              run.wasDenied = true;
+              request.onDenials?.(denials);
+            },
+          },
           scope,
         );
         outcome = keep(bytes);

@@ -10,6 +10,15 @@ describe("admission/step-env", () => {
     ]);
   });
 
+  it("sets GOMAXPROCS to 1, after expanding references to it", () => {
+    const env = [
+      { name: "GOMAXPROCS", value: "4" },
+      { name: "WORKERS", value: "$(GOMAXPROCS)" },
+    ];
+
+    expect(readStepEnv(env).map(({ value }) => value)).toEqual(["1", "4"]);
+  });
+
   it.each([
     ["$(A)/$(A)", "$(B)/$(B)"],
     ["$$(A)", "$(A)"],

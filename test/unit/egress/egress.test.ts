@@ -94,6 +94,7 @@ describe("egress/egress", () => {
       summary:
         "sandbox.egress: no rule for the host admits the request's method and path",
       afterRedirect: false,
+      isDenial: true,
     });
     expect(rig.dialled).toEqual([]);
   });

@@ -27,6 +27,7 @@ export interface Rig {
     dial?: DialRules;
     digest?: Digest;
     isTenant?: boolean;
+    env?: readonly { name: string; value: string }[];
   }): {
     send(
       request: EgressRequest,
@@ -147,6 +148,7 @@ function createRig(options: RigOptions): Rig {
       rules: run?.rules ?? options.rules ?? [rule()],
       dial: run?.dial ?? dial,
       digest: run?.digest ?? DIGEST,
+      env: run?.env,
       isTenant: run?.isTenant ?? false,
       logger,
     });

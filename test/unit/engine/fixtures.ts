@@ -96,6 +96,8 @@ export function reportOf(part: Partial<RunReport> = {}): RunReport {
     peakMemoryBytes: 65536,
     peakHostBytes: 0,
     memoryDenials: 0,
+    reportedDenials: [],
+    strictFeatures: "",
     egressFailures: [],
     ...part,
   };

@@ -69,10 +69,13 @@ impl Starter<'_> {
             let Failure { kind, detail, .. } = called.into_failure(store.data().budget.denials());
             format!("it does not start ({}: {detail})", kind.name())
         })?;
+        let mut lines = output.take().0;
+        let denials = output.take_denial_reports().denials;
+        lines.extend(denials.into_iter().map(Line::from));
         let mut started = Started {
             store,
             guest,
-            lines: output.take().0,
+            lines,
             output,
             began,
             timeout: self.bounds.timeout,
@@ -206,6 +209,10 @@ impl Started {
             return Err(format!(
                 "it asks for random bytes {phase}, which differ in each run"
             ));
+        }
+        // A `sync.Once` may keep the fallback's result, and calls would not report the denial.
+        if let Some(denial) = self.output.take_denial_reports().denials.first() {
+            return Err(format!("an operation is denied {phase}: {}", denial.reason));
         }
         Ok(())
     }

@@ -34,6 +34,11 @@ impl Files {
         Self(Arc::new(Mutex::new(Tree::with_tmp(budget.held()))))
     }
 
+    /// The first operation that failed here, and would not have in a pod.
+    pub(crate) fn denial(&self) -> Option<&'static str> {
+        self.tree().denial
+    }
+
     fn bare() -> Self {
         Self(Arc::new(Mutex::new(Tree::bare())))
     }
@@ -81,6 +86,13 @@ impl Open {
         let mut tree = self.tree();
         let id = tree.open(self.id, path, flags, writes)?;
         Ok(self.files.open(&mut tree, id, reads, writes))
+    }
+
+    /// Records the denial of a link, and returns its error.
+    fn deny_link(&self) -> ErrorCode {
+        let mut tree = self.tree();
+        tree.denial.get_or_insert("/tmp cannot hold links");
+        ErrorCode::Unsupported
     }
 
     fn check_reads(&self) -> Result<(), ErrorCode> {

@@ -495,8 +495,7 @@ impl WasiSnapshotPreview1 for RunState {
         _: Fd,
         _: GuestPtr<str>,
     ) -> Result<()> {
-        self.descriptors.base(fd)?;
-        Err(Errno::Notsup.into())
+        Err(self.descriptors.base(fd)?.deny_link().into())
     }
 
     async fn path_open(
@@ -570,8 +569,7 @@ impl WasiSnapshotPreview1 for RunState {
         fd: Fd,
         _: GuestPtr<str>,
     ) -> Result<()> {
-        self.descriptors.base(fd)?;
-        Err(Errno::Notsup.into())
+        Err(self.descriptors.base(fd)?.deny_link().into())
     }
 
     async fn path_unlink_file(

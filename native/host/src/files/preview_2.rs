@@ -200,13 +200,13 @@ impl types::HostDescriptor for RunState {
 
     async fn link_at(
         &mut self,
-        _: Resource<Descriptor>,
+        fd: Resource<Descriptor>,
         _: PathFlags,
         _: String,
         _: Resource<Descriptor>,
         _: String,
     ) -> FsResult<()> {
-        Err(ErrorCode::Unsupported.into())
+        Err(self.opened(&fd)?.deny_link().into())
     }
 
     async fn open_at(
@@ -260,8 +260,8 @@ impl types::HostDescriptor for RunState {
         Ok(base.tree().rename(base.id, &path, to, &to_path)?)
     }
 
-    async fn symlink_at(&mut self, _: Resource<Descriptor>, _: String, _: String) -> FsResult<()> {
-        Err(ErrorCode::Unsupported.into())
+    async fn symlink_at(&mut self, fd: Resource<Descriptor>, _: String, _: String) -> FsResult<()> {
+        Err(self.opened(&fd)?.deny_link().into())
     }
 
     async fn unlink_file_at(&mut self, fd: Resource<Descriptor>, path: String) -> FsResult<()> {

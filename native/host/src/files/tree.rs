@@ -17,6 +17,9 @@ const MAX_NODES: usize = 1_024;
 const MAX_NAME_BYTES: usize = 255;
 const MAX_PATH_BYTES: usize = 4_096;
 
+const TOO_MANY_BYTES: &str = "/tmp is full: it holds 64 MiB, and at most half of limits.memory";
+const TOO_MANY_NODES: &str = "/tmp is full: it holds 1,024 files and directories";
+
 type Result<T> = std::result::Result<T, ErrorCode>;
 
 /// A file or directory. Numbers only grow, and 1 and 2 are free for `.` and `..` where a guest goes
@@ -30,6 +33,8 @@ pub(super) struct Tree {
     next: Id,
     /// `None` where nothing was granted: then there is the root, and nothing is in it.
     space: Option<Space>,
+    /// The first limit that an operation reached, and that a pod's `/tmp` does not have.
+    pub(super) denial: Option<&'static str>,
 }
 
 /// What the files may take.
@@ -102,6 +107,7 @@ impl Tree {
             )]),
             next: TMP,
             space: None,
+            denial: None,
         }
     }
 
@@ -310,7 +316,10 @@ impl Tree {
         };
         let space = self.space.as_mut().ok_or(ErrorCode::ReadOnly)?;
         let len = usize::try_from(len).map_err(|_| ErrorCode::InsufficientSpace)?;
-        space.exchange(Pages::counted(pages.len()), Pages::counted(len))?;
+        if let Err(error) = space.exchange(Pages::counted(pages.len()), Pages::counted(len)) {
+            self.denial.get_or_insert(TOO_MANY_BYTES);
+            return Err(error);
+        }
         pages.resize(len);
         node.times.modified = SystemTime::now();
         Ok(())
@@ -386,6 +395,7 @@ impl Tree {
         }
         // The root and /tmp are no one's.
         if self.nodes.len() >= MAX_NODES + 2 {
+            self.denial.get_or_insert(TOO_MANY_NODES);
             return Err(ErrorCode::InsufficientSpace);
         }
         Ok(self.insert(place.directory, name, content))

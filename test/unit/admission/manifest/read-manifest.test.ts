@@ -113,6 +113,7 @@ describe("admission/manifest/read-manifest", () => {
         minRuntime: null,
         requires: NO_REQUIREMENTS,
         declares: { composes: [], resources: [] },
+        fallbacks: [],
         snapshot: true,
         configSchema: null,
       },

@@ -1,4 +1,11 @@
-import { readdir, symlink, truncate, writeFile } from "node:fs/promises";
+import {
+  mkdir,
+  readdir,
+  symlink,
+  truncate,
+  utimes,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
 
 import { CommanderError } from "commander";
@@ -339,6 +346,74 @@ requires:
     expect(manifestOf("v1").layers).toHaveLength(1);
     expect(stdout).toMatch(/\nrequires nothing: .*\n$/);
     expect(stderr).toMatch(want);
+  });
+
+  describe("from a project's out directory", () => {
+    /** @param older the manifest that was written first */
+    async function project(source: string, older = "out/wasmfn.yaml") {
+      const dir = await dirOf({ "wasmfn.yaml": source });
+      await mkdir(join(dir, "out"));
+      await writeFile(join(dir, "out/wasmfn.yaml"), "abi: 1\n");
+      await writeFile(join(dir, "out/a.wasm"), WASM);
+      await utimes(join(dir, older), 1, 1);
+      return join(dir, "out/a.wasm");
+    }
+
+    it("publishes nothing if the manifest was edited after the build", async () => {
+      const { code, stderr } = await push([
+        await project(MANIFEST),
+        target("v1"),
+      ]);
+
+      expect(code).toBe(2);
+      expect(stderr).toMatch(
+        /stale: .*out.wasmfn.yaml differs .* run .\/build/u,
+      );
+      expect((await runModule(["inspect", target("v1")])).code).not.toBe(0);
+    });
+
+    it("only warns if the copy was edited", async () => {
+      const file = await project(MANIFEST, "wasmfn.yaml");
+
+      expect(await push([file, target("v1")])).toMatchObject({
+        code: 0,
+        stderr: expect.stringMatching(/warning: .* differs from/u),
+      });
+    });
+
+    it.each([
+      {
+        name: "only the formatting changed",
+        source: "\uFEFF# Edited.\r\nabi:  1\r\n",
+        argv: [],
+      },
+      {
+        name: "the copy is not used",
+        source: MANIFEST,
+        argv: ["--no-manifest"],
+      },
+    ])("publishes without a warning if $name", async ({ source, argv }) => {
+      const { code, stderr } = await push([
+        await project(source),
+        target("v1"),
+        ...argv,
+      ]);
+
+      expect(code).toBe(0);
+      expect(stderr).not.toContain("differs");
+    });
+  });
+
+  it("refuses an unknown fallback, and lists the valid ones", async () => {
+    const dir = await dirOf({
+      "a.wasm": WASM,
+      "wasmfn.yaml": "abi: 1\nfallbacks: [http, thread]",
+    });
+
+    const { code, stderr } = await push([join(dir, "a.wasm"), target("v1")]);
+
+    expect(code).toBe(1);
+    expect(stderr).toMatch(/fallbacks\[1\]: expected .*threads, got "thread"/u);
   });
 
   it("publishes the manifest given by --manifest", async () => {

@@ -46,7 +46,16 @@ const list: Readonly<Record<string, Listed>> = {
     by("result", "hit", "miss"),
   ),
   function_wasm_response_cache_uncacheable_total: counter(
-    by("reason", "egress", "failed", "fatal", "zero-ttl", "request", "full"),
+    by(
+      "reason",
+      "egress",
+      "denied",
+      "failed",
+      "fatal",
+      "zero-ttl",
+      "request",
+      "full",
+    ),
   ),
   function_wasm_response_cache_bytes: gauge([{}]),
   function_wasm_throttled_total: counter(

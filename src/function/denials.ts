@@ -1,0 +1,30 @@
+import type { Denial, Feature } from "../common/denials.js";
+import { EngineError } from "../engine/index.js";
+
+/** A run that returned a response without a fatal result. */
+interface SuccessfulRun {
+  readonly denials: readonly Denial[];
+  readonly hasSecrets: () => boolean;
+}
+
+/**
+ * Fails a run that continued after a denial, unless its module manifest declares that fallback.
+ * @throws EngineError run-denied, run-memory
+ */
+export function requireFallbacks(
+  { denials, hasSecrets }: SuccessfulRun,
+  fallbacks: readonly Feature[],
+  module: string,
+): void {
+  const denial = denials.find(
+    ({ feature, isStrict }) => isStrict && !fallbacks.includes(feature),
+  );
+  if (denial === undefined) return;
+  const { feature, reason, summary } = denial;
+  const shown = hasSecrets() ? summary : reason;
+  throw new EngineError(
+    feature === "memory" ? "run-memory" : "run-denied",
+    `module ${module} failed: ${shown}; the function continued, so its response may be incomplete: if that is intended, add ${feature} to fallbacks in the module manifest`,
+    shown === reason ? {} : { detail: reason },
+  );
+}
