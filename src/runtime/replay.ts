@@ -18,6 +18,8 @@ export interface ReplayOptions extends Replay {
     readonly found: ResolvedModule;
     readonly source: JsonObject;
   };
+  /** Whether the module gets the real clock and random numbers instead of the fixed ones. */
+  readonly isLive?: boolean;
   /** Whether to initialize the module on every run, even if it has a snapshot. */
   readonly skipsSnapshot?: boolean;
   /**
@@ -89,7 +91,7 @@ export async function replay(
             ...runRequest,
             egress,
             hasSecrets: () => !keepsCrashText && runRequest.hasSecrets(),
-            replay: { atUnixMs, seed },
+            ...(!options.isLive && { replay: { atUnixMs, seed } }),
           },
           scope,
         ),

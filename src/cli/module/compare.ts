@@ -17,10 +17,9 @@ import {
 } from "./compare/composite-resources.js";
 import {
   createComparer,
-  type Finding,
-  notCompared,
-  unlessInconclusive,
+  type VerdictOptions,
 } from "./compare/compare-sample.js";
+import { type Finding, notCompared } from "./compare/finding.js";
 import { exitCodeOf, REPORTS } from "./compare/report.js";
 import type { CompareContext } from "./compare/rounds.js";
 import {
@@ -33,10 +32,8 @@ import {
   compileVersions,
   newlyRequired,
   modulesOf,
-  serverOf,
 } from "./compare/versions.js";
 import type { Side } from "./compare/sides.js";
-import { createServerComparer } from "./compare/server/comparer.js";
 import {
   type FunctionServer,
   isServerAddress,
@@ -100,6 +97,10 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     .option(
       "--allow-redacted",
       "accept an unchanged result even if part of the XR's spec or the config was redacted",
+    )
+    .option(
+      "--allow-generated",
+      "accept values that both versions generate, such as passwords, and list their fields",
     )
     .option(
       "--module <location>",
@@ -169,9 +170,9 @@ Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 The signature flags apply to references, not files.
 
 A server must be started with --insecure. It has real network access and side effects, and gets
-the step's credentials. It is called 3 times for each request, and up to 32 times to confirm a
-difference. Fields that vary between one version's own responses are unstable: they are reported
-separately, and are inconclusive.
+the step's credentials. Each request is sent at least 3 times, and a few hundred times if that is
+needed to tell a difference from chance. A field that varies in only one version is a change.
+A value that both versions generate is inconclusive without --allow-generated.
 
 Examples:
   function-wasm module compare ghcr.io/acme/greeter:v1 out/greeter.wasm --requests recorded.jsonl
@@ -184,7 +185,10 @@ Exit codes:
   2  inconclusive, or an error`;
 
 interface Options
-  extends RequestOptions, Partial<CompositionOptions & RecordingOptions> {
+  extends
+    RequestOptions,
+    VerdictOptions,
+    Partial<CompositionOptions & RecordingOptions> {
   readonly env?: readonly Pair[];
   readonly oldManifest?: string;
   readonly newManifest?: string;
@@ -251,6 +255,7 @@ async function compare(
       versions: { old, new: next },
       parts,
       pool,
+      isLive: servers.length > 0,
       env: options.env,
     };
     const { notes, samples, unaffected, unusable } = await withProgress(
@@ -259,12 +264,7 @@ async function compare(
     );
     await withProgress(print, compileVersions(compareContext.versions, parts));
     const findings = [
-      ...(await compareAll(
-        samples,
-        compareContext,
-        options.allowRedacted ?? false,
-        print,
-      )),
+      ...(await compareAll(samples, compareContext, options, print)),
       ...unusable.map(({ name, reason, step }) => ({
         ...notCompared(name, reason),
         step,
@@ -335,27 +335,17 @@ const CONCURRENCY = 4;
 async function compareAll(
   samples: readonly Sample[],
   compareContext: CompareContext,
-  allowRedacted: boolean,
+  options: VerdictOptions,
   print: Print,
 ): Promise<Finding[]> {
-  const hasServer = serverOf(compareContext.versions) !== undefined;
-  const compareSample = hasServer
-    ? createServerComparer(compareContext)
-    : createComparer(compareContext);
+  const compareSample = createComparer(compareContext, samples.length, options);
   // A server gets one request at a time, so that a crash affects only the request that causes it.
-  const limit = pLimit(hasServer ? 1 : CONCURRENCY);
+  const limit = pLimit(compareContext.isLive ? 1 : CONCURRENCY);
   const remaining = () => limit.activeCount + limit.pendingCount;
   try {
     return await withProgress(
       print,
-      limit.map(samples, async (sample) => ({
-        ...unlessInconclusive(
-          await compareSample(sample),
-          sample,
-          allowRedacted,
-        ),
-        step: sample.step,
-      })),
+      limit.map(samples, compareSample),
       () => `${samples.length - remaining()} of ${samples.length} compared`,
     );
   } finally {

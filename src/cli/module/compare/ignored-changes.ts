@@ -21,6 +21,7 @@ import {
   type ComparedResponse,
   CONNECTION_DETAILS,
   type Difference,
+  type FieldLocation,
   READY,
   fieldLabel,
 } from "./differences.js";
@@ -56,8 +57,9 @@ export function effectiveChanges(
   return { differences, notes };
 }
 
-function isIgnored(
-  { field, name, part }: Difference,
+/** Whether Crossplane or the API server ignores a field of a response. */
+export function isIgnored(
+  { field, name, part }: FieldLocation,
   observed: Observed,
   { mayBeLegacy }: XrStyle,
 ): boolean {

@@ -17,14 +17,16 @@ import { SIDES } from "./sides.js";
 import { isServer, type Version, type Versions } from "./versions.js";
 
 /** Differs from the recording's placeholder in length and character classes. */
-export const ALTERNATE_PLACEHOLDER = "0therValueThatWasLeft0utOfTheRecording7";
+const ALTERNATE_PLACEHOLDER = "0therValueThatWasLeft0utOfTheRecording7";
 
-/** Copies a protojson request, replacing the placeholders at `paths` with `text`. */
-export function withPlaceholder(
-  request: JsonObject,
+/** The maximum number of redacted values that are probed individually. */
+const MAX_PROBES = 16;
+
+/** Returns a function that copies a protojson request, with `text` for the placeholders at `paths`. */
+export function replacePlaceholders(
   paths: readonly string[],
-  text: string,
-): JsonObject {
+  text = ALTERNATE_PLACEHOLDER,
+): (request: JsonObject) => JsonObject {
   const wanted = new Set(paths);
   const base64 = Buffer.from(text).toString("base64");
   const copy = (
@@ -49,7 +51,19 @@ export function withPlaceholder(
       ]),
     );
   };
-  return objectOrEmpty(copy(request, "", false));
+  return (request) => objectOrEmpty(copy(request, "", false));
+}
+
+/** Of paths that together matter for a response, returns those that matter alone, or else all. */
+export async function narrowDown(
+  paths: readonly string[],
+  matters: (paths: readonly string[]) => Promise<boolean>,
+): Promise<readonly string[]> {
+  const needed: string[] = [];
+  if (paths.length > 1)
+    for (const path of paths.slice(0, MAX_PROBES))
+      if (await matters([path])) needed.push(path);
+  return needed.length > 0 ? needed : paths;
 }
 
 /** Whether a value is a string that contains the redaction placeholder. */

@@ -9,7 +9,7 @@ import {
   subjectLabel,
   type UnstableField,
 } from "./differences.js";
-import { type Finding, isOnlyUnstable } from "./compare-sample.js";
+import { type Finding, isOnlyUnstable } from "./finding.js";
 import type { Unaffected } from "./unaffected.js";
 import { isServer, serverOf, type Version, type Versions } from "./versions.js";
 
@@ -47,11 +47,12 @@ const MAX_COLUMN_CHARS = 60;
 const MAX_COMMENT_CHARS = 60_000;
 const HIDDEN = "(secret)";
 const NOT_REACHED = "not reached by the rollout";
+const ACCEPTED = "accepted as generated";
 
 type Row = readonly [left: string, right: string];
 
 function textReport(comparison: Comparison): string {
-  const { findings, isInFull, notes, unaffected = [] } = comparison;
+  const { findings, isInFull, unaffected = [] } = comparison;
   const rows = findings.flatMap((finding): Row[] => [
     [labelOf(finding), verdictText(finding)],
     ...detailsOf(finding, isInFull).map(([left, right]): Row => [
@@ -63,7 +64,11 @@ function textReport(comparison: Comparison): string {
     `  ${name}`,
     reason,
   ]);
-  const width = [...rows, ...unreached].reduce(
+  const generated = generatedRows(findings).map(([left, right]): Row => [
+    `  ${left}`,
+    right,
+  ]);
+  const width = [...rows, ...unreached, ...generated].reduce(
     (most, [{ length }]) =>
       length > MAX_COLUMN_CHARS ? most : Math.max(most, length),
     0,
@@ -73,7 +78,9 @@ function textReport(comparison: Comparison): string {
     ...rows.map(lineOf),
     ...(unreached.length === 0 ? [] : [`${NOT_REACHED}:`]),
     ...unreached.map(lineOf),
-    ...notes.map((note) => `note: ${note}`),
+    ...(generated.length === 0 ? [] : [`${ACCEPTED}:`]),
+    ...generated.map(lineOf),
+    ...notesOf(comparison).map((note) => `note: ${note}`),
     summaryOf(comparison),
   ]
     .map((line) => `${escapeForTerminal(line)}\n`)
@@ -91,13 +98,16 @@ function jsonReport({
     name: one.name,
     digest: isServer(one) ? null : one.found.module.digest,
   });
-  const hasServer = serverOf(versions) !== undefined;
+  const mayVary =
+    serverOf(versions) !== undefined ||
+    findings.some(({ unstable }) => unstable !== undefined);
+  const generated = generatedFields(findings);
   return jsonLine({
     old: about(versions.old),
     new: about(versions.new),
     summary: {
       ...countOf(findings),
-      ...(hasServer && { unstable: findings.filter(isOnlyUnstable).length }),
+      ...(mayVary && { unstable: findings.filter(isOnlyUnstable).length }),
     },
     notes,
     requests: findings.map(
@@ -108,9 +118,10 @@ function jsonReport({
         reason,
         notes,
         differences: differences.map(withoutSecrets),
-        ...(hasServer && { unstable: unstable.map(unstableJson) }),
+        ...(mayVary && { unstable: unstable.map(unstableJson) }),
       }),
     ),
+    ...(generated.length > 0 && { generated }),
     ...(unaffected.length > 0 && {
       unaffected: unaffected.map(({ name, reason }) => ({
         resource: name,
@@ -121,6 +132,7 @@ function jsonReport({
 }
 
 function unstableJson({
+  cause,
   field,
   kind,
   name,
@@ -128,7 +140,49 @@ function unstableJson({
   sides,
   varies,
 }: UnstableField) {
-  return { part, name, kind, field, varies, sides };
+  return { part, name, kind, field, varies, sides, cause };
+}
+
+/** Each field that `--allow-generated` accepted, once for each kind, with its number of requests. */
+function generatedFields(findings: readonly Finding[]) {
+  const fields = new Map<
+    string,
+    { field: UnstableField; requests: Set<Finding> }
+  >();
+  for (const finding of findings)
+    for (const field of finding.generated ?? []) {
+      const key = JSON.stringify([field.part, field.kind, field.field]);
+      const requests = fields.get(key)?.requests ?? new Set();
+      fields.set(key, { field, requests: requests.add(finding) });
+    }
+  return [...fields.values()].map(
+    ({ field: { field, kind, part }, requests }) => ({
+      part,
+      kind,
+      field,
+      requests: requests.size,
+    }),
+  );
+}
+
+function generatedRows(findings: readonly Finding[]): Row[] {
+  return generatedFields(findings).map(({ field, kind, part, requests }) => [
+    printable(kind ?? part, 300),
+    `${printable(field, 1_000) || "its name in the pipeline"} (${requests} of ${findings.length})`,
+  ]);
+}
+
+/** The notes of the human-readable reports. */
+function notesOf({ findings, notes }: Comparison): readonly string[] {
+  const hasGenerated = findings.some(({ unstable = [] }) =>
+    unstable.some(({ cause }) => cause === "generated"),
+  );
+  return hasGenerated
+    ? [
+        ...notes,
+        "--allow-generated accepts the values that both versions generate",
+      ]
+    : notes;
 }
 
 /** Verdicts in report order, most urgent first. */
@@ -141,7 +195,7 @@ function urgencyOf(finding: Finding): number {
 }
 
 function markdownReport(comparison: Comparison): string {
-  const { findings, isInFull, notes, unaffected = [], versions } = comparison;
+  const { findings, isInFull, unaffected = [], versions } = comparison;
   const reported = findings
     .filter(
       (one) =>
@@ -149,7 +203,10 @@ function markdownReport(comparison: Comparison): string {
     )
     .sort((a, b) => urgencyOf(a) - urgencyOf(b));
   const items = [
-    ...notes.map((note) => `- note: ${code(note)}\n`),
+    ...notesOf(comparison).map((note) => `- note: ${code(note)}\n`),
+    ...generatedRows(findings).map(
+      ([left, right]) => `- ${ACCEPTED}: ${code(left)} ${code(right)}\n`,
+    ),
     ...reported.map((finding) =>
       [
         `- **${code(labelOf(finding))}** ${verdictText(finding, code)}\n`,
@@ -240,7 +297,11 @@ function verdictText(finding: Finding, quote = (text: string) => text): string {
       if (reason !== null) return "fails for another reason than before";
       const { size } = new Set(differences.flatMap(({ name }) => name ?? []));
       const composed = `${size} of ${resources} ${resources === 1 ? "resource" : "resources"}`;
-      return `changes ${listed(differences.map(({ part }) => (part === "resource" ? composed : part)))}`;
+      const labels = new Map([
+        ["resource", composed],
+        ["unknown", "unknown fields"],
+      ]);
+      return `changes ${listed(differences.map(({ part }) => labels.get(part) ?? part))}`;
     }
   }
 }
@@ -252,9 +313,7 @@ function detailsOf(
   // Never omit a resource deletion when truncating the list.
   const reported = differences.filter(
     ({ change, field }, at) =>
-      isInFull ||
-      at < MAX_DIFFERENCES ||
-      (field === "" && change === "removed"),
+      isInFull || at < MAX_DIFFERENCES || (field === "" && change !== "added"),
   );
   const varying = unstable.filter(
     ({ field }, at) => isInFull || at < MAX_DIFFERENCES || field === "",
@@ -278,20 +337,32 @@ function detailsOf(
 }
 
 /** Shows no values, because they are often generated passwords. */
-function unstableText({ field, sides, varies }: UnstableField): string {
+function unstableText({ cause, field, sides, varies }: UnstableField): string {
   const subject = field === "" ? "" : `${printable(field, 1_000)}: `;
-  return `${subject}unstable, its ${varies} varies in ${sides.join(" and ")}`;
+  const when = cause === "startup" ? "between starts of" : "in";
+  return `${subject}unstable, its ${varies} varies ${when} ${sides.join(" and ")}`;
 }
 
 function withoutSecrets({ isSecret, ...one }: Difference) {
   const hide = (value: JsonValue | undefined) =>
     isSecret && value !== undefined ? HIDDEN : value;
-  return { ...one, old: hide(one.old), new: hide(one.new) };
+  return { ...one, needs: undefined, old: hide(one.old), new: hide(one.new) };
 }
 
 function changeText(difference: Difference, isInFull: boolean): string {
-  const { change, field, old, new: next } = withoutSecrets(difference);
-  if (field === "") return change;
+  const { change, field, old, new: next, reason } = withoutSecrets(difference);
+  if (field === "") return reason ?? change;
+  if (reason === undefined)
+    return `${field}: ${valuesText(old, next, isInFull)}`;
+  if (old === undefined) return `${field}: ${reason}`;
+  return `${field}: ${reason}: ${valuesText(old, next, isInFull)}`;
+}
+
+function valuesText(
+  old: JsonValue | undefined,
+  next: JsonValue | undefined,
+  isInFull: boolean,
+): string {
   const [a, b] = [valueText(old), valueText(next)];
   // For long values, show the part where they start to differ.
   let same = 0;
@@ -305,7 +376,7 @@ function changeText(difference: Difference, isInFull: boolean): string {
     isInFull
       ? text
       : (from > 0 ? "…" : "") + printable(text.slice(from), MAX_VALUE_CHARS);
-  return `${field}: ${cut(a)} → ${cut(b)}`;
+  return `${cut(a)} → ${cut(b)}`;
 }
 
 /**

@@ -26,10 +26,10 @@ import { fatalMessage } from "../run/report.js";
 import {
   type ComparedResponse,
   type Difference,
-  differencesOf,
   except,
 } from "./differences.js";
 import { type EffectiveChanges, effectiveChanges } from "./ignored-changes.js";
+import { differencesOf } from "./responses.js";
 import type { Sample } from "./samples.js";
 import {
   type FunctionServer,
@@ -37,6 +37,7 @@ import {
 } from "./server/function-server.js";
 import { moduleRequest, serverRequest } from "./side-requests.js";
 import type { Both, Side } from "./sides.js";
+import type { Call } from "./variation/observations.js";
 import { isServer, type Versions } from "./versions.js";
 
 /** The two versions, and the runtime that runs modules. */
@@ -45,6 +46,8 @@ export interface CompareContext {
   readonly parts: Runtime;
   /** The resources that modules can require; null = the cluster's resources are unknown. */
   readonly pool: Pool | null;
+  /** Whether calls reach outside this process, so that they get the real clock and random numbers. */
+  readonly isLive: boolean;
   /** The variables of `--env`. */
   readonly env: readonly Pair[] | undefined;
 }
@@ -63,12 +66,14 @@ export interface Run {
   readonly isToolFailure: boolean;
   /** The message of the error that a server returned instead of a response. */
   readonly grpcError: string | null;
+  readonly call: Call;
+  /** The hosts that a module tried to reach without network access. */
   readonly calls: readonly string[];
   /** Names of requirements that were not met. If there are any, the response is not final. */
   readonly unmet: readonly string[];
 }
 
-/** The results of both versions. Modules run with the same clock and random numbers. */
+/** The results of both versions. */
 export interface Round extends Both<Run>, EffectiveChanges {
   /** The desired state and context that the request already contained. */
   readonly given: ComparedResponse;
@@ -78,50 +83,69 @@ export interface Round extends Both<Run>, EffectiveChanges {
 /**
  * Runs both versions once.
  * @param seedIndex rounds with the same index get the same random numbers
- * @param request in protojson; defaults to the sample's
  * @throws FileError file-invalid; RenderError
  */
 export type RunRound = (
   seedIndex: number,
-  request?: JsonObject,
+  options?: RoundOptions,
 ) => Promise<Round>;
 
-/**
- * Returns a function that runs rounds for one sample.
- * @param skipSnapshot initializes the modules from scratch; see {@link ReplayOptions}
- */
+interface RoundOptions extends Partial<
+  Pick<ReplayOptions, "atUnixMs" | "isLive" | "skipsSnapshot">
+> {
+  /** Changes the sample's request, which is in protojson. */
+  readonly edit?: (request: JsonObject) => JsonObject;
+}
+
+/** Returns a function that runs rounds for one sample. */
 export function createRoundRunner(
   sample: Sample,
   compareContext: CompareContext,
-  skipSnapshot: boolean,
 ): RunRound {
-  const { atUnixMs, name, where } = sample;
+  const { name, where } = sample;
+  const { clock } = compareContext.parts;
   const encode = (json: JsonObject): EncodedRequest => {
     const request = requestOf(json, where);
     return { request, bytes: toBinary(RunFunctionRequestSchema, request) };
   };
   const own = encode(sample.request);
-  return async (seedIndex, json = sample.request) => {
-    const encoded = json === sample.request ? own : encode(json);
+  return async (seedIndex, options = {}) => {
+    const {
+      atUnixMs = sample.atUnixMs,
+      edit,
+      isLive = false,
+      skipsSnapshot = false,
+    } = options;
+    const encoded = edit === undefined ? own : encode(edit(sample.request));
     const seed = createHash("sha256")
       .update(`${seedIndex} ${name}`)
       .digest()
       .readUInt32BE();
-    const runOf = (side: Side) => {
+    const runOf = async (side: Side): Promise<Run> => {
       const version = compareContext.versions[side];
-      return isServer(version)
+      const nowMs = () =>
+        isLive || isServer(version) ? clock.nowMs() : atUnixMs;
+      const startUnixMs = nowMs();
+      const run = await (isServer(version)
         ? runServer(encoded.request, version, name, compareContext)
         : runModule(
             encoded,
             {
               atUnixMs,
               seed,
-              skipsSnapshot: skipSnapshot,
+              isLive,
+              skipsSnapshot,
               keepsCrashText: true,
               module: version,
             },
             compareContext,
-          );
+          ));
+      const call = {
+        startUnixMs,
+        endUnixMs: nowMs(),
+        isRestart: skipsSnapshot,
+      };
+      return { ...run, call };
     };
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
     const { context, desired, observed } = encoded.request;
@@ -158,9 +182,9 @@ interface EncodedRequest {
 
 async function runModule(
   encoded: EncodedRequest,
-  options: Required<ReplayOptions> & { readonly module: FoundModule },
+  options: ReplayOptions & { readonly module: FoundModule },
   { env, parts, pool }: CompareContext,
-): Promise<Run> {
+): Promise<Omit<Run, "call">> {
   const request = moduleRequest(encoded.request, options.module, env);
   const bytesOf = (one: RunFunctionRequest) =>
     one === encoded.request
@@ -196,7 +220,7 @@ async function runServer(
   server: FunctionServer,
   label: string,
   { parts, pool }: CompareContext,
-): Promise<Run> {
+): Promise<Omit<Run, "call">> {
   const common = { calls: [], code: null, hasRun: true };
   const call = async (next: RunFunctionRequest) => {
     const bytes = toBinary(RunFunctionRequestSchema, next);

@@ -5,6 +5,9 @@ export type Side = (typeof SIDES)[number];
 /** One value for the old version and one for the new. */
 export type Both<T> = Readonly<Record<Side, T>>;
 
-export function mapSides<T, U>(both: Both<T>, map: (one: T) => U): Both<U> {
-  return { old: map(both.old), new: map(both.new) };
+export function mapSides<T, U>(
+  both: Both<T>,
+  map: (one: T, side: Side) => U,
+): Both<U> {
+  return { old: map(both.old, "old"), new: map(both.new, "new") };
 }

@@ -4,7 +4,7 @@ import { create, type JsonObject } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { differencesOf } from "../../../../../src/cli/module/compare/differences.js";
+import { differencesOf } from "../../../../../src/cli/module/compare/responses.js";
 import { REPORTS } from "../../../../../src/cli/module/compare/report.js";
 import {
   Ready,

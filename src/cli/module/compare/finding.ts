@@ -1,0 +1,173 @@
+/** The verdict for one request. */
+import { listed, quoted } from "../../../common/errors.js";
+import { LAST_APPLIED } from "../../../function/recording/index.js";
+import { pathsText, redactedSettings } from "../../files/recorded-requests.js";
+import type { Difference, UnstableField } from "./differences.js";
+import type { Round } from "./rounds.js";
+import type { Sample } from "./samples.js";
+import { SIDES } from "./sides.js";
+
+/** The result of comparing both modules for one XR. */
+export interface Finding extends Pick<Sample, "name" | "step"> {
+  /** `fails`: only the new module returns a fatal result. `recovers`: only the old module does. */
+  readonly verdict: "same" | "changed" | "fails" | "recovers" | "unknown";
+  /** The failing module's fatal message, or why the comparison was inconclusive. */
+  readonly reason: string | null;
+  /** The number of distinct resources that the two modules compose. */
+  readonly resources: number;
+  /** For an `unknown` verdict, only the differences that occurred in every round. */
+  readonly differences: readonly Difference[];
+  /** An `unknown` verdict with unstable fields has no other cause. */
+  readonly unstable?: readonly UnstableField[];
+  /** The fields that `--allow-generated` accepted. */
+  readonly generated?: readonly UnstableField[];
+  /** The fatal message, if a version failed. */
+  readonly failure?: string | null;
+  readonly notes: readonly string[];
+}
+
+/** The finding for a request that could not be compared. */
+export function notCompared(name: string, reason: string): Finding {
+  return {
+    name,
+    verdict: "unknown",
+    reason,
+    resources: 0,
+    differences: [],
+    notes: [],
+  };
+}
+
+/** Whether both versions agree in all fields except those that vary between calls. */
+export function isOnlyUnstable({ unstable, verdict }: Finding): boolean {
+  return verdict === "unknown" && unstable !== undefined;
+}
+
+/** Turns a `same` verdict into `unknown` if the request lacks data that the modules may read. */
+export function unlessInconclusive(
+  finding: Finding,
+  { leftOut, missing }: Sample,
+  allowRedacted: boolean,
+): Finding {
+  if (finding.verdict !== "same" && !isOnlyUnstable(finding)) return finding;
+  const redacted = allowRedacted ? [] : redactedSettings(leftOut);
+  const reason =
+    redacted.length > 0
+      ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
+      : missing[0];
+  return reason === undefined
+    ? finding
+    : notCompared(finding.name, `no change was found, but ${reason}`);
+}
+
+/** Applies `--allow-generated`. */
+export function acceptGenerated(finding: Finding): Finding {
+  const { unstable = [], ...rest } = finding;
+  const generated = unstable.filter(({ cause }) => cause === "generated");
+  const others = unstable.filter(({ cause }) => cause !== "generated");
+  if (others.length > 0) return { ...rest, generated, unstable: others };
+  return isOnlyUnstable(finding)
+    ? { ...rest, generated, verdict: "same", reason: finding.failure ?? null }
+    : { ...rest, generated };
+}
+
+/** Why the responses do not predict the behaviour in the cluster, or null if they do predict it. */
+export function inconclusiveReason(
+  { old, new: next }: Round,
+  { leftOut, outcome }: Sample,
+): string | null {
+  const calls = [...old.calls, ...next.calls];
+  if (calls.length > 0) return `calls ${listed(calls)}`;
+  const broken = [old, next].find(({ isToolFailure }) => isToolFailure);
+  if (broken !== undefined) return broken.failure;
+  if (old.failure === null) return null;
+  const secrets = secretsIn(leftOut);
+  const lack =
+    secrets.length === 0 ? "" : ` (redacted or missing: ${pathsText(secrets)})`;
+  if (!old.hasRun && !next.hasRun)
+    return `neither module is run: ${old.failure}${lack}`;
+  if ([old, next].every(({ code }) => code === "run-timeout"))
+    return `both modules time out: ${old.failure}`;
+  if (outcome === "ok")
+    return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
+  return null;
+}
+
+/**
+ * The redacted paths except the last-applied annotation, which nearly every request has and few
+ * modules read.
+ */
+export function secretsIn(leftOut: readonly string[]): string[] {
+  return leftOut.filter((path) => !path.includes(LAST_APPLIED));
+}
+
+/** Whether a side timed out, as it would in every further round. */
+export function hasTimeout(round: Round): boolean {
+  return SIDES.some((side) => round[side].code === "run-timeout");
+}
+
+export function needsText(paths: readonly string[]): string {
+  return `needs ${pathsText(paths)}, which is redacted or missing`;
+}
+
+export function hasFailure(round: Round): boolean {
+  return SIDES.some((side) => round[side].failure !== null);
+}
+
+/** The finding for a round whose differences are known to be real. */
+export function findingOf(
+  round: Round,
+  { isSingleCall, leftOut, name }: Sample,
+): Finding {
+  const { old, new: next } = round;
+  const redactedPaths = hasFailure(round)
+    ? secretsIn(leftOut)
+    : redactedSettings(leftOut);
+  const notes = [...round.notes];
+  if (redactedPaths.length > 0)
+    notes.push(
+      `compared without ${pathsText(redactedPaths)}, which is redacted or missing`,
+    );
+  const resources = Object.keys({
+    ...old.response.desired?.resources,
+    ...next.response.desired?.resources,
+  }).length;
+  const finding = {
+    name,
+    resources,
+    notes,
+    reason: next.failure ?? old.failure,
+    failure: next.failure ?? old.failure,
+  };
+  if ((old.failure === null) !== (next.failure === null))
+    return {
+      ...finding,
+      verdict: old.failure === null ? "fails" : "recovers",
+      differences: [],
+    };
+
+  let { differences } = round;
+  const required = differences.filter(({ part }) => part === "requirements");
+  const unmet = [...old.unmet, ...next.unmet].map((one) => quoted(one));
+  if (unmet.length > 0) {
+    const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources`;
+    if (differences.length === 0 && !isSingleCall)
+      return notCompared(name, lack);
+    notes.push(lack);
+    // A module that is waiting for required resources composes nothing yet, and Crossplane deletes
+    // nothing until the requirements are met.
+    const certain = differences.filter(
+      ({ change, part }) => change !== "removed" || part === "requirements",
+    );
+    if (required.length > 0) differences = certain;
+  } else if (required.some(({ change }) => change === "changed")) {
+    notes.push(
+      "where --required-resources has no match, the new module received the resources that the old one required",
+    );
+  }
+  return {
+    ...finding,
+    verdict: differences.length === 0 ? "same" : "changed",
+    differences,
+  };
+}
