@@ -37,6 +37,18 @@ export function goProject(files: Record<string, unknown>, requires = "") {
   return { ...built, start };
 }
 
+/** Builds `test/guests/go-sandbox` in `dir`, with the adapter's files that need no SDK. Returns the module's path. */
+export async function buildSandboxGuest(dir: string): Promise<string> {
+  cpSync(join(root, "test/guests/go-sandbox"), dir, { recursive: true });
+  const adapter = readdirSync(join(root, "examples/go/wasmfn"))
+    .filter((name) => name.endsWith("_wasip1.go") && name !== "host_wasip1.go")
+    .map((name) => `wasmfn/${name}`);
+  for (const path of ["build", ...BUILD_FILES, ...adapter])
+    cpSync(join(root, "examples/go", path), join(dir, path));
+  await shellIn(dir, "bash build");
+  return join(dir, "out/sandbox.wasm");
+}
+
 /** The lines of go.mod for a dependency in a local directory. */
 export const local = (name: string, path: string) =>
   `require ${name} v0.0.0\nreplace ${name} => ${path}\n`;

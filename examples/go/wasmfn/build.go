@@ -108,7 +108,7 @@ func build(mainPackage, output string) error {
 	if err := recordAdapterVersion(output); err != nil {
 		return err
 	}
-	if err := b.warn(packages); err != nil {
+	if err := b.warn(packages, output); err != nil {
 		return err
 	}
 	if err := warnIfTooLarge(output); err != nil {

@@ -17,14 +17,14 @@ const noCluster = "a module has no access to the Kubernetes API: request resourc
 
 // deniedEvents are the events of build_hooks.go that are always denials.
 var deniedEvents = map[string]denial{
-	"dns":        {"sockets", "a module cannot look up a hostname: use net/http, for which the runtime resolves it"},
+	"dns":        {"sockets", "a module cannot look up a hostname: use net/http, in main or in a call"},
 	"kubernetes": {"kubernetes", noCluster},
 	"owner":      {"files", "a module cannot change the owner of a file: remove the call"},
 	"pipe":       {"processes", "a module has no pipes or processes: use io.Pipe, or a Go library"},
 	"plugin":     {"apis", "a module cannot load a plugin: import its package"},
 	"process":    {"processes", "a module cannot start a process: use a Go library"},
 	"roots":      {"apis", "a module has no system CA certificates: embed them, and set VerifyOptions.Roots"},
-	"socket":     {"sockets", "a module cannot open a network connection: use net/http"},
+	"socket":     {"sockets", "a module cannot open a network connection: use net/http, in main or in a call"},
 	"zone":       {"env", "TZ names a file, which a module does not have: set it to a zone, such as Asia/Tokyo"},
 }
 
@@ -79,7 +79,8 @@ func callerPosition() string {
 		var frame runtime.Frame
 		frame, hasMore = frames.Next()
 		isProgram := strings.HasPrefix(frame.File, project+"/") || strings.Contains(frame.File, "@")
-		if isProgram && path.Dir(frame.File) != adapter {
+		isAdapter := path.Dir(frame.File) == adapter || strings.HasSuffix(frame.File, "z_wasmfn.go")
+		if isProgram && !isAdapter {
 			return fmt.Sprintf("%s:%d", frame.File, frame.Line)
 		}
 	}

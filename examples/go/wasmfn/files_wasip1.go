@@ -58,7 +58,8 @@ func variableNaming(file string) string {
 		if slices.Contains(optionalPathVariables, name) || strings.HasSuffix(name, "HOME") || strings.HasPrefix(name, "XDG_") {
 			continue
 		}
-		if isWithin(file, os.Getenv(name)) {
+		// A relative value must match exactly, because most values are not paths.
+		if value := os.Getenv(name); isWithin(file, value) || file == path.Join("/", value) {
 			return name
 		}
 	}

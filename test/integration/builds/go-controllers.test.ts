@@ -129,6 +129,24 @@ describe.skipIf(missingTool("go"))("Go build with a provider's types", () => {
     },
   );
 
+  it("keeps the methods that a kept method calls, directly or through its imports", async () => {
+    const file = "provider/v1/zz_generated.conversion_spokes.go";
+    const files = {
+      [file]: `${GENERATED}
+import "${PROVIDER}/webhook"
+func (b *Bucket) ConvertTo(hub any) error { return b.ConvertFrom(hub) }
+func (b *Bucket) ConvertFrom(hub any) error { return webhook.Resolve(b) }`,
+      "provider/webhook/work.go": `package webhook
+import "context"
+func Resolve(r interface{ ResolveReferences(context.Context, any) error }) error { return r.ResolveReferences(nil, nil) }`,
+    };
+    const { run, start } = functionWith("bucket.ConvertTo(nil)", { files });
+
+    await run("bash build");
+
+    expect(await start()).toBe("marker-resolver\nID\n");
+  });
+
   it("ignores a management policy, a comment and an unrelated method with fewer parameters", async () => {
     const imports = `type document struct{}
 func (document) ResolveReferences(root string) {}

@@ -255,24 +255,4 @@ func init() { for _, add := range builders { add(nil) } }`,
       );
     },
   );
-
-  it("warns about a Kubernetes client only if the code creates one", async () => {
-    const { run, write } = goProject(
-      {
-        "main.go": mainImporting("k8s.io/client-go/rest"),
-        "client/go.mod": "module k8s.io/client-go",
-        "client/rest/rest.go":
-          "package rest\n//go:noinline\nfunc HTTPClientFor() { println() }",
-      },
-      local("k8s.io/client-go", "./client"),
-    );
-    expect(await run("bash build")).not.toContain("warning");
-
-    write({
-      "use.go":
-        'package main\nimport "k8s.io/client-go/rest"\nfunc init() { rest.HTTPClientFor() }',
-    });
-
-    expect(await run("bash build")).toMatch(/^warning: .*Requirements/u);
-  });
 });

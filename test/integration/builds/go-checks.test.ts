@@ -1,0 +1,186 @@
+/** The Go build's errors and notes for code that needs a pod, and for a developer's local files. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { stringify } from "yaml";
+
+import { goProject, local } from "../../support/go-project.js";
+import { missingTool } from "../../support/tools.js";
+
+const MANIFEST = "abi: 1\nname: greeter\n";
+
+describe.skipIf(missingTool("go"))("Go build checks", () => {
+  it("refuses a Kubernetes client only if its code is linked and has no fallback", async () => {
+    const main = (code) => `package main
+import ("syscall"; "example.com/fn/cluster.v1")
+func init() {
+	syscall.WasmfnObserve(func(event, _ string) { println(event) })
+	${code}
+}
+func main() {}`;
+    const { dir, run, start, write } = goProject(
+      {
+        "main.go": main("println(cluster.Label)"),
+        "cluster.v1/client.go": `package cluster
+import kube "k8s.io/client-go/rest"
+const Label = "team"
+type Reader struct{}
+func (*Reader) Connect() { kube.InClusterConfig() }`,
+        "client/go.mod": "module k8s.io/client-go",
+        "client/rest/config.go": "package rest\nfunc InClusterConfig() {}",
+      },
+      local("k8s.io/client-go", "./client"),
+    );
+    expect(await run("bash build")).toMatch(/^built /u);
+
+    write({ "main.go": main("new(cluster.Reader).Connect()") });
+    expect(await run("bash build", 1)).toMatch(
+      /client\.go:5 uses kube\.InClusterConfig.*\n.*fallbacks: \[kubernetes\]/u,
+    );
+    expect(existsSync(join(dir, "out/greeter.wasm"))).toBe(false);
+
+    write({ "wasmfn.yaml": `${MANIFEST}fallbacks: [kubernetes]\n` });
+    expect(await run("bash build")).toMatch(/^built /u);
+    expect(await start()).toContain("kubernetes\n");
+  });
+
+  it("only warns about a client that a library links", async () => {
+    const { run } = goProject(
+      {
+        "main.go":
+          'package main\nimport _ "k8s.io/client-go/rest"\nfunc main() {}',
+        "client/go.mod": "module k8s.io/client-go",
+        "client/rest/transport.go":
+          "package rest\n//go:noinline\nfunc HTTPClientFor() {}\nfunc init() { HTTPClientFor() }",
+      },
+      local("k8s.io/client-go", "./client"),
+    );
+
+    expect(await run("bash build")).toMatch(/^warning: .*Kubernetes client/u);
+  });
+
+  it("notes the position of each file read and host query that has no fallback", async () => {
+    const { run, write } = goProject({
+      "main.go": `package main
+import ("os"; "os/exec"; "text/template")
+func init() { os.ReadFile("settings.txt"); load[int]("a") }
+func load[T any](name string) { template.New("").ParseFiles(name) }
+var host, _ = os.Hostname()
+func main() { exec.LookPath("helm") } // os.Open("comment")
+func unused() { os.Open("a") }`,
+    });
+    const notes = async () =>
+      (await run("bash build")).match(/(?<=main\.go:)\d+ uses [^,]+/gu);
+
+    expect(await notes()).toEqual([
+      "3 uses os.ReadFile",
+      '4 uses template.New("").ParseFiles',
+      "5 uses os.Hostname",
+      "6 uses exec.LookPath",
+    ]);
+
+    write({ "wasmfn.yaml": `${MANIFEST}fallbacks: [files, processes]\n` });
+    expect(await notes()).toEqual(["5 uses os.Hostname"]);
+  });
+
+  it("refuses to embed local settings, but embeds samples and generated files", async () => {
+    const { run, write } = goProject(
+      {
+        ".gitignore": ".token\n*.local.yaml\ngenerated.json\n",
+        "main.go": 'package main\nimport _ "example.com/lib"\nfunc main() {}',
+        "lib/go.mod": "module example.com/lib\ngo 1.24",
+        "lib/lib.go":
+          'package lib\nimport "embed"\n//go:embed all:data\nvar Data embed.FS',
+        "lib/data/.env.example": "",
+        "lib/data/.helmignore": "",
+        "lib/data/defaults.env": "",
+        "lib/data/generated.json": "",
+      },
+      local("example.com/lib", "./lib"),
+    );
+    expect(await run("git init --quiet && bash build")).toMatch(
+      /^note: .*generated\.json, which Git ignores\nbuilt /u,
+    );
+
+    for (const name of [".env", "a/.env.prod", ".token", "app.local.yaml"]) {
+      write({ [`lib/data/${name}`]: "TOKEN=hunter2" });
+      expect(await run("bash build", 1)).toContain(
+        `lib/data/${name} in the module`,
+      );
+      await run(`rm lib/data/${name}`);
+    }
+  });
+
+  it("names a function of the standard library that it cannot hook", async () => {
+    const { run, write } = goProject({
+      "main.go": "package main\nfunc main() {}",
+      "changed.txt": "package os",
+    });
+    const file = join(
+      (await run("go env GOROOT")).trim(),
+      "src/os/pipe_wasm.go",
+    );
+    write({ "overlay.json": { Replace: { [file]: "changed.txt" } } });
+
+    expect(await run("GOFLAGS=-overlay=overlay.json bash build", 1)).toMatch(
+      /Go version is not supported.*"func Pipe\(\)"/u,
+    );
+  });
+
+  it("reads fallbacks in any YAML style", async () => {
+    const quoting = fc.constantFrom("PLAIN", "QUOTE_SINGLE", "QUOTE_DOUBLE");
+    const samples = fc.sample(
+      fc.record({
+        fallbacks: fc.shuffledSubarray(["kubernetes", "http", "files"]),
+        before: fc.constantFrom(
+          "",
+          "\ufeff",
+          "# fallbacks: [kubernetes]\n",
+          "config:\n  fallbacks: [kubernetes]\n",
+        ),
+        newline: fc.constantFrom(
+          "\n",
+          "\r\n\r\n",
+          " # kubernetes\n",
+          "\r\n# - kubernetes\r\n",
+        ),
+        key: fc.constantFrom("fallbacks:", '"fallbacks" :'),
+        indent: fc.constantFrom("", "  "),
+        style: fc.record({
+          collectionStyle: fc.constantFrom("block", "flow"),
+          defaultStringType: quoting,
+          lineWidth: fc.constantFrom(20, 80),
+        }),
+      }),
+      { numRuns: 300, seed: 1 },
+    );
+    const { run } = goProject({
+      "manifests.json": samples.map(manifestText),
+      "wasmfn/driver.go": `package main
+import ("encoding/json"; "os")
+func main() {
+	var manifests []manifest
+	json.NewDecoder(os.Stdin).Decode(&manifests)
+	for _, m := range manifests { println(m.hasFallback("kubernetes")) }
+}`,
+    });
+
+    const output = await run(
+      "go run wasmfn/driver.go wasmfn/build_manifest.go <manifests.json",
+    );
+
+    expect(output.trim().split("\n")).toEqual(
+      samples.map(({ fallbacks }) => String(fallbacks.includes("kubernetes"))),
+    );
+  });
+});
+
+function manifestText({ fallbacks, before, newline, key, indent, style }) {
+  const list = stringify(fallbacks, style);
+  const value = list.startsWith("[")
+    ? ` ${list}`
+    : `\n${list.replaceAll("- ", `${indent}- `)}`;
+  return `${before}${key}${value}name: kubernetes\n`.replaceAll("\n", newline);
+}
