@@ -50,10 +50,10 @@ func expectGrants(variables []string) {
 	}
 }
 
-// rejectWarmUpWithGrants panics if the warm-up made the snapshot useless for calls with grants. The runtime then takes
-// one without the warm-up, which is much faster than having none.
+// rejectWarmUpWithGrants reports a denial if the warm-up made the snapshot useless for calls with grants. The runtime then
+// takes one without the warm-up, which is much faster than having none.
 func rejectWarmUpWithGrants() {
 	if index := slices.IndexFunc(expectedVariables, usedVariable); index >= 0 {
-		panic("the warm-up reads " + expectedVariables[index] + ", which only a call is granted")
+		deny("env", "the function reads "+expectedVariables[index]+", which only a call is granted")
 	}
 }

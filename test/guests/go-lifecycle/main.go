@@ -29,6 +29,9 @@ var (
 
 func main() {}
 
+// This guest is built without the hooks that lead to denials.
+func deny(_, reason string) { panic(reason) }
+
 func init() {
 	if atStart == "crash" {
 		panic("bad GREETING")
