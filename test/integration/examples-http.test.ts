@@ -69,10 +69,14 @@ describe("integration/examples-http", () => {
     dir = await mkdtemp(join(tmpdir(), "examples-http-"));
     servers = await startEgressServers();
     await mkdir(join(dir, "modules"));
-    await writeFile(
-      join(dir, "modules/wasmfn.yaml"),
-      `abi: 1\n${servers.requires}`,
-    );
+    // The test functions handle a denied request, and report its error.
+    const manifests = {
+      granted: `fallbacks: [http]\n${servers.requires}`,
+      ungranted: "fallbacks: [http]",
+      strict: servers.requires,
+    };
+    for (const [name, text] of Object.entries(manifests))
+      await writeFile(join(dir, `modules/${name}.yaml`), `abi: 1\n${text}`);
     vi.stubEnv("NODE_EXTRA_CA_CERTS", servers.env.NODE_EXTRA_CA_CERTS);
     server = await startFunction({
       moduleDir: join(dir, "modules"),
@@ -123,13 +127,13 @@ describe("integration/examples-http", () => {
   async function call(
     name: string,
     config: JsonObject,
-    isGranted = true,
+    manifest = "granted",
     env: JsonObject[] = [],
   ) {
     const module = {
       type: "Path",
       path: `${name}.wasm`,
-      ...(isGranted && { manifestPath: "wasmfn.yaml" }),
+      manifestPath: `${manifest}.yaml`,
     };
     const input = {
       apiVersion: "wasm.fn.crossplane.io/v1",
@@ -152,12 +156,11 @@ describe("integration/examples-http", () => {
 
   /** Returns the outcome of each request that the test function sent. */
   async function sendAll(name: string, config: JsonObject, isGranted = true) {
-    return (await call(name, config, isGranted)).map(
-      ({ severity, message }) => {
-        expect(severity, message).toBe(Severity.NORMAL);
-        return JSON.parse(message);
-      },
-    );
+    const manifest = isGranted ? "granted" : "ungranted";
+    return (await call(name, config, manifest)).map(({ severity, message }) => {
+      expect(severity, message).toBe(Severity.NORMAL);
+      return JSON.parse(message);
+    });
   }
 
   /**
@@ -353,6 +356,7 @@ describe("integration/examples-http", () => {
         "-ldflags=-s -w",
       );
       // As for an existing function: this adds the files that are missing.
+      await rm(at("go", "wasmfn/host_wasip1.go"));
       await init("go");
       await copyGuest("go/http_fn.go", at("go", "fn.go"));
       await mkdir(at("go", "early"));
@@ -404,6 +408,36 @@ describe("integration/examples-http", () => {
     });
 
     const send = itSendsRequests("go");
+
+    it.each([
+      ["the runtime", "denied", "", "localhost"],
+      ["the adapter", "https", "RootCAs", "RootCAs"],
+    ])(
+      "fails a call without a fallback if %s denies a request",
+      async (_, target, variant, want) => {
+        const config = { url: servers[target], variant };
+
+        const { severity, message } = (await call("go", config, "strict")).at(
+          -1,
+        );
+
+        expect(severity).toBe(Severity.FATAL);
+        expect(message).toContain(want);
+        expect(message).toContain("fallbacks");
+      },
+    );
+
+    it("ignores a pod's GOMAXPROCS and proxy variables", async () => {
+      const env = [
+        { name: "GOMAXPROCS", value: "2" },
+        { name: "HTTP_PROXY", value: servers.http },
+      ];
+      const config = { url: `${servers.http}/json`, variant: "proxy" };
+
+      const [{ message }] = await call("go", config, "strict", env);
+
+      expect(JSON.parse(message)).toMatchObject({ body: GREETING });
+    });
 
     it("supports a cookie jar in a client with wasmfn.Transport", async () => {
       const url = `${servers.https}/redirect?to=/json`;
@@ -530,7 +564,7 @@ describe("integration/examples-http", () => {
       const env = [{ name: "REGION", value: "eu" }];
 
       expect(
-        await call("rust", { variable: "REGION" }, false, env),
+        await call("rust", { variable: "REGION" }, "ungranted", env),
       ).toMatchObject([{ message: "eu" }]);
     });
 

@@ -58,6 +58,7 @@ export const clock: Clock = {
 /** Options for one run. The default limits are generous. */
 export interface CallOptions {
   readonly onEgressFailures?: RunRequest["onEgressFailures"];
+  readonly onDenials?: RunRequest["onDenials"];
   /** RunFunctionRequest bytes. */
   readonly request?: Uint8Array;
   readonly timeoutMs?: number;
@@ -178,6 +179,7 @@ export async function startEngine({
           privateTmp: call.privateTmp ?? false,
           hasSecrets: () => call.hasSecrets ?? false,
           onEgressFailures: call.onEgressFailures,
+          onDenials: call.onDenials,
           logger: call.logger ?? logger,
         },
         call.tenant === undefined
