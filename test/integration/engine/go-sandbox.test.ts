@@ -81,7 +81,7 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     ["temp", /^files: .*no \/tmp/u],
     ["tempdir", /^files: .*no \/tmp/u],
     ["write cache.json", /^files: .*outside \/tmp/u],
-    ["mkdir /tmp/../cache/a", /^files: .*outside \/tmp/u],
+    ["mkdir /cache/a", /^files: .*outside \/tmp/u],
     ["chown /tmp/a", /^files: .*owner/u],
     ["read /dev/urandom", /^files: .*devices/u],
     ["read /var/run/secrets/azure/tokens/token", /^files: .*identity tokens/u],
