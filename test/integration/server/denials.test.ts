@@ -54,7 +54,8 @@ describe("integration/server/denials", () => {
     servers = await startEgressServers();
     await writeFile(
       join(dir, "policy.cedar"),
-      `permit (principal, action, resource) unless { action == Action::"requireSignature" };`,
+      `permit (principal, action in [Action::"grantEgress", Action::"usePrivateTmp"], resource);
+      permit (principal, action == Action::"dialAddress", resource) when { context.ip.isLoopback() };`,
     );
     server = await startFunction({
       moduleDir: dir,
@@ -158,14 +159,12 @@ describe("integration/server/denials", () => {
       });
 
       expect(fatal).toBeNull();
-      await expect
-        .poll(logged)
-        .toContainEqual(
-          expect.objectContaining({
-            level: "warn",
-            detail: expect.stringContaining(want),
-          }),
-        );
+      await expect.poll(logged).toContainEqual(
+        expect.objectContaining({
+          level: "warn",
+          detail: expect.stringContaining(want),
+        }),
+      );
     });
   });
 

@@ -1,7 +1,7 @@
 //! Guest ABI v1: what the runtime calls, and what it offers.
 
 use prost::Message;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 use super::{Result, depth, respond, unknown};
 use crate::fnv1::{RunFunctionRequest, RunFunctionResponse, Severity};
@@ -17,9 +17,23 @@ extern "C" fn wasmfn_alloc(size: usize) -> *mut u8 {
 unsafe extern "C" fn wasmfn_run(request: *const u8, size: usize) -> u64 {
     // SAFETY: the runtime has written the request to where wasmfn_alloc made room.
     let request = unsafe { std::slice::from_raw_parts(request, size) };
+    report_denials();
     let response = answer(request).unwrap_or_else(|error| fatal(&error.to_string()));
     let response = response.leak();
     (response.as_ptr() as u64) << 32 | response.len() as u64
+}
+
+/// Makes the runtime fail the call if the function ignores an error that only the sandbox causes.
+fn report_denials() {
+    debug("wasmfn.strict", json!({ "features": "files,http,memory" }));
+    let zone = std::env::var("TZ").unwrap_or_default();
+    if !matches!(zone.as_str(), "" | "UTC" | "Etc/UTC" | "GMT") {
+        let reason = "TZ is set, but a Rust module's local time is always UTC";
+        debug(
+            "wasmfn.denied",
+            json!({ "feature": "env", "reason": reason }),
+        );
+    }
 }
 
 fn answer(request: &[u8]) -> Result<Vec<u8>> {
