@@ -1,9 +1,14 @@
 import type { JsonObject } from "../admission/index.js";
+import type { Denial } from "../common/denials.js";
 import { printable } from "../common/errors.js";
-import { createRunFunction, type Explanation } from "../function/index.js";
+import {
+  createRunFunction,
+  type Explanation,
+  type RunFunctionOptions,
+} from "../function/index.js";
 import type { RunFunctionResponse } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
-import type { Replay, RunEgress } from "../common/ports.js";
+import type { Replay, RequestFailure, RunEgress } from "../common/ports.js";
 import { isJsonObject, member } from "../util/formats/json.js";
 import { callFunction } from "./call.js";
 import type { Runtime } from "./create.js";
@@ -20,6 +25,8 @@ export interface ReplayOptions extends Replay {
   };
   /** Whether the module gets the real clock and random numbers instead of the fixed ones. */
   readonly isLive?: boolean;
+  /** Whether the HTTP requests that the policies grant are really sent. */
+  readonly allowsEgress?: boolean;
   /** Whether to initialize the module on every run, even if it has a snapshot. */
   readonly skipsSnapshot?: boolean;
   /**
@@ -32,15 +39,17 @@ export interface ReplayOptions extends Replay {
 export interface ReplayResult {
   readonly response: RunFunctionResponse;
   readonly explanation: Explanation;
-  /** The hosts that the module tried to send requests to. */
+  /** The hosts that the module tried to send requests to, without `allowsEgress`. */
   readonly calls: readonly string[];
+  readonly denials: readonly Denial[];
+  readonly egressFailures: readonly RequestFailure[];
 }
 
 const MAX_CALLS = 16;
 const NO_EGRESS = "sandbox.egress: HTTP requests are disabled during a replay";
 
 /**
- * Runs a recorded request through the server's pipeline without side effects: the module has no
+ * Runs a recorded request through the server's pipeline. By default, the module has no
  * network access. The module is pulled with this machine's Docker config, because recordings do not
  * contain step credentials.
  * @param request RunFunctionRequest bytes
@@ -48,9 +57,11 @@ const NO_EGRESS = "sandbox.egress: HTTP requests are disabled during a replay";
 export async function replay(
   request: Uint8Array,
   options: ReplayOptions,
-  { admission, clock, engine, loader, logger }: Runtime,
+  runtime: Runtime,
 ): Promise<ReplayResult> {
+  const { admission, clock, engine, loader, logger } = runtime;
   const {
+    allowsEgress = false,
     atUnixMs,
     module,
     seed,
@@ -60,7 +71,9 @@ export async function replay(
   const calls = new Set<string>();
   const egress = refusingEgress(calls);
   const explanations: Explanation[] = [];
-  const run = createRunFunction({
+  const denials: Denial[] = [];
+  const egressFailures: RequestFailure[] = [];
+  const parts: Omit<RunFunctionOptions, "egress"> = {
     admission: {
       ...admission,
       readInput: (input) =>
@@ -82,21 +95,28 @@ export async function replay(
     engine: {
       load: (found, scope, maySnapshot = true) =>
         engine().load(found, scope, maySnapshot && !skipsSnapshot),
-      // Egress is always attached, because a local file may lack the manifest that the module has
-      // in the cluster.
+      // The refusing client is attached without a grant too, because a local file may lack the
+      // manifest that the module has in the cluster.
       run: (lease, runRequest, scope) =>
         engine().run(
           lease,
           {
             ...runRequest,
-            egress,
+            ...(!allowsEgress && { egress }),
+            onDenials(reported) {
+              denials.push(...reported);
+              runRequest.onDenials?.(reported);
+            },
+            onEgressFailures(failures) {
+              egressFailures.push(...failures);
+              runRequest.onEgressFailures?.(failures);
+            },
             hasSecrets: () => !keepsCrashText && runRequest.hasSecrets(),
             ...(!options.isLive && { replay: { atUnixMs, seed } }),
           },
           scope,
         ),
     },
-    egress: { open: () => egress },
     explainer: {
       shouldExplain: () => true,
       report: (one) => explanations.push(one),
@@ -106,12 +126,15 @@ export async function replay(
     metrics: noMetrics,
     recorder: null,
     ttlNanos: 0n,
-  });
+  };
+  const run = allowsEgress
+    ? runtime.createFunction(parts)
+    : createRunFunction({ ...parts, egress: { open: () => egress } });
   const response = await callFunction(run, request);
   const [explanation] = explanations;
   if (explanation === undefined)
     throw new Error("the request was not explained");
-  return { response, explanation, calls: [...calls] };
+  return { response, explanation, calls: [...calls], denials, egressFailures };
 }
 
 /**

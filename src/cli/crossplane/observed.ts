@@ -2,13 +2,14 @@
 import { escaped, listed, quoted } from "../../common/errors.js";
 import type { Diagnostics, Warning } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
-import { path, text } from "../files/fields.js";
+import { objectOrEmpty, path, text } from "../files/fields.js";
 import {
   controllerOf,
   type KubernetesObject,
   namesOf,
   withNamespace,
 } from "../files/kubernetes-object.js";
+import { connectionSecretOf } from "./connection-secret.js";
 import { describeReference, storedUid } from "./kinds.js";
 import { isControllableBy, RESOURCE_NAME_ANNOTATION } from "./ownership.js";
 import { referenceableVersion } from "./xr/definition.js";
@@ -22,6 +23,8 @@ import type { FoundXr } from "./xr/own-fields.js";
 /** A reason why the files may differ from what Crossplane observes, so that a plan may be wrong. */
 export interface Gap extends Warning {
   readonly code: "export-incomplete" | "export-version";
+  /** Whether functions get other data than in the cluster, so that a deletion may be false too. */
+  readonly altersRequest?: true;
 }
 
 export interface Observation {
@@ -104,11 +107,54 @@ export function xrVersionGaps(
   return [versionGap(xr, wanted)];
 }
 
+/**
+ * Returns a gap for each object that has written a connection Secret which the files lack. An
+ * object that is not ready may have none yet.
+ * @param secrets the Secrets of the files, by `namespace/name`
+ */
+export function connectionSecretGaps(
+  objects: readonly KubernetesObject[],
+  secrets: ReadonlyMap<string, KubernetesObject>,
+): Gap[] {
+  return objects.flatMap((object) => {
+    const name = connectionSecretOf(object);
+    if (name === null || secrets.has(name) || !hasPublishedDetails(object))
+      return [];
+    return {
+      code: "export-incomplete",
+      altersRequest: true,
+      message: `${object.root.where}: ${namesOf([object])} has the connection Secret ${quoted(name, 400)}, which the files lack, so functions get no connection details: add it to --observed-resources, as an empty Secret if it does not exist`,
+    };
+  });
+}
+
+function hasPublishedDetails(object: KubernetesObject): boolean {
+  const { connectionDetails } = objectOrEmpty(object.object["status"]);
+  return (
+    hasTrueCondition(object, "Ready") ||
+    "lastPublishedTime" in objectOrEmpty(connectionDetails)
+  );
+}
+
+/** In a handwritten file, the status may be an unquoted `True`, which is a boolean. */
+export function hasTrueCondition(
+  { object }: KubernetesObject,
+  wanted: string,
+): boolean {
+  const { conditions } = objectOrEmpty(object["status"]);
+  if (!Array.isArray(conditions)) return false;
+  return conditions.some((condition) => {
+    const { status, type } = objectOrEmpty(condition);
+    return type === wanted && (status === "True" || status === true);
+  });
+}
+
 /** @param wanted the apiVersion in which Crossplane reads the object */
 export function versionGap(object: KubernetesObject, wanted: string): Gap {
   const { apiVersion, kind, root } = object;
   return {
     code: "export-version",
+    altersRequest: true,
     message: `${root.where}: ${namesOf([object])} is in ${escaped(apiVersion)}, and Crossplane reads it in ${escaped(wanted)}, where its fields may differ: ${exportAdvice(kind, wanted)}`,
   };
 }

@@ -14,19 +14,24 @@ import { openRunRuntime } from "../common/open-runtime.js";
 import {
   compositionSamples,
   type CompositionOptions,
-} from "./compare/composite-resources.js";
+} from "./compare/xrs/composite-resources.js";
 import {
   createComparer,
   type VerdictOptions,
 } from "./compare/compare-sample.js";
 import { type Finding, notCompared } from "./compare/finding.js";
+import { checkFailures } from "./compare/blind-spots.js";
+import {
+  findUnreadInputs,
+  trackReplacedPaths,
+} from "./compare/unread-inputs.js";
 import { exitCodeOf, REPORTS } from "./compare/report.js";
 import type { CompareContext } from "./compare/rounds.js";
 import {
   recordedSamples,
   type RecordingOptions,
 } from "./compare/recorded-samples.js";
-import type { Sample, Samples } from "./compare/samples.js";
+import type { Sample, Samples, Unusable } from "./compare/samples.js";
 import { withheldCredentials } from "./compare/placeholders.js";
 import {
   compileVersions,
@@ -58,6 +63,7 @@ import {
   REQUEST_CONTENT_OPTIONS,
   type RequestOptions,
 } from "../pipeline/request-options.js";
+import { credentialsByName } from "../pipeline/secrets.js";
 
 /** Adds `module compare`, which reports how a new module version would change each XR. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {
@@ -84,7 +90,7 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
           "function",
           "functions",
           "functionModule",
-          "functionCredentials",
+          "newComposition",
           ...REQUEST_CONTENT_OPTIONS,
         ]),
     )
@@ -103,6 +109,10 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
       "accept values that both versions generate, such as passwords, and list their fields",
     )
     .option(
+      "--allow-egress",
+      "really send the modules' HTTP requests that --sandbox-policy-file grants; each is repeated many times",
+    )
+    .option(
       "--module <location>",
       "use the requests that ran any version of this module, such as ghcr.io/acme/greeter, instead of those that ran <old>",
     )
@@ -118,6 +128,12 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     .option(
       "--composition <file>",
       "with --xrs: YAML file or directory of Compositions",
+    )
+    .addOption(
+      new Option(
+        "--new-composition <file>",
+        "with --xrs: the edited Compositions; <new> runs with their step, and <old> with that of --composition",
+      ).conflicts("env"),
     )
     .option(
       "--function <name>",
@@ -152,19 +168,28 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
         ["markdown"],
       ),
     );
+  const replacedPaths = trackReplacedPaths(command);
   addFlags(command, commandFlags["module compare"])
     .addHelpText("after", HELP)
     .action(async (old: string, next: string, options: Options) => {
       process.exitCode = await runCommandWithExitCode(
         "module compare",
-        (print) => compare([old, next], options, command, host, print),
+        (print) =>
+          compare(
+            [old, next],
+            { ...options, replacedPaths },
+            command,
+            host,
+            print,
+          ),
       );
     });
 }
 
 const HELP = `
 Both versions get the same request. Two modules also get the same clock and random numbers.
-A module has no network access.
+A module has no network access, unless --allow-egress is given.
+With --requests, each Secret in --function-credentials becomes the credential of the same name.
 Without --sandbox-policy-file, every capability that they request is granted.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 The signature flags apply to references, not files.
@@ -190,6 +215,8 @@ interface Options
     VerdictOptions,
     Partial<CompositionOptions & RecordingOptions> {
   readonly env?: readonly Pair[];
+  readonly allowEgress?: true;
+  readonly replacedPaths: readonly Unusable[];
   readonly oldManifest?: string;
   readonly newManifest?: string;
   readonly output: keyof typeof REPORTS;
@@ -217,6 +244,12 @@ async function compare(
     allowUnpinnedTags: true,
     moduleDir: given.moduleDir ?? process.cwd(),
   };
+  const allowsEgress = options.allowEgress ?? false;
+  if (allowsEgress && settings.sandboxPolicyFile === null)
+    throw new ConfigError(
+      "flag-invalid",
+      "--allow-egress: expected --sandbox-policy-file, whose rules grant the requests",
+    );
   const files = await readRequestFiles(options, createDiagnostics(print));
   const pool = hasRequired(options)
     ? { ...files.pool, keepsGiven: true }
@@ -225,8 +258,7 @@ async function compare(
     settings,
     host,
     print,
-    // Granting everything is safe: there is no network access, requests carry no credentials, and
-    // /tmp is in memory.
+    // Granting everything is safe: without a policy there is no network access, and /tmp is in memory.
     { engine: WORKLOADS.manyRuns, grantsAll: true, logger: silentLogger },
   );
   const servers: FunctionServer[] = [];
@@ -255,7 +287,8 @@ async function compare(
       versions: { old, new: next },
       parts,
       pool,
-      isLive: servers.length > 0,
+      allowsEgress,
+      isLive: allowsEgress || servers.length > 0,
       env: options.env,
     };
     const { notes, samples, unaffected, unusable } = await withProgress(
@@ -263,9 +296,14 @@ async function compare(
       readSamples(compareContext, files, settings),
     );
     await withProgress(print, compileVersions(compareContext.versions, parts));
+    const unread = [
+      ...options.replacedPaths,
+      ...(await findUnreadInputs(options)),
+    ];
+    const compared = await compareAll(samples, compareContext, options, print);
     const findings = [
-      ...(await compareAll(samples, compareContext, options, print)),
-      ...unusable.map(({ name, reason, step }) => ({
+      ...checkFailures(compared, samples),
+      ...[...unusable, ...unread].map(({ name, reason, step }) => ({
         ...notCompared(name, reason),
         step,
       })),
@@ -305,12 +343,18 @@ function chooseSampleReader(
 ) => Promise<Samples> {
   const { composition, functionModule = [], requests, xrs } = options;
   if (requests !== undefined)
-    return (compareContext, { pool }) =>
-      recordedSamples(
-        { ...options, requests },
+    return async (compareContext, { credentials, gaps, pool }) => {
+      const found = await recordedSamples(
+        { ...options, requests, credentials: credentialsByName(credentials) },
         compareContext,
         pool.diagnostics,
       );
+      const unread = gaps.map(({ message }) => ({
+        name: "(other files)",
+        reason: message,
+      }));
+      return { ...found, unusable: [...found.unusable, ...unread] };
+    };
   if (xrs !== undefined && composition !== undefined)
     return async (compareContext, files, settings) =>
       await compositionSamples(

@@ -213,7 +213,7 @@ function lookupProblem(
   return `the pipeline names the function ${quoted(name)}, and ${quoted(location, 4096)} holds ${found.length === 0 ? "none" : "more than one"} of that ${name.includes("/") ? "package" : "name"}${others}`;
 }
 
-function findFunctions(
+export function findFunctions(
   manifests: readonly KubernetesObject[],
   name: string,
 ): readonly KubernetesObject[] {

@@ -1,6 +1,10 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { observe, xrVersionGaps } from "../crossplane/observed.js";
+import {
+  connectionSecretGaps,
+  observe,
+  xrVersionGaps,
+} from "../crossplane/observed.js";
 import type { Reconcile } from "../crossplane/reconcile.js";
 import { observedXr, type XrInputs } from "../crossplane/xr/stored-xr.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
@@ -34,11 +38,17 @@ export function inputsOf(
   const { xr } = found;
   const observation = observe(found, assigned, pool.diagnostics);
   const { observed } = observation;
+  const withDetails = [...(found.isLegacy ? [xr] : []), ...observed.values()];
+  const exportGaps = [
+    ...observation.gaps,
+    ...connectionSecretGaps(withDetails, secrets),
+  ];
   const gaps = [
+    ...files.gaps,
     // A Composition shows the XR's version itself, and it may be for a new one.
     ...xrVersionGaps(xr, definition, composition ? [] : observed.values()),
     // Without an export, the user asks what the XR composes from scratch.
-    ...(files.observed === null ? [] : observation.gaps),
+    ...(files.observed === null ? [] : exportGaps),
   ];
   gaps.forEach(pool.diagnostics.warn);
   const state = { ...found, composition, observed, gaps };

@@ -144,14 +144,14 @@ function enforceFailOnDelete(
 ): void {
   const { gaps, observed } = reconcile;
   const deleted = plan.filter(({ action }) => action === "delete");
-  // A function that gets another API version may omit a resource that it returns in the cluster.
-  const versionGap = gaps.find(({ code }) => code === "export-version");
-  if (deleted.length > 0 && versionGap === undefined)
+  // A function that gets other data may omit a resource that it returns in the cluster.
+  const requestGap = gaps.find(({ altersRequest }) => altersRequest);
+  if (deleted.length > 0 && requestGap === undefined)
     throw new RenderError(
       "resource-deleted",
       `--fail-on-delete: Crossplane would delete ${listed(deleted.map(describeEntry))}`,
     );
-  const gap = versionGap ?? gaps[0];
+  const gap = requestGap ?? gaps[0];
   if (gap !== undefined) throw inconclusiveError(gap.message);
   if (unknown.length > 0)
     throw inconclusiveError(

@@ -1,6 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped } from "../../common/errors.js";
+import { escaped, listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import {
@@ -10,11 +10,14 @@ import {
 } from "../files/kubernetes-object.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
 import { readFileText, yamlFiles } from "../files/text.js";
+import { findUnreadFiles } from "../files/unread-files.js";
 import { readYaml } from "../files/yaml.js";
 import type { FindKind } from "../crossplane/kinds.js";
+import type { Gap } from "../crossplane/observed.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
 import {
   hasObserved,
+  requestFiles,
   type RequestOptions,
   type XrOptions,
 } from "./request-options.js";
@@ -37,6 +40,8 @@ export interface RequestFiles {
   readonly credentials: readonly KubernetesObject[];
   /** The Secrets in any of the files, by `namespace/name`. */
   readonly secrets: ReadonlyMap<string, KubernetesObject>;
+  /** About the files in the directories of resources that were not read. */
+  readonly gaps: readonly Gap[];
 }
 
 /**
@@ -82,7 +87,27 @@ export async function readRequestFiles(
     findOpenApiKind: findKind,
     pool: { resources, findSchema, diagnostics },
     secrets: secretsByName(resources),
+    gaps: await unreadFileGaps(options),
   };
+}
+
+async function unreadFileGaps(options: RequestOptions): Promise<Gap[]> {
+  const locations = [
+    options.observedResources,
+    options.observed,
+    options.requiredResources,
+    options.extraResources,
+    options.functionCredentials,
+  ].flatMap((paths) => paths ?? []);
+  const read = (await Promise.all(locations.map(yamlFiles))).flat();
+  const unread = await findUnreadFiles(locations, [
+    ...read,
+    ...requestFiles(options),
+  ]);
+  if (unread.length === 0) return [];
+  const names = unread.map((file) => escaped(file, 4096));
+  const message = `${listed(names, 3)} was not read: only the .yaml and .yml files directly in a directory are, so pass each other path too`;
+  return [{ code: "export-incomplete", altersRequest: true, message }];
 }
 
 /** @throws FileError file-unreadable, file-invalid */

@@ -1,5 +1,11 @@
 /** Step credentials and connection details, from Secrets in files. */
+import { create } from "@bufbuild/protobuf";
+
 import { quoted } from "../../common/errors.js";
+import {
+  type Credentials,
+  CredentialsSchema,
+} from "../../gen/run_function_pb.js";
 import { isSecret } from "../crossplane/connection-secret.js";
 import { FileError } from "../files/error.js";
 import { member, optionalText, texts } from "../files/fields.js";
@@ -54,6 +60,29 @@ export function requireCredentials(
       `the step ${quoted(name)} needs the Secret ${quoted(`${missing.secretNamespace}/${missing.secretName}`)}, which is not in the files of --function-credentials`,
     );
   }
+}
+
+/**
+ * Makes each Secret a credential with the Secret's name, for a request without a pipeline step.
+ * @throws FileError file-invalid
+ */
+export function credentialsByName(
+  secrets: readonly KubernetesObject[],
+): Map<string, Credentials> {
+  const credentials = new Map<string, Credentials>();
+  for (const secret of secrets) {
+    if (credentials.has(secret.name))
+      throw new FileError(
+        "file-invalid",
+        `--function-credentials: ${secret.root.where}: two Secrets are named ${quoted(secret.name)}, expected one for each credential`,
+      );
+    const source = {
+      case: "credentialData",
+      value: { data: secretData(secret) },
+    } as const;
+    credentials.set(secret.name, create(CredentialsSchema, { source }));
+  }
+  return credentials;
 }
 
 /** Indexes the Secrets in a list of objects by `namespace/name`. */

@@ -1,4 +1,4 @@
-import { randomUUID } from "node:crypto";
+import { randomBytes, randomUUID } from "node:crypto";
 import { once } from "node:events";
 import type { AddressInfo } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
@@ -13,6 +13,7 @@ import {
 } from "../../../src/gen/run_function_pb.js";
 import { missingTool } from "../../support/tools.js";
 import { type Script, serveFunction } from "../../unit/cli/function-server.js";
+import { serve } from "./compared-server.js";
 import { useInProcessWorkspace } from "./in-process.js";
 import { composition, inputOf, REDACTED_BASE64, xr } from "./workspace.js";
 
@@ -41,6 +42,15 @@ function buckets(request: RunFunctionRequest, more: JsonObject = {}) {
   };
 }
 
+/** An ID like that of the module: Go's `rand.Text`, followed by `rand.Int`. */
+function randomId() {
+  const text = Array.from(
+    randomBytes(26),
+    (byte) => "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"[byte % 32],
+  );
+  return `${text.join("")}${randomBytes(8).readBigUInt64BE() >> 1n}`;
+}
+
 function fatal(message: string) {
   return { results: [{ severity: Severity.FATAL, message }] };
 }
@@ -58,12 +68,6 @@ function unedited(...steps: [string, string, object?][]) {
     ...fields,
   }));
   return { ...rest, spec: { ...spec, pipeline } };
-}
-
-async function serve(script: Script) {
-  const server = await serveFunction(script);
-  onTestFinished(() => server.close());
-  return { ...server, url: `grpc://127.0.0.1:${server.port}` };
 }
 
 describe.skipIf(missingTool("go"))(
@@ -96,36 +100,38 @@ describe.skipIf(missingTool("go"))(
         want: ["the same"],
       },
       {
-        name: "a random value as unstable, without printing it",
+        name: "a random value of another length, without printing it",
         does: "random",
         script: (request) =>
           buckets(request, { id: `hunter2-${randomUUID()}` }),
-        code: 2,
+        code: 1,
         want: [
-          "inconclusive: no stable field differs",
-          "bucket (Bucket) | spec.forProvider.id: unstable, its value varies in old and new",
+          "changes 1 of 3 resources",
+          expect.stringMatching(
+            /id: its generated values differ in (?:length|constant text)$/u,
+          ),
         ],
       },
       {
         name: "a stable difference beside an unstable field",
         does: "random",
-        script: (request) =>
-          buckets(request, { id: randomUUID(), region: "x" }),
+        script: (request) => buckets(request, { id: randomId(), region: "x" }),
         code: 1,
         want: [
           "changes 1 of 3 resources",
           "bucket (Bucket) | spec.forProvider.region: x → us-east-1",
           "bucket (Bucket) | spec.forProvider.id: unstable, its value varies in old and new",
+          "note: --allow-generated accepts the values that both versions generate",
         ],
       },
       {
-        name: "a field as unstable if it first changes after many calls",
+        name: "a field that first changes after many calls",
         script: (request, call) =>
           buckets(request, { region: call < 20 ? "monday" : "tuesday" }),
-        code: 2,
+        code: 1,
         want: [
-          "inconclusive: no stable field differs",
-          "bucket (Bucket) | spec.forProvider.region: unstable, its value varies in old",
+          "changes 1 of 3 resources",
+          "bucket (Bucket) | spec.forProvider.region: its value varies only in old",
         ],
       },
       {
@@ -135,7 +141,7 @@ describe.skipIf(missingTool("go"))(
         code: 2,
         want: [
           "inconclusive: no stable field differs",
-          "bucket (Bucket) | spec.forProvider.started: unstable, its value varies in new",
+          "bucket (Bucket) | spec.forProvider.started: unstable, its value varies between starts of new",
         ],
       },
       {
@@ -146,18 +152,22 @@ describe.skipIf(missingTool("go"))(
         want: ["fails: no way"],
       },
       {
-        name: "no change for a fatal result of both",
+        name: "an equal failure for a fatal result of both",
         does: "fail",
         script: () => fatal("no way"),
-        code: 0,
-        want: ["the same, both fail: no way"],
+        code: 2,
+        want: [
+          "could not be compared: both fail for every request, so nothing was composed: no way",
+        ],
       },
       {
-        name: "no change for a gRPC error that the module returns as a fatal result",
+        name: "an equal failure for a gRPC error that the module returns as a fatal result",
         does: "fail",
         script: () => ({ code: status.UNKNOWN, details: "no way" }),
-        code: 0,
-        want: ["the same, both fail: no way"],
+        code: 2,
+        want: [
+          "could not be compared: both fail for every request, so nothing was composed: no way",
+        ],
       },
       {
         name: "an inconclusive result for a gRPC error with another message",
@@ -277,11 +287,9 @@ describe.skipIf(missingTool("go"))(
           );
 
           expect(code, stderr).toBe(0);
-          expect(server.requests.map((one) => one.input)).toEqual([
-            want,
-            want,
-            want,
-          ]);
+          expect(server.requests).not.toEqual([]);
+          for (const request of server.requests)
+            expect(request.input).toEqual(want);
         },
       );
 

@@ -131,24 +131,23 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ],
     },
     {
-      name: "unstable map iteration order as inconclusive, alongside a real change",
+      name: "a map iteration order in only one module, alongside a stable change",
       recorded: { spec: { does: "map", region: "eu" } },
-      code: 2,
+      code: 1,
       want: [
-        expect.stringMatching(
-          /^could not be compared: the new .* nondeterministic: .* spec\.forProvider\.zones$/u,
-        ),
+        "changes 1 of 3 resources",
         REGION,
+        "bucket (Bucket) | spec.forProvider.zones: its value varies only in new",
       ],
     },
     {
-      name: "output that varies despite a fixed seed as nondeterministic, not as secret-dependent",
+      name: "output that varies despite a fixed seed as generated, not as secret-dependent",
       recorded: { ...WITH_SECRETS, spec: { does: "stopwatch" } },
       code: 2,
       want: [
-        expect.stringMatching(
-          /^could not be compared: each .* nondeterministic: .* spec\.forProvider\.took$/u,
-        ),
+        "inconclusive: no stable field differs",
+        "bucket (Bucket) | spec.forProvider.took: unstable, its value varies in old and new",
+        "note: --allow-generated accepts the values that both versions generate",
       ],
     },
     {
@@ -227,10 +226,12 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       want: ["changes 1 of 3 resources", REGION],
     },
     {
-      name: "the same failure in both modules as no change",
+      name: "the same failure of the only request as inconclusive",
       recorded: { spec: { does: "fail" }, outcome: "fatal" },
-      code: 0,
-      want: ["the same, both fail: no way"],
+      code: 2,
+      want: [
+        "could not be compared: both fail for every request, so nothing was composed: no way",
+      ],
     },
     {
       name: "a changed failure message",
@@ -367,7 +368,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       expect(await compare(`--requests one.json ${args}`)).toMatchObject({
         code: 2,
         lines: [
-          `XBucket/team-a/logs | could not be compared: calls 127.0.0.1:${port}`,
+          `XBucket/team-a/logs | could not be compared: calls 127.0.0.1:${port}: --allow-egress sends such requests`,
           "0 of 1 the same, 1 could not be compared",
         ],
       });
@@ -399,13 +400,6 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       args: "--module other.wasm",
       code: 2,
       want: "fails here: no way",
-    },
-    {
-      name: "both modules fail as they did in the cluster",
-      recorded: { spec: { does: "fail" }, outcome: "fatal" },
-      args: "",
-      code: 0,
-      want: "1 of 1 the same, 1 of them fails with both",
     },
     {
       name: "a module file without a manifest runs without credentials",
@@ -669,14 +663,14 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       ]);
     });
 
-    it("notes that it assumes the only step runs the old module when that step names neither module", async () => {
+    it("notes that it assumes the only step runs the old module when its module cannot be read", async () => {
       const { stdout } = await compareXrs(
-        composition({ a: { module: { type: "Path", path: "other.wasm" } } }),
+        composition({ a: { module: { type: "Path", path: "gone.wasm" } } }),
         [xr("a/one")],
       );
 
       expect(stdout).toContain(
-        'other.wasm of the step "a" is assumed to be the old module',
+        'gone.wasm of the step "a" is assumed to be the old module',
       );
     });
 

@@ -1,5 +1,5 @@
 /** Takes one request from its first round to its finding. */
-import { toBinary } from "@bufbuild/protobuf";
+import { type JsonObject, toBinary } from "@bufbuild/protobuf";
 
 import { AdmissionError } from "../../../admission/index.js";
 import { secretRedactor } from "../../../function/index.js";
@@ -7,13 +7,17 @@ import { RunFunctionRequestSchema } from "../../../gen/run_function_pb.js";
 import { RenderError } from "../../crossplane/error.js";
 import { FileError } from "../../files/error.js";
 import { requestOf } from "../../files/recorded-requests.js";
+import { checkDenials, checkExistingResources } from "./blind-spots.js";
+import { withheldNotes } from "./credentials.js";
 import {
   acceptGenerated,
   type Finding,
   inconclusiveReason,
+  isUnchanged,
   needsText,
   notCompared,
   unlessInconclusive,
+  withNotes,
 } from "./finding.js";
 import { missingCredentials } from "./placeholders.js";
 import { type CompareContext, createRoundRunner } from "./rounds.js";
@@ -51,21 +55,28 @@ export function createComparer(
     const blocker = inconclusiveReason(first, sample);
     if (blocker !== null) return notCompared(sample.name, blocker);
 
-    const compared = await compare(sample, first, runRound);
-    const finding = unlessInconclusive(
-      compared,
+    let finding = await compare(sample, first, runRound);
+    if (!isUnchanged(finding))
+      finding = withNotes(finding, withheldNotes(versions, sample));
+    finding = checkDenials(finding, first, isLive);
+    finding = unlessInconclusive(
+      finding,
       sample,
       options.allowRedacted ?? false,
     );
+    finding = await checkExistingResources(finding, first, sample);
     return options.allowGenerated ? acceptGenerated(finding) : finding;
   }
 
   return async (sample) => {
-    const finding = await compareSample(sample).catch((thrown: unknown) => {
+    let finding = await compareSample(sample).catch((thrown: unknown) => {
       if (!affectsOneRequest(thrown)) throw thrown;
       return notCompared(sample.name, thrown.message);
     });
-    return { ...withoutRequestSecrets(finding, sample), step: sample.step };
+    for (const request of [sample.request, sample.newRequest])
+      if (request !== undefined)
+        finding = withoutRequestSecrets(finding, request, sample.where);
+    return { ...finding, step: sample.step };
   };
 }
 
@@ -78,10 +89,12 @@ function affectsOneRequest(thrown: unknown): thrown is Error {
 /** A function may copy a credential into an error or a field. */
 function withoutRequestSecrets(
   finding: Finding,
-  { request, where }: Sample,
+  request: JsonObject,
+  where: string,
 ): Finding {
-  const { differences, reason } = finding;
-  if (reason === null && differences.length === 0) return finding;
+  const { differences, failure, notes, reason } = finding;
+  if (reason === null && differences.length + notes.length === 0)
+    return finding;
   let bytes;
   try {
     bytes = toBinary(RunFunctionRequestSchema, requestOf(request, where));
@@ -95,6 +108,8 @@ function withoutRequestSecrets(
   return {
     ...finding,
     reason: reason === null ? null : redact(reason),
+    failure: typeof failure === "string" ? redact(failure) : null,
+    notes: notes.map((note) => redact(note)),
     differences: differences.map((one) => ({
       ...one,
       isSecret: one.isSecret || hasSecret(one.old) || hasSecret(one.new),

@@ -43,21 +43,38 @@ export function isOnlyUnstable({ unstable, verdict }: Finding): boolean {
   return verdict === "unknown" && unstable !== undefined;
 }
 
+export function isUnchanged(finding: Finding): boolean {
+  return finding.verdict === "same" || isOnlyUnstable(finding);
+}
+
+/** The finding for equal responses that do not predict the behaviour in the cluster. */
+export function unproven({ name }: Finding, reason: string): Finding {
+  return notCompared(name, `no change was found, but ${reason}`);
+}
+
+export function withNotes(finding: Finding, notes: readonly string[]): Finding {
+  return { ...finding, notes: [...new Set([...finding.notes, ...notes])] };
+}
+
 /** Turns a `same` verdict into `unknown` if the request lacks data that the modules may read. */
 export function unlessInconclusive(
   finding: Finding,
-  { leftOut, missing }: Sample,
+  { isSynced, leftOut, missing }: Sample,
   allowRedacted: boolean,
 ): Finding {
-  if (finding.verdict !== "same" && !isOnlyUnstable(finding)) return finding;
+  if (!isUnchanged(finding)) return finding;
   const redacted = allowRedacted ? [] : redactedSettings(leftOut);
   const reason =
     redacted.length > 0
       ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
       : missing[0];
-  return reason === undefined
-    ? finding
-    : notCompared(finding.name, `no change was found, but ${reason}`);
+  if (reason !== undefined) return unproven(finding, reason);
+  return isSynced && typeof finding.failure === "string"
+    ? unproven(
+        finding,
+        `the XR is Synced in the cluster, and both versions fail here: ${finding.failure}`,
+      )
+    : finding;
 }
 
 /** Applies `--allow-generated`. */
@@ -77,7 +94,7 @@ export function inconclusiveReason(
   { leftOut, outcome }: Sample,
 ): string | null {
   const calls = [...old.calls, ...next.calls];
-  if (calls.length > 0) return `calls ${listed(calls)}`;
+  if (calls.length > 0) return callsText(calls);
   const broken = [old, next].find(({ isToolFailure }) => isToolFailure);
   if (broken !== undefined) return broken.failure;
   if (old.failure === null) return null;
@@ -104,6 +121,10 @@ export function secretsIn(leftOut: readonly string[]): string[] {
 /** Whether a side timed out, as it would in every further round. */
 export function hasTimeout(round: Round): boolean {
   return SIDES.some((side) => round[side].code === "run-timeout");
+}
+
+export function callsText(hosts: readonly string[]): string {
+  return `calls ${listed(hosts)}: --allow-egress sends such requests`;
 }
 
 export function needsText(paths: readonly string[]): string {

@@ -8,10 +8,12 @@ import { FileError } from "../../files/error.js";
 import { objectOrEmpty } from "../../files/fields.js";
 import { filterByXr, type PlainEntry } from "../../files/recorded-requests.js";
 import { markersIn, plainRequest } from "../../files/request-file.js";
+import { type NamedCredentials, withCredentials } from "./credentials.js";
 import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
 
 export interface PlainOptions extends SampleChoice {
   readonly allowRedacted?: true;
+  readonly credentials: NamedCredentials;
   readonly liveXrs?: readonly string[];
 }
 
@@ -43,11 +45,12 @@ export function plainSamples(
       continue;
     }
     try {
-      const request = plainRequest(json.value, where, {
+      const given = withCredentials(json.value, options.credentials);
+      const request = plainRequest(given, where, {
         ...diagnostics,
         note: () => undefined,
       });
-      const isRedacted = !allowRedacted && markersIn(json.value).length > 0;
+      const isRedacted = !allowRedacted && markersIn(given).length > 0;
       samples.push({
         name,
         where,

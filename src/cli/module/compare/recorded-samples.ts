@@ -22,13 +22,14 @@ import {
   type Recording,
   type Recordings,
 } from "../../files/recorded-requests.js";
-import { sourceOf } from "./find-step.js";
+import { restoreCredentials } from "./credentials.js";
+import { sourceOf } from "./xrs/find-step.js";
 import { type PlainOptions, plainSamples } from "./plain-samples.js";
 import type { CompareContext } from "./rounds.js";
 import type { Sample, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import { modulesOf, type Versions } from "./versions.js";
-import { type NamedXr, readXrs } from "./xr-files.js";
+import { type NamedXr, readXrs } from "./xrs/xr-files.js";
 
 export interface RecordingOptions extends PlainOptions {
   readonly requests: readonly string[];
@@ -81,6 +82,8 @@ export async function recordedSamples(
     else
       samples.push({
         ...entry,
+        ...restoreCredentials(entry, options.credentials),
+        stepKey: `${compositionOf(xrOf(entry.request))} ${step ?? ""}`,
         step,
         missing: [],
         style: styleOf(xrOf(entry.request)),

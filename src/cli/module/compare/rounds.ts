@@ -2,7 +2,6 @@ import { createHash } from "node:crypto";
 
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
-import type { Explanation } from "../../../function/index.js";
 import {
   ResultSchema,
   type RunFunctionRequest,
@@ -18,7 +17,11 @@ import {
   type Pool,
   unmetRequirements,
 } from "../../pipeline/requirements.js";
-import { replay, type ReplayOptions } from "../../../runtime/replay.js";
+import {
+  replay,
+  type ReplayOptions,
+  type ReplayResult,
+} from "../../../runtime/replay.js";
 import type { FoundModule } from "../../common/find-module.js";
 import type { Pair } from "../../common/options.js";
 import { TOOL_FAILURES } from "../../validate/validation-errors.js";
@@ -48,12 +51,16 @@ export interface CompareContext {
   readonly pool: Pool | null;
   /** Whether calls reach outside this process, so that they get the real clock and random numbers. */
   readonly isLive: boolean;
+  readonly allowsEgress: boolean;
   /** The variables of `--env`. */
   readonly env: readonly Pair[] | undefined;
 }
 
 /** The result of running one version on a request. */
-export interface Run {
+export interface Run extends Pick<
+  ReplayResult,
+  "calls" | "denials" | "egressFailures"
+> {
   /** For a failed run, only the fatal result, because Crossplane applies nothing else. */
   readonly response: ComparedResponse;
   /** The fatal message; null = the pipeline continues. */
@@ -67,8 +74,6 @@ export interface Run {
   /** The message of the error that a server returned instead of a response. */
   readonly grpcError: string | null;
   readonly call: Call;
-  /** The hosts that a module tried to reach without network access. */
-  readonly calls: readonly string[];
   /** Names of requirements that were not met. If there are any, the response is not final. */
   readonly unmet: readonly string[];
 }
@@ -108,7 +113,14 @@ export function createRoundRunner(
     const request = requestOf(json, where);
     return { request, bytes: toBinary(RunFunctionRequestSchema, request) };
   };
-  const own = encode(sample.request);
+  const encodeBoth = (edit = (json: JsonObject) => json) => {
+    const old = encode(edit(sample.request));
+    return {
+      old,
+      new: sample.newRequest ? encode(edit(sample.newRequest)) : old,
+    };
+  };
+  const own = encodeBoth();
   return async (seedIndex, options = {}) => {
     const {
       atUnixMs = sample.atUnixMs,
@@ -116,7 +128,7 @@ export function createRoundRunner(
       isLive = false,
       skipsSnapshot = false,
     } = options;
-    const encoded = edit === undefined ? own : encode(edit(sample.request));
+    const encoded = edit === undefined ? own : encodeBoth(edit);
     const seed = createHash("sha256")
       .update(`${seedIndex} ${name}`)
       .digest()
@@ -127,9 +139,9 @@ export function createRoundRunner(
         isLive || isServer(version) ? clock.nowMs() : atUnixMs;
       const startUnixMs = nowMs();
       const run = await (isServer(version)
-        ? runServer(encoded.request, version, name, compareContext)
+        ? runServer(encoded[side].request, version, name, compareContext)
         : runModule(
-            encoded,
+            encoded[side],
             {
               atUnixMs,
               seed,
@@ -148,7 +160,7 @@ export function createRoundRunner(
       return { ...run, call };
     };
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
-    const { context, desired, observed } = encoded.request;
+    const { context, desired, observed } = encoded.old.request;
     const isAlike = (old.failure === null) === (next.failure === null);
     const differences = differencesOf(
       isAlike ? old.response : failureOf(old.failure),
@@ -183,19 +195,21 @@ interface EncodedRequest {
 async function runModule(
   encoded: EncodedRequest,
   options: ReplayOptions & { readonly module: FoundModule },
-  { env, parts, pool }: CompareContext,
+  { allowsEgress, env, parts, pool }: CompareContext,
 ): Promise<Omit<Run, "call">> {
   const request = moduleRequest(encoded.request, options.module, env);
   const bytesOf = (one: RunFunctionRequest) =>
     one === encoded.request
       ? encoded.bytes
       : toBinary(RunFunctionRequestSchema, one);
-  const calls: string[] = [];
-  const explanations: Explanation[] = [];
+  const replays: ReplayResult[] = [];
   const result = await complete(request, pool, async (next) => {
-    const last = await replay(bytesOf(next), options, parts);
-    calls.push(...last.calls);
-    explanations.push(last.explanation);
+    const last = await replay(
+      bytesOf(next),
+      { ...options, allowsEgress },
+      parts,
+    );
+    replays.push(last);
     // The runtime's own results name the module, and that name must not be reported as a difference.
     for (const one of last.response.results)
       one.message = one.message.replace(
@@ -204,10 +218,12 @@ async function runModule(
       );
     return last.response;
   });
-  const { code = null, stagesMs } = explanations.at(-1) ?? {};
+  const { code = null, stagesMs } = replays.at(-1)?.explanation ?? {};
   return {
     ...result,
-    calls,
+    calls: replays.flatMap(({ calls }) => calls),
+    denials: replays.flatMap(({ denials }) => denials),
+    egressFailures: replays.flatMap(({ egressFailures }) => egressFailures),
     code,
     hasRun: stagesMs?.run !== undefined,
     isToolFailure: TOOL_FAILURES.has(code ?? ""),
@@ -221,7 +237,13 @@ async function runServer(
   label: string,
   { parts, pool }: CompareContext,
 ): Promise<Omit<Run, "call">> {
-  const common = { calls: [], code: null, hasRun: true };
+  const common = {
+    calls: [],
+    denials: [],
+    egressFailures: [],
+    code: null,
+    hasRun: true,
+  };
   const call = async (next: RunFunctionRequest) => {
     const bytes = toBinary(RunFunctionRequestSchema, next);
     const response = await server.call(bytes, label);

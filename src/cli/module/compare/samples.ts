@@ -2,6 +2,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../files/recorded-requests.js";
+import type { ComparedResponse } from "./differences.js";
 import type { Unaffected } from "./unaffected.js";
 
 /** A request that is sent to both versions. */
@@ -14,6 +15,14 @@ export interface Sample {
   readonly where: string;
   /** The request in protojson. */
   readonly request: JsonObject;
+  /** The request of the new version, if its step is edited. */
+  readonly newRequest?: JsonObject | undefined;
+  /** Equal for the requests of one step of one Composition. Undefined if the step is unknown. */
+  readonly stepKey?: string | undefined;
+  /** Whether the exported XR shows that its pipeline succeeds in the cluster. */
+  readonly isSynced?: boolean;
+  /** Undefined if the pipeline is unknown, or if an earlier step lacked data. */
+  readonly checkLaterSteps?: CheckLaterSteps | undefined;
   readonly style: XrStyle;
   readonly atUnixMs: number;
   /** Paths in `request` whose values are redacted or missing. */
@@ -28,6 +37,18 @@ export interface Sample {
   /** Whether the request stands for one call instead of an XR, so its requirements may stay unmet. */
   readonly isSingleCall?: true;
 }
+
+/** Finds out which of the named resources the steps after the compared one compose. */
+export type CheckLaterSteps = (
+  names: readonly string[],
+  response: ComparedResponse,
+) => Promise<{
+  /** The resources that no later step accounts for, and why. */
+  readonly absent: readonly string[];
+  readonly reason: string;
+  /** The resources that a step which cannot run here may compose. */
+  readonly unknown: readonly string[];
+}>;
 
 /** A request that should be compared but cannot be. */
 export interface Unusable extends Pick<Sample, "name" | "step"> {

@@ -2,6 +2,7 @@
 import { listed } from "../../../common/errors.js";
 import { type Difference, except, fieldLabel } from "./differences.js";
 import {
+  callsText,
   type Finding,
   findingOf,
   hasFailure,
@@ -62,7 +63,7 @@ export function createSeededComparer(
         : { edit: replacePlaceholders(variedPaths) },
     );
     const calls = [...varied.old.calls, ...varied.new.calls];
-    if (calls.length > 0) return notCompared(name, `calls ${listed(calls)}`);
+    if (calls.length > 0) return notCompared(name, callsText(calls));
     const isStable = driftIn(first, varied).length === 0;
     const rounds = isStable
       ? []

@@ -46,8 +46,7 @@ export function serverRequest(
 ): RunFunctionRequest {
   const { input = {}, ...rest } = request;
   if (!isWasmInput(input)) return request;
-  const { oci } = objectOrEmpty(input["module"]);
-  const pullCredential = textOrEmpty(objectOrEmpty(oci)["credentials"]);
+  const pullCredential = pullCredentialOf(input);
   const config =
     input["configFrom"] === undefined
       ? input["config"]
@@ -64,6 +63,12 @@ export function serverRequest(
       ),
     ),
   };
+}
+
+/** The name of the credential that only pulls an Input's module, or "". */
+export function pullCredentialOf(input: JsonObject): string {
+  const { oci } = objectOrEmpty(input["module"]);
+  return textOrEmpty(objectOrEmpty(oci)["credentials"]);
 }
 
 /** A warm-up request's Input names no module. */

@@ -9,13 +9,14 @@ import { observedXr } from "../../crossplane/xr/stored-xr.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import type { GivenRequest } from "../../files/request-file.js";
-import type { Pool } from "../../pipeline/requirements.js";
+import type { RequestFiles } from "../../pipeline/request-files.js";
 
 /** Warns if the request's observed resources are incomplete. */
 export function reconcileOf(
   { isFromCluster, request }: GivenRequest,
-  { diagnostics, resources }: Pool,
+  files: RequestFiles,
 ): Reconcile {
+  const { diagnostics, resources } = files.pool;
   const composite = request.observed?.composite?.resource;
   const xr = objectOf(composite);
   const found = { xr, ...styleOf(xr.object) };
@@ -25,7 +26,10 @@ export function reconcileOf(
     ),
   );
   // A reference in Crossplane's own request has no resource only if the object does not exist.
-  const gaps = isFromCluster ? [] : requestGaps(found, observed);
+  const gaps = [
+    ...files.gaps,
+    ...(isFromCluster ? [] : requestGaps(found, observed)),
+  ];
   gaps.forEach(diagnostics.warn);
   return {
     ...found,

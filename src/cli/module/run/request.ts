@@ -1,11 +1,7 @@
-import { create, type JsonObject } from "@bufbuild/protobuf";
+import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { ProfileName } from "../../../admission/index.js";
-import { quoted } from "../../../common/errors.js";
-import {
-  CredentialsSchema,
-  type RunFunctionRequest,
-} from "../../../gen/run_function_pb.js";
+import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
 import { FileError } from "../../files/error.js";
 import {
   type KubernetesObject,
@@ -25,7 +21,7 @@ import {
 } from "../../pipeline/request-files.js";
 import type { RequestOptions } from "../../pipeline/request-options.js";
 import type { Pool } from "../../pipeline/requirements.js";
-import { secretData } from "../../pipeline/secrets.js";
+import { credentialsByName } from "../../pipeline/secrets.js";
 import { idleXr } from "../../crossplane/xr/stored-xr.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
 import { envFields } from "../../common/env-option.js";
@@ -100,7 +96,7 @@ export async function readRequest(
   };
   const { request, reconcile } = await (options.request === undefined
     ? buildRequest(input, options, files)
-    : replayRequest(options.request, files.pool));
+    : replayRequest(options.request, files));
   request.input = { ...asWasmInput(request.input), ...input };
   if (profile !== undefined && !("compositionPolicy" in request.input)) {
     request.input["compositionPolicy"] = ADD_ONLY_POLICY;
@@ -108,7 +104,8 @@ export async function readRequest(
       "--profile: assuming a policy that permits only adding resources; pass the step's with --composition-policy",
     );
   }
-  addCredentials(request, files.credentials);
+  for (const [name, credential] of credentialsByName(files.credentials))
+    request.credentials[name] = credential;
   return {
     request,
     reconcile,
@@ -122,10 +119,10 @@ type RequestAndState = Pick<ModuleRequest, "request" | "reconcile">;
 
 async function replayRequest(
   file: string,
-  pool: Pool,
+  files: RequestFiles,
 ): Promise<RequestAndState> {
-  const given = await readRequestFile(file, pool.diagnostics);
-  return { request: given.request, reconcile: reconcileOf(given, pool) };
+  const given = await readRequestFile(file, files.pool.diagnostics);
+  return { request: given.request, reconcile: reconcileOf(given, files) };
 }
 
 /** The input of another function becomes the `config` of its converted module, as in a migration. */
@@ -164,28 +161,6 @@ async function buildRequest(
       `${idle.reason}: Crossplane would not run the module for it`,
     );
   return { request: firstRequest(inputs, step), reconcile: inputs };
-}
-
-/**
- * Adds each Secret as a credential named after the Secret, because no pipeline step supplies
- * credential names.
- */
-function addCredentials(
-  request: RunFunctionRequest,
-  secrets: readonly KubernetesObject[],
-): void {
-  const names = new Set<string>();
-  for (const secret of secrets) {
-    if (names.has(secret.name))
-      throw new FileError(
-        "file-invalid",
-        `--function-credentials: ${secret.root.where}: two Secrets are named ${quoted(secret.name)}, expected one for each credential`,
-      );
-    names.add(secret.name);
-    request.credentials[secret.name] = create(CredentialsSchema, {
-      source: { case: "credentialData", value: { data: secretData(secret) } },
-    });
-  }
 }
 
 /**

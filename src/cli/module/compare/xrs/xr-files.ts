@@ -1,26 +1,26 @@
 /** Reads the XRs of `--xrs` and `--live-xrs`, and gives them their composed resources. */
-import { listed } from "../../../common/errors.js";
-import { logXrOf } from "../../../function/index.js";
-import { compare } from "../../common/compare-strings.js";
-import type { Print } from "../../common/exit-code.js";
-import { identityOf, isSameKind } from "../../crossplane/kinds.js";
-import { assignObjects } from "../../crossplane/ownership.js";
+import { listed } from "../../../../common/errors.js";
+import { logXrOf } from "../../../../function/index.js";
+import { compare } from "../../../common/compare-strings.js";
+import type { Print } from "../../../common/exit-code.js";
+import { identityOf, isSameKind } from "../../../crossplane/kinds.js";
+import { assignObjects } from "../../../crossplane/ownership.js";
 import {
   boundXrName,
   claimRefusal,
   isClaimOf,
-} from "../../crossplane/xr/claim.js";
-import { storedReferences } from "../../crossplane/xr/identity.js";
-import { styleOf } from "../../crossplane/xr/own-fields.js";
-import { FileError } from "../../files/error.js";
+} from "../../../crossplane/xr/claim.js";
+import { storedReferences } from "../../../crossplane/xr/identity.js";
+import { styleOf } from "../../../crossplane/xr/own-fields.js";
+import { FileError } from "../../../files/error.js";
 import {
   type KubernetesObject,
   readObjects,
   type TypeMeta,
-} from "../../files/kubernetes-object.js";
-import { yamlFilesBelow } from "../../files/text.js";
-import type { ExportedXr } from "../../pipeline/read-xr.js";
-import type { RequestFiles } from "../../pipeline/request-files.js";
+} from "../../../files/kubernetes-object.js";
+import { yamlFilesBelow } from "../../../files/text.js";
+import type { ExportedXr } from "../../../pipeline/read-xr.js";
+import type { RequestFiles } from "../../../pipeline/request-files.js";
 
 export interface NamedXr {
   /** The XR's name in the format that recordings use. */

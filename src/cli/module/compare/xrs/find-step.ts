@@ -2,20 +2,23 @@ import { basename } from "node:path";
 
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { AdmissionError, compositeFromJson } from "../../../admission/index.js";
-import { locationOf } from "../../../common/describe-source.js";
-import { listed, quoted } from "../../../common/errors.js";
-import type { ModuleSource } from "../../../common/ports.js";
-import type { FoundModule } from "../../common/find-module.js";
-import { FileError } from "../../files/error.js";
-import { objectOrEmpty } from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { packageName } from "../../files/package-name.js";
-import { isWasmInput } from "../../files/steps.js";
-import type { Step } from "../../pipeline/composition.js";
-import type { CompareContext } from "./rounds.js";
-import type { SampleChoice } from "./samples.js";
-import { modulesOf } from "./versions.js";
+import {
+  AdmissionError,
+  compositeFromJson,
+} from "../../../../admission/index.js";
+import { locationOf } from "../../../../common/describe-source.js";
+import { listed, quoted } from "../../../../common/errors.js";
+import type { ModuleSource } from "../../../../common/ports.js";
+import type { FoundModule } from "../../../common/find-module.js";
+import { FileError } from "../../../files/error.js";
+import { objectOrEmpty } from "../../../files/fields.js";
+import type { KubernetesObject } from "../../../files/kubernetes-object.js";
+import { packageName } from "../../../files/package-name.js";
+import { isWasmInput } from "../../../files/steps.js";
+import type { Step } from "../../../pipeline/composition.js";
+import type { CompareContext } from "../rounds.js";
+import type { SampleChoice } from "../samples.js";
+import { modulesOf } from "../versions.js";
 
 /**
  * Finds the step that runs the old module for an XR. Returns `none` if the XR runs only other

@@ -1,35 +1,34 @@
-import { locationOf } from "../../../common/describe-source.js";
-import { escaped, listed, quoted } from "../../../common/errors.js";
-import { appendFieldPath } from "../../../util/formats/field-path.js";
-import type { Pair } from "../../common/options.js";
-import { isSameKind } from "../../crossplane/kinds.js";
-import { versionGap } from "../../crossplane/observed.js";
-import { candidateOf } from "../../crossplane/selection.js";
-import { FileError } from "../../files/error.js";
-import { list, path } from "../../files/fields.js";
+import { escaped, listed, quoted } from "../../../../common/errors.js";
+import type { Pair } from "../../../common/options.js";
+import { isSameKind } from "../../../crossplane/kinds.js";
+import { versionGap } from "../../../crossplane/observed.js";
+import { candidateOf } from "../../../crossplane/selection.js";
+import { storedReferences } from "../../../crossplane/xr/identity.js";
+import { FileError } from "../../../files/error.js";
+import { list, path } from "../../../files/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   readFiles,
   readObjects,
   type TypeMeta,
-} from "../../files/kubernetes-object.js";
-import { withFlagPrefix } from "../../files/flag-prefix.js";
-import { filterByXr } from "../../files/recorded-requests.js";
-import { isWasmInput } from "../../files/steps.js";
-import { yamlFilesBelow } from "../../files/text.js";
+} from "../../../files/kubernetes-object.js";
+import { withFlagPrefix } from "../../../files/flag-prefix.js";
+import { filterByXr } from "../../../files/recorded-requests.js";
+import { isWasmInput } from "../../../files/steps.js";
+import { yamlFilesBelow } from "../../../files/text.js";
 import {
   chooseComposition,
   readPipeline,
   readSteps,
   serves,
   type Step,
-} from "../../pipeline/composition.js";
+} from "../../../pipeline/composition.js";
 import {
   convertStep,
   type FunctionModules,
   moduleOf,
-} from "../../pipeline/function-modules.js";
+} from "../../../pipeline/function-modules.js";
 import {
   checkFunctionModules,
   findRoutes,
@@ -37,21 +36,22 @@ import {
   functionsFile,
   matchesFunction,
   type Route,
-} from "../../pipeline/functions.js";
-import { inputsOf } from "../../pipeline/inputs.js";
+} from "../../../pipeline/functions.js";
 import {
   type ExportedXr,
   isNamed,
   withDefinition,
-} from "../../pipeline/read-xr.js";
-import type { RequestFiles } from "../../pipeline/request-files.js";
-import { lastRequest } from "./earlier-steps.js";
-import { findStep, matchesModule, sourceOf } from "./find-step.js";
-import type { CompareContext } from "./rounds.js";
-import type { Sample, SampleChoice, Samples, Unusable } from "./samples.js";
-import { findServerFunction } from "./server/steps.js";
-import { type Unaffected, whyUnaffected } from "./unaffected.js";
-import { modulesOf, serverOf } from "./versions.js";
+} from "../../../pipeline/read-xr.js";
+import type { RequestFiles } from "../../../pipeline/request-files.js";
+import type { CompareContext } from "../rounds.js";
+import type { Sample, SampleChoice, Samples, Unusable } from "../samples.js";
+import { findServerFunction } from "../server/steps.js";
+import { type Unaffected, whyUnaffected } from "../unaffected.js";
+import { isServer, modulesOf, serverOf } from "../versions.js";
+import { editProblem } from "./edited-step.js";
+import { findStep } from "./find-step.js";
+import { type CheckPinned, createPinnedCheck } from "./pinned-module.js";
+import { sampleOf } from "./step-sample.js";
 import {
   missingXrOfClaim,
   type NamedXr,
@@ -64,6 +64,7 @@ export interface CompositionOptions extends SampleChoice {
   readonly xrs: readonly string[];
   readonly xrName?: string;
   readonly composition: string;
+  readonly newComposition?: string;
   readonly functions?: string;
   readonly functionModule?: readonly Pair[];
 }
@@ -71,6 +72,9 @@ export interface CompositionOptions extends SampleChoice {
 /** State shared by all XRs. */
 interface Shared {
   readonly compositions: readonly KubernetesObject[];
+  /** Null without `--new-composition`. */
+  readonly newCompositions: readonly KubernetesObject[] | null;
+  readonly checkPinned: CheckPinned;
   /** The XR types of the Compositions. */
   readonly types: readonly TypeMeta[];
   readonly options: CompositionOptions;
@@ -96,6 +100,13 @@ export async function compositionSamples(
   const compositions = await withFlagPrefix("--composition", () =>
     readCompositions(options.composition),
   );
+  const { newComposition } = options;
+  const newCompositions =
+    newComposition === undefined
+      ? null
+      : await withFlagPrefix("--new-composition", () =>
+          readCompositions(newComposition),
+        );
   if (options.functionModule !== undefined)
     checkFunctionModules(compositions.flatMap(stepsOf), options.functionModule);
   const notes = new Set<string>();
@@ -115,6 +126,8 @@ export async function compositionSamples(
   const shared = {
     serverFunction,
     compositions,
+    newCompositions,
+    checkPinned: createPinnedCheck(compareContext, note),
     types,
     options,
     files,
@@ -179,15 +192,6 @@ type SampleResult =
   | { readonly kind: "unaffected"; readonly reason: string }
   | ({ readonly kind: "unusable" } & Omit<Unusable, "name">);
 
-/** An XR with its pipeline. */
-interface RoutedXr {
-  readonly name: string;
-  readonly found: ExportedXr;
-  readonly composition: KubernetesObject;
-  readonly pipeline: readonly Step[];
-  readonly routes: ReadonlyMap<string, Route>;
-}
-
 /** Returns one result for each compared step of the XR. */
 async function samplesOf(
   name: string,
@@ -238,8 +242,13 @@ async function samplesOf(
     ? null
     : whyUnaffected(xr.object, input, composition, found);
   if (reason !== null) return [{ kind: "unaffected", reason }];
-  if (isSwitched && convertedOf(last) === undefined)
-    await noteOtherModule(last, xr, shared);
+  const edited = editedPipeline(composition, found, written, steps, shared);
+  if (typeof edited === "string")
+    return [{ kind: "unusable", reason: `--new-composition: ${edited}` }];
+  if (files.observed === null && (storedReferences(found) ?? []).length > 0)
+    note(
+      "the XRs were compared without their existing resources, because --observed-resources is not given",
+    );
 
   for (const later of pipeline
     .slice(pipeline.indexOf(last) + 1)
@@ -251,13 +260,82 @@ async function samplesOf(
     note(
       `the step ${quoted(other.name)} calls the same function, and was not compared: omit --step to compare all`,
     );
-  const routed = { name, found, composition, pipeline, routes };
+  const atUnixMs = compareContext.parts.clock.nowMs();
+  const routed = {
+    ...shared,
+    atUnixMs,
+    name,
+    found,
+    composition,
+    pipeline,
+    routes,
+  };
   const results: SampleResult[] = [];
   for (const step of steps) {
     const label = steps.length > 1 ? step.name : undefined;
-    results.push(await sampleOf(routed, step, label, shared));
+    const at = pipeline.indexOf(step);
+    const sample = await sampleOf(routed, step, edited[at]);
+    if (typeof sample === "string") {
+      results.push({ kind: "unusable", reason: sample, step: label });
+      continue;
+    }
+    const problem = await pinProblem(
+      written[at] ?? step,
+      edited[at],
+      xr,
+      shared,
+    );
+    if (problem !== null) note(problem);
+    const missing =
+      problem === null ? sample.missing : [problem, ...sample.missing];
+    results.push({
+      kind: "sample",
+      sample: { ...sample, missing, step: label },
+    });
   }
   return results;
+}
+
+/** Returns the steps of the Composition's copy in `--new-composition`, if any, or what is wrong with it. */
+function editedPipeline(
+  original: KubernetesObject,
+  found: ExportedXr,
+  written: readonly Step[],
+  compared: readonly Step[],
+  { compareContext, files, newCompositions }: Shared,
+): readonly Step[] | string {
+  if (newCompositions === null) return [];
+  const copies = newCompositions.filter(({ name }) => name === original.name);
+  const [copy] = copies;
+  if (copy === undefined || copies.length > 1)
+    return `expected one ${namesOf([original])}, got ${namesOf(newCompositions)}`;
+  const edited = readPipeline(copy, found, files.pool.diagnostics);
+  const problem = editProblem(
+    { old: written, new: edited },
+    compared.map(({ name }) => name),
+    !isServer(compareContext.versions.new),
+  );
+  return problem ?? edited;
+}
+
+/** Returns why the step would run another module than the compared one, or null. */
+async function pinProblem(
+  step: Step,
+  edited: Step | undefined,
+  xr: KubernetesObject,
+  { checkPinned, compareContext: { versions }, note, options }: Shared,
+): Promise<string | null> {
+  if (edited !== undefined && !isServer(versions.new))
+    return await checkPinned(edited, xr, [versions.new]);
+  if (!isWasmInput(step.input ?? undefined)) return null;
+  if (isServer(versions.old))
+    note(
+      `the server got the config of the switched step ${quoted(step.name)}, so that config was not checked: pass the original in --composition, and the edited one in --new-composition`,
+    );
+  // With --module, the user asks for the steps that run any version.
+  return options.module === undefined
+    ? await checkPinned(step, xr, modulesOf(versions))
+    : null;
 }
 
 function routesOf(steps: readonly Step[], shared: Shared): Map<string, Route> {
@@ -282,78 +360,6 @@ function callsServer(step: Step, { serverFunction }: Shared): boolean {
   );
 }
 
-/**
- * Builds a step's request by running the steps before it.
- * @param label the step's name in the report, if the XR has several compared steps
- */
-async function sampleOf(
-  { composition, found, name, pipeline, routes }: RoutedXr,
-  step: Step,
-  label: string | undefined,
-  { compareContext, files, modules, note }: Shared,
-): Promise<SampleResult> {
-  const canRun = (one: Step) =>
-    routes.get(one.functionName)?.kind !== "unavailable";
-  const earlier = pipeline.slice(0, pipeline.indexOf(step));
-  const steps = [...earlier.filter(canRun), step];
-  const missing = [
-    ...earlier
-      .filter((one) => !canRun(one))
-      .map(
-        (one) =>
-          `the step ${quoted(one.name)} uses another function and was not run: pass --function-module or --functions, or use a recording`,
-      ),
-    ...steps
-      .filter(
-        (one) => compareContext.pool === null && one.requiredResources.size > 0,
-      )
-      .map(
-        (one) =>
-          `the step ${quoted(one.name)} requires resources, and got none: give them with --required-resources`,
-      ),
-  ];
-  missing.forEach(note);
-
-  const inputs = inputsOf(found, { composition, steps }, files);
-  if (inputs.gaps.length > 0)
-    note(
-      "the export differs from what Crossplane observes for some XRs, so their differences may be wrong: see the warnings on stderr",
-    );
-  const unknown = step.credentials.filter(
-    (one) => !inputs.credentialData.has(one),
-  );
-  const credentialData = new Map([
-    ...inputs.credentialData,
-    ...unknown.map((one) => [one, {}] as const),
-  ]);
-  const atUnixMs = compareContext.parts.clock.nowMs();
-  const request = await lastRequest(
-    { ...inputs, credentialData },
-    { routes, modules, atUnixMs },
-    compareContext.parts,
-  );
-  if (typeof request === "string")
-    return { kind: "unusable", reason: request, step: label };
-  const leftOut = unknown.map((one) =>
-    appendFieldPath("credentials", one.name),
-  );
-  const { where } = found.xr.root;
-  return {
-    kind: "sample",
-    sample: {
-      name,
-      step: label,
-      where,
-      request,
-      style: found,
-      atUnixMs,
-      leftOut,
-      missing: [...missing, ...inputs.gaps.map(({ message }) => message)],
-      outcome: null,
-    },
-  };
-}
-
 /** An XR that is selected by name is compared even if the rollout does not affect it. */
 function isExplicit({ only, xrName }: CompositionOptions): boolean {
   return only !== undefined || xrName !== undefined;
@@ -369,22 +375,6 @@ function selected<T extends NamedXr>(
     "file-invalid",
     `--xr-name: nothing in --xrs is named ${escaped(xrName)}: it has ${namesOf(all.map(({ xr }) => xr))}`,
   );
-}
-
-async function noteOtherModule(
-  step: Step,
-  xr: KubernetesObject,
-  { compareContext, note, options }: Shared,
-): Promise<void> {
-  if (options.step !== undefined || options.module !== undefined) return;
-  const source = await sourceOf(step.input ?? {}, xr, compareContext).catch(
-    () => null,
-  );
-  const versions = modulesOf(compareContext.versions);
-  if (source && !versions.some((one) => matchesModule(source, one, undefined)))
-    note(
-      `${escaped(locationOf(source), 1_000)} of the step ${quoted(step.name)} is assumed to be the ${serverOf(compareContext.versions) ? "server's function" : "old module"}`,
-    );
 }
 
 function skippedNote(names: readonly string[], why: string): string[] {

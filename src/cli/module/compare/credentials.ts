@@ -1,0 +1,75 @@
+/** Step credentials that the files supply, and those that a module does not get. */
+import { type JsonObject, toJson } from "@bufbuild/protobuf";
+
+import { ANY_CREDENTIAL } from "../../../admission/index.js";
+import { quoted } from "../../../common/errors.js";
+import {
+  type Credentials,
+  CredentialsSchema,
+} from "../../../gen/run_function_pb.js";
+import { appendFieldPath } from "../../../util/formats/field-path.js";
+import { objectOrEmpty } from "../../files/fields.js";
+import type { Sample } from "./samples.js";
+import { pullCredentialOf } from "./side-requests.js";
+import { SIDES } from "./sides.js";
+import { isServer, type Version, type Versions } from "./versions.js";
+
+export type NamedCredentials = ReadonlyMap<string, Credentials>;
+
+/** Adds credentials to a protojson request, and replaces those with the same names. */
+export function withCredentials(
+  request: JsonObject,
+  given: NamedCredentials,
+): JsonObject {
+  if (given.size === 0) return request;
+  const added = Object.fromEntries(
+    [...given].map(([name, one]) => [name, toJson(CredentialsSchema, one)]),
+  );
+  return {
+    ...request,
+    credentials: { ...objectOrEmpty(request["credentials"]), ...added },
+  };
+}
+
+/** Restores the redacted credentials of a recording. It gets none that its step did not have. */
+export function restoreCredentials(
+  { leftOut, request }: Pick<Sample, "leftOut" | "request">,
+  given: NamedCredentials,
+): Pick<Sample, "leftOut" | "request"> {
+  const own = [...given].filter(([name]) =>
+    credentialNames(request).includes(name),
+  );
+  const paths = own.map(([name]) => appendFieldPath("credentials", name));
+  return {
+    request: withCredentials(request, new Map(own)),
+    leftOut: leftOut.filter((path) => !paths.includes(path)),
+  };
+}
+
+/** Names the credentials that only one version gets, because they may explain a difference. */
+export function withheldNotes(
+  versions: Versions,
+  { request }: Sample,
+): string[] {
+  const pullCredential = pullCredentialOf(objectOrEmpty(request["input"]));
+  return credentialNames(request).flatMap((name) => {
+    const [side, other] = SIDES.filter((one) => !receives(versions[one], name));
+    if (side === undefined || other !== undefined || name === pullCredential)
+      return [];
+    return `the step's credential ${quoted(name)} is withheld from the ${side} module until requires.credentials in its wasmfn.yaml lists it`;
+  });
+}
+
+function receives(version: Version, name: string): boolean {
+  if (isServer(version)) return true;
+  const { credentials = [], env = [] } = version.manifest?.requires ?? {};
+  return (
+    credentials.includes(name) ||
+    credentials.includes(ANY_CREDENTIAL) ||
+    env.some(({ credential }) => credential === name)
+  );
+}
+
+function credentialNames(request: JsonObject): string[] {
+  return Object.keys(objectOrEmpty(request["credentials"]));
+}

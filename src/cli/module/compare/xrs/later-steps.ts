@@ -1,0 +1,72 @@
+/** Decides whether the steps after the compared one account for resources that it does not return. */
+import { objectOrEmpty, textOrEmpty } from "../../../files/fields.js";
+import type { Step } from "../../../pipeline/composition.js";
+import {
+  findFunctions,
+  type FunctionsFile,
+} from "../../../pipeline/functions.js";
+import type { RenderInputs } from "../../../pipeline/inputs.js";
+import type { CheckLaterSteps } from "../samples.js";
+import { canRun, type Routing, runAround } from "./other-steps.js";
+
+/** Well-known functions that add no resource, as a name, a package or an input's API group. */
+const NEVER_COMPOSES =
+  /auto-?ready|ready$|readiness|automatically-detect-ready|cel-filter|environment-?configs|extra-resources|sequencer|status-transformer|tag-manager/u;
+const PATCH_AND_TRANSFORM = "pt.fn.crossplane.io/";
+const NOT_COMPOSED =
+  "no later step does, so Crossplane would delete it: check that both versions get the pod's input, variables and files";
+
+/** Takes the compared step, followed by the later ones. */
+export function createLaterStepsCheck(
+  inputs: RenderInputs,
+  [step, ...later]: readonly [Step, ...Step[]],
+  functions: FunctionsFile | null,
+  routing: Routing,
+): CheckLaterSteps {
+  const runnable = later.filter((one) => canRun(one, routing));
+  const others = later.filter((one) => !runnable.includes(one));
+  return async (names, response) => {
+    const { desired, failure } = await runAround(
+      { ...inputs, steps: [step, ...runnable] },
+      step,
+      response,
+      routing,
+    );
+    const missing = names.filter(
+      (name) => !Object.hasOwn(desired.resources, name),
+    );
+    const unknown = missing.filter((name) =>
+      others.some((one) => mayCompose(one, name, functions)),
+    );
+    return {
+      unknown,
+      absent: missing.filter((name) => !unknown.includes(name)),
+      reason:
+        failure === null
+          ? NOT_COMPOSED
+          : `the later steps fail here: ${failure.message}`,
+    };
+  };
+}
+
+function mayCompose(
+  step: Step,
+  resourceName: string,
+  functions: FunctionsFile | null,
+): boolean {
+  const { apiVersion, resources } = step.input ?? {};
+  if (textOrEmpty(apiVersion).startsWith(PATCH_AND_TRANSFORM))
+    return (
+      Array.isArray(resources) &&
+      resources
+        .map((one) => objectOrEmpty(one))
+        .some(({ base, name }) => name === resourceName && base !== undefined)
+    );
+  const packages = findFunctions(
+    functions?.manifests ?? [],
+    step.functionName,
+  ).map(({ object }) => objectOrEmpty(object["spec"])["package"]);
+  // A step with an input may be a template, whatever its name is.
+  const names = [step.functionName, apiVersion ?? step.name, ...packages];
+  return !names.some((one) => NEVER_COMPOSES.test(textOrEmpty(one)));
+}

@@ -1,0 +1,115 @@
+/** Builds the request of one step of an XR's pipeline. */
+import { quoted } from "../../../../common/errors.js";
+import { appendFieldPath } from "../../../../util/formats/field-path.js";
+import type { Print } from "../../../common/exit-code.js";
+import { hasTrueCondition } from "../../../crossplane/observed.js";
+import type { KubernetesObject } from "../../../files/kubernetes-object.js";
+import type { Step } from "../../../pipeline/composition.js";
+import type { FunctionsFile } from "../../../pipeline/functions.js";
+import { inputsOf } from "../../../pipeline/inputs.js";
+import type { ExportedXr } from "../../../pipeline/read-xr.js";
+import type { RequestFiles } from "../../../pipeline/request-files.js";
+import type { Sample } from "../samples.js";
+import { editedRequest } from "./edited-step.js";
+import { createLaterStepsCheck } from "./later-steps.js";
+import { canRun, type Routing, runAround } from "./other-steps.js";
+
+/** An XR with its pipeline. */
+interface RoutedXr extends Routing {
+  readonly name: string;
+  readonly found: ExportedXr;
+  readonly composition: KubernetesObject;
+  readonly pipeline: readonly Step[];
+  readonly files: RequestFiles;
+  readonly functions: FunctionsFile | null;
+  readonly note: Print;
+}
+
+/**
+ * Runs the steps before `step`. Returns its sample, or why it has none.
+ * @param edited the same step in `--new-composition`
+ */
+export async function sampleOf(
+  routed: RoutedXr,
+  step: Step,
+  edited: Step | undefined,
+): Promise<Sample | string> {
+  const {
+    atUnixMs,
+    composition,
+    files,
+    found,
+    functions,
+    name,
+    note,
+    pipeline,
+  } = routed;
+  const earlier = pipeline.slice(0, pipeline.indexOf(step));
+  const later = pipeline.slice(earlier.length + 1);
+  const steps = [...earlier.filter((one) => canRun(one, routed)), step];
+  const missing = missingData(earlier, [...steps, edited ?? step], routed);
+  for (const message of missing) note(message);
+
+  const inputs = inputsOf(found, { composition, steps: pipeline }, files);
+  if (inputs.gaps.length > 0)
+    note(
+      "the export differs from what Crossplane observes for some XRs, so their differences may be wrong: see the warnings on stderr",
+    );
+  const unknown = step.credentials.filter(
+    (one) => !inputs.credentialData.has(one),
+  );
+  const credentialData = new Map([
+    ...inputs.credentialData,
+    ...unknown.map((one) => [one, {}] as const),
+  ]);
+  const { failure, request } = await runAround(
+    { ...inputs, credentialData, steps },
+    step,
+    {},
+    routed,
+  );
+  if (failure !== null) return failure.message;
+  const newRequest = edited && editedRequest(request, edited, inputs);
+  if (typeof newRequest === "string") return newRequest;
+  return {
+    name,
+    where: found.xr.root.where,
+    request,
+    newRequest,
+    stepKey: `${composition.name} ${step.name}`,
+    isSynced: files.observed !== null && hasTrueCondition(found.xr, "Synced"),
+    checkLaterSteps:
+      missing.length > 0
+        ? undefined
+        : createLaterStepsCheck(inputs, [step, ...later], functions, routed),
+    style: found,
+    atUnixMs,
+    leftOut: unknown.map((one) => appendFieldPath("credentials", one.name)),
+    missing: [...missing, ...inputs.gaps.map(({ message }) => message)],
+    outcome: null,
+  };
+}
+
+/** @param steps the steps that run */
+function missingData(
+  earlier: readonly Step[],
+  steps: readonly Step[],
+  { compareContext }: Routing,
+): string[] {
+  return [
+    ...earlier
+      .filter((one) => !steps.includes(one))
+      .map(
+        (one) =>
+          `the step ${quoted(one.name)} uses another function and was not run: pass --function-module or --functions, or use a recording`,
+      ),
+    ...steps
+      .filter(
+        (one) => compareContext.pool === null && one.requiredResources.size > 0,
+      )
+      .map(
+        (one) =>
+          `the step ${quoted(one.name)} requires resources, and got none: give them with --required-resources`,
+      ),
+  ];
+}
