@@ -13,6 +13,8 @@ import (
 // unless fallbacks in wasmfn.yaml lists the feature.
 type denial struct{ feature, reason string }
 
+const clusterVariable = "KUBERNETES_SERVICE_HOST"
+
 const noCluster = "a module has no access to the Kubernetes API: request resources from Crossplane with Requirements"
 
 // deniedEvents are the events of build_hooks.go that are always denials.
@@ -36,7 +38,7 @@ func observe(event, subject string) {
 	case "variable":
 		usedVariables.Store(subject, true)
 		// The function tests whether it runs in a cluster. Libraries do that too, for example to label their logs.
-		if subject == "KUBERNETES_SERVICE_HOST" && isInMainModule(callerPosition()) {
+		if subject == clusterVariable && isInMainModule(callerPosition()) {
 			deny("kubernetes", "the function reads KUBERNETES_SERVICE_HOST, but "+noCluster)
 		}
 	case "path":

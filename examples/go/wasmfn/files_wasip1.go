@@ -58,6 +58,10 @@ func variableNaming(file string) string {
 		if slices.Contains(optionalPathVariables, name) || strings.HasSuffix(name, "HOME") || strings.HasPrefix(name, "XDG_") {
 			continue
 		}
+		// Reading it here would count as the function's own read.
+		if name == clusterVariable {
+			continue
+		}
 		// A relative value must match exactly, because most values are not paths.
 		if value := os.Getenv(name); isWithin(file, value) || file == path.Join("/", value) {
 			return name

@@ -6,6 +6,9 @@ import "os"
 // Token is read at startup.
 var Token = os.Getenv("EARLY")
 
+// A library may test whether it runs in a cluster, which is not a denial.
+var _ = os.Getenv("KUBERNETES_SERVICE_HOST")
+
 func init() {
 	if os.Getenv("STARTUP") == "early write" {
 		_ = os.Mkdir("/cache", 0o700)
