@@ -79,6 +79,27 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       );
     });
 
+    it.each([
+      ["serve(fn.Runner(tier=tier))", ["main.py:1"]],
+      ["from fn import Runner as R\r\nserve(R(\r\n  'a#b'))", ["main.py:2"]],
+      ['"""Runner(tier)"""\nserve(Runner(  # Runner(tier)\n))', null],
+    ])(
+      "warns only about dropped constructor arguments in %j",
+      async (main, want) => {
+        const dir = await project({
+          "requirements.txt": "",
+          "fn.py": RUNNER.replace("Runner", "Runner(Service)"),
+          "main.py": main,
+        });
+
+        const { output } = await shell(INIT, dir);
+
+        expect(output.match(/\S+(?= passes arguments to Runner)/gu)).toEqual(
+          want,
+        );
+      },
+    );
+
     it("calls operate in an Upbound embedded function that has no compose", async () => {
       const dir = await converted({
         "requirements.txt": "",

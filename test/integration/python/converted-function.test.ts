@@ -24,6 +24,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { type NativeServer, startNative } from "../../../bench/templates.js";
 import { createFunctionClient } from "../../../src/cli/pipeline/function-client.js";
+import type { Denial } from "../../../src/common/denials.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
 import {
   RunFunctionRequestSchema,
@@ -47,6 +48,7 @@ import { shell } from "../../support/shell.js";
 import { rule, useRigs } from "../../unit/egress/rig.js";
 import { createCertificateAuthorities } from "../../unit/loader/transport/certificates.js";
 import { PYTHON_CASES } from "../background-cases.js";
+import { DENIED_CASES, ORDINARY_CASES } from "./denial-cases.js";
 
 const TIMEOUT_MS = 900_000;
 const SOURCE = join(root, "test/guests/python-sdk");
@@ -160,6 +162,15 @@ describe.skipIf(missingPythonTools())(
       ];
     }
 
+    async function callWithDenials(config: JsonObject, options?: CallOptions) {
+      const denials: Denial[] = [];
+      const { context } = await callModule(config, {
+        ...options,
+        onDenials: (found) => denials.push(...found),
+      });
+      return { result: context?.["result"], denials };
+    }
+
     it("edits no file, and reports the protobuf version that it replaces", async () => {
       const { output } = await shell(
         `diff -r -x __pycache__ -x .env -x crossplane "${SOURCE}" .`,
@@ -234,7 +245,6 @@ describe.skipIf(missingPythonTools())(
         ["::1.2.3.4", "::ffff:1.2.3.4", "::1", "::304", "1::102:304"],
         "IPv6 addresses",
       ],
-      ["missing_file", "FileNotFoundError", "a missing file"],
       [
         "time_zones",
         ["2026-07-01T08:00:00-04:00", "2026-07-01T21:00:00+09:00"],
@@ -262,10 +272,108 @@ describe.skipIf(missingPythonTools())(
         "model validation",
       ],
     ])("behaves like CPython for code that uses $2", async (name, want) => {
-      expect(await probe(name)).toEqual(want);
+      expect(await callWithDenials({ probe: name })).toEqual({
+        result: want,
+        denials: [],
+      });
       expect((await callNative({ probe: name })).context?.["result"]).toEqual(
         want,
       );
+    });
+
+    it.each(DENIED_CASES)(
+      "reports a denial for %s, although the function catches the error",
+      async (attempt, feature, reason) => {
+        const { denials } = await callWithDenials({ attempt });
+
+        expect(denials).toMatchObject([
+          { feature, reason: expect.stringContaining(reason), isStrict: true },
+        ]);
+      },
+    );
+
+    it.each(ORDINARY_CASES)(
+      "reports no denial for %s",
+      async (attempt, result) => {
+        expect(await callWithDenials({ attempt })).toEqual({
+          result,
+          denials: [],
+        });
+        expect((await callNative({ attempt })).context?.["result"]).toBe(
+          result,
+        );
+      },
+    );
+
+    it("fails for a stack overflow, although the function catches errors", async () => {
+      await expect(callModule({ attempt: "a stack overflow" })).rejects.toThrow(
+        "call stack exhausted",
+      );
+    });
+
+    it("loads no .env in a call, and reports no denial for it", async () => {
+      expect(await callWithDenials({ attempt: "load_dotenv" })).toEqual({
+        result: "False",
+        denials: [],
+      });
+    });
+
+    it("reports a denial for a private /tmp only when it is full", async () => {
+      const options = { privateTmp: true };
+
+      expect(
+        await callWithDenials({ attempt: "a temporary file" }, options),
+      ).toEqual({ result: String(MiB), denials: [] });
+      expect(
+        await callWithDenials({ attempt: "a large temporary file" }, options),
+      ).toMatchObject({
+        result: "OSError",
+        denials: [{ feature: "files", isStrict: true }],
+      });
+    });
+
+    it("notes the position of a file that the module lacks", () => {
+      expect(buildOutput).toMatch(
+        /note: function\/denials\.py:\d+: the function refers to the file settings\.txt/u,
+      );
+    });
+
+    it.each([
+      ["TZ", "Asia/Tokyo"],
+      ["PYTHONOPTIMIZE", "1"],
+      ["PYTHONHASHSEED", "0"],
+      ["PYTHONINTMAXSTRDIGITS", "0"],
+      ["PYTHONWARNINGS", "ignore,error::DeprecationWarning"],
+    ])("refuses %s=%s by name", async (name, value) => {
+      const { denials } = await callWithDenials(
+        {},
+        { stepEnv: [{ name, value }] },
+      );
+
+      expect(denials).toMatchObject([
+        { feature: "env", reason: expect.stringContaining(`apply ${name}`) },
+      ]);
+    });
+
+    it("accepts a pod's harmless variables", async () => {
+      const stepEnv = variables({
+        DEBUG: "true",
+        GRPC_VERBOSITY: "debug",
+        HOME: "/home/nonroot",
+        LANG: "en_US.UTF-8",
+        PYTHONPATH: "/app",
+        PYTHONUNBUFFERED: "1",
+        PYTHONWARNINGS: "ignore",
+        TMPDIR: "/scratch",
+        TZ: "Etc/UTC",
+      });
+
+      expect(
+        await callWithDenials(
+          { attempt: "a temporary file" },
+          { stepEnv, privateTmp: true },
+        ),
+      ).toEqual({ result: String(MiB), denials: [] });
     });
 
     it("has the step's variables in os.environ during a call", async () => {
@@ -415,7 +523,7 @@ describe.skipIf(missingPythonTools())(
         });
       });
 
-      it("sends a request over https", async () => {
+      it("sends a request over https, and ignores proxy and CA variables", async () => {
         const authorities = createCertificateAuthorities();
         const ca = authorities.authority("api");
         const leaf = authorities.leaf({
@@ -427,11 +535,21 @@ describe.skipIf(missingPythonTools())(
           secureContext: createSecureContext({ ca }),
         });
 
-        const result = await fetch(
-          { url: "https://api.example.com/" },
-          { egress: rig.open() },
+        const stepEnv = variables({
+          ALL_PROXY: "socks5://proxy.example.com",
+          HOME: "/home/nonroot",
+          HTTPS_PROXY: "http://proxy.example.com",
+          NO_PROXY: ".svc",
+          REQUESTS_CA_BUNDLE: "/certs/bundle.pem",
+          SSL_CERT_FILE: "/certs/ca.pem",
+        });
+
+        const { result, denials } = await callWithDenials(
+          { probe: "fetch", client, url: "https://api.example.com/" },
+          { egress: rig.open(), stepEnv },
         );
 
+        expect(denials).toEqual([]);
         expect(result).toMatchObject({
           status: 200,
           echo: `GET api.example.com/ ${client}`,
@@ -511,9 +629,13 @@ describe.skipIf(missingPythonTools())(
         };
 
         expect(
-          await probe("fetch", args, { egress: rig.open() }),
+          await callWithDenials(
+            { probe: "fetch", ...args },
+            { egress: rig.open() },
+          ),
         ).toMatchObject({
-          message: expect.stringContaining(want),
+          result: { message: expect.stringContaining(want) },
+          denials: [{ feature: "http", reason: expect.stringContaining(want) }],
         });
         expect(rig.outcomes).toEqual([]);
       },
@@ -529,6 +651,10 @@ const echo: RequestListener = (request, response) => {
   );
   request.pipe(response);
 };
+
+function variables(values: Record<string, string>) {
+  return Object.entries(values).map(([name, value]) => ({ name, value }));
+}
 
 function requestWith(input: JsonObject): Uint8Array {
   const conditions = [

@@ -1,16 +1,24 @@
-import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import {
+  appendFile,
+  mkdir,
+  mkdtemp,
+  readFile,
+  rm,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
+import type { Denial } from "../../../src/common/denials.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { WORKLOADS } from "../../../src/runtime/profiles.js";
 import { root } from "../../repo/committed-files.js";
 import {
-  createLogCollector,
   HOUR_MS,
   MiB,
   startEngine,
@@ -24,13 +32,43 @@ import { shell } from "../../support/shell.js";
 
 const COMMAND = `node "${root}/dist/main.js"`;
 const FILES = {
-  "shared/pyproject.toml": ["[project]", 'name = "shared"', 'version = "1"'],
-  "shared/shared.py": ["import os", 'ZONE = os.getenv("ZONE")'],
+  "shared/pyproject.toml": [
+    "[project]",
+    'name = "shared"',
+    'version = "1"',
+    "[tool.setuptools.package-data]",
+    'shared = [".env", "*.json"]',
+  ],
+  "shared/.gitignore": ["token.json"],
+  "shared/shared/.env": ["OF_PACKAGE=hunter2"],
+  "shared/shared/token.json": ['"hunter2"'],
+  "shared/shared/__init__.py": [
+    "import os, dotenv",
+    'ZONE = os.getenv("ZONE")',
+    'dotenv.load_dotenv(f"{__path__[0]}/.env")',
+  ],
+  "fn/.env": ["ACCOUNT=hunter2"],
+  "fn/.gitignore": ["local_settings.py"],
+  "fn/.dockerignore": ["**/*.local.yaml"],
+  "fn/function/local_settings.py": ['TOKEN = "hunter2"'],
+  "fn/function/values.local.yaml": ["token: hunter2"],
+  "fn/function/__init__.py": [
+    "import contextlib, dotenv, os, pathlib, random, secrets",
+    "KEY = secrets.token_hex(8)",
+    'PIN = random.choices("0123456789", k=4)',
+    'SIZE = os.environ.setdefault("SIZE", "small")',
+    'os.environ["MODE"] = "strict"',
+    "dotenv.load_dotenv()",
+    'dotenv.load_dotenv(pathlib.Path(__file__).parents[1] / ".env")',
+    "with contextlib.suppress(ImportError):",
+    "    from .local_settings import TOKEN",
+  ],
   "fn/requirements.txt": [
     "crossplane-function-sdk-python",
     "click",
     "httpx",
     "pydantic-settings",
+    "python-dotenv",
     "../shared",
   ],
   "fn/function/fn.py": [
@@ -45,13 +83,13 @@ const FILES = {
     'class Settings(pydantic_settings.BaseSettings, env_prefix="app_"):',
     '    region: str = "us"',
     "class FunctionRunner:",
-    "    def __init__(self):",
+    "    def __init__(self, workspace=None):",
     "        self.settings = Settings()",
     "        self.all = dict(os.environ)",
     "    async def RunFunction(self, req, _):",
     '        if req.input.fields: raise KeyError("no such bucket")',
     "        rsp = response.to(req)",
-    `        response.normal(rsp, f'{os.getenv("LATE")} {os.getenv("TIER")} {TEAM}')`,
+    `        response.normal(rsp, f'{os.getenv("LATE")} {os.getenv("TIER")} {TEAM} {os.getenv("MODE")}')`,
     "        return rsp",
   ],
   "fn/function/config.py": [
@@ -63,19 +101,32 @@ const FILES = {
   ],
   "fn/function/main.py": [
     "import click",
-    "from crossplane.function import runtime",
+    "from crossplane.function import cli as sdkcli",
     "from function import config, fn",
     "@click.command()",
-    '@click.option("--address")',
-    '@click.option("--insecure", is_flag=True)',
-    '@click.option("--certs", envvar="TLS_SERVER_CERTS_DIR")',
+    "@sdkcli.standard_options",
+    '@click.option("--level", envvar="LOG_LEVEL")',
     '@click.option("--workspace", envvar="WORKSPACE")',
-    "def cli(address, insecure, certs, workspace):",
+    "def cli(level, workspace, **options):",
     "    config.owner()",
-    "    runtime.serve(fn.FunctionRunner(), address, creds=None, insecure=insecure)",
+    "    sdkcli.run(fn.FunctionRunner(workspace=workspace), **options)",
     "cli()",
   ],
 };
+const STARTUP = [
+  "import asyncio, httpx, os, threading",
+  "from contextlib import suppress",
+  "from kubernetes import config",
+  "with suppress(Exception): threading.Thread().start()",
+  'with suppress(Exception): httpx.get("https://api.example.com/")',
+  'HAS_REGIONS = os.path.exists("/config/regions")',
+  'with suppress(OSError): open(os.path.dirname(__file__) + "/values.local.yaml")',
+  "with suppress(ImportError): import fcntl",
+  "asyncio.get_event_loop().create_task(asyncio.sleep(1))",
+  "def later(url):",
+  "    with suppress(Exception): config.load_incluster_config()",
+  "    httpx.get(url, follow_redirects=False)",
+];
 
 describe.skipIf(missingPythonTools())("integration/python/environment", () => {
   let dir: string;
@@ -92,6 +143,7 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
       await mkdir(dirname(join(dir, file)), { recursive: true });
       await writeFile(join(dir, file), lines.join("\n"));
     }
+    await symlink("../.env", join(project, "function/linked.txt"));
     await shell(`${COMMAND} module init . --lang python`, project);
     await skipBytecodePass(project, ".venv-module");
     const built = await shell("./build", project, { TEAM: "hunter2" });
@@ -110,51 +162,61 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
   });
 
   async function runWith(...names: string[]) {
-    const { lines, logger } = createLogCollector();
+    const denials: Denial[] = [];
     const response = await engine.run(module, {
       request: new Uint8Array(),
       memoryBytes: 128 * MiB,
       timeoutMs: HOUR_MS,
       env: names.map((name) => ({ name, value: "set" })),
-      logger,
+      onDenials: (found) => denials.push(...found),
     });
     const { results } = fromBinary(RunFunctionResponseSchema, response);
-    return { message: results[0]?.message, log: JSON.stringify(lines) };
+    return { message: results[0]?.message, denials };
   }
 
   it("warns about each variable that the project reads at startup, and not about those of libraries", () => {
     expect(buildOutput.match(/^warning: .*/gmu)).toEqual(
       [
-        "shared.py:2: top-level code reads ZONE ",
+        "function/__init__.py:4: top-level code reads SIZE ",
+        "shared/__init__.py:2: top-level code reads ZONE ",
         "function/fn.py:4: top-level code reads TEAM ",
         "function/fn.py:5: top-level code reads VERBOSE ",
         "function/fn.py:6: top-level code reads DATA_DIR ",
         "function/fn.py:13: top-level code reads APP_REGION ",
         "function/fn.py:14: top-level code reads all environment variables ",
+        "function/__init__.py:2: top-level code draws a random value ",
+        "function/__init__.py:3: top-level code draws a random value ",
         "function/config.py:3: the gRPC server reads OWNER ",
-        "function/main.py:8: the gRPC server reads WORKSPACE ",
+        "function/main.py:7: the gRPC server reads WORKSPACE ",
+        "function/main.py:9: the gRPC server prepares the function ",
       ].map((text) => expect.stringContaining(`warning: ${text}`)),
     );
   });
 
-  it("does not freeze the builder's environment", async () => {
-    const { message, log } = await runWith();
+  it("does not freeze the builder's environment or local files", async () => {
+    const { message, denials } = await runWith();
 
     expect(wasm.includes("hunter2")).toBe(false);
-    expect(message).toBe("None free None");
-    expect(log).not.toContain("top-level code");
+    expect(message).toBe("None free None strict");
+    expect(denials).toEqual([]);
   });
 
-  it("gives RunFunction the run's variables, which replace top-level defaults", async () => {
-    const { message, log } = await runWith("LATE", "TIER");
+  it("names the local files that it omits, and embeds none", () => {
+    expect(buildOutput).toContain(
+      "omits these hidden or ignored files: .env, function/linked.txt, function/local_settings.py, function/values.local.yaml, shared/.env, shared/token.json\n",
+    );
+    expect(buildOutput).not.toContain("contains these data files");
+  });
 
-    expect(message).toBe("set set None");
-    expect(log).toContain("read all environment variables at build time");
+  it("gives RunFunction the run's variables, which replace top-level defaults but not assignments", async () => {
+    const { message } = await runWith("LATE", "TIER", "MODE");
+
+    expect(message).toBe("set set None strict");
   });
 
   it.each([
     ["TEAM", "function/fn.py:4"],
-    ["ZONE", "shared.py:2"],
+    ["ZONE", "shared/__init__.py:2"],
     ["app_Region", "function/fn.py:13"],
   ])("fails a run that sets %s", async (name, location) => {
     await expect(runWith(name)).rejects.toThrow(
@@ -162,10 +224,17 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
     );
   });
 
-  it("only logs a warning for a variable that a library read for itself", async () => {
-    const { log } = await runWith("PYDANTIC_DISABLE_PLUGINS");
-
-    expect(log).toContain("top-level code read PYDANTIC_DISABLE_PLUGINS");
+  it.each([
+    ["WORKSPACE", "startup code reads WORKSPACE (function/main.py:7)"],
+    [
+      "PYDANTIC_DISABLE_PLUGINS",
+      "top-level code read PYDANTIC_DISABLE_PLUGINS",
+    ],
+    ["LATE", "(function/fn.py:14), when LATE was not set"],
+  ])("reports a denial for a run that sets %s", async (name, reason) => {
+    expect((await runWith(name)).denials).toMatchObject([
+      { feature: "env", reason: expect.stringContaining(reason) },
+    ]);
   });
 
   it("prints the file and line of an exception in the unedited native server", async () => {
@@ -176,4 +245,38 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
 
     expect(output).toMatch(/function\/fn\.py", line 16, in RunFunction/u);
   });
+
+  it("fails the build for denials at startup, even caught ones, until fallbacks lists them", async () => {
+    await writeFile(join(project, "function/startup.py"), STARTUP.join("\n"));
+    await writeFile(
+      join(project, "function/__init__.py"),
+      "from . import startup",
+    );
+    await mkdir(join(project, "kubernetes"));
+    await writeFile(join(project, "kubernetes/config.py"), "");
+
+    const { code, output } = await shell("./build", project);
+
+    expect(code, output).toBe(1);
+    expect(output.match(/^function\/startup.*/gmu)).toEqual(
+      [
+        ":4: a module cannot start a thread",
+        ":5: top-level code sent an HTTP request",
+        ":6: a module cannot access /config/regions",
+        ":7: the build omits function/values.local.yaml",
+        ":8: the standard library of a module lacks fcntl",
+        ":9: top-level code left an asyncio task",
+        ":11: a module has no kubeconfig",
+      ].map((text) => expect.stringContaining(text)),
+    );
+    expect(output).toContain(
+      "note: function/startup.py:12: the runtime follows redirects",
+    );
+    const fallbacks = "fallbacks: [apis, files, http, kubernetes, threads]";
+    expect(output).toContain(fallbacks);
+
+    await appendFile(join(project, "wasmfn.yaml"), fallbacks);
+
+    expect(await shell("./build", project)).toMatchObject({ code: 0 });
+  }, 900_000);
 });

@@ -41,6 +41,11 @@ class Environment:
         return self.root / "wasmfn-packages"
 
     @property
+    def stamp(self) -> Path:
+        """Has the digests of the last complete installation."""
+        return self.root / "wasmfn-installed"
+
+    @property
     def bytecode_stamp(self) -> Path:
         """Exists once a build has compiled the installed packages."""
         return self.module_packages / "wasmfn-compiled"
@@ -57,11 +62,22 @@ class Environment:
         """Returns the top-level folders and files that local packages installed."""
         names = {
             file.parts[0]
-            for info, _, _ in self._local_origins()
-            for file in metadata.Distribution.at(info).files or ()
-            if file.suffix == ".py" and file.parts[0] != ".."
+            for files in self.local_contents().values()
+            for file in files
+            if file.suffix == ".py"
         }
         return [self.packages / name for name in sorted(names)]
+
+    def local_contents(self) -> dict[Path, list[Path]]:
+        """Returns the source of each local package, and its files in `packages`."""
+        return {
+            source: [
+                Path(file)
+                for file in metadata.Distribution.at(info).files or ()
+                if file.parts[0] != ".." and file.suffix != ".pyc"
+            ]
+            for info, source, _ in self._local_origins()
+        }
 
     def _local_origins(self) -> Iterator[tuple[Path, Path, bool]]:
         for file in self.packages.glob("*.dist-info/direct_url.json"):
@@ -90,7 +106,7 @@ def prepare(root: Path) -> Environment:
     environment = Environment(root)
     wanted = dependencies.read()
     installers.report_ignored(wanted)
-    stamp = root / "wasmfn-installed"
+    stamp = environment.stamp
     previous = stamp.read_text().split() if stamp.is_file() else []
     current = _digests(environment, wanted)
     if previous != current:

@@ -1,5 +1,6 @@
-"""Decides from which folders the module imports the project."""
+"""Copies the project to the folder from which the module imports it."""
 
+import filecmp
 import re
 import shutil
 from collections.abc import Iterator
@@ -7,6 +8,7 @@ from pathlib import Path
 
 from .errors import GENERATE_MODELS
 from .files import is_utf16, source_files
+from .local_files import Selection
 
 # What `module init` and the build add to the project.
 _ADDED = frozenset({"build", "module.py", "out", "wasmfn", "wasmfn.yaml"})
@@ -25,21 +27,24 @@ _DEPENDENCY_FILES = frozenset(
 _MAX_LISTED = 10
 
 
-def folders(package: str | None, stage: Path) -> list[Path]:
-    """Returns the project's folder and its src folder, or a copy as one package.
+def stage(package: str | None, folder: Path) -> list[Path]:
+    """Copies the project, or makes it one package. Returns the omitted local files.
 
     The copy resolves symbolic links, because the build can read only below its folders.
     """
-    project = Path.cwd()
-    if package is None:
-        return [project, *filter(Path.is_dir, [project / "src"])]
-    # Bytecode stays, so that only changed files are compiled again.
-    for file in list(stage.rglob("*")):
-        if file.is_file() and file.suffix != ".pyc":
-            file.unlink()
-    _copy(project, stage / package, _ADDED | _DEPENDENCY_FILES, ())
-    shutil.copy2(project / "module.py", stage)
-    return [stage]
+    skipped = _ADDED | _DEPENDENCY_FILES if package else {"out", "wasmfn"}
+    selection = Selection(Path(), skipped)
+    prefix = Path(package or "")
+    copies = {folder / prefix / file: file for file in selection.shared}
+    if Path("module.py").is_file():
+        copies[folder / "module.py"] = Path("module.py")
+    folder.mkdir(exist_ok=True)
+    _prune(folder, {each for copy in copies for each in (copy, *copy.parents)}, copies)
+    for copy, file in copies.items():
+        if not copy.exists():
+            copy.parent.mkdir(parents=True, exist_ok=True)
+            shutil.copy2(file, copy)
+    return [prefix / file for file in sorted(selection.local)]
 
 
 def hints(failure: str) -> Iterator[str]:
@@ -74,16 +79,25 @@ def list_files(paths: list[str]) -> str:
     )
 
 
-def _copy(
-    source: Path, target: Path, skipped: frozenset[str], parents: tuple[Path, ...]
-) -> None:
-    if source.resolve() in parents:
-        return
-    target.mkdir(parents=True, exist_ok=True)
-    for entry in source.iterdir():
-        if entry.name in skipped or entry.name.startswith((".", "__pycache__")):
-            continue
-        if entry.is_file():
-            shutil.copy2(entry, target)
-        elif entry.is_dir() and not (entry / "pyvenv.cfg").exists():
-            _copy(entry, target / entry.name, frozenset(), (*parents, source.resolve()))
+def omission_note(files: list[Path]) -> str | None:
+    """Names the omitted files, except hidden ones that rarely hold settings."""
+    names = [
+        str(file)
+        for file in files
+        if not file.name.startswith(".") or file.name.startswith((".env", ".secret"))
+    ]
+    if not names:
+        return None
+    return f"the build omits these hidden or ignored files: {list_files(names)}"
+
+
+def _prune(folder: Path, wanted: set[Path], copies: dict[Path, Path]) -> None:
+    """Deletes outdated copies. Bytecode stays, so only changed files are compiled."""
+    for entry in folder.iterdir():
+        if not entry.is_dir():
+            if entry not in copies or not filecmp.cmp(copies[entry], entry):
+                entry.unlink()
+        elif entry in wanted and entry not in copies:
+            _prune(entry, wanted, copies)
+        elif entry.name != "__pycache__":
+            shutil.rmtree(entry)

@@ -8,6 +8,7 @@ from typing import Any
 
 import grpc
 import wasmfn_asyncio
+import wasmfn_denials
 import wasmfn_environment
 import wasmfn_load
 import wasmfn_log
@@ -17,14 +18,16 @@ import wasmfn_warm_up
 from componentize_py_types import Err
 
 _runner, _fnv1 = wasmfn_load.load()
+# The warm-up must not run the tasks that top-level code has scheduled.
 _loop = wasmfn_asyncio.EventLoop()
 
 
 def run(data: bytes) -> bytes:
     """The export of wit/world.wit."""
     wasmfn_log.connect()
+    wasmfn_denials.start_call()
     try:
-        wasmfn_environment.check()
+        wasmfn_environment.start_call()
         wasmfn_random.reseed()
         return _call(_runner, data)
     except BaseException as error:
@@ -76,6 +79,8 @@ def _use_config_as_input(request: Any) -> None:
 
 
 wasmfn_warm_up.run(_call, _fnv1)
+_loop.close()
+_loop = wasmfn_asyncio.server_loop()
 # A collection in a run would write to every page of the snapshot, which copies it.
 gc.collect()
 gc.freeze()

@@ -1,17 +1,43 @@
 """An asyncio event loop that needs neither sockets nor threads."""
 
 import asyncio
+import contextlib
 import logging
 import time
 from collections.abc import Callable
-from typing import Any
+from typing import Any, NoReturn
+
+import wasmfn_denials
+import wasmfn_frames
+import wasmfn_log
+from wasmfn_denials import Denial
 
 # A gRPC server takes a few iterations of its loop to send a response.
 _MAX_FINAL_ITERATIONS = 5
+_UNFINISHED = Denial(
+    "threads",
+    "top-level code left an asyncio task or callback unfinished, but nothing runs "
+    "before or between calls: await the work in RunFunction",
+)
+_SIGNALS = Denial("apis", "a module receives no signals")
+
+# Where the project's top-level code last scheduled work on each loop.
+_scheduled_at: dict[Any, str] = {}
+
+
+def _refusing(denial: Denial) -> Any:
+    def refuse(*_arguments: object, **_options: object) -> NoReturn:
+        raise wasmfn_denials.refusal(denial)
+
+    return refuse
 
 
 class EventLoop(asyncio.BaseEventLoop):
     """Runs tasks and timers. Work for an executor runs on the only thread."""
+
+    add_signal_handler = _refusing(_SIGNALS)
+    create_unix_connection = create_unix_server = _refusing(wasmfn_denials.SOCKETS)
+    subprocess_exec = subprocess_shell = _refusing(wasmfn_denials.PROCESSES)
 
     def __init__(self) -> None:
         super().__init__()
@@ -26,6 +52,12 @@ class EventLoop(asyncio.BaseEventLoop):
 
     def _process_events(self, _events: object) -> None:
         pass
+
+    def _check_closed(self) -> None:
+        """The base class calls this whenever work is scheduled."""
+        super()._check_closed()  # type: ignore[misc]
+        if not wasmfn_log.is_connected() and (own := wasmfn_frames.own_caller()):
+            _scheduled_at[self] = wasmfn_frames.location(own)
 
     def _write_to_self(self) -> None:
         pass
@@ -74,3 +106,21 @@ class EventLoop(asyncio.BaseEventLoop):
 def install() -> None:
     """Makes `asyncio.run` and `asyncio.new_event_loop` use this loop."""
     asyncio.events._get_event_loop_policy()._loop_factory = EventLoop  # type: ignore[attr-defined]
+    # Before Python 3.14, `asyncio.get_event_loop` created this loop.
+    asyncio.set_event_loop(EventLoop())
+
+
+def server_loop() -> EventLoop:
+    """Returns the loop of top-level code, which the SDK's server would run."""
+    with contextlib.suppress(RuntimeError):
+        loop = asyncio.get_event_loop()
+        if isinstance(loop, EventLoop) and not loop.is_closed():
+            return loop
+    return EventLoop()
+
+
+def check_top_level() -> None:
+    """Records a denial for work that a server would do in the background."""
+    for loop, location in _scheduled_at.items():
+        if not all(each.cancelled() for each in (*loop._ready, *loop._scheduled)):
+            wasmfn_denials.of_project.setdefault(_UNFINISHED, location)

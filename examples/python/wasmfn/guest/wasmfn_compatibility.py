@@ -8,6 +8,7 @@ from types import ModuleType
 from typing import Any
 
 import wasmfn_build
+import wasmfn_frames
 import wasmfn_import_check
 
 # A package, a version of it, and the names whose behavior that version changed.
@@ -39,7 +40,7 @@ def warnings() -> Iterator[str]:
         for package, version, names in changes:
             for name in sorted(set(re.findall(rf"\b(?:{names})\b", source))):
                 yield (
-                    f"{wasmfn_import_check.project_path(file)} uses {name}, which "
+                    f"{wasmfn_frames.project_path(file)} uses {name}, which "
                     f"changed in {package} {version}: test the function with "
                     f"{package} {wasmfn_build.VERSIONS[package]}"
                 )

@@ -5,10 +5,10 @@ reads, and no run silently uses a stale value.
 """
 
 import contextlib
+import linecache
 import os
 import re
 import sys
-import traceback
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -16,13 +16,17 @@ from types import FrameType
 from typing import Any
 
 import wasmfn_build
+import wasmfn_denials
+import wasmfn_frames
 import wasmfn_import_check
-import wasmfn_log
+import wasmfn_variables
+from wasmfn_denials import Denial
 
 # Stands for all variables, when code lists or copies them.
 _ALL = "*"
-# The frames between a reader and the hooks.
-_ACCESSORS = (__name__, "os", "_collections_abc", "collections.abc")
+_REMEDY = "Read it in RunFunction, or do not set it for this step"
+# A line that sets a default, and keeps the variable's value nowhere else.
+_ONLY_SETS = re.compile(r"\s*(?:if .*:\s*)?[\w.]+(?:\.setdefault\(|\.update\(|\[)")
 
 
 @dataclass
@@ -32,10 +36,14 @@ class _Read:
     is_own: bool
     # pydantic-settings ignores case, and has a variable for each nested field.
     pattern: str | None = None
+    # Whether the read only precedes a default, which a step's value replaces.
+    is_default: bool = False
 
 
 _reads: dict[str, _Read] = {}
 _at_build: dict[str, str] = {}
+# The variables that top-level code assigned without reading them first.
+_overridden: set[str] = set()
 # The locations that list the variables, and so read each one that top-level code set.
 _listings: set[str] = set()
 
@@ -60,7 +68,10 @@ def recording() -> Iterator[None]:
     def set_item(self: Any, key: Any, value: Any) -> None:
         put(self, key, value)
         assigned.add(name := os.fsdecode(key))
-        _forget_default(name)
+        if name in _reads:
+            _accept_default(_reads[name])
+        else:
+            _overridden.add(name)
 
     kind.__getitem__, kind.__iter__, kind.__setitem__ = get_item, iterate_keys, set_item
     try:
@@ -76,7 +87,8 @@ def warnings() -> Iterator[str]:
         if name == _ALL:
             yield (
                 f"{read.location}: top-level code reads all environment variables at "
-                "build time, when none is set. Read them in RunFunction."
+                "build time, when none is set. Read them in RunFunction; until then, "
+                "a step that sets one fails."
             )
         elif read.is_own:
             yield (
@@ -91,29 +103,39 @@ def reported() -> list[str]:
     return [name for name, read in _reads.items() if read.is_own]
 
 
-def check() -> None:
-    """Fails a run that sets a variable which the project has read at build time."""
-    changed = [
-        name for name, value in os.environ.items() if _at_build.get(name) != value
-    ]
-    for name in changed:
-        if not (read := _find(name)):
-            continue
-        message = (
+def start_call() -> None:
+    """Refuses each of the step's variables that would have had an effect at startup."""
+    for name in _overridden & _at_build.keys():
+        os.environ[name] = _at_build[name]
+    for name, value in os.environ.items():
+        wasmfn_variables.check(name)
+        if _at_build.get(name) != value and (cause := _why_unseen(name)):
+            wasmfn_denials.report(Denial("env", f"{cause}. {_REMEDY}"))
+
+
+def _why_unseen(name: str) -> str | None:
+    """Returns which code has missed a variable. Raises if it is the project's own."""
+    read = _find(name)
+    if read and not read.is_default:
+        cause = (
             f"top-level code read {name} at build time, when it was not set "
             f"({read.location})"
         )
         if read.is_own:
-            raise RuntimeError(
-                f"{message}. Read it in RunFunction, or do not set it for this step."
-            )
-        # The code may read it again, and usually does not depend on it.
-        wasmfn_log.warn(message)
-    if changed and (read := _reads.get(_ALL)):
-        wasmfn_log.warn(
-            "top-level code read all environment variables at build time "
-            f"({read.location}), so it did not see those of this step"
+            raise RuntimeError(f"{cause}. {_REMEDY}.")
+        if not wasmfn_variables.is_harmless(name):
+            return cause
+    if location := wasmfn_build.SERVER_VARIABLES.get(name):
+        return (
+            f"only the gRPC server's startup code reads {name} ({location}), "
+            "and a module does not run that code"
         )
+    if _ALL in _reads and not wasmfn_variables.is_harmless(name):
+        return (
+            "top-level code read all environment variables at build time "
+            f"({_reads[_ALL].location}), when {name} was not set"
+        )
+    return None
 
 
 def _find(name: str) -> _Read | None:
@@ -124,11 +146,11 @@ def _find(name: str) -> _Read | None:
 
 
 def _record(name: str, *, is_set: bool) -> None:
-    if name in _reads and _reads[name].is_own:
+    if name in _overridden or (name in _reads and _reads[name].is_own):
         return
     frames = _callers()
-    own = next(filter(_own_path, frames), None)
-    location = _location(own or frames[0])
+    own = next(filter(wasmfn_frames.is_own, frames), None)
+    location = wasmfn_frames.location(own or frames[0])
     if is_set and location in _listings:
         return
     # A library reads either a variable that the project names, or one of its own.
@@ -139,26 +161,32 @@ def _record(name: str, *, is_set: bool) -> None:
 
 def _record_all() -> None:
     frames = _callers()
-    own = next(filter(_own_path, frames), None)
-    _listings.add(_location(own or frames[0]))
-    if not own or _record_settings(frames, _location(own)):
+    own = next(filter(wasmfn_frames.is_own, frames), None)
+    _listings.add(wasmfn_frames.location(own or frames[0]))
+    if not own or _record_settings(frames, wasmfn_frames.location(own)):
         return
     # The standard library lists the variables to find those for proxies.
-    if own is frames[0] or _package(frames[0]) not in sys.stdlib_module_names:
-        _reads.setdefault(_ALL, _Read(_location(own), is_own=True))
+    if (
+        own is frames[0]
+        or wasmfn_frames.package(frames[0]) not in sys.stdlib_module_names
+    ):
+        _reads.setdefault(_ALL, _Read(wasmfn_frames.location(own), is_own=True))
 
 
-def _forget_default(name: str) -> None:
+def _accept_default(read: _Read) -> None:
     """Accepts a read that only precedes a default, as in `os.environ.setdefault`."""
-    own = next(filter(_own_path, _callers()), None)
-    if own and name in _reads and _reads[name].location == _location(own):
-        _reads[name].is_own = False
+    frames = _callers()
+    frame = next(filter(wasmfn_frames.is_own, frames), frames[0])
+    line = linecache.getline(frame.f_code.co_filename, frame.f_lineno)
+    keeps_value = frame is frames[0] and not _ONLY_SETS.match(line)
+    if read.location == wasmfn_frames.location(frame) and not keeps_value:
+        read.is_own, read.is_default = False, True
 
 
 def _record_settings(frames: list[FrameType], location: str) -> bool:
     """Records the fields of a pydantic-settings class, which copies all variables."""
     for frame in frames:
-        if _package(frame) != "pydantic_settings":
+        if wasmfn_frames.package(frame) != "pydantic_settings":
             continue
         source = frame.f_locals.get("self")
         # This method is private. Without it, the build reports a read of all variables.
@@ -184,40 +212,14 @@ def _settings_variables(source: Any) -> Iterator[tuple[str, str]]:
 
 def _callers() -> list[FrameType]:
     """Returns the frames from the reading code up to its module's top level."""
-    frames: list[FrameType] = []
-    for frame, _ in traceback.walk_stack(sys._getframe()):
-        if frames or frame.f_globals.get("__name__") not in _ACCESSORS:
-            frames.append(frame)
-            if frame.f_code.co_name == "<module>":
-                break
-    return frames
+    return wasmfn_frames.callers(wasmfn_frames.VARIABLE_ACCESSORS) or [sys._getframe()]
 
 
 def _is_named(name: str, frames: list[FrameType]) -> bool:
     """Whether one of the project's calling files, or any imported one, has the name."""
-    word = re.compile(rf"\b{re.escape(name)}\b")
+    # `locale.LC_ALL` is a constant, not the variable.
+    word = re.compile(rf"(?<!locale\.)\b{re.escape(name)}\b")
     modules = map(sys.modules.get, wasmfn_import_check.project_modules())
-    files = {frame.f_code.co_filename for frame in filter(_own_path, frames)}
+    files = {frame.f_code.co_filename for frame in filter(wasmfn_frames.is_own, frames)}
     files.update(str(module.__file__) for module in modules if module)
     return any(word.search(Path(file).read_text(errors="replace")) for file in files)
-
-
-def _own_path(frame: FrameType) -> str | None:
-    """Returns the path of a file of the project, or of one of its local packages."""
-    file = frame.f_code.co_filename
-    if _package(frame) in wasmfn_build.LOCAL_PACKAGES and os.path.isfile(file):
-        return wasmfn_import_check.project_path(file) or _without_mount(file)
-    return wasmfn_import_check.project_path(file)
-
-
-def _location(frame: FrameType) -> str:
-    path = _own_path(frame) or _without_mount(frame.f_code.co_filename)
-    return f"{path}:{frame.f_lineno}"
-
-
-def _without_mount(file: str) -> str:
-    return re.sub(r"^/[^/]+/", "", file)
-
-
-def _package(frame: FrameType) -> str:
-    return str(frame.f_globals.get("__name__")).partition(".")[0]

@@ -4,6 +4,8 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from typing import Any
 
+import wasmfn_denials
+import wasmfn_log
 from componentize_py_types import Err
 from wit_world.imports import monotonic_clock, outgoing_handler, poll, streams, types
 
@@ -18,6 +20,11 @@ _HOST_HEADERS = frozenset(
 # The most that one blocking write accepts.
 _WRITE_BYTES = 4096
 _READ_BYTES = 65536
+_AT_BUILD_TIME = wasmfn_denials.Denial(
+    "http",
+    "top-level code sent an HTTP request, but it runs at build time: "
+    "send the request in RunFunction",
+)
 
 
 @dataclass(frozen=True)
@@ -39,6 +46,8 @@ class Response:
 
 def send(request: Request, timeout: float | None) -> Response:
     """Raises OSError with the host's reason if there is no response."""
+    if not wasmfn_log.is_connected():
+        raise wasmfn_denials.refusal(_AT_BUILD_TIME)
     try:
         with _start(request) as future:
             _wait(future, timeout)

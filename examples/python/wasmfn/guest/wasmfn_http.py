@@ -5,17 +5,30 @@ which collects the request and returns the host's response.
 """
 
 import http.client
+import importlib
 import io
+import os
 import socket
-import sys
 import urllib.error
 from typing import Any, NoReturn
 
+import wasmfn_denials
+import wasmfn_frames
 import wasmfn_host_http as host
+import wasmfn_patches
+import wasmfn_variables
+from wasmfn_denials import Denial
 
-_NO_TLS_SETTINGS = (
+_NO_PROXY = Denial(
+    "http", "a module cannot use an HTTP proxy: set the runtime's --egress-proxy"
+)
+_SOCKET_FUNCTIONS = (
+    "getaddrinfo gethostbyaddr gethostbyname gethostbyname_ex getnameinfo".split()
+)
+_NO_TLS_SETTINGS = Denial(
+    "http",
     "a module cannot use a client certificate or its own CA: "
-    "the host makes the TLS connection"
+    "the host makes the TLS connection",
 )
 
 
@@ -54,7 +67,7 @@ class _HostSocket:
         sent.seek(0)
         method, target, _ = sent.readline().decode().split()
         if not target.startswith("/"):
-            raise OSError("a module cannot use an HTTP proxy")
+            raise wasmfn_denials.refusal(_NO_PROXY)
         message = http.client.parse_headers(sent)
         headers = [(name, value.encode("latin-1")) for name, value in message.items()]
         if message.get("transfer-encoding", "").lower() == "chunked":
@@ -84,7 +97,7 @@ def _serialize(response: host.Response) -> bytes:
 
 def _connect(connection: Any) -> None:
     if connection._tunnel_host:
-        raise OSError("a module cannot use an HTTP proxy")
+        raise wasmfn_denials.refusal(_NO_PROXY)
     connection.sock = _HostSocket(connection)
 
 
@@ -93,32 +106,45 @@ class _HTTPSConnection(http.client.HTTPConnection):
 
     def __init__(self, *arguments: Any, context: object = None, **options: Any) -> None:
         if context is not None:
-            raise OSError(_NO_TLS_SETTINGS)
+            raise wasmfn_denials.refusal(_NO_TLS_SETTINGS)
         super().__init__(*arguments, **options)
 
 
 def _no_sockets(*_arguments: object, **_options: object) -> NoReturn:
-    raise OSError("a module has no sockets; use urllib or requests for HTTP")
+    if wasmfn_frames.describes_machine():
+        raise OSError(wasmfn_denials.SOCKETS.reason)
+    raise wasmfn_denials.refusal(wasmfn_denials.SOCKETS)
 
 
 def install() -> None:
-    """Patches the standard library. Call it before urllib.request is imported."""
+    """Patches the HTTP clients. Call it before urllib.request is imported."""
     client: Any = http.client
     client.HTTPConnection.connect = _connect
     client.HTTPSConnection = _HTTPSConnection
     client._create_https_context = lambda _version: None
     # These would trap, which no `except` can catch.
     socket.socket.__init__ = _no_sockets  # type: ignore[method-assign]
-    for name in ("getaddrinfo", "gethostbyaddr", "gethostbyname", "gethostbyname_ex"):
+    for name in _SOCKET_FUNCTIONS:
         setattr(socket, name, _no_sockets)
+    # urllib3 would otherwise open a socket to find out.
+    vars(socket)["has_ipv6"] = False
+    # All clients read the proxy variables with these. The runtime has its own proxy.
+    request: Any = importlib.import_module("urllib.request")
+    request.getproxies = request.getproxies_environment = dict
+    wasmfn_patches.after_import("urllib3", _adapt_urllib3)
+    wasmfn_patches.after_import("requests", _adapt_requests)
 
 
-def adapt_libraries() -> None:
-    """Patches urllib3 and requests, if the function has imported them."""
-    if "urllib3" in sys.modules:
-        _adapt_urllib3(sys.modules["urllib3"])
-    if "requests.adapters" in sys.modules:
-        sys.modules["requests.adapters"].HTTPAdapter.cert_verify = _check_tls_settings
+def is_default_ca(path: object) -> bool:
+    """Whether the runtime's CAs replace this bundle: certifi's, or a variable's."""
+    return isinstance(path, str) and (
+        path.endswith("/certifi/cacert.pem")
+        or path in map(os.getenv, wasmfn_variables.CA_VARIABLES)
+    )
+
+
+def _adapt_requests(requests: Any) -> None:
+    requests.adapters.HTTPAdapter.cert_verify = _check_tls_settings
 
 
 def _adapt_urllib3(urllib3: Any) -> None:
@@ -131,8 +157,9 @@ def _adapt_urllib3(urllib3: Any) -> None:
 
         def __init__(self, host: str, port: int, timeout: object, **tls: Any) -> None:
             settings = "ca_certs ca_cert_dir cert_file ssl_context assert_fingerprint"
-            if any(tls.get(name) for name in settings.split()):
-                raise OSError(_NO_TLS_SETTINGS)
+            values = filter(None, map(tls.get, settings.split()))
+            if not all(map(is_default_ca, values)):
+                raise wasmfn_denials.refusal(_NO_TLS_SETTINGS)
             super().__init__(host, port, timeout=timeout)
 
     urllib3.HTTPSConnectionPool.ConnectionCls = HTTPSConnection
@@ -142,5 +169,6 @@ def _check_tls_settings(
     _adapter: object, _pool: object, url: str, verify: object, cert: object
 ) -> None:
     """Replaces the method in which requests looks for its CA bundle on disk."""
-    if url.lower().startswith("https") and (cert or not isinstance(verify, bool)):
-        raise OSError(_NO_TLS_SETTINGS)
+    has_own_ca = not isinstance(verify, bool) and not is_default_ca(verify)
+    if url.lower().startswith("https") and (cert or has_own_ca):
+        raise wasmfn_denials.refusal(_NO_TLS_SETTINGS)

@@ -1,12 +1,12 @@
 """Connects httpx to the host. It has its own transports instead of http.client."""
 
 import contextlib
-import sys
-from importlib import machinery
-from types import ModuleType
 from typing import Any
 
+import wasmfn_denials
 import wasmfn_host_http as host
+import wasmfn_http
+import wasmfn_patches
 
 # The options of a transport that the host cannot honor, with their defaults.
 _UNSUPPORTED = {
@@ -18,25 +18,8 @@ _UNSUPPORTED = {
 }
 
 
-class _Loader(machinery.SourceFileLoader):
-    def exec_module(self, module: ModuleType) -> None:
-        super().exec_module(module)
-        _adapt(module)
-
-
-class _Finder:
-    def find_spec(
-        self, name: str, _path: object, _target: object = None
-    ) -> machinery.ModuleSpec | None:
-        spec = machinery.PathFinder.find_spec(name) if name == "httpx" else None
-        if spec and spec.origin:
-            spec.loader = _Loader(name, spec.origin)
-        return spec
-
-
 def install() -> None:
-    """Patches httpx when it is imported, because top-level code may create a client."""
-    sys.meta_path.insert(0, _Finder())
+    wasmfn_patches.after_import("httpx", _adapt)
 
 
 class _NoPool:
@@ -56,13 +39,14 @@ def _adapt(httpx: Any) -> None:
     def init(
         self: Any, verify: object = True, cert: object = None, **options: object
     ) -> None:
-        options |= {"verify": verify, "cert": cert}
+        options |= {"verify": wasmfn_http.is_default_ca(verify) or verify, "cert": cert}
         for name, default in _UNSUPPORTED.items():
             if options.get(name, default) is not default:
-                raise OSError(
+                reason = (
                     f"a module cannot use httpx's `{name}` option: the runtime makes "
                     "the connection, with its --egress-ca and --egress-proxy"
                 )
+                raise wasmfn_denials.refusal(wasmfn_denials.Denial("http", reason))
         self._pool = _NoPool()
 
     def handle(_self: object, request: Any) -> Any:

@@ -6,42 +6,45 @@ import os
 import re
 import sys
 import traceback
-from collections.abc import Iterator
+from collections.abc import Collection, Iterator
 from importlib import util
 from types import ModuleType
 
+import wasmfn_build
 import wasmfn_imports
+from wasmfn_denials import PROCESSES, SOCKETS, Denial
+from wasmfn_frames import project_path
 
 KUBERNETES_CLIENTS = ("kr8s", "kubernetes", "kubernetes_asyncio", "lightkube", "pykube")
 USE_REQUIREMENTS = (
     "A module has no kubeconfig: request resources from Crossplane with Requirements."
 )
 
-_NO_SOCKETS = "a module has no sockets; use urllib or requests for HTTP"
-_NO_PROCESSES = "a module cannot start processes"
 _UNSUPPORTED = {
-    "ctypes": "a module cannot load native libraries",
+    "ctypes": Denial("apis", "a module cannot load native libraries"),
     **dict.fromkeys(
         ("boto3", "botocore"),
-        "it needs its own TLS connections, and a module has no sockets; "
-        "compose a managed resource, or call the API with requests",
+        Denial(
+            "sockets",
+            "it needs its own TLS connections, and a module has no sockets; "
+            "compose a managed resource, or call the API with requests",
+        ),
     ),
     **dict.fromkeys(
-        "asyncio.subprocess multiprocessing pty subprocess".split(), _NO_PROCESSES
+        "asyncio.subprocess multiprocessing pty subprocess".split(), PROCESSES
     ),
     **dict.fromkeys(
         "ftplib http.server imaplib poplib smtplib socket socketserver ssl".split(),
-        _NO_SOCKETS,
+        SOCKETS,
     ),
 }
+# The refusals of modules that can be imported, and fail only when they are used.
+_IMPORTABLE = ("cannot import socket", "cannot import subprocess")
 # An import under such a condition may never run in a module.
 _CONDITIONS = re.compile(
     r"\b(TYPE_CHECKING|__name__|sys\.platform|sys\.version_info|os\.name)\b"
 )
 _IMPORT_ERRORS = re.compile(r"\b(ImportError|ModuleNotFoundError)\b")
-
-# Where the builder mounts the project's folder and its src folder, if any.
-_roots: dict[str, str] = {}
 
 
 def import_project(name: str) -> tuple[ModuleType | None, list[str]]:
@@ -49,10 +52,6 @@ def import_project(name: str) -> tuple[ModuleType | None, list[str]]:
     spec = util.find_spec(name)
     if spec is None or spec.origin is None:
         return None, [f"{name}.py is missing: it must define `runner`"]
-    root = os.path.dirname(spec.origin)
-    _roots[f"{root}/"] = ""
-    if os.path.isdir(f"{root}/src"):
-        _roots[f"{sys.path[sys.path.index(root) + 1]}/"] = "src/"
 
     module = None
     problems: dict[tuple[str, int], str] = {}
@@ -66,10 +65,16 @@ def import_project(name: str) -> tuple[ModuleType | None, list[str]]:
         checked.update(pending)
         for each in pending:
             problems |= _check(sys.modules[each])
-    return module, [
+    lines = [
         f"{project_path(file)}:{line}: {problem}"
         for (file, line), problem in sorted(problems.items())
     ]
+    if any(each.startswith(_IMPORTABLE) for each in problems.values()):
+        lines.append(
+            "If the function's response is correct without processes or sockets, "
+            "list them under `fallbacks` in wasmfn.yaml."
+        )
+    return module, lines
 
 
 def project_modules() -> list[str]:
@@ -81,14 +86,6 @@ def project_modules() -> list[str]:
         and (file := vars(module).get("__file__") or "").endswith(".py")
         and project_path(file)
     ]
-
-
-def project_path(file: str) -> str | None:
-    """Returns a file's path in the project, or None if it is not the project's."""
-    for root, folder in _roots.items():
-        if file.startswith(root):
-            return folder + file.removeprefix(root)
-    return None
 
 
 def parse(file: str) -> ast.AST:
@@ -109,7 +106,7 @@ def _check(module: ModuleType) -> dict[tuple[str, int], str]:
     problems: dict[tuple[str, int], str] = {}
     for node, is_optional in _imports(parse(file), is_optional=False):
         found = {}
-        if refusal := _refusal(_names(node)):
+        if refusal := _refusal(imported_names(node), wasmfn_build.FALLBACKS):
             found[file, node.lineno] = refusal
         else:
             # Running the statement now puts what it imports into the snapshot.
@@ -130,7 +127,10 @@ def _locate(error: ImportError) -> dict[tuple[str, int], str]:
     line = frame.lineno or 0
     imports = _imports(parse(frame.filename), is_optional=False)
     names = [
-        each for node, _ in imports if node.lineno == line for each in _names(node)
+        each
+        for node, _ in imports
+        if node.lineno == line
+        for each in imported_names(node)
     ]
     return {(frame.filename, line): _refusal(names) or _failure(error) + _advice(error)}
 
@@ -188,15 +188,17 @@ def _imports(
             yield from _imports(child, is_optional=is_optional)
 
 
-def _names(node: ast.Import | ast.ImportFrom) -> list[str]:
+def imported_names(node: ast.Import | ast.ImportFrom) -> list[str]:
+    """Returns the qualified names of an absolute import."""
     if isinstance(node, ast.Import):
         return [alias.name for alias in node.names]
     return [] if node.level else [f"{node.module}.{each.name}" for each in node.names]
 
 
-def _refusal(names: list[str]) -> str | None:
-    for unsupported, reason in _UNSUPPORTED.items():
-        if any(f"{name}.".startswith(f"{unsupported}.") for name in names):
+def _refusal(names: list[str], fallbacks: Collection[str] = ()) -> str | None:
+    for unsupported, (feature, reason) in _UNSUPPORTED.items():
+        is_imported = any(f"{name}.".startswith(f"{unsupported}.") for name in names)
+        if is_imported and feature not in fallbacks:
             return f"cannot import {unsupported}: {reason}"
     return None
 

@@ -19,6 +19,9 @@ _NOT_EMBEDDED = frozenset(
 # In Crossplane's templates and in ours, this module starts the gRPC server.
 _NATIVE_SERVER = "function.main"
 
+# By module that is installed but not embedded: the reason.
+_omitted: dict[str, str] = {}
+
 
 class _PydanticExtension:
     """The first finder: the build puts this extension outside its package."""
@@ -100,6 +103,9 @@ class _EmbeddedSources:
                 self.add(name, entry.path)
             elif entry.name.endswith(".py"):
                 self.add(f"{name}.{entry.name[:-3]}", entry.path)
+            elif entry.name.endswith(".so"):
+                extension = f"{name}.{_top(entry.name)}"
+                _omitted[extension] = str(NativeExtensionError(extension))
             elif entry.name != "__pycache__" and entry.is_dir(follow_symlinks=False):
                 self.add(f"{name}.{entry.name}", entry.path)
 
@@ -225,3 +231,20 @@ def embed_sources() -> None:
         for folder in reversed(list(folders)):
             sources.add(name, folder)
     sys.meta_path.insert(sys.meta_path.index(machinery.PathFinder), sources)
+    for name in _installed_modules() - imported:
+        _omitted[name] = f"the build did not import {name}: import it in module.py"
+
+
+def why_omitted(name: str) -> str | None:
+    """Returns why a call cannot import an installed module, or None for any other."""
+    return _omitted.get(name)
+
+
+def _installed_modules() -> set[str]:
+    return {
+        _top(entry.name)
+        for folder in filter(os.path.isdir, sys.path)
+        for entry in os.scandir(folder)
+        if entry.name.endswith((".py", ".so"))
+        or (entry.is_dir() and entry.name.isidentifier())
+    }

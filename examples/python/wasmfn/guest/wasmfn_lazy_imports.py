@@ -13,6 +13,7 @@ from collections import deque
 from collections.abc import Iterator
 from types import CodeType, FunctionType, MethodType, ModuleType
 
+import wasmfn_frames
 import wasmfn_import_check
 import wasmfn_imports
 
@@ -68,7 +69,7 @@ class _Search:
 
     def _visit_function(self, function: FunctionType, origin: str) -> None:
         code, scope = function.__code__, function.__globals__
-        if path := wasmfn_import_check.project_path(code.co_filename):
+        if path := wasmfn_frames.project_path(code.co_filename):
             origin = f"{path}:{code.co_firstlineno}"
         self._pending.extend((each, origin) for each in _captured(function))
         if _is_skipped(scope.get("__name__")):

@@ -12,8 +12,11 @@ from typing import Any
 import wasmfn_asyncio
 import wasmfn_build
 import wasmfn_compatibility
+import wasmfn_denials
 import wasmfn_environment
+import wasmfn_errors
 import wasmfn_files
+import wasmfn_frames
 import wasmfn_glibc
 import wasmfn_http
 import wasmfn_httpx
@@ -21,9 +24,12 @@ import wasmfn_import_check
 import wasmfn_imports
 import wasmfn_lazy_imports
 import wasmfn_log
+import wasmfn_missing
 import wasmfn_random
+import wasmfn_source_check
 import wasmfn_ssl
 import wasmfn_unused
+import wasmfn_variables
 
 # Libraries import these on first use. Importing them now takes that cost out of runs.
 _PRELOADED = (
@@ -67,8 +73,15 @@ def _load() -> tuple[Any, ModuleType]:
     wasmfn_unused.install()
     _check_extensions()
     wasmfn_log.install()
+    wasmfn_variables.install()
+    wasmfn_missing.install()
+    wasmfn_errors.install()
 
-    with wasmfn_ssl.provided(), wasmfn_environment.recording():
+    with (
+        wasmfn_ssl.provided(),
+        wasmfn_environment.recording(),
+        wasmfn_random.recording(),
+    ):
         module, problems = wasmfn_import_check.import_project("module")
         runner = getattr(module, "runner", None)
         unused = getattr(module, "UNUSED_EXTENSIONS", ())
@@ -81,14 +94,15 @@ def _load() -> tuple[Any, ModuleType]:
         )
 
     wasmfn_unused.check()
+    wasmfn_asyncio.check_top_level()
+    notes = wasmfn_source_check.run()
 
     messages = _messages()
     wasmfn_compatibility.adapt(messages)
-    wasmfn_http.adapt_libraries()
     wasmfn_log.enable_debug(wasmfn_import_check.project_modules())
     _warm_up()
     wasmfn_imports.embed_sources()
-    _report(wasmfn_files.embed(wasmfn_imports.imported_packages()), unused)
+    _report(wasmfn_files.embed(wasmfn_imports.imported_packages()), notes, unused)
     return runner, messages
 
 
@@ -104,7 +118,7 @@ def _lazy_import_problems(runner: object, unused: Collection[str]) -> list[str]:
     ]
 
 
-def _report(warnings: list[str], unused: Collection[str]) -> None:
+def _report(warnings: list[str], notes: list[str], unused: Collection[str]) -> None:
     """Tells the builder what it should print."""
     warnings += [
         f"{package} runs without {extension}, a native extension, which a module "
@@ -125,14 +139,25 @@ def _report(warnings: list[str], unused: Collection[str]) -> None:
     ]
     warnings += wasmfn_compatibility.warnings()
     warnings += wasmfn_environment.warnings()
+    warnings += wasmfn_random.warnings(wasmfn_build.GENERATORS)
+    notes += [
+        f"{location}: a library handled this error during its import: {denial.reason}"
+        for denial, location in wasmfn_denials.of_libraries.items()
+        if denial.feature not in wasmfn_build.FALLBACKS
+    ]
     report = {
+        "denials": [
+            (denial.feature, f"{location}: {denial.reason}")
+            for denial, location in wasmfn_denials.of_project.items()
+        ],
+        "notes": notes,
         "warnings": warnings,
         "variables": wasmfn_environment.reported(),
         "imported": list(sys.modules),
         "attempted": [*wasmfn_imports.attempted_extensions(), *unused],
         "generators": wasmfn_random.classify(wasmfn_build.GENERATORS),
         "data_files": list(
-            filter(None, map(wasmfn_import_check.project_path, wasmfn_files.paths()))
+            filter(None, map(wasmfn_frames.project_path, wasmfn_files.paths()))
         ),
     }
     Path(wasmfn_build.__file__).with_name("report.json").write_text(json.dumps(report))

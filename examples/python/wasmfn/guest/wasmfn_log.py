@@ -19,9 +19,14 @@ def connect() -> None:
     _is_connected = True
 
 
-def warn(message: str) -> None:
-    """Logs a warning of the adapter, whatever the project's logging settings are."""
-    _log(_LEVELS["warn"], message, {})
+def is_connected() -> bool:
+    """Whether this is a call, and not the build."""
+    return _is_connected
+
+
+def send(message: str, **fields: str) -> None:
+    """Sends one of the messages that the runtime reserves for adapters."""
+    _log(_LEVELS["debug"], message, fields)
 
 
 def _log(level: int, message: object, fields: Mapping[str, Any]) -> None:

@@ -4,17 +4,30 @@ The builder initializes a function that has generators twice. One that ends in t
 same state both times has a constant seed, and keeps its sequence.
 """
 
+import contextlib
 import gc
 import hashlib
+import linecache
+import os
 import random
+import re
 from collections.abc import Callable, Collection, Iterator
 from functools import partial
+from typing import Any
+
+import wasmfn_frames
+import wasmfn_log
 
 # The generator behind `random.random()`. componentize-py reseeds it for each call.
 _GLOBAL: random.Random = vars(random)["_inst"]
+# A generator that gets a random seed is reseeded for each call.
+_SEEDS = re.compile(r"\b(?:Random|seed)\(")
 
 _unused_global = ""
 _before_call: list[Callable[[], None]] = []
+# The locations at which top-level code drew from the system, and from `_GLOBAL`.
+_system_draws: set[str] = set()
+_global_draws: set[str] = set()
 
 
 def install() -> None:
@@ -22,6 +35,45 @@ def install() -> None:
     global _unused_global
     _GLOBAL.seed()
     _unused_global = _digest(_GLOBAL)
+
+
+@contextlib.contextmanager
+def recording() -> Iterator[None]:
+    """Records where the project's top-level code draws random values."""
+    sources = [
+        (os, "urandom", _system_draws),
+        (random, "_urandom", _system_draws),
+        *(
+            (owner, name, _global_draws)
+            for owner in (random, _GLOBAL)
+            for name in ("getrandbits", "random")
+        ),
+    ]
+    with contextlib.ExitStack() as stack:
+        for owner, name, draws in sources:
+            real = getattr(owner, name)
+            setattr(owner, name, staticmethod(partial(_draw, real, draws)))
+            stack.callback(setattr, owner, name, real)
+        yield
+
+
+def warnings(previous: Collection[str]) -> Iterator[str]:
+    """Yields a warning for each draw, unless it follows a constant seed."""
+    is_constant = _digest(_GLOBAL) in previous
+    for location in sorted(_system_draws | (set() if is_constant else _global_draws)):
+        yield (
+            f"{location}: top-level code draws a random value at build time. Every "
+            "call gets that value, and anyone who has the module can read it. "
+            "Generate secrets in RunFunction."
+        )
+
+
+def _draw(real: Callable[..., Any], draws: set[str], *arguments: Any) -> Any:
+    if not wasmfn_log.is_connected() and (own := wasmfn_frames.own_caller()):
+        line = linecache.getline(own.f_code.co_filename, own.f_lineno)
+        if own.f_code.co_name != "seed" and not _SEEDS.search(line):
+            draws.add(wasmfn_frames.location(own))
+    return real(*arguments)
 
 
 def classify(previous: Collection[str]) -> list[str]:

@@ -12,9 +12,9 @@ from collections.abc import Iterator
 from types import ModuleType
 from typing import Any, NoReturn
 
+import wasmfn_denials
 import wasmfn_import_check
 
-_REASON = "a module has no sockets; use urllib or requests for HTTP"
 _ERRORS = (
     "CertificateError SSLCertVerificationError SSLEOFError SSLSyscallError "
     "SSLWantReadError SSLWantWriteError SSLZeroReturnError"
@@ -27,11 +27,11 @@ _ENUMS = {
 
 
 def _refuse(*_arguments: object, **_options: object) -> NoReturn:
-    raise OSError(f"cannot use ssl: {_REASON}")
+    raise wasmfn_denials.refusal(wasmfn_denials.SOCKETS)
 
 
 def _missing(name: str) -> NoReturn:
-    raise AttributeError(f"ssl.{name} is not available: {_REASON}")
+    raise wasmfn_denials.missing_attribute(f"ssl.{name}", *wasmfn_denials.SOCKETS)
 
 
 def _stand_in() -> ModuleType:

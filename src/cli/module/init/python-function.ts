@@ -14,6 +14,8 @@ const ADDED = /^(?:module\.py$|build$|wasmfn\.yaml$)/u;
 const SKIPPED = /^(?:tests?|v?env|node_modules|wasmfn|proto|build|dist|out)$/u;
 const IDENTIFIER = /^[A-Za-z_]\w*$/u;
 const SOURCE = /^(?!test_)[A-Za-z_]\w*(?<!_test|_pb2|_pb2_grpc)\.py$/u;
+const COMMENT_OR_STRING =
+  /#[^\n]*|(?<quote>"{3}|'{3}|"|')(?:\\.|[^\\])*?\k<quote>/gsu;
 /** Deep enough for `src/<package>/<subpackage>/fn.py`. */
 const MAX_DEPTH = 3;
 
@@ -137,8 +139,10 @@ function moduleSource(template: string, { file, name }: Runner): string {
 /** @throws FileError file-unreadable; file-invalid if no class has a RunFunction method */
 async function findRunner(folder: string, notes: string[]): Promise<Runner> {
   const runners: Runner[] = [];
+  const sources = new Map<string, string>();
   for (const file of await sourceFiles(folder, "", MAX_DEPTH)) {
     const text = await readFileText(join(folder, file));
+    sources.set(file, text);
     for (const block of text.split(/^(?=class |def |async def )/mu)) {
       const name = /^class (?<name>\w+)/u.exec(block)?.groups?.["name"];
       if (name !== undefined && /\bdef RunFunction\(/u.test(block))
@@ -156,7 +160,27 @@ async function findRunner(folder: string, notes: string[]): Promise<Runner> {
     notes.push(
       `${runners.length} classes have a RunFunction method; module.py uses ${runner.name} in ${runner.file}`,
     );
+  for (const [file, text] of sources)
+    notes.push(...droppedArguments(runner, file, text));
   return runner;
+}
+
+/** Returns a warning for each call that passes arguments to the runner's constructor. */
+function droppedArguments(
+  { name }: Runner,
+  file: string,
+  text: string,
+): string[] {
+  const code = text.replaceAll(COMMENT_OR_STRING, (match) =>
+    match.startsWith("#") ? "" : match.replaceAll(/[^\n]/gu, '"'),
+  );
+  const alias = new RegExp(`\\b${name} as (?<alias>\\w+)`, "u").exec(code);
+  const callee = alias?.groups?.["alias"] ?? name;
+  const calls = new RegExp(`(?<!class )\\b${callee}\\((?!\\s*\\))`, "gu");
+  return [...code.matchAll(calls)].map(({ index }) => {
+    const line = code.slice(0, index).split("\n").length;
+    return `warning: ${file}:${line} passes arguments to ${name}, but module.py passes none: add constant arguments there, and read variables in RunFunction`;
+  });
 }
 
 /** The importable source files below `folder/prefix`, relative to `folder` and sorted. */

@@ -10,7 +10,7 @@ from crossplane.function import logging, resource, response
 from crossplane.function.proto.v1 import run_function_pb2 as fnv1
 from crossplane.function.proto.v1 import run_function_pb2_grpc as grpcv1
 
-from function import background, probes
+from function import background, denials, probes
 
 
 class Bucket(pydantic.BaseModel):
@@ -33,6 +33,10 @@ class Runner(grpcv1.FunctionRunnerService):
         if name := arguments.pop("probe", None):
             result = await asyncio.to_thread(getattr(probes, name), **arguments)
             rsp.context["result"] = result
+            return rsp
+
+        if name := arguments.get("attempt"):
+            rsp.context["result"] = await asyncio.to_thread(denials.attempt, name)
             return rsp
 
         if name := arguments.get("background"):

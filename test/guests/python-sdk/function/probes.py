@@ -101,13 +101,6 @@ def optional_extension():
     return yaml.safe_load("a: [1, ü]")
 
 
-def missing_file():
-    try:
-        pathlib.Path("missing.yaml").read_text()
-    except OSError as error:
-        return type(error).__name__
-
-
 def time_zones():
     noon = datetime.datetime(2026, 7, 1, 12, tzinfo=datetime.UTC)
     zones = pytz.timezone("America/New_York"), zoneinfo.ZoneInfo("Asia/Tokyo")

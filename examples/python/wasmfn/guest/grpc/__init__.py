@@ -5,6 +5,8 @@ import sys
 import types
 from typing import NoReturn
 
+import wasmfn_denials
+
 # Generated gRPC code checks for a minimum version.
 __version__ = "1.999.0"
 
@@ -15,6 +17,13 @@ StatusCode = enum.Enum(  # type: ignore[misc]
     "UNIMPLEMENTED INTERNAL UNAVAILABLE DATA_LOSS UNAUTHENTICATED",
     start=0,
 )
+# The methods of a real context that this one lacks.
+_SERVER_METHODS = (
+    "abort_with_status add_callback add_done_callback auth_context cancel cancelled "
+    "code details disable_next_message_compression done is_active peer peer_identities "
+    "peer_identity_key send_initial_metadata set_compression set_trailing_metadata "
+    "trailing_metadata"
+).split()
 
 
 class RpcError(Exception):
@@ -63,9 +72,25 @@ class ServicerContext:
     def time_remaining(self) -> None:
         return None
 
+    def __getattr__(self, name: str) -> NoReturn:
+        if name not in _SERVER_METHODS:
+            raise AttributeError(f"'ServicerContext' object has no attribute {name!r}")
+        raise wasmfn_denials.missing_attribute(
+            f"context.{name}", "apis", "a module has no gRPC server"
+        )
+
 
 def __getattr__(name: str) -> NoReturn:
-    raise AttributeError(f"grpc.{name} is not available: a module has no sockets")
+    raise wasmfn_denials.missing_attribute(
+        f"grpc.{name}", "sockets", "a module has no sockets"
+    )
+
+
+def insecure_channel(*_arguments: object, **_options: object) -> NoReturn:
+    raise wasmfn_denials.refusal(wasmfn_denials.SOCKETS)
+
+
+secure_channel = ssl_channel_credentials = insecure_channel
 
 
 def _submodule(name: str, **members: object) -> types.ModuleType:
@@ -74,7 +99,14 @@ def _submodule(name: str, **members: object) -> types.ModuleType:
     return module
 
 
-aio = _submodule("grpc.aio", AbortError=AbortError, ServicerContext=ServicerContext)
+aio = _submodule(
+    "grpc.aio",
+    AbortError=AbortError,
+    ServicerContext=ServicerContext,
+    insecure_channel=insecure_channel,
+    secure_channel=secure_channel,
+    __getattr__=lambda name: __getattr__(f"aio.{name}"),
+)
 _utilities = _submodule("grpc._utilities", first_version_is_lower=lambda *_: False)
 
 # crossplane.function.runtime imports this. A function may share a file with its server.

@@ -1,0 +1,165 @@
+"""Finds the gRPC server's startup code in the project's source.
+
+A module does not run that code. The search follows names from the call of `serve`.
+"""
+
+import ast
+import functools
+import re
+from collections.abc import Collection
+from dataclasses import dataclass
+from pathlib import Path
+
+from .files import read_text, source_files
+
+_STARTS_SERVER = re.compile(r"\b(?:serve|add_FunctionRunner\w+_to_server)\(")
+# The SDK's `cli.run` also starts it, under whichever name a file imports that.
+_IMPORTS_CLI = re.compile(
+    r"crossplane\.function(?:\.cli\b| import (?:\([^)]*|.*)\bcli\b)"
+)
+_SKIPPED = re.compile(r"^wasmfn/|(?:^|/)(?:tests?/|test_)|_pb2(?:_grpc)?\.py$")
+_DEFINITIONS = (ast.AsyncFunctionDef, ast.ClassDef, ast.FunctionDef)
+
+# Top-level statements, by file and line.
+Statements = dict[tuple[Path, int], ast.stmt]
+
+
+@dataclass(frozen=True)
+class ServerCode:
+    """The project's source, and the parts of it that concern the server."""
+
+    sources: dict[Path, str]
+    # The statements that start the server.
+    main: Statements
+    # The classes that have a RunFunction method.
+    runners: Statements
+
+    def startup(self) -> Statements:
+        """Returns `main`, and the statements that only it uses."""
+        of_function = _reachable(self.runners, self.sources, skipped=self.main)
+        return _reachable(self.main, self.sources, skipped=of_function)
+
+
+def find(local_packages: list[Path]) -> ServerCode:
+    """Searches the project in the working directory, and its local packages."""
+    sources = _sources(local_packages)
+    runners: Statements = {
+        (file, statement.lineno): statement
+        for file, text in sources.items()
+        if "RunFunction" in text
+        for statement in filter(_is_runner, parse(text).body)
+    }
+    main = {
+        (file, statement.lineno): statement
+        for file, text in sources.items()
+        for statement in _main_statements(text)
+    }
+    return ServerCode(sources, main, runners)
+
+
+def _main_statements(text: str) -> list[ast.stmt]:
+    """Returns the code that starts the server, and the rest of a separate script."""
+    starts = (
+        re.compile(r"run\(|serve\(") if _IMPORTS_CLI.search(text) else _STARTS_SERVER
+    )
+    body = parse(text).body if starts.search(text) else []
+    found = [
+        each
+        for each in body
+        if not _is_runner(each) and starts.search(ast.unparse(each))
+    ]
+    if not found or any(map(_is_runner, body)):
+        return found
+    return [
+        each for each in body if each in found or not isinstance(each, _DEFINITIONS)
+    ]
+
+
+def _sources(local_packages: list[Path]) -> dict[Path, str]:
+    """Returns the text of the project's and the local packages' files, by name."""
+    files = {file: file for file in source_files(Path())}
+    for package in local_packages:
+        for file in source_files(package) if package.is_dir() else [package]:
+            files.setdefault(file.relative_to(package.parent), file)
+    return {
+        name: read_text(file)
+        for name, file in files.items()
+        if file.suffix == ".py" and file.is_file() and not _SKIPPED.search(str(name))
+    }
+
+
+def _reachable(
+    roots: Statements, sources: dict[Path, str], skipped: Statements
+) -> Statements:
+    """Returns these top-level statements, and those that they use."""
+    pending = [(file, statement) for (file, _), statement in roots.items()]
+    found: Statements = {}
+    while pending:
+        file, statement = pending.pop()
+        key = file, statement.lineno
+        if key in found or key in skipped:
+            continue
+        found[key] = statement
+        names = words(statement)
+        for other in (file, *_imported_files(parse(sources[file]), names, sources)):
+            pending += [
+                (other, each)
+                for each in parse(sources[other]).body
+                if names.intersection(_defined_names(each))
+            ]
+    return found
+
+
+def _imported_files(
+    tree: ast.Module, names: set[str], files: Collection[Path]
+) -> list[Path]:
+    """Returns the files from which a module may import these names."""
+    modules: set[str] = set()
+    for node in ast.walk(tree):
+        if isinstance(node, ast.Import | ast.ImportFrom):
+            for alias in node.names:
+                if (alias.asname or alias.name).partition(".")[0] in names:
+                    path = f"{getattr(node, 'module', '')}.{alias.name}"
+                    modules.update(path.split(".")[-2:])
+    return [
+        file
+        for file in files
+        if (file.parent.name if file.stem == "__init__" else file.stem) in modules
+    ]
+
+
+def _is_runner(statement: ast.stmt) -> bool:
+    return isinstance(statement, ast.ClassDef) and any(
+        "RunFunction" in _defined_names(each) for each in statement.body
+    )
+
+
+def _defined_names(statement: ast.stmt) -> list[str]:
+    match statement:
+        case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef():
+            return [statement.name]
+        case ast.Assign(targets=targets):
+            return [word for target in targets for word in words(target)]
+        case ast.AnnAssign(target=target):
+            return list(words(target))
+    return []
+
+
+def words(tree: ast.AST) -> set[str]:
+    """Returns the names and attributes in the code, except in type annotations."""
+    if isinstance(tree, ast.Name):
+        return {tree.id}
+    found = {tree.attr} if isinstance(tree, ast.Attribute) else set()
+    annotations = getattr(tree, "annotation", None), getattr(tree, "returns", None)
+    children = [each for each in ast.iter_child_nodes(tree) if each not in annotations]
+    return found.union(*map(words, children))
+
+
+@functools.cache
+def parse(text: str) -> ast.Module:
+    try:
+        return ast.parse(text)
+    except (SyntaxError, ValueError):
+        return ast.Module(
+            [], []
+        )  # The file may need a newer Python than the builder's.

@@ -1,0 +1,104 @@
+"""Finds the work that the gRPC server's main does for the function before it serves."""
+
+import ast
+import re
+from collections.abc import Iterator
+from pathlib import Path
+
+from .server_code import ServerCode, parse, words
+
+_STARTS_WORK = frozenset(
+    "Thread Timer add_job call_later call_soon create_task ensure_future "
+    "run_in_executor submit".split()
+)
+# The runtime does this work for a module.
+_SERVER_WORK = re.compile(
+    r"(?:^|_)(?:log|logger|logging|health\w*|metrics|serve\w*|shutdown|stop|close)(?:_|$)"
+)
+
+
+def denials(code: ServerCode) -> Iterator[tuple[str, str]]:
+    """Yields the feature and a message for each thread or task of the function."""
+    for location, node in _skipped_work(code):
+        if _starts_work(node):
+            message = (
+                f"{location}: the gRPC server starts background work for the function, "
+                "but the module does not run that code: do the work in RunFunction"
+            )
+            yield "threads", message
+
+
+def warnings(code: ServerCode) -> Iterator[str]:
+    """Yields a warning for each other statement that prepares the function."""
+    for location, node in _skipped_work(code):
+        if not _starts_work(node):
+            yield (
+                f"{location}: the gRPC server prepares the function here, but the "
+                "module does not run that code. If the function needs it, repeat it in "
+                "module.py or in RunFunction."
+            )
+
+
+def constructor_words(code: ServerCode) -> set[str]:
+    """Returns the words in the arguments of the runner's constructor, in upper case."""
+    return {
+        word
+        for statement in code.main.values()
+        for node in ast.walk(statement)
+        if _creates_runner(node, code)
+        for word in re.findall(r"\w+", ast.unparse(node).upper())
+    }
+
+
+def _skipped_work(code: ServerCode) -> Iterator[tuple[str, ast.stmt]]:
+    """Yields the statements that act on the project, unless module.py does the same."""
+    repeated = words(parse(code.sources.get(Path("module.py"), "")))
+    for (file, _), statement in sorted(code.main.items()):
+        own = _project_names(parse(code.sources[file]), code)
+        for node in ast.walk(statement):
+            if not isinstance(node, ast.Expr | ast.Assign):
+                continue
+            if any(_creates_runner(each, code) for each in ast.walk(node)):
+                continue
+            used = _used_names(node, own) - repeated
+            if used and not any(map(_SERVER_WORK.search, used | words(node))):
+                yield f"{file}:{node.lineno}", node
+
+
+def _used_names(statement: ast.Expr | ast.Assign, own: set[str]) -> set[str]:
+    """Returns the project's functions and attributes that it runs or assigns."""
+    is_background = _starts_work(statement)
+    if isinstance(statement, ast.Assign) and not is_background:
+        used = [each for each in statement.targets if not isinstance(each, ast.Name)]
+    else:
+        calls = [each for each in ast.walk(statement) if isinstance(each, ast.Call)]
+        used = [call.func for call in calls]
+        if is_background:
+            used += [each for call in calls for each in call.args]
+            used += [each.value for call in calls for each in call.keywords]
+    return {word for each in used if words(each) & own for word in words(each)}
+
+
+def _project_names(tree: ast.Module, code: ServerCode) -> set[str]:
+    """Returns the names that a file has for the runner and the project's imports."""
+    packages = {
+        part.removesuffix(".py") for file in code.sources for part in file.parts[:2]
+    }
+    names: set[str] = set()
+    for node in ast.walk(tree):
+        match node:
+            case ast.Assign([ast.Name(name)], value) if _creates_runner(value, code):
+                names.add(name)
+            case ast.ImportFrom(module, aliases, level):
+                if level or str(module).partition(".")[0] in packages:
+                    names.update(alias.asname or alias.name for alias in aliases)
+    return names
+
+
+def _creates_runner(node: ast.AST, code: ServerCode) -> bool:
+    classes = (getattr(each, "name", "") for each in code.runners.values())
+    return isinstance(node, ast.Call) and not words(node.func).isdisjoint(classes)
+
+
+def _starts_work(statement: ast.stmt) -> bool:
+    return not _STARTS_WORK.isdisjoint(words(statement))
