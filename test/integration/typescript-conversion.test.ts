@@ -61,6 +61,9 @@ beforeAll(async () => {
   // ipaddr.js has only a `main` field. A dependency of ajv has Unicode properties in a literal.
   for (const name of ["node_modules/ipaddr.js", "node_modules/ajv"])
     await symlink(join(root, name), join(dir, name));
+  await cp(join(FIXTURE, "../portable"), join(dir, "node_modules/portable"), {
+    recursive: true,
+  });
 });
 afterAll(async () => {
   await rm(dir, { recursive: true });
@@ -70,6 +73,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   let project = "";
   let before: Record<string, string>;
   let after: Record<string, string>;
+  let buildOutput = "";
   let wasm = "";
   let engine: TestEngine;
   let lease: Awaited<ReturnType<TestEngine["load"]>>;
@@ -82,12 +86,9 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     before = await contents(project);
     expect(await init(project)).toMatchObject({ code: 0 });
     await linkInstalled(project);
-    expect(await run(project, "./build")).toMatchObject({
-      code: 0,
-      stderr: expect.stringMatching(
-        /^warning: src\/probes\.ts:17: .*READ_AT_TOP_LEVEL.*\n$/u,
-      ),
-    });
+    const built = await run(project, "./build");
+    buildOutput = built.stderr;
+    expect(built.code, buildOutput).toBe(0);
     after = await contents(project);
     wasm = join(project, "out/function-app.wasm");
     engine = await startEngine({
@@ -233,6 +234,8 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     "ajv",
     "dates",
     "text",
+    "codeInText",
+    "webMembers",
     "globals",
   ])("returns the same result as Node.js for the probe %s", async (name) => {
     const { desired } = await callNative({ input: { probe: name } });
@@ -256,16 +259,11 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     ).toEqual([true, true]);
   });
 
-  it("generates different random numbers in each run, and none during the build", async () => {
+  it("generates different random numbers in each run", async () => {
     const [first, second] = [await probe("random"), await probe("random")];
 
     expect(first[0]).not.toBe(second[0]);
     expect(first[1]).not.toBe(second[1]);
-    expect(await probe("topLevel")).toEqual([
-      null,
-      expect.stringMatching(/^Math\.random\(\) cannot be called in top-level/u),
-      expect.stringMatching(/^crypto\.randomUUID\(\) cannot be called in top/u),
-    ]);
   });
 
   it("has timers, Web Crypto and structuredClone", async () => {
@@ -301,19 +299,185 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     const withVariable = (name: string) =>
       probe("env", {}, { env: [{ name, value: "eu" }] });
 
-    expect(await withVariable("REGION")).toEqual({ REGION: "eu" });
+    expect(await withVariable("REGION")).toEqual({
+      REGION: "eu",
+      MODE: "strict",
+    });
     await expect(withVariable("NODE_ENV")).rejects.toThrow(
       'replaced process.env.NODE_ENV with "production"',
     );
     await expect(withVariable("READ_AT_TOP_LEVEL")).rejects.toThrow(
-      "top-level code read process.env.READ_AT_TOP_LEVEL during the build, when it was not set (src/probes.ts:17)",
+      "top-level code read process.env.READ_AT_TOP_LEVEL during the build, when it was not set (src/probes.ts:18)",
     );
   });
 
   it("has the step's variables in process.env", async () => {
     const stepEnv = [{ name: "REGION", value: "eu" }];
 
-    expect(await probe("env", {}, { stepEnv })).toEqual({ REGION: "eu" });
+    expect(await probe("env", {}, { stepEnv })).toEqual({
+      REGION: "eu",
+      MODE: "strict",
+    });
+  });
+
+  it("prefers a top-level assignment or deletion to the step's value", async () => {
+    const stepEnv = ["MODE", "DELETED"].map((name) => ({ name, value: "lax" }));
+
+    expect(await probe("env", {}, { stepEnv })).toEqual({ MODE: "strict" });
+    expect(await probe("topLevel", {}, { stepEnv })).toEqual([null, "strict"]);
+  });
+
+  it("prints the position of each difference that the build can see", () => {
+    expect(buildOutput.trim().split("\n")).toEqual(
+      [
+        /^note: node_modules\/portable\/index\.js:10: portable uses "node:os"/u,
+        /^note: src\/denials\.ts:\d+: Intl is undefined/u,
+        /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
+        /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,
+        /^warning: src\/probes\.ts:24: the gRPC server reads TIER/u,
+        /^warning: src\/probes\.ts:18: .*READ_AT_TOP_LEVEL/u,
+      ].map((line) => expect.stringMatching(line)),
+    );
+  });
+
+  describe("denials", () => {
+    const valueOf = ({ desired }) => desired.resources.probe.resource.value;
+
+    /** Returns the probe's value, and the denials that fail a call without a fallback. */
+    async function observe(input: object, options?: CallOptions) {
+      const all = [];
+      const onDenials = (reported) => all.push(...reported);
+      const response = await callModule({ input }, { ...options, onDenials });
+      const denials = all.filter(({ isStrict }) => isStrict);
+      return { value: valueOf(response), denials, all };
+    }
+
+    it.each([
+      ["largeBuffer", "memory", "memory"],
+      ["manyBuffers", "memory", "memory"],
+      ["oversizedBuffer", "memory", "too large"],
+      ["nesting", "stack", "nested too deeply"],
+      ["intl", "apis", /^src\/denials\.ts:\d+: a module has no Intl/u],
+      ["intlOfGlobal", "apis", "Intl"],
+      ["intlInLibrary", "apis", "Intl"],
+      ["toLocaleString", "apis", "Number.toLocaleString"],
+      ["normalize", "apis", "normalize"],
+      ["unicodeProperty", "apis", "Unicode property"],
+      ["generateKey", "apis", "generateKey"],
+      ["aesKey", "apis", "Web Crypto"],
+      ["ed25519Key", "apis", "Ed25519"],
+      ["hrtime", "apis", "process.hrtime"],
+      ["importedProcess", "apis", "uptime"],
+      ["processInLibrary", "apis", "process.cwd"],
+      ["textStream", "apis", "TextDecoderStream"],
+      ["unref", "apis", "unref"],
+      ["cloneResponse", "apis", "clone"],
+      ["sharedMemory", "threads", "SharedArrayBuffer"],
+      ["importMeta", "files", "import.meta"],
+      ["fs", "files", "node:fs"],
+      ["net", "sockets", "node:net"],
+      ["childProcess", "processes", "node:child_process"],
+      ["workerThreads", "threads", "node:worker_threads"],
+      ["cluster", "kubernetes", "KUBERNETES_SERVICE_HOST"],
+      ["assignTimeZone", "env", "TZ"],
+    ])(
+      "reports %s, which works in Node.js, as %s",
+      async (operation, feature, reason) => {
+        const input = { probe: "caught", operation };
+
+        const { denials } = await observe(input);
+
+        expect(valueOf(await callNative({ input }))).toBe(true);
+        expect(denials).toMatchObject([
+          { feature, reason: expect.stringMatching(reason) },
+        ]);
+      },
+    );
+
+    it.each(["destructuring", "finally", "catch", "any", "allSettled"])(
+      "reports an error that the handler %s swallows",
+      async (handler) => {
+        const input = { probe: "caught", operation: "largeBuffer", handler };
+
+        expect(await observe(input)).toMatchObject({
+          value: false,
+          denials: [{ feature: "memory" }],
+        });
+      },
+    );
+
+    it.each([
+      "libraryProbes",
+      "featureDetection",
+      "ordinaryField",
+      "ordinaryVariable",
+      "ordinaryDigest",
+      "ordinaryLength",
+      "ordinaryNull",
+    ])("reports nothing for %s", async (operation) => {
+      const input = { probe: "caught", operation };
+      const value = valueOf(await callNative({ input }));
+
+      expect(await observe(input)).toMatchObject({ value, all: [] });
+    });
+
+    it("fails the call with run-memory, unless the manifest has the fallback", async () => {
+      const config =
+        "{probe: caught, operation: largeBuffer, handler: allSettled}";
+      const manifest = join(dir, "fallback.yaml");
+      await writeFile(manifest, "abi: 2\nfallbacks: [memory]\n");
+      const args = [wasm, "--config", config];
+
+      const failed = await moduleRun(args, SHARED_CACHE);
+      const tolerated = await moduleRun(
+        [...args, "--manifest", manifest],
+        SHARED_CACHE,
+      );
+
+      expect(failed.code).toBe(1);
+      expect(failed.stdout + failed.stderr).toContain("run-memory");
+      expect(tolerated.code, tolerated.stderr).toBe(0);
+    });
+
+    it.each([
+      ["TZ", "Asia/Tokyo"],
+      ["LANG", "da_DK.UTF-8"],
+      ["LC_ALL", "tr_TR"],
+      ["NODE_OPTIONS", "--no-warnings --require ./setup.js"],
+      ["NODE_TLS_REJECT_UNAUTHORIZED", "0"],
+      ["TIER", "prod"],
+    ])("refuses %s=%s by name", async (name, value) => {
+      const stepEnv = [{ name, value }];
+
+      const { denials } = await observe({ probe: "env" }, { stepEnv });
+
+      expect(denials).toMatchObject([
+        { feature: "env", reason: expect.stringContaining(name) },
+      ]);
+      expect(denials[0].reason).not.toContain(value);
+    });
+
+    it("accepts a pod's harmless variables", async () => {
+      const variables = {
+        TZ: "Etc/UTC",
+        LANG: "en_US.UTF-8",
+        LC_ALL: "C.UTF-8",
+        NODE_ENV: "production",
+        NODE_OPTIONS: "--max_old_space_size=256 --enable-source-maps",
+        NODE_EXTRA_CA_CERTS: "/certs/ca.crt",
+        LOG_LEVEL: "debug",
+        TMPDIR: "/scratch",
+      };
+      const stepEnv = Object.entries(variables).map(([name, value]) => ({
+        name,
+        value,
+      }));
+
+      expect(await observe({ probe: "env" }, { stepEnv })).toMatchObject({
+        value: variables,
+        all: [],
+      });
+    });
   });
 
   it("writes pino's log calls to the runtime's log", async () => {
@@ -362,13 +526,13 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     it.each([
       [true, "no egress rule matches the request"],
       [false, "no egress is granted"],
-    ])("throws a catchable error when $1", async (isGranted) => {
+    ])("fails the call despite a caught error when $1", async (isGranted) => {
       servers.requests.length = 0;
 
       const result = await runProbe("caughtFetch", servers.denied, isGranted);
 
-      expect(result.code).toBe(0);
-      expect(result.stdout).toContain("value: caught");
+      expect(result.code).toBe(1);
+      expect(result.stderr).toContain("add http to fallbacks");
       expect(servers.requests).toEqual([]);
     });
 
@@ -460,7 +624,7 @@ export const compose: ComposeFunction = () => {};`,
     const { code, stderr } = await convertAndBuild(project);
 
     expect(code).toBe(1);
-    expect(stderr).toContain('function.ts: unsupported import "node:fs"');
+    expect(stderr).toContain('function.ts:2: unsupported import "node:fs"');
   });
 
   it.each([

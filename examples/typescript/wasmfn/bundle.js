@@ -1,10 +1,20 @@
 /** Bundles the function and its dependencies into one file for componentize-js. */
+import { readFile, writeFile } from "node:fs/promises";
 import { builtinModules, createRequire, isBuiltin } from "node:module";
 import path from "node:path";
 
 import * as esbuild from "esbuild";
 
+import { refuseLocalFiles } from "./checks/local-files.js";
+import {
+  checkOptionalImports,
+  unsupportedBuiltin,
+} from "./checks/optional-imports.js";
+import { checkServer } from "./checks/server.js";
+import { noteSilentDifferences } from "./checks/source-notes.js";
 import { appendLineTable } from "./line-table.js";
+import { isOwnFile, packageOf } from "./project.js";
+import { instrumentTryBlocks } from "./try-blocks.js";
 import { addUnicodeProperties } from "./unicode-properties.js";
 
 const MAX_SIMILAR_ERRORS = 5;
@@ -53,9 +63,22 @@ export async function bundle(entry, outfile) {
       throw new Error(problems.join("\n"));
     });
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
-  refuseOptionalBuiltins(metafile);
+  refuseLocalFiles(metafile);
+  const probedImports = checkOptionalImports(metafile);
   await addUnicodeProperties(outfile);
-  return await appendLineTable(outfile);
+  const table = await appendLineTable(outfile);
+
+  const code = await readFile(outfile, "utf8");
+  const ownFiles = table.files.filter(isOwnFile);
+  noteSilentDifferences(ownFiles);
+  const serverVariables = await checkServer(entry, code, ownFiles);
+  /** @type {import("./origin.js").Project} */
+  const project = { ownFiles, probedImports, serverVariables };
+  await writeFile(
+    outfile,
+    `${instrumentTryBlocks(code)}function wasmfnProject() { return ${JSON.stringify(project)}; }\n`,
+  );
+  return table;
 }
 
 /**
@@ -80,7 +103,12 @@ function optionsFor(entry, outfile) {
     platform: "browser",
     target: "es2023",
     minifySyntax: true,
-    define: { "process.env.NODE_ENV": '"production"' },
+    define: {
+      "process.env.NODE_ENV": '"production"',
+      "import.meta": "wasmfnImportMeta",
+    },
+    // esbuild's replacement throws an error that names the import; see engine-errors.js.
+    supported: { "dynamic-import": false },
     sourcemap: "external",
     sourcesContent: false,
     metafile: true,
@@ -125,14 +153,6 @@ function advice(chain = []) {
     ? "A module has no kubeconfig: request resources from Crossplane with Requirements."
     : `Replace ${dependency} with a package that runs in a browser.`;
   return `\n  import chain: ${[...steps].join(" -> ")}\n  ${remedy}`;
-}
-
-/**
- * @param {string} file
- * @returns {string | undefined} undefined for the project's own files
- */
-function packageOf(file) {
-  return /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(file)?.[1];
 }
 
 /**
@@ -189,24 +209,6 @@ function setup(build) {
 }
 
 /**
- * esbuild ignores an unresolved import inside `try`. Packages use that to detect Node.js, but in the
- * function's own code it would only postpone the failure.
- *
- * @param {esbuild.Metafile} metafile
- * @returns {void}
- */
-function refuseOptionalBuiltins({ inputs }) {
-  const problems = Object.entries(inputs)
-    .filter(([file]) => !file.includes("node_modules/"))
-    .flatMap(([file, { imports }]) =>
-      imports
-        .filter((each) => each.external && isBuiltin(each.path))
-        .map((each) => `${file}: ${unsupportedBuiltin(each.path)}`),
-    );
-  if (problems.length > 0) throw new Error(problems.join("\n"));
-}
-
-/**
  * @param {esbuild.Message} message
  * @returns {string}
  */
@@ -225,20 +227,6 @@ function explain({ text, location, notes }) {
   return addon.endsWith(".node")
     ? `${where}unsupported import "${addon}": a module cannot load native addons`
     : where + text;
-}
-
-/**
- * @param {string} name
- * @returns {string}
- */
-function unsupportedBuiltin(name) {
-  const bare = name.replace(/^node:/, "");
-  let hint = "";
-  if (/^(https?|http2|net|tls)$/.test(bare)) hint = "; use fetch";
-  if (bare === "crypto")
-    hint = "; the global crypto has digests, HMAC and random values";
-  if (bare === "url") hint = "; use the global URL";
-  return `unsupported import "${name}": Node.js built-in modules are not available in a module${hint}`;
 }
 
 /**

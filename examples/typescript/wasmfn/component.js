@@ -1,6 +1,7 @@
 /** Turns a function of Crossplane's TypeScript SDK into the `run` export of a module. */
 import { to } from "@crossplane-org/function-sdk-typescript";
 
+import { reportOutOfMemory } from "./caught.js";
 import { decodeRequest, encodeResponse } from "./codec.js";
 import { startRun } from "./globals.js";
 import { Logger } from "./logger.js";
@@ -25,9 +26,11 @@ export function component(fn, { logLevel = "debug" } = {}) {
       const request = decodeRequest(new Uint8Array(buffer, byteOffset, length));
       // The rest of the step's input is addressed to the runtime.
       request.input = request.input?.["config"];
-      return await failOnUncaughtError(
+      const response = await failOnUncaughtError(
         respond(handler, request, logger).then(encodeResponse),
       );
+      reportOutOfMemory();
+      return response;
     } catch (thrown) {
       const error = toError(thrown);
       const { message, stack } = error;

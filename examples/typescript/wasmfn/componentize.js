@@ -31,11 +31,11 @@ const TRAP_AFTER_REJECTION =
 
 /**
  * @param {string} sourcePath a bundle
- * @param {(read: import("./environment-check.js").Read) => void} onRead called for each read of `process.env`
+ * @param {(event: import("./denials.js").BuildEvent) => void} onEvent called for each report of the top-level code
  * @returns {Promise<Uint8Array>} the component
  */
-export async function componentize(sourcePath, onRead) {
-  const stopObserving = observeReads(onRead);
+export async function componentize(sourcePath, onEvent) {
+  const stopObserving = observeEvents(onEvent);
   const { spliceBindings, stubWasi } = splicer;
   splicer.spliceBindings = (engine, ...options) => {
     const file = cacheFile(engine);
@@ -72,12 +72,12 @@ export async function componentize(sourcePath, onRead) {
 }
 
 /**
- * Takes the lines of environment.js out of step 2's stderr, which componentize-js shows only after a failure.
+ * Takes the lines of denials.js out of step 2's stderr, which componentize-js shows only after a failure.
  *
- * @param {(read: import("./environment-check.js").Read) => void} onRead
+ * @param {(event: import("./denials.js").BuildEvent) => void} onEvent
  * @returns {() => void} undoes it
  */
-function observeReads(onRead) {
+function observeEvents(onEvent) {
   const { spawnSync } = childProcess;
   /** @param {Function} replacement */
   const install = (replacement) => {
@@ -92,9 +92,9 @@ function observeReads(onRead) {
     ) => {
       const result = spawnSync(file, args, { ...options, maxBuffer: Infinity });
       const stderr = String(result.stderr ?? "").replace(
-        /^.*?wasmfn\.env (\{.*\})\n/gm,
+        /^.*?wasmfn\.event (\{.*\})\n/gm,
         (_, json) => {
-          onRead(JSON.parse(json));
+          onEvent(JSON.parse(json));
           return "";
         },
       );

@@ -4,11 +4,13 @@
  */
 import { Buffer } from "buffer/index.js";
 
+import "./caught.js";
+import { denialError, isBuilding, startReporting } from "./denials.js";
+import { notAtTopLevel } from "./engine-errors.js";
 import { env, loadEnvironment } from "./environment.js";
 import "./node-parity.js";
+import { wrap } from "./parity/wrap.js";
 import { exit } from "./uncaught.js";
-
-let isBuilding = true;
 
 /** @typedef {(callback: (...args: unknown[]) => void, ...args: unknown[]) => unknown} Schedule */
 /** @type {Schedule} */
@@ -34,7 +36,21 @@ Object.assign(globalThis, {
 refuseDuringBuild(Math, "random", "Math.random()");
 refuseDuringBuild(crypto, "getRandomValues", "crypto.getRandomValues()");
 refuseDuringBuild(crypto, "randomUUID", "crypto.randomUUID()");
-refuseDuringBuild(globalThis, "fetch", "fetch()");
+wrap(globalThis, "fetch", (call, args) =>
+  isBuilding
+    ? Promise.reject(denialError("http", notAtTopLevel("fetch()")))
+    : call(args),
+);
+
+// bundle.js replaces `import.meta`, at which the engine would abandon the running function without an error.
+Object.defineProperty(globalThis, "wasmfnImportMeta", {
+  get() {
+    throw denialError(
+      "files",
+      "a module has no import.meta: import files, so that the build bundles them",
+    );
+  },
+});
 
 /**
  * Call it before the function runs.
@@ -42,7 +58,7 @@ refuseDuringBuild(globalThis, "fetch", "fetch()");
  * @returns {void}
  */
 export function startRun() {
-  isBuilding = false;
+  startReporting();
   loadEnvironment();
 }
 
@@ -55,11 +71,7 @@ export function startRun() {
 function refuseDuringBuild(owner, method, name) {
   const original = Reflect.get(owner, method);
   Reflect.set(owner, method, (/** @type {unknown[]} */ ...args) => {
-    if (isBuilding) {
-      throw new Error(
-        `${name} cannot be called in top-level code, which runs once, during the build. Call it inside the function.`,
-      );
-    }
+    if (isBuilding) throw denialError("apis", notAtTopLevel(name));
     return original.apply(owner, args);
   });
 }

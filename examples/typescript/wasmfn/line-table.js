@@ -3,6 +3,8 @@ import { appendFile, readFile } from "node:fs/promises";
 import { SourceMap } from "node:module";
 import path from "node:path";
 
+import { shortPath } from "./project.js";
+
 /**
  * Appends the function `wasmfnLineTable` to the bundle. It is hoisted, so the code before it can call it.
  *
@@ -33,9 +35,9 @@ export async function appendLineTable(bundleFile) {
       return entries.join(" ");
     });
   const files = sources.map((source) =>
-    path
-      .relative("", path.resolve(path.dirname(bundleFile), source))
-      .replace(/^.*\/(?=node_modules\/)/, ""),
+    shortPath(
+      path.relative("", path.resolve(path.dirname(bundleFile), source)),
+    ),
   );
   const table = { files, lines: rows.join("\n") };
   await appendFile(

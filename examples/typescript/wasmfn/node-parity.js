@@ -1,11 +1,13 @@
 /** Where the engine would silently differ from Node.js, this file adds what is missing, or throws. */
 import { Buffer } from "buffer/index.js";
 
+import { denialError } from "./denials.js";
 import { collate } from "./parity/collation.js";
 import "./parity/date.js";
 import "./parity/fetch.js";
 import "./parity/regexp.js";
 import "./parity/sort.js";
+import "./parity/web.js";
 import { wrap } from "./parity/wrap.js";
 
 // Without Unicode data, these ignore their locale and time zone, and their default format differs too.
@@ -58,14 +60,6 @@ wrap(Buffer.prototype, "toString", (call, args, buffer) => {
   return decoder.decode(buffer.subarray(...range));
 });
 
-URL.canParse ??= (url, base) => {
-  try {
-    return Boolean(base === undefined ? new URL(url) : new URL(url, base));
-  } catch {
-    return false;
-  }
-};
-
 /**
  * @param {object} prototype
  * @param {string} method
@@ -87,7 +81,8 @@ function refuseLocale(prototype, method, position) {
  * @returns {Error}
  */
 function localeError(call) {
-  return new Error(
+  return denialError(
+    "apis",
     `${call} is not supported: a module has no locale or time zone data`,
   );
 }

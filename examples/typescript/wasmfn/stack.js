@@ -7,6 +7,10 @@
  * @typedef {{ files: string[], lines: string }} LineTable
  */
 
+/** esbuild's helpers, such as the one that runs the top-level code of an imported file, have no source to map to. */
+const HELPER_FRAME = /function\.js:\d+:\d+$/;
+const ADAPTER_FRAME = /^wasmfn\/|initializer\.js:\d+:\d+$|^$/;
+
 /**
  * @param {string} stack
  * @param {LineTable} table
@@ -26,6 +30,29 @@ export function mapStack(stack, { files, lines }) {
       return file === undefined ? position : `${files[file]}:${sourceLine}`;
     },
   );
+}
+
+/**
+ * @param {string} stack a mapped stack
+ * @returns {string[]} the files and lines from the code that called the adapter, up to its file's top level
+ */
+export function callersIn(stack) {
+  const callers = [];
+  for (const frame of stack.split("\n")) {
+    const location = frame.slice(frame.indexOf("@") + 1);
+    const isHelper = HELPER_FRAME.test(location);
+    if (isHelper && callers.length > 0) break;
+    if (!isHelper && !ADAPTER_FRAME.test(location)) callers.push(location);
+  }
+  return callers;
+}
+
+/**
+ * @param {string} location
+ * @returns {string} without the line
+ */
+export function fileOf(location) {
+  return location.replace(/:\d+$/, "");
 }
 
 /**

@@ -123,6 +123,125 @@ describe("TypeScript build: diagnostics", () => {
     expect(output).toContain(remedy);
   });
 
+  it("fails on a denial that top-level code catches, unless fallbacks lists it", async () => {
+    const { run, write } = await template({
+      "fn/src/function.ts": `import "portable";
+        const load = async () => await fetch("http://127.0.0.1/");
+        load().catch(() => undefined);
+        try { console.log(Math.random()); } catch {}
+        try { crypto.randomUUID(); } catch {}
+        new Promise((resolve) => setTimeout(resolve, 100)).catch(() => undefined);
+        try { new Intl.Collator(); } catch {}
+        try { require("not-installed"); } catch {}
+        const settings = { ...process.env, startedAt: Date.now() };
+        export const compose = (_, response) => ({ ...response, context: settings });`,
+      "node_modules/portable/index.js": `try { exports.fs = require("fs"); } catch {}
+        try { exports.seed = Math.random(); } catch {}`,
+    });
+
+    const output = await run("fn/build", 1);
+
+    expect(output.trim().split("\n")).toEqual(
+      [
+        /^note: node_modules\/portable\/index\.js:1: portable uses "fs"/u,
+        /^warning: src\/function\.ts:9: .* all of process\.env/u,
+        /^note: src\/function\.ts:9: .* time of the build/u,
+        /^note: node_modules\/portable\/index\.js:2: .*Math\.random/u,
+        /^src\/function\.ts:2: fetch\(\) .* add "http" to fallbacks/u,
+        /^src\/function\.ts:4: Math\.random\(\) .* add "apis" to fallbacks/u,
+        /^src\/function\.ts:5: crypto\.randomUUID\(\)/u,
+        /^src\/function\.ts:6: setTimeout\(\)/u,
+        /^src\/function\.ts:7: a module has no Intl/u,
+      ].map((line) => expect.stringMatching(line)),
+    );
+
+    write({
+      "fn/wasmfn.yaml":
+        '\ufefffallbacks: # optional\r\n  - "http"\r\n  - apis\r\nabi: 2\r\nname: fn\r\n',
+    });
+    await run(`fn/build && ${CLI} module run fn/out/fn.wasm`);
+    expect(
+      await run(`${CLI} module run fn/out/fn.wasm --env TEAM=a`, 1),
+    ).toContain("did not see TEAM");
+  });
+
+  it("notes code that differs without an error, and refuses the variables of the server's schema", async () => {
+    const { run } = await template({
+      "fn/wasmfn.yaml": "abi: 2\nname: fn\nfallbacks: [files]\n",
+      "fn/src/function.ts": `export async function compose(_, response) {
+          await import("node:fs").catch(() => undefined);
+          console.log(process.platform, process.argv, process.env.NODE_ENV);
+          console.log({ redirect: "manual" });
+          return response;
+        }
+        // The server passes TIER.
+        export function configure() {}`,
+      "fn/src/main.ts": `import { compose, configure } from "./function.ts";
+        configure(parse(process.env, { TIER: String }));
+        serve(compose);`,
+    });
+
+    const output = await run("fn/build");
+
+    expect(output.match(/^note: .*/gmu)).toEqual(
+      [
+        "src/function.ts:3: process.platform is undefined",
+        "src/function.ts:3: NODE_ENV",
+        "src/function.ts:3: process.argv",
+        "src/function.ts:4: fetch always follows redirects",
+        "src/main.ts:2: only the gRPC server calls configure",
+      ].map((text) => expect.stringContaining(text)),
+    );
+    expect(
+      await run(`${CLI} module run fn/out/fn.wasm --env TIER=prod`, 1),
+    ).toContain("only the gRPC server reads TIER (src/main.ts:2)");
+  });
+
+  it("refuses hidden and ignored settings, but not generated or tracked files", async () => {
+    const local = [
+      ".env",
+      ".private/key.json",
+      "config.local.ts",
+      "laptop.json",
+      "linked.txt",
+      "stages/mine.json",
+      "../shared/.token.json",
+    ];
+    const ordinary = [
+      ".tracked.json",
+      "gen/schema.json",
+      "src/laptop.json",
+      "stages/prod.json",
+      "version.ts",
+    ];
+    const { run } = await template({
+      ...Object.fromEntries(
+        [...local, ...ordinary].map((file) => [`fn/${file}`, '"hunter2"']),
+      ),
+      ".gitignore": "\ufeff*.local.*\r\n# Generated\r\ngen/\r\nversion.ts\r\n",
+      "fn/.gitignore": "stages/*\n!stages/prod.json\nlinked.txt\n",
+      "fn/.dockerignore": "./laptop.json\n",
+      "shared/index.js": 'import "./.token.json";',
+      "fn/src/function.ts": `import dotenv from "../.env" with { type: "text" };
+        import "../.private/key.json";
+        import "../config.local.ts";
+        import "../laptop.json";
+        import "./link.txt";
+        import "../../shared/index.js";
+        ${ordinary.map((file) => `import "../${file}";`).join("")}
+        export const compose = (stage) => [dotenv, require("../stages/" + stage + ".json")];`,
+    });
+    await run(
+      "ln -s ../linked.txt fn/src/link.txt && git init -q && git add fn/.tracked.json",
+    );
+
+    const output = await run("fn/build", 1);
+
+    expect(output.match(/(?<= imports )[^,]+/gu).sort()).toEqual(local.sort());
+    expect(output).toContain("note: the module includes version.ts");
+    expect(output).not.toContain("hunter2");
+  });
+
   it.each(["src/function.ts", "package.json"])(
     "names a UTF-16 %s",
     async (file) => {

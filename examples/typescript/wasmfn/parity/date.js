@@ -1,11 +1,18 @@
-/** Parses two formats that Node.js accepts and the engine does not. */
+/** Parses two formats that Node.js accepts and the engine does not, and reports top-level code that reads the clock. */
+import { isBuilding, reportToBuild } from "../denials.js";
+import { callersOf, isOwn } from "../origin.js";
 import { wrap, wrapConstructor } from "./wrap.js";
 
-const { parse } = Date;
+const { now, parse } = Date;
 
-wrapConstructor("Date", (create, args) =>
-  create(args.length === 1 ? [normalize(args[0])] : args),
-);
+wrapConstructor("Date", (create, args) => {
+  if (isBuilding && args.length === 0) reportClockRead();
+  return create(args.length === 1 ? [normalize(args[0])] : args);
+});
+Date.now = () => {
+  if (isBuilding) reportClockRead();
+  return now();
+};
 wrap(Date, "parse", (call, [text]) => call([normalize(text)]));
 
 /**
@@ -18,4 +25,10 @@ function normalize(value) {
   if (/^\d{4}-\d\d-\d\d/.test(value)) return value.toUpperCase();
   // A month and a year, such as "January 2024".
   return value.replace(/^([a-z]{3,}),? (\d{4})$/i, "$1 1 $2");
+}
+
+/** @returns {void} */
+function reportClockRead() {
+  const location = callersOf(new Error()).find(isOwn);
+  if (location !== undefined) reportToBuild({ kind: "clock", location });
 }

@@ -2,6 +2,7 @@
  * Adds Unicode property escapes to regular expressions, by replacing each with the ranges of its characters. The
  * build includes the properties that the bundle mentions; see ../unicode-properties.js.
  */
+import { deny } from "../denials.js";
 import { wrapConstructor } from "./wrap.js";
 
 /* global wasmfnUnicodeProperties */
@@ -62,6 +63,10 @@ function expand(pattern, flags) {
     if (letter === undefined) return token;
     const property = PROPERTIES.get(name);
     if (property === undefined) {
+      deny(
+        "apis",
+        "a regular expression has a Unicode property that the module does not include: mention the property in the source code",
+      );
       throw new SyntaxError(
         `unsupported Unicode property ${token} in /${pattern}/${flags}: expected a character property that the source code mentions, because a module includes only those (${[...PROPERTIES.keys()].join(", ") || "none"})`,
       );

@@ -6,8 +6,12 @@ import { ServerCredentials } from "@grpc/grpc-js";
 import { pino } from "pino";
 
 import { Function } from "./function.js";
+import { readTier } from "./probes.js";
 
-const logger = pino({ level: "silent" });
+const logger = pino({
+  level: process.env.LOG_LEVEL ?? "silent",
+  name: readTier(),
+});
 const server = newGrpcServer(
   new FunctionRunner(new Function(), logger),
   logger,

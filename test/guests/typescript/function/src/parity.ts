@@ -71,6 +71,21 @@ export const parity: Record<string, () => unknown> = {
     Buffer.from("\ufeffabc").toString("utf-8", -1, 5),
     { ["ab😀".slice(0, 3)]: ["\udc00😀", "\\ud800", "\\\ud800"] },
   ],
+  codeInText: () => `
+try {
+} catch {
+} finally {
+}`,
+  async webMembers() {
+    const chunks = [];
+    for await (const chunk of Object(new Response("ab").body))
+      chunks.push(...chunk);
+    return [
+      chunks,
+      [...(await Object(new Response("c")).bytes())],
+      new URLSearchParams("a=1&a=2").size,
+    ];
+  },
   async globals() {
     const calls: string[] = [];
     const record = (name: string) => calls.push(name);

@@ -6,6 +6,7 @@ import type {
   RunFunctionRequest,
 } from "@crossplane-org/function-sdk-typescript";
 
+import { handlers, operations } from "./denials.js";
 import { parity } from "./parity.js";
 
 type Probe = (
@@ -14,19 +15,20 @@ type Probe = (
   logger?: Logger,
 ) => unknown;
 
-const topLevel = [process.env.READ_AT_TOP_LEVEL ?? null];
-for (const call of [Math.random, () => crypto.randomUUID()]) {
-  try {
-    call();
-  } catch (error) {
-    topLevel.push((error as Error).message);
-  }
-}
+const topLevel = process.env.READ_AT_TOP_LEVEL ?? null;
+process.env.MODE = "strict";
+const mode = process.env.MODE;
+delete process.env.DELETED;
+
+/** Only the server calls it. */
+export const readTier = () => process.env.TIER ?? "dev";
 
 export const probes: Record<string, Probe> = {
   ...parity,
   unknownProperty: ({ pattern }) => new RegExp(pattern, "u").test("a"),
-  topLevel: () => topLevel,
+  topLevel: () => [topLevel, mode],
+  caught: ({ operation, handler = "try" }) =>
+    handlers[handler](operations[operation]),
   random: () => [Math.random(), crypto.randomUUID()],
   async webGlobals() {
     await new Promise((resolve) => setTimeout(resolve, 1));

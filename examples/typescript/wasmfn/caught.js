@@ -1,0 +1,74 @@
+/**
+ * Examines each error that a `try` statement or a promise handler receives, and reports those that only a module has.
+ *
+ * The engine has no hook for its own errors, such as running out of memory. And a missing API must stay missing: a
+ * placeholder that reports its use would break feature detection such as `typeof Intl`.
+ */
+import { deny, isBuilding } from "./denials.js";
+import { classify } from "./engine-errors.js";
+import { callersOf, isOwn, project } from "./origin.js";
+import { fileOf } from "./stack.js";
+
+/** The engine throws this string, because it may be unable to allocate an Error. */
+const OUT_OF_MEMORY = "out of memory";
+
+let ranOutOfMemory = false;
+
+// try-blocks.js adds the calls.
+Object.defineProperty(globalThis, "wasmfnCaught", {
+  value: (/** @type {unknown} */ thrown) => examine(thrown, "try"),
+});
+
+// `catch`, `allSettled`, `any` and `race` call this method too.
+const { then } = Promise.prototype;
+/** @type {(this: Promise<any>, onFulfilled?: any, onRejected?: any) => Promise<any>} */
+Promise.prototype.then = function (onFulfilled, onRejected) {
+  if (typeof onRejected !== "function") return then.call(this, onFulfilled);
+  return then.call(this, onFulfilled, (reason) =>
+    onRejected(examine(reason, "promise")),
+  );
+};
+
+/**
+ * Call it at the end of a run. When the error is caught, there may be no memory for the report.
+ *
+ * @returns {void}
+ */
+export function reportOutOfMemory() {
+  if (ranOutOfMemory) deny("memory", "the function ran out of memory", []);
+}
+
+/**
+ * @param {unknown} thrown
+ * @param {"try" | "promise"} handler
+ * @returns {unknown} `thrown`
+ */
+function examine(thrown, handler) {
+  if (thrown === OUT_OF_MEMORY) ranOutOfMemory = true;
+  if (!(thrown instanceof Error)) return thrown;
+  const denial = classify(thrown);
+  if (denial === undefined) return thrown;
+
+  const callers = callersOf(thrown);
+  const [thrower = ""] = callers;
+  if (isProbedImport(thrower, denial.subject)) return thrown;
+  // A promise handler runs without the frames of the code that added it.
+  const catchers = handler === "try" ? callersOf(new Error()).slice(0, 1) : [];
+  const staysInLibrary =
+    catchers.length > 0 && ![thrower, ...catchers].some(isOwn);
+  if (!denial.isProbed || !staysInLibrary)
+    deny(denial.feature, denial.reason, [...callers, ...catchers]);
+  else if (isBuilding) deny(denial.feature, denial.reason, [thrower]);
+  return thrown;
+}
+
+/**
+ * @param {string} location
+ * @param {string} subject
+ * @returns {boolean}
+ */
+function isProbedImport(location, subject) {
+  return project.probedImports.some(
+    ({ file, name }) => name === subject && file === fileOf(location),
+  );
+}

@@ -1,0 +1,137 @@
+/** Keeps the developer's local settings, such as `.env`, out of the module. They could enter it only by an import. */
+import { spawnSync } from "node:child_process";
+import { existsSync } from "node:fs";
+import path from "node:path";
+
+import ignore from "ignore";
+
+import { isOwnFile, readText, shortPath } from "../project.js";
+
+const CODE = /\.[cm]?[jt]sx?$/;
+const HIDDEN = /(?:^|\/)\.(?!\.\/)/;
+/** Names of source files that hold settings. */
+const SETTINGS =
+  /^\.|(?:^|[._-])(?:local|env|secrets?|credentials|config|settings)[._-]/;
+/** Projects ignore these folders because tools write them. */
+const GENERATED =
+  /(?:^|\/)[._]*(?:gen|generated|schemas|dist|build|lib|up|yarn)_*\//;
+
+/** @type {Map<string, import("ignore").Ignore>} */
+const rulesByFile = new Map();
+
+/**
+ * esbuild has resolved symbolic links, and expanded imports with a variable in the path.
+ *
+ * @param {import("esbuild").Metafile} metafile
+ * @returns {void}
+ * @throws {Error} with a line for each local settings file in the bundle
+ */
+export function refuseLocalFiles(metafile) {
+  const problems = new Set();
+  const notes = new Set();
+  for (const { importer, file } of ownImports(metafile)) {
+    const reason = whyLocal(file, importer);
+    if (reason === undefined || isTracked(file)) continue;
+    if (CODE.test(file) && !SETTINGS.test(path.basename(file)))
+      notes.add(`the module includes ${file}, which is ${reason}`);
+    else
+      problems.add(
+        `${importer} imports ${file}, which is ${reason}, and may hold local settings or secrets. Remove the import, or add the file to Git if it belongs in the module.`,
+      );
+  }
+  for (const note of notes) console.warn(`note: ${note}`);
+  if (problems.size > 0) throw new Error([...problems].join("\n"));
+}
+
+/**
+ * @param {import("esbuild").Metafile} metafile
+ * @returns {{ importer: string, file: string }[]} the imports of the project's files
+ */
+function ownImports({ inputs }) {
+  /** @param {string} input may end with a query, or with import attributes */
+  const fileOf = (input) => input.replace(/(?:\?| with \{).*$/, "");
+  return Object.entries(inputs)
+    .filter(([importer]) => importer !== "<stdin>")
+    .flatMap(([importer, { imports }]) =>
+      imports
+        .filter((each) => !each.external)
+        .map((each) => ({ importer, file: fileOf(each.path) })),
+    )
+    .filter(({ file }) => isOwnFile(file) && existsSync(file));
+}
+
+/**
+ * @param {string} file
+ * @param {string} importer
+ * @returns {string | undefined} undefined for an ordinary or generated file
+ */
+function whyLocal(file, importer) {
+  // The folders that both files are in say nothing about one of them.
+  const relative = shortPath(path.relative(path.dirname(importer), file));
+  if (HIDDEN.test(path.basename(file))) return "hidden";
+  if (isGenerated(file, relative)) return undefined;
+  if (HIDDEN.test(relative)) return "hidden";
+  const list = ignoreFilesFor(file).find(
+    (each) => isListed(file, each) && !isListed(importer, each),
+  );
+  return list && `ignored by ${path.relative("", list)}`;
+}
+
+/**
+ * @param {string} file
+ * @param {string} relative its path from the importer
+ * @returns {boolean}
+ */
+function isGenerated(file, relative) {
+  // tsc may have written its output next to the sources.
+  if (file.endsWith("js") && existsSync(`${file.slice(0, -2)}ts`)) return true;
+  return GENERATED.test(relative) && !/\blocal\./.test(path.basename(file));
+}
+
+/**
+ * @param {string} file
+ * @returns {string[]} the possible ignore files, up to the root of its repository or installed package
+ */
+function ignoreFilesFor(file) {
+  const folder = path.dirname(path.resolve(file));
+  if (folder === file || path.basename(folder) === "node_modules") return [];
+  const own = [".gitignore", ".dockerignore"].map((name) =>
+    path.join(folder, name),
+  );
+  const isRoot = existsSync(path.join(folder, ".git"));
+  return isRoot ? own : [...own, ...ignoreFilesFor(folder)];
+}
+
+/**
+ * @param {string} file
+ * @param {string} ignoreFile
+ * @returns {boolean}
+ */
+function isListed(file, ignoreFile) {
+  const relative = path.relative(path.dirname(ignoreFile), file);
+  if (!ignore.isPathValid(relative)) return false;
+  const rules = rulesByFile.get(ignoreFile) ?? readRules(ignoreFile);
+  rulesByFile.set(ignoreFile, rules);
+  return rules.ignores(relative);
+}
+
+/**
+ * @param {string} ignoreFile
+ * @returns {import("ignore").Ignore}
+ */
+function readRules(ignoreFile) {
+  let text = readText(ignoreFile);
+  // Docker's patterns always start at the root.
+  if (ignoreFile.endsWith(".dockerignore"))
+    text = text.replace(/^[ \t]*(!?)(?:\.?\/)?(?=[^#\s])/gm, "$1/");
+  return ignore({ ignoreCase: false }).add(text);
+}
+
+/**
+ * @param {string} file
+ * @returns {boolean} false without Git or a repository
+ */
+function isTracked(file) {
+  const args = ["ls-files", "--error-unmatch", "--", path.basename(file)];
+  return spawnSync("git", args, { cwd: path.dirname(file) }).status === 0;
+}

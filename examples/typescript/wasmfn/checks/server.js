@@ -1,0 +1,190 @@
+/** Finds what only the function's gRPC server does. The module does not run the file that starts it. */
+import { readdirSync } from "node:fs";
+
+import * as esbuild from "esbuild";
+
+import { isOwnFile, lineAt, readCode } from "../project.js";
+
+const SOURCE = /(?<!\.(?:test|spec|d))\.[cm]?[jt]s$/;
+const STARTS_SERVER = /\b(?:serve|startServer|newGrpcServer)\(/;
+/** Each has the names in its group. The last one is for helpers, and for commander's options. */
+const READS = [
+  /\benv\??\.([A-Z_][A-Z\d_]*)\b/g,
+  /\bprocess\.env\??\.(\w+)\b(?!\()/g,
+  /\benv(?:\?\.)?\[["'`](\w+)["'`]\]/g,
+  /["'](\w+)["'] in process\.env\b/g,
+  /\{([^{}]*)\}\s*=\s*(?:process\.)?env\b/g,
+  /[eE]nv\w*\(\s*["']([A-Z_][A-Z\d_]*)["']/g,
+];
+/** Also the strings and keys that a helper or a schema may look up. */
+const POSSIBLE_READS = [
+  ...READS,
+  /["'`]([A-Z][A-Z\d_]+)["'`]/g,
+  /[{,]\s*([A-Z][A-Z\d_]+):/g,
+];
+/** Settings of the server itself, which do not change a response. environment.js checks the NODE_ variables. */
+const SERVER_SETTING =
+  /^(?:ADDRESS|PORT|INSECURE|DEBUG|TLS_(?:SERVER_)?CERTS_DIR|MAX_(?:RECV|SEND)_MESSAGE_SIZE|NODE_(?:ENV|OPTIONS)|LOG_(?:LEVEL|FORMAT)|(?:METRICS|HEALTH)_(?:ADDRESS|PORT)|(?:GRPC|OTEL)_\w+)$/;
+const RELATIVE_IMPORT = /^import\s+(?!type\b)([^;"']*?)\s+from\s+["']\./gm;
+
+/**
+ * Prints a warning for each variable that only the server reads, and a note for its setup code.
+ *
+ * @param {string} entry of the module
+ * @param {string} moduleCode the module's bundle
+ * @param {string[]} bundled its files
+ * @returns {Promise<[name: string, location: string][]>} the variables that only the server may read
+ */
+export async function checkServer(entry, moduleCode, bundled) {
+  const mains = findMains(bundled);
+  for (const main of mains) noteSetup(main, entry);
+
+  const server = await bundleServer(mains);
+  // The bundles have no unused code, such as a helper in the function's file that only the server calls.
+  const inModule = variablesIn(ownCode(moduleCode), POSSIBLE_READS);
+  const inServer = variablesIn(server.code, POSSIBLE_READS);
+  /** @param {string} name */
+  const isServerOnly = (name) =>
+    inServer.has(name) && !inModule.has(name) && !SERVER_SETTING.test(name);
+
+  const reads = locate(server.files, READS, isServerOnly);
+  for (const [name, location] of reads)
+    console.warn(
+      `warning: ${location}: the gRPC server reads ${name}, but the module does not run this code. Read it inside the function; until then, a step that sets it fails.`,
+    );
+  const possibleReads = locate(server.files, POSSIBLE_READS, isServerOnly);
+  return [...new Map([...possibleReads, ...reads])];
+}
+
+/**
+ * @param {string[]} bundled the module's files
+ * @returns {string[]} the files that start the gRPC server
+ */
+function findMains(bundled) {
+  const top = readdirSync(".");
+  const nested = top.includes("src")
+    ? readdirSync("src", { recursive: true, encoding: "utf8" })
+    : [];
+  return [...top, ...nested.map((file) => `src/${file}`)].filter(
+    (file) =>
+      SOURCE.test(file) &&
+      !file.includes("node_modules/") &&
+      !bundled.includes(file) &&
+      STARTS_SERVER.test(readCode(file)),
+  );
+}
+
+/**
+ * @param {string[]} entryPoints
+ * @returns {Promise<{ files: string[], code: string }>} the server's own files, and the code in them that it uses
+ */
+async function bundleServer(entryPoints) {
+  try {
+    const { metafile, outputFiles } = await esbuild.build({
+      entryPoints,
+      bundle: true,
+      platform: "node",
+      format: "esm",
+      external: ["@crossplane-org/*", "@grpc/*", "pino"],
+      outdir: "out",
+      write: false,
+      metafile: true,
+      logLevel: "silent",
+    });
+    return {
+      files: Object.keys(metafile.inputs).filter(isOwnFile),
+      code: outputFiles.map(({ text }) => ownCode(text)).join("\n"),
+    };
+  } catch {
+    // A module can be built without the server's dependencies.
+    return { files: entryPoints, code: entryPoints.map(readCode).join("\n") };
+  }
+}
+
+/**
+ * @param {string} bundle esbuild starts each file with a comment that names it
+ * @returns {string} without libraries and the adapter
+ */
+function ownCode(bundle) {
+  return bundle
+    .split(/^\/\/ /m)
+    .slice(1)
+    .filter((part) => isOwnFile(part.slice(0, part.indexOf("\n"))))
+    .join("");
+}
+
+/**
+ * @param {string[]} files
+ * @param {RegExp[]} patterns
+ * @param {(name: string) => boolean} isWanted
+ * @returns {Map<string, string>} the first file and line of each variable
+ */
+function locate(files, patterns, isWanted) {
+  const locations = new Map();
+  for (const file of files) {
+    const code = readCode(file);
+    for (const [name, index] of variablesIn(code, patterns))
+      if (isWanted(name) && !locations.has(name))
+        locations.set(name, `${file}:${lineAt(code, index)}`);
+  }
+  return locations;
+}
+
+/**
+ * @param {string} code
+ * @param {RegExp[]} patterns
+ * @returns {Map<string, number>} the index of each variable in the code
+ */
+function variablesIn(code, patterns) {
+  const indexes = new Map();
+  for (const pattern of patterns)
+    for (const { 1: names = "", index } of code.matchAll(pattern))
+      for (const [, name] of names.matchAll(/(?:^|,)\s*(\w+)/g))
+        if (!indexes.has(name)) indexes.set(name, index);
+  return indexes;
+}
+
+/**
+ * Notes the calls of the project's code that the module's entry does not repeat, such as loading settings.
+ *
+ * @param {string} main
+ * @param {string} entry
+ * @returns {void}
+ */
+function noteSetup(main, entry) {
+  const code = readCode(main);
+  const names = projectValues(code);
+  const repeated = new Set(callsIn(readCode(entry)).map(({ name }) => name));
+  for (const { callee, name, index } of callsIn(code))
+    if (names.has(callee.split(".")[0]) && !repeated.has(name))
+      console.warn(
+        `note: ${main}:${lineAt(code, index)}: only the gRPC server calls ${callee}(…). If the function depends on this call, make it in ${entry} or inside the function.`,
+      );
+}
+
+/**
+ * @param {string} code
+ * @returns {Set<string | undefined>} the names that it imports from the project, and those of their instances
+ */
+function projectValues(code) {
+  const names = new Set();
+  for (const [, imported = ""] of code.matchAll(RELATIVE_IMPORT))
+    for (const [name] of imported.matchAll(/\w+/g)) names.add(name);
+  for (const [, instance, type] of code.matchAll(/(\w+) = new (\w+)/g))
+    if (names.has(type)) names.add(instance);
+  return names;
+}
+
+/**
+ * @param {string} code
+ * @returns {{ callee: string, name: string, index: number }[]} without logging, and constructors without arguments
+ */
+function callsIn(code) {
+  return [...code.matchAll(/(?:\bnew )?\b((?:\w+\.)*(\w+))\(\)?/g)]
+    .filter(([call]) => !/^new .*\)$|^log(?:ger)?\./.test(call))
+    .map(({ 1: callee = "", 2: name = "", index }) => ({
+      callee,
+      name,
+      index,
+    }));
+}

@@ -1,0 +1,124 @@
+/** Recognizes the errors of the engine and the bundler that Node.js would not throw. package.json pins both. */
+import { featureOfImport, MISSING_APIS } from "./missing-apis.js";
+
+/**
+ * @typedef {object} Denial
+ * @property {import("./denials.js").Feature} feature
+ * @property {string} subject what failed
+ * @property {string} reason
+ * @property {boolean} [isProbed] whether libraries cause this error on purpose, to detect their platform
+ */
+
+const MAX_NAME_LENGTH = 100;
+/**
+ * The group is the end of the expression, such as `process.cwd`. A missing field of the function's own data, such as
+ * `spec.encrypt`, is also "undefined", so that message counts only for the objects of Node.js.
+ */
+const MISSING_VALUES = [
+  /(?:^|[^\w$.])([\w$.]+) is not (?:defined|a function|a constructor)$/,
+  /\b((?:globalThis|global|self|process(?:_default)?|performance|subtle|prototype|fs\d*)\.\w+) is undefined$/,
+];
+const FAILED_IMPORT = /^Dynamic require of "(.*)" is not supported$/;
+const TOP_LEVEL_CALL = /^(.*) can only be used during request handling/;
+const OVERSIZED =
+  /^(?:allocation size overflow|The value "\d+" is invalid for option "size")$/;
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined} undefined for an ordinary error
+ */
+export function classify(error) {
+  // The message of a library's own error class may be expensive to compute.
+  switch (error.name) {
+    case "ReferenceError":
+    case "TypeError":
+      return missingApi(error) ?? topLevelCall(error);
+    case "InternalError":
+    case "RangeError":
+      return exceededLimit(error);
+    case "NotSupportedError":
+      return unsupportedCrypto(error);
+    case "Error":
+      return failedImport(error);
+    default:
+      return undefined;
+  }
+}
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined}
+ */
+function missingApi({ message }) {
+  const expression = MISSING_VALUES.map(
+    (pattern) => pattern.exec(message)?.[1],
+  ).find(Boolean);
+  if (expression === undefined) return undefined;
+  for (const { pattern, remedy, ...api } of MISSING_APIS) {
+    const match = pattern.exec(expression);
+    // With `spec.navigator.name`, it is `name` that is missing.
+    if (match === null || !expression.endsWith(match[0])) continue;
+    const subject = match[0].replace(/^\./, "");
+    return { ...api, subject, reason: `a module has no ${subject}: ${remedy}` };
+  }
+  return undefined;
+}
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined}
+ */
+function topLevelCall({ message }) {
+  const subject = TOP_LEVEL_CALL.exec(message)?.[1];
+  if (subject === undefined) return undefined;
+  return { feature: "apis", subject, reason: notAtTopLevel(`${subject}()`) };
+}
+
+/**
+ * @param {string} call
+ * @returns {string}
+ */
+export function notAtTopLevel(call) {
+  return `${call} cannot be called in top-level code, which runs once, during the build: call it inside the function`;
+}
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined}
+ */
+function exceededLimit({ message: subject }) {
+  if (subject === "too much recursion") {
+    const reason =
+      "calls or data are nested too deeply for the module's JavaScript engine: use a loop, or flatten the data";
+    return { feature: "stack", subject, reason };
+  }
+  if (!OVERSIZED.test(subject)) return undefined;
+  const reason = "an allocation is too large for a module";
+  return { feature: "memory", subject, reason };
+}
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined}
+ */
+function unsupportedCrypto({ message: subject }) {
+  if (!/^Supplied .* not (?:yet )?supported/.test(subject)) return undefined;
+  const reason =
+    "a module's Web Crypto lacks this algorithm or key format: use a JavaScript library";
+  return { feature: "apis", subject, reason };
+}
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined}
+ */
+function failedImport({ message }) {
+  const subject = FAILED_IMPORT.exec(message)?.[1];
+  if (subject === undefined) return undefined;
+  return {
+    feature: featureOfImport(subject),
+    subject,
+    reason: `a module cannot load "${subject.slice(0, MAX_NAME_LENGTH)}": it has no Node.js built-in modules, and only the files that the build bundles`,
+    isProbed: true,
+  };
+}

@@ -1,0 +1,75 @@
+/** Adds the members of web classes that Node.js has and the engine lacks, or reports their use. */
+import { denialError, deny } from "../denials.js";
+import { wrap } from "./wrap.js";
+
+URL.parse ??= (url, base) => {
+  try {
+    return base === undefined ? new URL(url) : new URL(url, base);
+  } catch {
+    return null;
+  }
+};
+URL.canParse ??= (url, base) => URL.parse(url, base) !== null;
+
+Object.defineProperty(URLSearchParams.prototype, "size", {
+  configurable: true,
+  get() {
+    return [...this].length;
+  },
+});
+
+Object.assign(Request.prototype, { bytes });
+Object.assign(Response.prototype, { bytes, clone });
+Object.assign(ReadableStream.prototype, {
+  values,
+  [Symbol.asyncIterator]: values,
+});
+
+// The engine's error for these algorithms is the same as for a name that Node.js does not know either.
+wrap(SubtleCrypto.prototype, "importKey", (call, args) => {
+  const name = Object(args[2]).name ?? args[2];
+  if (/^(?:Ed|X)(?:25519|448)$/i.test(name))
+    deny(
+      "apis",
+      `a module's Web Crypto lacks ${name}: use a JavaScript library`,
+    );
+  return call(args);
+});
+
+/**
+ * @this {Request | Response}
+ * @returns {Promise<Uint8Array>}
+ */
+async function bytes() {
+  return new Uint8Array(await this.arrayBuffer());
+}
+
+/** @returns {never} */
+function clone() {
+  throw denialError(
+    "apis",
+    "a module cannot clone a Response: read its body once, and keep the result",
+  );
+}
+
+/**
+ * @this {ReadableStream}
+ * @param {{ preventCancel?: boolean }} options
+ * @returns {AsyncGenerator<unknown>}
+ */
+async function* values({ preventCancel = false } = {}) {
+  const reader = this.getReader();
+  let hasMore = false;
+  try {
+    for (;;) {
+      hasMore = false;
+      const { done, value } = await reader.read();
+      if (done) return;
+      hasMore = true;
+      yield value;
+    }
+  } finally {
+    if (hasMore && !preventCancel) await reader.cancel();
+    reader.releaseLock();
+  }
+}

@@ -1,0 +1,101 @@
+/** Code that catches its errors. Each operation works in Node.js, unless its name starts with "ordinary". */
+import importedProcess from "node:process";
+
+import * as library from "portable";
+
+type Operation = () => unknown;
+
+const MiB = 1 << 20;
+const KEY = new Uint8Array(32);
+const ignore = () => undefined;
+/** Hides a string from the bundler. */
+const computed = (...parts: string[]) => parts.join("");
+
+export const operations: Record<string, Operation> = {
+  largeBuffer: () => new Uint8Array(600 * MiB).length,
+  manyBuffers: () => Array.from({ length: 200 }, () => new Uint8Array(MiB)),
+  oversizedBuffer: () => Buffer.alloc(2 ** 31),
+  nesting: () =>
+    JSON.stringify(JSON.parse("[".repeat(1000) + "]".repeat(1000))),
+  intl: () => new Intl.NumberFormat("en").format(1),
+  intlOfGlobal: () => new globalThis.Intl.Collator(),
+  intlInLibrary: () => library.isTimeZone("Asia/Tokyo"),
+  toLocaleString: () => (1000).toLocaleString(),
+  normalize: () => "é".normalize("NFD"),
+  unicodeProperty: () => new RegExp(computed("\\p", "{Script=Thai}"), "u"),
+  generateKey: () =>
+    crypto.subtle.generateKey({ name: "AES-GCM", length: 128 }, true, [
+      "encrypt",
+    ]),
+  aesKey: () =>
+    crypto.subtle.importKey("raw", KEY, "AES-GCM", true, ["encrypt"]),
+  ed25519Key: () =>
+    crypto.subtle.importKey("raw", KEY, "Ed25519", true, ["verify"]),
+  hrtime: () => process.hrtime.bigint(),
+  importedProcess: () => importedProcess.uptime(),
+  processInLibrary: () => library.workingDirectory(),
+  textStream: () => new TextDecoderStream(),
+  unref: () => setTimeout(ignore).unref(),
+  cloneResponse: () => new Response("text").clone(),
+  sharedMemory: () => new SharedArrayBuffer(8),
+  importMeta: () => import.meta.url,
+  fs: () => import(computed("node:", "fs")),
+  net: () => import(computed("node:", "net")),
+  childProcess: () => import(computed("node:", "child_process")),
+  workerThreads: () => import(computed("node:", "worker_threads")),
+  cluster: () => process.env.KUBERNETES_SERVICE_HOST,
+  assignTimeZone() {
+    process.env.TZ = "Asia/Tokyo";
+    delete process.env.TZ;
+  },
+
+  libraryProbes: () => library.detectPlatform(),
+  featureDetection: () => typeof Intl,
+  ordinaryField: () => JSON.parse("{}").encrypt.enabled,
+  ordinaryVariable: () => process.env.MISSING!.length,
+  ordinaryDigest: () => crypto.subtle.digest("none", KEY),
+  ordinaryLength: () => new Uint8Array(-1),
+  ordinaryNull: () => Promise.reject(null),
+};
+
+/** Each returns whether the operation succeeded. */
+export const handlers: Record<string, (operation: Operation) => unknown> = {
+  async try(operation) {
+    try {
+      await operation();
+      return true;
+    } catch {
+      return false;
+    }
+  },
+  destructuring(operation) {
+    try {
+      operation();
+      return true;
+    } catch ({ message }: any) {
+      return message === "";
+    } finally {
+      ignore();
+    }
+  },
+  finally(operation) {
+    let succeeded = false;
+    try {
+      operation();
+      succeeded = true;
+    } finally {
+      return succeeded;
+    }
+  },
+  catch: (operation) => succeeds(operation).catch(() => false),
+  any: (operation) => Promise.any([succeeds(operation), false]),
+  async allSettled(operation) {
+    const [{ status }] = await Promise.allSettled([succeeds(operation)]);
+    return status === "fulfilled";
+  },
+};
+
+async function succeeds(operation: Operation) {
+  operation();
+  return true;
+}

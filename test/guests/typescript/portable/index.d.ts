@@ -1,0 +1,3 @@
+export function detectPlatform(): Promise<unknown>;
+export function isTimeZone(timeZone: string): boolean;
+export function workingDirectory(): string;
