@@ -372,6 +372,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       ["textStream", "apis", "TextDecoderStream"],
       ["unref", "apis", "unref"],
       ["cloneResponse", "apis", "clone"],
+      ["dataUrl", "apis", "data: URL"],
       ["sharedMemory", "threads", "SharedArrayBuffer"],
       ["importMeta", "files", "import.meta"],
       ["fs", "files", "node:fs"],

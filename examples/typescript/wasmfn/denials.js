@@ -20,8 +20,8 @@ const reported = new Set();
 const printError = console.error.bind(console);
 
 /**
- * Opts in to the denials that the runtime sees. Memory is not among them, because the engine collects garbage and
- * retries after a refused `memory.grow`; see caught.js.
+ * Opts in to the denials that the runtime sees. Memory is not among them, because the engine can continue with a
+ * smaller heap after a refused `memory.grow`; see caught.js.
  *
  * @returns {void}
  */

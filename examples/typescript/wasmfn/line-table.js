@@ -4,6 +4,7 @@ import { SourceMap } from "node:module";
 import path from "node:path";
 
 import { shortPath } from "./project.js";
+import { ROWS_PER_PAGE } from "./stack.js";
 
 /**
  * Appends the function `wasmfnLineTable` to the bundle. It is hoisted, so the code before it can call it.
@@ -39,7 +40,10 @@ export async function appendLineTable(bundleFile) {
       path.relative("", path.resolve(path.dirname(bundleFile), source)),
     ),
   );
-  const table = { files, lines: rows.join("\n") };
+  const pages = [];
+  for (let start = 0; start < rows.length; start += ROWS_PER_PAGE)
+    pages.push(rows.slice(start, start + ROWS_PER_PAGE).join("\n"));
+  const table = { files, pages };
   await appendFile(
     bundleFile,
     `function wasmfnLineTable() { return ${JSON.stringify(table)}; }\n`,

@@ -48,7 +48,7 @@ export const MISSING_APIS = [
   {
     // The bundler names the default import `process_default`.
     pattern:
-      /\bprocess(?:_default)?\.(?!(?:env|argv|nextTick|exit|abort)\b)\w+|^(?:cwd|hrtime|uptime|memoryUsage|emitWarning|getBuiltinModule)$/,
+      /\bprocess(?:_default)?\.(?!(?:env|argv|nextTick|exit|abort)\b)\w+|\b(?:cwd|hrtime|uptime|memoryUsage|emitWarning|getBuiltinModule)$/,
     feature: "apis",
     remedy: "its process has only env, argv, nextTick, exit and abort",
     isProbed: true,

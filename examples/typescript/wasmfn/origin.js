@@ -12,14 +12,16 @@ import { callersIn, fileOf, mapStack } from "./stack.js";
 /** @type {Project} */
 // @ts-expect-error -- the build appends this function to the bundle
 export const project = wasmfnProject();
+/** @type {import("./stack.js").LineTable} */
+// @ts-expect-error -- the build appends this function to the bundle
+const lineTable = wasmfnLineTable();
 
 /**
  * @param {Error} error
  * @returns {string[]} the files and lines that led to the error, innermost first
  */
 export function callersOf({ stack = "" }) {
-  // @ts-expect-error -- the build appends this function to the bundle
-  return callersIn(mapStack(stack, wasmfnLineTable()));
+  return callersIn(mapStack(stack, lineTable));
 }
 
 /**

@@ -1,12 +1,14 @@
 /** Rewrites stack frames from positions in the bundle to source files and lines. */
 
 /**
- * A source map that is cheap to search in the interpreter. `lines` has a line for each line of the bundle, with
+ * A source map that is cheap to search in the interpreter. `pages` have a row for each line of the bundle, with
  * entries `column,index in files,source line` that are separated by spaces.
  *
- * @typedef {{ files: string[], lines: string }} LineTable
+ * @typedef {{ files: string[], pages: string[] }} LineTable
  */
 
+/** A lookup splits only one page, because the garbage of top-level code adds to every run's memory. */
+export const ROWS_PER_PAGE = 64;
 /** esbuild's helpers, such as the one that runs the top-level code of an imported file, have no source to map to. */
 const HELPER_FRAME = /function\.js:\d+:\d+$/;
 const ADAPTER_FRAME = /^wasmfn\/|initializer\.js:\d+:\d+$|^$/;
@@ -16,13 +18,13 @@ const ADAPTER_FRAME = /^wasmfn\/|initializer\.js:\d+:\d+$|^$/;
  * @param {LineTable} table
  * @returns {string}
  */
-export function mapStack(stack, { files, lines }) {
-  const rows = lines.split("\n");
+export function mapStack(stack, { files, pages }) {
   return stack.replace(
     // A frame has its position after "@", and a syntax error at the start of a line.
     /(?:(?<=@)[^@\n]*|^[^@\s]*)function\.js:(\d+):(\d+)/gm,
     (position, line, column) => {
-      const entries = (rows[line - 1] ?? "")
+      const page = pages[Math.floor((line - 1) / ROWS_PER_PAGE)] ?? "";
+      const entries = (page.split("\n")[(line - 1) % ROWS_PER_PAGE] ?? "")
         .split(" ")
         .map((entry) => entry.split(",").map(Number));
       const [, file, sourceLine] =

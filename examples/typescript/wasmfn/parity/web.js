@@ -25,6 +25,13 @@ Object.assign(ReadableStream.prototype, {
   [Symbol.asyncIterator]: values,
 });
 
+// The engine fails before the runtime sees the request.
+wrap(globalThis, "fetch", (call, args) => {
+  if (/^data:/i.test(Object(args[0]).url ?? args[0]))
+    deny("apis", "a module cannot fetch a data: URL: decode it with Buffer");
+  return call(args);
+});
+
 // The engine's error for these algorithms is the same as for a name that Node.js does not know either.
 wrap(SubtleCrypto.prototype, "importKey", (call, args) => {
   const name = Object(args[2]).name ?? args[2];

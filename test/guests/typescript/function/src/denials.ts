@@ -37,6 +37,7 @@ export const operations: Record<string, Operation> = {
   textStream: () => new TextDecoderStream(),
   unref: () => setTimeout(ignore).unref(),
   cloneResponse: () => new Response("text").clone(),
+  dataUrl: () => fetch("data:text/plain,a"),
   sharedMemory: () => new SharedArrayBuffer(8),
   importMeta: () => import.meta.url,
   fs: () => import(computed("node:", "fs")),
