@@ -355,7 +355,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     it.each([
       ["largeBuffer", "memory", "memory"],
       ["manyBuffers", "memory", "memory"],
-      ["oversizedBuffer", "memory", "too large"],
+      ["oversizedBuffer", "memory", "memory"],
       ["nesting", "stack", "nested too deeply"],
       ["intl", "apis", /^src\/denials\.ts:\d+: a module has no Intl/u],
       ["intlOfGlobal", "apis", "Intl"],
@@ -422,7 +422,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       expect(await observe(input)).toMatchObject({ value, all: [] });
     });
 
-    it("fails the call with run-memory, unless the manifest has the fallback", async () => {
+    it("fails a call that ran out of memory, unless the manifest has the fallback", async () => {
       const config =
         "{probe: caught, operation: largeBuffer, handler: allSettled}";
       const manifest = join(dir, "fallback.yaml");
@@ -436,7 +436,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       );
 
       expect(failed.code).toBe(1);
-      expect(failed.stdout + failed.stderr).toContain("run-memory");
+      expect(failed.stderr).toMatch(/out of memory.*add memory to fallbacks/u);
       expect(tolerated.code, tolerated.stderr).toBe(0);
     });
 

@@ -150,8 +150,8 @@ describe("TypeScript build: diagnostics", () => {
         /^src\/function\.ts:2: fetch\(\) .* add "http" to fallbacks/u,
         /^src\/function\.ts:4: Math\.random\(\) .* add "apis" to fallbacks/u,
         /^src\/function\.ts:5: crypto\.randomUUID\(\)/u,
-        /^src\/function\.ts:6: setTimeout\(\)/u,
         /^src\/function\.ts:7: a module has no Intl/u,
+        /^src\/function\.ts:6: setTimeout\(\)/u,
       ].map((line) => expect.stringMatching(line)),
     );
 
@@ -201,7 +201,7 @@ describe("TypeScript build: diagnostics", () => {
     const local = [
       ".env",
       ".private/key.json",
-      "config.local.ts",
+      "lib/config.local.ts",
       "laptop.json",
       "linked.txt",
       "stages/mine.json",
@@ -224,7 +224,7 @@ describe("TypeScript build: diagnostics", () => {
       "shared/index.js": 'import "./.token.json";',
       "fn/src/function.ts": `import dotenv from "../.env" with { type: "text" };
         import "../.private/key.json";
-        import "../config.local.ts";
+        import "../lib/config.local.ts";
         import "../laptop.json";
         import "./link.txt";
         import "../../shared/index.js";

@@ -20,7 +20,7 @@ const GENERATED =
 const rulesByFile = new Map();
 
 /**
- * esbuild has resolved symbolic links, and expanded imports with a variable in the path.
+ * esbuild has resolved symbolic links.
  *
  * @param {import("esbuild").Metafile} metafile
  * @returns {void}
@@ -50,14 +50,34 @@ export function refuseLocalFiles(metafile) {
 function ownImports({ inputs }) {
   /** @param {string} input may end with a query, or with import attributes */
   const fileOf = (input) => input.replace(/(?:\?| with \{).*$/, "");
+  const inputNames = Object.keys(inputs);
   return Object.entries(inputs)
     .filter(([importer]) => importer !== "<stdin>")
     .flatMap(([importer, { imports }]) =>
       imports
-        .filter((each) => !each.external)
-        .map((each) => ({ importer, file: fileOf(each.path) })),
+        .flatMap((each) =>
+          each.external
+            ? expandGlob(each.path, importer, inputNames)
+            : each.path,
+        )
+        .map((input) => ({ importer, file: fileOf(input) })),
     )
     .filter(({ file }) => isOwnFile(file) && existsSync(file));
+}
+
+/**
+ * For an import with a variable in its path, esbuild bundles every match, but lists only the pattern.
+ *
+ * @param {string} pattern
+ * @param {string} importer
+ * @param {string[]} inputs
+ * @returns {string[]} the inputs that may match
+ */
+function expandGlob(pattern, importer, inputs) {
+  const [start = "", ...rest] = pattern.split("*");
+  if (rest.length === 0) return [];
+  const prefix = path.join(path.resolve(path.dirname(importer)), start);
+  return inputs.filter((input) => path.resolve(input).startsWith(prefix));
 }
 
 /**
@@ -68,24 +88,20 @@ function ownImports({ inputs }) {
 function whyLocal(file, importer) {
   // The folders that both files are in say nothing about one of them.
   const relative = shortPath(path.relative(path.dirname(importer), file));
-  if (HIDDEN.test(path.basename(file))) return "hidden";
-  if (isGenerated(file, relative)) return undefined;
-  if (HIDDEN.test(relative)) return "hidden";
+  if (HIDDEN.test(relative.replace(GENERATED, "/"))) return "hidden";
+  // tsc may have written its output next to the source.
+  const source = file.replace(/js$/, "ts");
+  if (source !== file && existsSync(source)) return whyLocal(source, importer);
+
+  // A rule that also ignores the importer, or a whole generated folder, is not about local settings.
+  const peers = [importer];
+  if (GENERATED.test(relative))
+    peers.push(path.join(path.dirname(file), `index${path.extname(file)}`));
   const list = ignoreFilesFor(file).find(
-    (each) => isListed(file, each) && !isListed(importer, each),
+    (each) =>
+      isListed(file, each) && !peers.some((peer) => isListed(peer, each)),
   );
   return list && `ignored by ${path.relative("", list)}`;
-}
-
-/**
- * @param {string} file
- * @param {string} relative its path from the importer
- * @returns {boolean}
- */
-function isGenerated(file, relative) {
-  // tsc may have written its output next to the sources.
-  if (file.endsWith("js") && existsSync(`${file.slice(0, -2)}ts`)) return true;
-  return GENERATED.test(relative) && !/\blocal\./.test(path.basename(file));
 }
 
 /**
