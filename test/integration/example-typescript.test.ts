@@ -191,13 +191,13 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     expect(code, stderr).toBe(0);
     expect(stderr.trim().split("\n")).toEqual(
       [
+        "server-config.ts:2: the gRPC server reads OWNER,",
+        "server.ts:3: the gRPC server reads WORKSPACE,",
         "shared/index.js:1: top-level code reads process.env.ZONE ",
         "startup.mjs:4: top-level code reads process.env.TEAM ",
         "startup.mjs:5: top-level code reads process.env.VERBOSE ",
         "startup.mjs:5: top-level code reads process.env.REGION ",
         "startup.mjs:6: top-level code reads all of process.env ",
-        "server-config.ts:2: the gRPC server reads OWNER,",
-        "server.ts:3: the gRPC server reads WORKSPACE,",
       ].map((text) => expect.stringContaining(`warning: ${text}`)),
     );
     const module = await readFile(join(folder, "out/startup.wasm"));

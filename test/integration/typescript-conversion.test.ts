@@ -330,7 +330,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   it("prints the position of each difference that the build can see", () => {
     expect(buildOutput.trim().split("\n")).toEqual(
       [
-        /^note: node_modules\/portable\/index\.js:10: portable uses "node:os"/u,
+        /^note: node_modules\/portable\/index\.js:11: portable uses "node:os"/u,
         /^note: src\/denials\.ts:\d+: Intl is undefined/u,
         /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
         /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,

@@ -1,4 +1,5 @@
 /** A library that runs on several platforms. Tests copy it into node_modules. */
+/* global exports, WebAssembly */
 exports.detectPlatform = async () => {
   const probes = [
     () => typeof Intl === "object" && new Intl.Collator(),

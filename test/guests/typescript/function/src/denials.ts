@@ -53,7 +53,7 @@ export const operations: Record<string, Operation> = {
   libraryProbes: () => library.detectPlatform(),
   featureDetection: () => typeof Intl,
   ordinaryField: () => JSON.parse("{}").encrypt.enabled,
-  ordinaryVariable: () => process.env.MISSING!.length,
+  ordinaryVariable: () => (process.env.MISSING as string).length,
   ordinaryDigest: () => crypto.subtle.digest("none", KEY),
   ordinaryLength: () => new Uint8Array(-1),
   ordinaryNull: () => Promise.reject(null),
@@ -73,6 +73,7 @@ export const handlers: Record<string, (operation: Operation) => unknown> = {
     try {
       operation();
       return true;
+      // eslint-disable-next-line @typescript-eslint/no-explicit-any -- `unknown` cannot be destructured
     } catch ({ message }: any) {
       return message === "";
     } finally {
@@ -85,6 +86,7 @@ export const handlers: Record<string, (operation: Operation) => unknown> = {
       operation();
       succeeded = true;
     } finally {
+      // eslint-disable-next-line no-unsafe-finally -- this swallows the error
       return succeeded;
     }
   },
