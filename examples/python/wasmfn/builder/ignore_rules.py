@@ -23,6 +23,9 @@ class IgnoreRules:
         folders = [root, *root.parents]
         top = next((each for each in folders if (each / ".git").exists()), root)
         self._outer = folders[1 : folders.index(top) + 1]
+        self._contexts = [
+            each for each in (root, *self._outer) if (each / ".dockerignore").is_file()
+        ]
 
     def ignores(self, path: Path) -> bool:
         """Whether Git or Docker ignores an absolute path, or a folder that has it."""
@@ -33,8 +36,7 @@ class IgnoreRules:
             is_ignored = self._matches(".gitignore", [*inner, *self._outer], path)
         else:
             is_ignored = not self._by_git.isdisjoint([path, *inner])
-        contexts = [self._root, *self._outer]
-        return is_ignored or self._matches(".dockerignore", contexts, path)
+        return is_ignored or self._matches(".dockerignore", self._contexts, path)
 
     def _matches(self, name: str, folders: list[Path], path: Path) -> bool:
         for folder in folders:

@@ -11,6 +11,7 @@ from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from .environment import Environment
+from .files import has_generated_header
 from .ignore_rules import IgnoreRules
 
 _TOOL_FOLDERS = re.compile(r"__pycache__|node_modules|.*\.egg-info")
@@ -43,18 +44,18 @@ class Selection:
         if entry.name.startswith(".") or not os.access(entry, os.R_OK):
             self.local.add(relative)
             return
-        local = (top or relative) if self._is_local(entry) else None
+        target = entry.resolve() if entry.is_symlink() else parents[-1] / entry.name
+        local = (top or relative) if self._is_local(entry, target) else None
         if entry.is_file():
             if local and not _is_generated(entry, top):
                 self.local.add(local)
             else:
                 self.shared.append(relative)
-        elif entry.is_dir() and (target := entry.resolve()) not in parents:
+        elif entry.is_dir() and target not in parents:
             for child in entry.iterdir():
                 self._visit(child, (*parents, target), local)
 
-    def _is_local(self, entry: Path) -> bool:
-        target = Path(os.path.realpath(entry))
+    def _is_local(self, entry: Path, target: Path) -> bool:
         if self._rules.ignores(entry):
             return True
         if target == entry:
@@ -69,9 +70,7 @@ def _is_generated(file: Path, local_folder: Path | None) -> bool:
         return False
     if local_folder:
         return not _SETTINGS_FOLDER.search(local_folder.name)
-    return bool(
-        _GENERATED_NAME.fullmatch(file.stem) or _GENERATED_HEADER.search(header)
-    )
+    return bool(_GENERATED_NAME.fullmatch(file.stem)) or has_generated_header(file)
 
 
 def in_packages(installed: Environment) -> list[Path]:
@@ -79,7 +78,7 @@ def in_packages(installed: Environment) -> list[Path]:
     found: list[Path] = []
     for source, files in installed.local_contents().items():
         shared = set(Selection(source).shared) if source.is_dir() else set()
-        for file in files:
+        for file in sorted(set(files) - shared):
             # A package's files may be in a folder such as src.
             originals = [Path(folder, file) for folder in ("", "src", "lib")]
             is_ignored = shared.isdisjoint(originals) and any(
