@@ -171,9 +171,11 @@ describe("TypeScript build: diagnostics", () => {
       "fn/src/function.ts": `export async function compose(_, response) {
           await import("node:fs").catch(() => undefined);
           console.log(process.platform, process.argv, process.env.NODE_ENV);
-          console.log({ redirect: "manual" });
+          console.log({ redirect: "manual" }, env["TEAM"], env["zone"], region(env));
           return response;
         }
+        import { env } from "node:process";
+        const region = (variables) => variables["REGION"];
         // The server passes TIER.
         export function configure() {}`,
       "fn/src/main.ts": `import { compose, configure } from "./function.ts";
@@ -195,6 +197,9 @@ describe("TypeScript build: diagnostics", () => {
     expect(
       await run(`${CLI} module run fn/out/fn.wasm --env TIER=prod`, 1),
     ).toContain("only the gRPC server reads TIER (src/main.ts:2)");
+    await run(
+      `${CLI} module run fn/out/fn.wasm --env TEAM=a --env zone=b --env REGION=c`,
+    );
   });
 
   it("refuses hidden and ignored settings, but not generated or tracked files", async () => {

@@ -16,11 +16,14 @@ const READS = [
   /\{([^{}]*)\}\s*=\s*(?:process\.)?env\b/g,
   /[eE]nv\w*\(\s*["']([A-Z_][A-Z\d_]*)["']/g,
 ];
-/** Also the strings and keys that a helper or a schema may look up. */
+/** Also the strings and keys that a helper or a schema may look up, and reads after esbuild has renamed `env`. */
 const POSSIBLE_READS = [
   ...READS,
   /["'`]([A-Z][A-Z\d_]+)["'`]/g,
-  /[{,]\s*([A-Z][A-Z\d_]+):/g,
+  /[{,]\s*([A-Z][A-Z\d_]+)(?=\s*[:,=}])/g,
+  /\.([A-Z][A-Z\d_]+)\b/g,
+  /\benv\d*\??\.(\w+)/g,
+  /\{([^{}]*)\}\s*=\s*(?:\w+\.)?env\d*\b/g,
 ];
 /** Settings of the server itself, which do not change a response. environment.js checks the NODE_ variables. */
 const SERVER_SETTING =
