@@ -636,6 +636,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
 
       expect(lines.slice(2)).toEqual([
         "bucket (Bucket) | spec.forProvider.v2: (none) → map[size:3] acl of-one map[]",
+        expect.stringContaining('the existing resource "of-one"'),
         expect.stringContaining(
           'the step "foreign" uses another function and was not run',
         ),

@@ -60,12 +60,17 @@ export function createPinnedCheck(
     const hasSameName = expected.some((one) =>
       matchesModule(source, one, undefined),
     );
-    if (expected.length === 1 && !(hasSameName && source.type === "Path"))
-      return `${subject}, which cannot be checked against the compared module: ${pinned.message}`;
-    if (!hasSameName)
-      note(
-        `${location} of the step ${quoted(step.name)} is assumed to be the old module`,
-      );
+    const unchecked = `${subject}, which cannot be checked against the compared module`;
+    // A path is relative to the server's --module-dir, which this machine may not have.
+    if (hasSameName && source.type === "Path") {
+      if (expected.length === 1) note(`${unchecked} without --module-dir`);
+      return null;
+    }
+    if (hasSameName || expected.length === 1)
+      return `${unchecked}: ${pinned.message}`;
+    note(
+      `${location} of the step ${quoted(step.name)} is assumed to be the old module`,
+    );
     return null;
   };
 }
