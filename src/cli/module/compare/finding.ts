@@ -3,7 +3,7 @@ import { listed, quoted } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
 import { pathsText, redactedSettings } from "../../files/recorded-requests.js";
 import type { Difference, UnstableField } from "./differences.js";
-import type { Round } from "./rounds.js";
+import type { ComparedRound, Round } from "./rounds.js";
 import type { Sample } from "./samples.js";
 import { SIDES } from "./sides.js";
 
@@ -137,7 +137,7 @@ export function hasFailure(round: Round): boolean {
 
 /** The finding for a round whose differences are known to be real. */
 export function findingOf(
-  round: Round,
+  round: ComparedRound,
   { isSingleCall, leftOut, name }: Sample,
 ): Finding {
   const { old, new: next } = round;

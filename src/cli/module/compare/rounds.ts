@@ -79,7 +79,7 @@ export interface Run extends Pick<
 }
 
 /** The results of both versions. */
-export interface Round extends Both<Run>, EffectiveChanges {
+export interface Round extends Both<Run> {
   /** The desired state and context that the request already contained. */
   readonly given: ComparedResponse;
   readonly observed: RunFunctionRequest["observed"];
@@ -161,18 +161,23 @@ export function createRoundRunner(
     };
     const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
     const { context, desired, observed } = encoded.old.request;
-    const isAlike = (old.failure === null) === (next.failure === null);
-    const differences = differencesOf(
-      isAlike ? old.response : failureOf(old.failure),
-      isAlike ? next.response : failureOf(next.failure),
-    );
-    return {
-      old,
-      new: next,
-      given: { context, desired },
-      observed,
-      ...effectiveChanges(differences, observed, next.response, sample.style),
-    };
+    return { old, new: next, given: { context, desired }, observed };
+  };
+}
+
+/** A round with the differences between its two responses. */
+export type ComparedRound = Round & EffectiveChanges;
+
+export function compareRound(round: Round, { style }: Sample): ComparedRound {
+  const { observed, old, new: next } = round;
+  const isAlike = (old.failure === null) === (next.failure === null);
+  const differences = differencesOf(
+    isAlike ? old.response : failureOf(old.failure),
+    isAlike ? next.response : failureOf(next.failure),
+  );
+  return {
+    ...round,
+    ...effectiveChanges(differences, observed, next.response, style),
   };
 }
 

@@ -19,6 +19,8 @@ import {
 } from "./placeholders.js";
 import {
   type CompareContext,
+  type ComparedRound,
+  compareRound,
   driftOf,
   type Round,
   type RunRound,
@@ -46,7 +48,10 @@ export function createSeededComparer(
   const fieldOf = ({ field, kind, part }: Difference) =>
     JSON.stringify([part, kind, field]);
 
-  return async (sample, first, runRound) => {
+  return async (sample, firstRound, runBoth) => {
+    const first = compareRound(firstRound, sample);
+    const runRound = async (...args: Parameters<RunRound>) =>
+      compareRound(await runBoth(...args), sample);
     const { leftOut, name } = sample;
     if (hasTimeout(first)) return findingOf(first, sample);
 
@@ -84,7 +89,7 @@ export function createSeededComparer(
       needed.push(...(await findNeeded(sample, first, runRound, "")));
     const inconclusive = (
       reason: string,
-      others: readonly Round[],
+      others: readonly ComparedRound[],
     ): Finding => ({
       ...notCompared(name, reason),
       differences: hasFailure(first)
@@ -113,7 +118,7 @@ export function createSeededComparer(
       ? [await runRound(0, { skipsSnapshot: true })]
       : [];
     if (!agree(first, [...rounds, ...restarts]))
-      return await compareBySampling(sample, first, runRound);
+      return await compareBySampling(sample, first, runBoth);
     for (const one of first.differences) confirmed.add(fieldOf(one));
     const finding = findingOf(first, sample);
     return {
@@ -170,8 +175,8 @@ async function findNeeded(
 
 /** The first round's differences that also occur in all other rounds. */
 function persistentDifferences(
-  first: Round,
-  others: readonly Round[],
+  first: ComparedRound,
+  others: readonly ComparedRound[],
 ): Difference[] {
   return except(
     first.differences,
@@ -179,7 +184,10 @@ function persistentDifferences(
   );
 }
 
-function agree(first: Round, others: readonly Round[]): boolean {
+function agree(
+  first: ComparedRound,
+  others: readonly ComparedRound[],
+): boolean {
   const { length } = persistentDifferences(first, others);
   return [first, ...others].every((one) => one.differences.length === length);
 }

@@ -20,7 +20,13 @@ import {
 import { effectiveChanges, isIgnored } from "../ignored-changes.js";
 import { narrowDown, replacePlaceholders } from "../placeholders.js";
 import { compareResponses, differencesOf } from "../responses.js";
-import type { CompareContext, Round, Run, RunRound } from "../rounds.js";
+import {
+  type CompareContext,
+  compareRound,
+  type Round,
+  type Run,
+  type RunRound,
+} from "../rounds.js";
 import type { Sample } from "../samples.js";
 import { mapSides, SIDES } from "../sides.js";
 import { isServer, modulesOf } from "../versions.js";
@@ -117,7 +123,8 @@ export function createSamplingComparer(
   }
 
   return async (sample, first, runRound) => {
-    if (hasTimeout(first)) return findingOf(first, sample);
+    if (hasTimeout(first))
+      return findingOf(compareRound(first, sample), sample);
     const { unstable, ...changes } = await compareVersions(
       sample,
       first,
