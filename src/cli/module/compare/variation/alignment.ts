@@ -17,7 +17,7 @@ import {
 } from "./observations.js";
 
 /** A list's items, each identified by the part of its content that all responses share. */
-export type Order = readonly string[];
+type Order = readonly string[];
 
 interface Alignment<T> {
   readonly orders: Observations<Order>;

@@ -20,7 +20,7 @@ import {
 } from "./observations.js";
 import { findTimestamps, hasOneOffset } from "./timestamps.js";
 
-export type GeneratedResult =
+type GeneratedResult =
   /** Only timestamps vary, with the same offset from their calls. */
   | { readonly kind: "time" }
   /** No test tells the two sides apart. */

@@ -27,14 +27,14 @@ export function roundsPerRequest(requests: number): number {
   return Math.ceil(ROUNDS_PER_COMPARISON / requests);
 }
 
-export interface Outcome {
+interface Outcome {
   readonly differences: readonly Difference[];
   readonly unstable: readonly UnstableField[];
 }
 
 type Responses = Observations<ComparedResponse>;
 
-export interface Experiment<T extends Outcome> {
+interface Experiment<T extends Outcome> {
   readonly minRounds: number;
   call(index: number): Promise<Responses>;
   /** Calls the modules without their snapshots. Null if there is nothing to restart. */
@@ -44,9 +44,7 @@ export interface Experiment<T extends Outcome> {
   evaluate(responses: Responses): T;
 }
 
-export type Sampler = <T extends Outcome>(
-  experiment: Experiment<T>,
-) => Promise<T>;
+type Sampler = <T extends Outcome>(experiment: Experiment<T>) => Promise<T>;
 
 /** The sampler remembers the fields that it has examined, so later requests need fewer rounds. */
 export function createSampler(): Sampler {

@@ -29,7 +29,7 @@ const SECOND_MS = 1_000;
 /** The clock of a container's virtual machine differs slightly from the host's. */
 const CLOCK_SKEW_MS = 250;
 
-export interface Timestamps {
+interface Timestamps {
   /** The texts, with the format of each varying timestamp in its place. */
   readonly masked: Observations<string>;
   /** For each timestamp of the text, its possible offsets from each call, in milliseconds. */
