@@ -120,6 +120,7 @@ async function followMigration({ dir, run, write }, server, module) {
   expect(outputs).toEqual([
     expect.stringContaining("1 admitted, 0 refused"),
     expect.stringContaining("1 of 1 the same"),
+    expect.stringContaining("1 of 1 the same"),
   ]);
 }
 

@@ -134,6 +134,14 @@ mod more_tests {
       });
     });
 
+    it("warns that a new fallback needs a rebuild", async () => {
+      await writeFile(at("wasmfn.yaml"), "abi: 1\nfallbacks: [http]");
+
+      const { stderr } = await run("--config={case: http}");
+
+      expect(stderr).toMatch(/warning: .* differs from .*: run \.\/build/u);
+    });
+
     it("succeeds with a fallback, and in UTC", async () => {
       const { code, stderr } = await run(
         "--config={case: thread}",

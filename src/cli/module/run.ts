@@ -33,6 +33,7 @@ import {
   MANIFEST_NAME,
   type ManifestOption,
 } from "./shared/manifest-file.js";
+import { findManifestMismatch } from "./shared/stale-manifest.js";
 import {
   withExitCode,
   type ExitCode,
@@ -187,6 +188,10 @@ async function runCommand(
     const found = await findFiles(wasmFile, options.manifest);
     if (native === undefined)
       await requireModuleFile(wasmFile, settings.maxModuleBytes);
+    if (options.manifest === undefined) {
+      const mismatch = await findManifestMismatch(wasmFile);
+      if (mismatch !== null) print(`warning: ${mismatch.message}`);
+    }
     const inputs = inputFiles(wasmFile, options);
     const saved =
       options.saveRequest === undefined

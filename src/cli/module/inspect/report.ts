@@ -197,7 +197,7 @@ function manifestFields(manifest: ModuleManifest | null): JsonObject {
     version: manifest?.version ?? null,
     source: manifest?.source ?? null,
     minRuntime: manifest?.minRuntime ?? null,
-    fallbacks: manifest?.fallbacks ?? null,
+    fallbacks: manifest && [...manifest.fallbacks],
     snapshot: manifest?.snapshot ?? null,
     hasConfigSchema: manifest !== null && manifest.configSchema !== null,
     requires: manifest && requiresObject(manifest),
