@@ -346,6 +346,13 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
         join(folder, "module.py"),
         'UNUSED_EXTENSIONS = ["lazy._unused"]\nUNUSED_PACKAGES = ["matcher"]\n',
       );
+      await skipBytecodePass(folder, ".venv-module");
+      // A local package is the project's own code, so it may not just skip an extension.
+      const { output } = await shell("./build", folder);
+      expect(output.match(/^lazy\/.*/gmu), output).toEqual([
+        expect.stringContaining(":9: signing._rsa is a native extension"),
+      ]);
+      await appendFile(join(folder, "wasmfn.yaml"), "fallbacks: [apis]\n");
 
       const { log, results } = await buildAndRun(folder);
 

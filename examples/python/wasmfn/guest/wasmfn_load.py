@@ -108,6 +108,10 @@ def _load() -> tuple[Any, ModuleType]:
 
 def _lazy_import_problems(runner: object, unused: Collection[str]) -> list[str]:
     found = wasmfn_lazy_imports.run(runner)
+    # The search, not top-level code, ran these imports.
+    for extension in found:
+        error = wasmfn_imports.NativeExtensionError(extension)
+        wasmfn_denials.of_project.pop(wasmfn_denials.Denial("apis", str(error)), None)
     needed = sorted(found.keys() - set(unused))
     if not needed:
         return []
