@@ -30,7 +30,7 @@ config: { schema: { minimum: 1.5, const: null } }
     {
       name: "an unknown field, which only a layer may have",
       text: "abi: 1\nnew: 1",
-      want: "unknown field new, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, snapshot, config",
+      want: "unknown field new, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, fallbacks, snapshot, config",
     },
     {
       name: "a list as its root",

@@ -38,6 +38,7 @@ requires:
     - name: DB_PASSWORD
       fromCredential: {name: db, key: password}
   credentials: [cmdb]
+fallbacks: [http, threads]
 snapshot: off
 config:
   schema:
@@ -81,6 +82,7 @@ describe("admission/manifest/read-manifest", () => {
           credentials: ["cmdb"],
         },
         declares: { composes: [], resources: [] },
+        fallbacks: ["http", "threads"],
         snapshot: false,
         configSchema: {
           check: expect.any(Function) as unknown,
@@ -181,7 +183,7 @@ describe("admission/manifest/read-manifest", () => {
       {
         name: "with the value null",
         text: "abi: 2\nextra: null",
-        want: "unknown field extra, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, snapshot, config",
+        want: "unknown field extra, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, fallbacks, snapshot, config",
       },
       {
         name: "in requires",
@@ -201,7 +203,7 @@ describe("admission/manifest/read-manifest", () => {
       {
         name: "__proto__",
         text: "abi: 2\n__proto__: {name: x}",
-        want: "unknown field __proto__, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, snapshot, config",
+        want: "unknown field __proto__, expected one of name, version, description, abi, contract, source, minRuntime, requires, composes, fallbacks, snapshot, config",
       },
     ])(
       "refuses a manifest file with an unknown field $name",
