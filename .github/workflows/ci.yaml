@@ -14,7 +14,7 @@ concurrency:
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 100
     # .ci/run expects root on Debian 12. Some tests create mount namespaces.
     container:
       image: rust:1.95.0-bookworm

@@ -282,13 +282,11 @@ const CASES: Case[] = [
   {
     name: "shuffled items with random fields",
     value: ({ isChanged, random }) =>
-      random
-        .mapOrder(["x", "y", "z"])
-        .map((name) => ({
-          id: random.text(8),
-          limit: isChanged && name === "y" ? 5 : 1,
-          name,
-        })),
+      random.mapOrder(["x", "y", "z"]).map((name) => ({
+        id: random.text(8),
+        limit: isChanged && name === "y" ? 5 : 1,
+        name,
+      })),
     causes: ["order", "generated"],
     change: /limit: changed/u,
   },
