@@ -52,6 +52,8 @@ export const TYPESCRIPT_CASES: readonly BackgroundCase[] = [
   ["workingCallbacks", ["error true", "argument"], ["error true", "argument"]],
   ["unfinishedMicrotasks", ["0", "1", "2", "3"], ["0", "1", "2", "3"]],
   ["unfinishedTimers", [], []],
+  ["overdueTimers", ["0", "1", "2", "3"], ["0", "1", "2", "3"]],
+  ["clearedInterval", ["1", "2"], ["1", "2"]],
   // Differences.
   ["unfinishedDigest", [], ["a"]],
   ["ownHandler", ["main"], "process.once is not a function"],

@@ -2,13 +2,14 @@
  * Fails the run on errors that would end a Node.js process: unhandled rejections, exceptions in callbacks, and
  * `process.exit`. The engine ignores most of them, and Crossplane would delete what the response then omits.
  */
+import "./parity/timers.js";
 import { wrap } from "./parity/wrap.js";
 import { nextUnhandledRejection } from "./rejections.js";
 
 /** Node.js takes a few turns of its event loop to send a response. */
 const MAX_FINAL_TURNS = 5;
 
-const engineSetTimeout = setTimeout;
+const unguardedSetTimeout = setTimeout;
 let hasNewTimer = false;
 
 /** @type {(error: Error) => void} */
@@ -103,7 +104,7 @@ async function runDueCallbacks() {
     // In Node.js, the shortest delay is 1 ms.
     const delayMs = hasNewTimer ? 1 : 0;
     hasNewTimer = false;
-    await new Promise((resolve) => engineSetTimeout(resolve, delayMs));
+    await new Promise((resolve) => unguardedSetTimeout(resolve, delayMs));
     if (!hasNewTimer) return;
   }
 }

@@ -141,6 +141,27 @@ export const background: Record<string, Case> = {
     for (let count = 0; count < 10; count++)
       after(count, () => add(String(count)));
   },
+  async overdueTimers(add) {
+    // Cleared timers change the order in which the engine sees later ones.
+    [1, 2, 3].map(() => setTimeout(fail)).forEach((id) => clearTimeout(id));
+    for (const [index, delayMs] of [0, 0, 1, 5].entries())
+      setTimeout(add, delayMs, String(index));
+    const last = sleep(6);
+    const end = performance.now() + 20;
+    while (performance.now() < end);
+    await last;
+  },
+  async clearedInterval(add) {
+    let count = 0;
+    await new Promise<void>((resolve) => {
+      const id = setInterval(() => {
+        add(String(++count));
+        if (count < 2) return;
+        clearInterval(id);
+        setTimeout(resolve, 5);
+      }, 1);
+    });
+  },
   unfinishedTimers(add) {
     setTimeout(() => add("timeout"));
     setInterval(() => add("interval"), 100);
