@@ -138,11 +138,13 @@ describe("security/memory", () => {
     const bomb = () =>
       timed(engine.run(lease, { timeoutMs: 150, memoryBytes: 128 * MiB }));
     await bomb();
+    await expect.poll(() => engine.runsInFlight()).toBe(0);
     const before = residentBytes();
 
     for (let round = 0; round < 8; round++) await bomb();
 
-    expect(residentBytes() - before).toBeLessThan(64 * MiB);
+    // A timeout is reported before the guest has stopped.
+    await expect.poll(() => residentBytes() - before).toBeLessThan(64 * MiB);
     lease.release();
   });
 });

@@ -49,7 +49,7 @@ describe("smoke/scheduling", () => {
     const quick = await engine.load("v1/hello");
     const holding = startEndless(engine, holder);
     const waiting = timed(engine.run(quick));
-    await sleep(100);
+    await expect.poll(() => engine.runsInFlight()).toBe(1);
 
     await holding.cancel();
 
@@ -61,7 +61,7 @@ describe("smoke/scheduling", () => {
     const holder = await engine.load("hostile/loop-run");
     const holding = startEndless(engine, holder);
     const waiting = startEndless(engine, holder);
-    await sleep(50);
+    await expect.poll(() => engine.runsInFlight()).toBe(1);
 
     await waiting.cancel();
 

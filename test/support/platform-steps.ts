@@ -15,6 +15,7 @@ import {
   writeStep,
 } from "../../bench/platform-steps.js";
 import { fatalIn } from "../../bench/response.js";
+import { readMetricsPage } from "./metrics-page.js";
 
 /** Starts the server and an API before the suite's tests, and stops them afterwards. */
 export function usePlatform(budget) {
@@ -29,6 +30,14 @@ export function usePlatform(budget) {
     reconnect() {
       client?.close();
       client = connectFunction(platform.server.address);
+    },
+    /** Waits until the server has begun the calls that `work` returns. */
+    async untilReceived(work) {
+      const before = await startedCalls(platform.server);
+      const calls = work();
+      await expect
+        .poll(() => startedCalls(platform.server))
+        .toBeGreaterThanOrEqual(before + calls.length);
     },
     /** Writes and loads a module. Returns the Input's `module` for it. */
     async load(kind, behaviour) {
@@ -63,6 +72,15 @@ export function usePlatform(budget) {
     rmSync(dir, { recursive: true });
   });
   return platform;
+}
+
+async function startedCalls(server) {
+  const { metricsAddress } = await server.logged("listening");
+  const response = await fetch(`http://${metricsAddress}/metrics`);
+  return readMetricsPage(await response.text())
+    .filter(({ name }) => name === "grpc_server_started_total")
+    .flatMap(({ samples }) => samples)
+    .reduce((sum, { value }) => sum + value, 0);
 }
 
 /** Waits for calls of {@link usePlatform}, and returns the errors of those that failed. */

@@ -115,9 +115,10 @@ describe("platform steps at the chart's defaults", () => {
       const hung = await platform.load("hung", behaviour);
       const healthy = await platform.load("healthy", { memoryMb: 120 });
       if (history !== "first run") await finish(platform.call(hung));
-      start(hung, { calls: 100, sizeBytes: 10_000 });
+      await platform.untilReceived(() =>
+        start(hung, { calls: 100, sizeBytes: 10_000 }),
+      );
       await expectWaiting(1);
-      await delay(300);
 
       await expectResponseWhileBlocked(healthy, { calls: 3 });
     },
@@ -170,8 +171,10 @@ describe("platform steps at the chart's defaults", () => {
       Array.from({ length: 7 }, () => platform.load("step", { get: "/down" })),
     );
     await finish(steps.flatMap((step) => platform.call(step)));
-    for (const step of steps) start(step, { calls: 30 });
-    await delay(300);
+    await platform.untilReceived(() =>
+      steps.flatMap((step) => start(step, { calls: 30 })),
+    );
+    await expectWaiting(steps.length);
 
     await expectResponseWhileBlocked(healthy, { calls: 3 });
   });
@@ -190,10 +193,12 @@ describe("platform steps at the chart's defaults", () => {
       return { type: "HTTP", http: { url, digest } };
     };
     const previous = await release({ memoryMb: 60 });
-    const faulty = await release({ memoryMb: 60, then: "hang" });
+    const faulty = await release({ memoryMb: 60, get: "/down" });
     for (let composition = 0; composition < 6; composition++)
-      start(faulty, { calls: 30, composition });
-    await delay(1_000);
+      await platform.untilReceived(() =>
+        start(faulty, { calls: 30, composition }),
+      );
+    await expectWaiting(1);
 
     await expectResponseWhileBlocked(previous, { calls: 3 });
   });
