@@ -3,6 +3,8 @@ import {
   type TestProjectInlineConfiguration,
 } from "vitest/config";
 
+import { ciReporter } from "./scripts/lib/ci-reporter.js";
+
 /**
  * Unit tests that need their own process: they mock modules, trap Cedar's WebAssembly instance (one
  * per process) or read process-wide counters. The others share two processes.
@@ -17,6 +19,14 @@ const unitAlone = [
   "test/unit/loader/loader-full-disk.test.ts",
   "test/unit/loader/oci/archives/unzstd-process.test.ts",
   "test/unit/loader/store/temporary-file.test.ts",
+];
+
+/** Tests that build real projects with the Go, Python, Rust or TypeScript toolchain. */
+const toolchains = [
+  "test/integration/{builds,python}/**/*.test.ts",
+  "test/integration/{example,go-,rust-,typescript-}*.test.ts",
+  "test/integration/{cookbook,database-example,module-init,tutorial}.test.ts",
+  "test/integration/package/npm.test.ts",
 ];
 
 const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
@@ -45,9 +55,10 @@ const slowSuite: Project[] = [
   {
     name: "integration",
     include: ["test/{integration,security}/**/*.test.ts"],
-    exclude: ["test/integration/serial/**"],
+    exclude: ["test/integration/serial/**", ...toolchains],
     ...integration,
   },
+  { name: "integration-toolchains", include: toolchains, ...integration },
   {
     // These measure the whole machine, or wait for a long compile, which has the lowest priority.
     name: "integration-alone",
@@ -92,9 +103,8 @@ export default defineConfig(({ mode }) => ({
     ],
     reporters: [
       mode === "fast" ? "minimal" : "default",
-      ...(report === undefined ? [] : ["json"]),
+      ...(report === undefined ? [] : [ciReporter(report)]),
     ],
-    ...(report !== undefined && { outputFile: { json: report } }),
     projects: (suites[mode] ?? [...fastSuite, ...slowSuite]).map((test) => ({
       extends: true,
       test,

@@ -25,7 +25,7 @@ updates:
     directory: /examples/python
     schedule: { interval: weekly }
   - package-ecosystem: github-actions
-    directory: /
+    directories: [/, /.github/actions/setup]
     schedule: { interval: weekly }
     groups:
       actions: { patterns: ["*"] }

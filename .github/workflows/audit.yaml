@@ -18,8 +18,8 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
-          node-version: 24
-      - run: rustup default 1.95.0 && cargo install --locked cargo-audit
+          tools: node rust
+      - run: cargo install --locked cargo-audit
       - run: npm run audit

@@ -4,6 +4,7 @@ on:
   pull_request:
   push:
     branches: [main]
+  workflow_call:
 
 permissions: {}
 
@@ -13,11 +14,15 @@ concurrency:
 
 jobs:
   test:
+    strategy:
+      fail-fast: false
+      matrix:
+        stage: [lint, native, fast, server, toolchains, image-node, demo]
     runs-on: ubuntu-24.04
     timeout-minutes: 100
     # .ci/run expects root on Debian 12. Some tests create mount namespaces.
     container:
-      image: rust:1.95.0-bookworm
+      image: buildpack-deps:bookworm
       options: --init --privileged
     permissions:
       contents: read
@@ -25,24 +30,21 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
-          node-version: 24
-      - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
-        with:
-          go-version: stable
-          cache: false
-      - run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          rustup component add clippy rustfmt
-      - run: .ci/run
+          tools: node rust go
+          node-version: ci
+          cache: ${{ matrix.stage }}
+      - run: .ci/run "$STAGE"
+        env:
+          STAGE: ${{ matrix.stage }}
 
   # The README's two commands, with only the tools that it names and the oldest supported Node.
   oldest-node:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     container:
-      image: rust:1.95.0-bookworm
+      image: buildpack-deps:bookworm
       options: --init
     permissions:
       contents: read
@@ -50,9 +52,10 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
+          tools: node rust
           node-version: "20.19.0"
-      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
+          cache: oldest-node
       - run: npm run demo
       - run: npm test

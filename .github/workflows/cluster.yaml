@@ -26,15 +26,11 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
-          node-version: 24
-      - uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
-        with:
-          go-version: stable
-          cache: false
-      - uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
-      - run: rustup default 1.95.0 && npm ci
+          tools: node rust go helm
+          cache: cluster
+      - run: npm ci
       # The runner, the nodes and the pods all reach this registry at the runner's private address.
       # Crossplane allows plain HTTP for private addresses.
       - name: start a registry

@@ -30,9 +30,7 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
-        with:
-          node-version: 24
+      - uses: ./.github/actions/setup
       - run: docker run --detach --publish 127.0.0.1:5000:5000 registry:3
       - run: npm run package -- "$PACKAGE" --builder docker --platform "$PLATFORM"
       - name: start the image, and check that it detects its memory limit
@@ -59,10 +57,11 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
-          node-version: 24
-      - run: rustup default 1.95.0 && npm ci && npm run build
+          tools: node rust
+          cache: macos
+      - run: npm ci && npm run build
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: python-extensions

@@ -9,13 +9,16 @@ jobs:
   # They are WebAssembly, so one build serves the packages of all systems.
   python-extensions:
     runs-on: ubuntu-24.04
-    container: rust:1.95.0-bookworm
+    container: buildpack-deps:bookworm
     permissions:
       contents: read
     steps:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          tools: rust
       - run: |
           apt-get update
           apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv

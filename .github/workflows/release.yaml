@@ -23,9 +23,7 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
-        with:
-          node-version: 24
+      - uses: ./.github/actions/setup
       - run: npm ci
       - run: node scripts/release-notes.mjs --tag "$GITHUB_REF_NAME"
       - id: base
@@ -33,6 +31,12 @@ jobs:
           base=gcr.io/distroless/nodejs24-debian13
           digest=$(skopeo inspect --no-tags --format '{{.Digest}}' "docker://$base")
           echo "image=$base@$digest" | tee --append "$GITHUB_OUTPUT"
+
+  test:
+    needs: begin
+    uses: ./.github/workflows/ci.yaml
+    permissions:
+      contents: read
 
   python-extensions:
     needs: begin
@@ -66,14 +70,9 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
-          node-version: 24
-      - name: install Rust
-        run: |
-          curl --proto '=https' --tlsv1.2 --fail --silent --show-error https://sh.rustup.rs |
-            sh -s -- -y --profile minimal --default-toolchain 1.95.0
-          echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+          tools: node rust
       - run: cargo install --locked cargo-auditable@0.7.7
       - run: npm ci && npm run build
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
@@ -103,8 +102,28 @@ jobs:
             a*64.tar
           compression-level: 0
 
-  publish:
+  # A job of its own, because the build's container cannot create mounts.
+  check-image:
     needs: build
+    strategy:
+      matrix:
+        system: [ubuntu-24.04, ubuntu-24.04-arm]
+    runs-on: ${{ matrix.system }}
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+      - run: npm ci
+      - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
+        with:
+          name: ${{ matrix.system }}
+      - run: sudo env "PATH=$PATH" npx tsx scripts/check-image.ts --image a*64.tar
+
+  publish:
+    needs: [test, check-image]
     runs-on: ubuntu-24.04
     permissions:
       contents: write # the release
@@ -115,9 +134,9 @@ jobs:
       - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
         with:
           persist-credentials: false
-      - uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      - uses: ./.github/actions/setup
         with:
-          node-version: 24
+          tools: node helm
       - run: npm ci
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
@@ -127,8 +146,9 @@ jobs:
           node scripts/build-xpkg.mjs --image amd64.tar --image arm64.tar \
             --output function-wasm.xpkg --oci-layout function-wasm-oci
           node scripts/check-xpkg.mjs function-wasm-amd64.xpkg function-wasm-arm64.xpkg function-wasm-oci
-      - uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
       - uses: sigstore/cosign-installer@6f9f17788090df1f26f669e9d70d6ae9567deba6 # v4.1.2
+        with:
+          cosign-release: v${{ env.COSIGN_VERSION }}
       - uses: anchore/sbom-action/download-syft@e22c389904149dbc22b58101806040fa8d37a610 # v0.24.0
       - name: push the package and the chart
         id: push

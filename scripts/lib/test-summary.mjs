@@ -1,111 +1,107 @@
-import { relative } from "node:path";
+import path from "node:path";
+
+import { readText } from "./content.mjs";
 
 /**
- * @typedef {{ passed: number, failed: number }} Counts
- *
- * @typedef {object} TestFile
- * @property {string} name its path
- * @property {string} status
- * @property {{ status: string, fullName: string, failureMessages: string[] }[]} assertionResults
+ * @typedef {{ name: string, seconds: number }} Timing
+ * @typedef {{ passed: number, failures: string[], files: Timing[] }} TestReport
+ * @typedef {Timing & TestReport} Stage
  */
 
+const SLOWEST_FILES = 5;
+/** The exit code of `timeout`. */
+const TIMED_OUT = "124";
+/** This stage repeats tests that other stages have counted. */
+const REPEATING_STAGE = "image-node";
+
 /**
- * A test file that could not even be loaded has no tests to count, so it counts as one failure.
- *
- * @param {string} report of vitest, in JSON; empty if vitest wrote none
- * @param {number} exitCode
- * @returns {Counts}
+ * @param {string} dir the reports that .ci/run wrote
+ * @returns {Stage[]}
  */
-export function countVitest(report, exitCode) {
-  const counts = { passed: 0, failed: 0 };
-  for (const file of testFiles(report)) {
-    const passed = file.assertionResults.filter(
-      ({ status }) => status === "passed",
-    );
-    counts.passed += passed.length;
-    counts.failed += failures(file).length;
-  }
-  return withExitCode(counts, exitCode);
+export function readStages(dir) {
+  return linesOf(path.join(dir, "stages")).map((line) => {
+    const [name = "", exitCode = "", seconds] = line.split(" ");
+    const prefix = path.join(dir, name);
+    const report = readVitestReport(prefix) ?? readCargoOutput(prefix);
+    const failures = [...linesOf(`${prefix}.failed`), ...report.failures];
+    if (exitCode === TIMED_OUT) {
+      failures.push("timed out");
+    } else if (exitCode !== "0" && failures.length === 0) {
+      failures.push(
+        `exit code ${exitCode}: look above for a build error or a planted secret`,
+      );
+    }
+    return { ...report, name, seconds: Number(seconds), failures };
+  });
 }
 
 /**
- * @param {string} report of vitest, in JSON
- * @param {string} root paths are relative to it
- * @returns {string[]} for each failure: the file, the test and the first line of the error
+ * @param {Stage[]} stages
+ * @returns {string} times, failures, and last `N passed, N failed`
  */
-export function failedTests(report, root) {
-  return testFiles(report).flatMap((file) =>
-    failures(file).map((test) => `${relative(root, file.name)}: ${test}`),
+export function summary(stages) {
+  const failures = stages.flatMap((stage) =>
+    stage.failures.map((failure) => `failed: ${stage.name}: ${failure}`),
   );
+  const passed = stages
+    .filter(({ name }) => name !== REPEATING_STAGE)
+    .reduce((sum, stage) => sum + stage.passed, 0);
+  return [
+    ...stages.flatMap(timesOf),
+    ...failures,
+    `${String(passed)} passed, ${String(failures.length)} failed`,
+  ].join("\n");
 }
 
 /**
- * @param {string} output of `cargo test`: one result line for each test binary
- * @param {number} exitCode
- * @returns {Counts}
+ * @param {Stage} stage
+ * @returns {string[]}
  */
-export function countCargo(output, exitCode) {
-  const line =
-    /^test result: .* (?<passed>\d+) passed; (?<failed>\d+) failed;/gm;
-  const counts = { passed: 0, failed: 0 };
-  for (const { groups } of output.matchAll(line)) {
-    counts.passed += Number(groups?.["passed"]);
-    counts.failed += Number(groups?.["failed"]);
-  }
-  return withExitCode(counts, exitCode);
+function timesOf(stage) {
+  const slowest = stage.files
+    .toSorted((a, b) => b.seconds - a.seconds)
+    .slice(0, SLOWEST_FILES);
+  return [
+    formatTiming(stage),
+    ...slowest.map((file) => `  ${formatTiming(file)}`),
+  ];
 }
 
 /**
- * @param {number} failedChecks steps without tests of their own that failed
- * @param {Counts[]} counts
- * @returns {string} `N passed, N failed`
+ * @param {Timing} timing
+ * @returns {string}
  */
-export function summary(failedChecks, counts) {
-  const passed = counts.reduce((sum, count) => sum + count.passed, 0);
-  const failed = counts.reduce((sum, count) => sum + count.failed, 0);
-  return `${String(passed)} passed, ${String(failed + failedChecks)} failed`;
+function formatTiming({ name, seconds }) {
+  return `${name}: ${seconds.toFixed(0)} s`;
 }
 
 /**
- * A run that failed without a failed test to show for it is one failure.
- *
- * @param {Counts} counts
- * @param {number} exitCode
- * @returns {Counts}
+ * @param {string} prefix
+ * @returns {TestReport | null}
  */
-function withExitCode(counts, exitCode) {
-  const least = exitCode === 0 ? 0 : 1;
-  return { passed: counts.passed, failed: Math.max(counts.failed, least) };
+function readVitestReport(prefix) {
+  const text = readText(`${prefix}.json`);
+  return text ? /** @type {TestReport} */ (JSON.parse(text)) : null;
 }
 
 /**
- * @param {string} report
- * @returns {TestFile[]}
+ * @param {string} prefix
+ * @returns {TestReport} an empty report if the stage ran no Rust tests
  */
-function testFiles(report) {
-  if (report === "") return [];
-  /** @type {{ testResults: TestFile[] }} */
-  const { testResults } = JSON.parse(report);
-  return testResults;
+function readCargoOutput(prefix) {
+  const output = readText(`${prefix}.cargo`) ?? "";
+  const counts = [...output.matchAll(/^test result: .* (\d+) passed;/gm)];
+  return {
+    passed: counts.reduce((sum, [, count]) => sum + Number(count), 0),
+    failures: output.match(/(?<=^test ).*(?= \.\.\. FAILED$)/gm) ?? [],
+    files: [],
+  };
 }
 
 /**
- * @param {TestFile} file
- * @returns {string[]} one at least when the file failed
+ * @param {string} file
+ * @returns {string[]} none if the file does not exist
  */
-function failures(file) {
-  const failed = file.assertionResults.filter(
-    ({ status }) => status === "failed",
-  );
-  if (failed.length === 0 && file.status === "failed") {
-    return ["(the file itself)"];
-  }
-  return failed.map(({ fullName, failureMessages }) =>
-    [fullName, ...failureMessages.map(firstLine)].join(": "),
-  );
-}
-
-/** @param {string} text */
-function firstLine(text) {
-  return text.split("\n", 1)[0] ?? "";
+function linesOf(file) {
+  return (readText(file) ?? "").split("\n").filter((line) => line !== "");
 }

@@ -15,9 +15,7 @@ describe("repo/release", () => {
   it("grants permissions per job, and write access only to the last job", () => {
     expect(workflow.permissions).toEqual({});
     expect(jobs.map(({ permissions }) => permissions)).toEqual([
-      { contents: "read" },
-      { contents: "read" },
-      { contents: "read" },
+      ...Array(5).fill({ contents: "read" }),
       {
         attestations: "write",
         contents: "write",
@@ -25,6 +23,18 @@ describe("repo/release", () => {
         packages: "write",
       },
     ]);
+  });
+
+  it("publishes only after the tests, and after each image has run a module", () => {
+    const { build, publish, test, "check-image": check } = workflow.jobs;
+    const systems = build.strategy.matrix.include
+      .filter(({ image }) => image !== undefined)
+      .map(({ system }) => system);
+
+    expect(publish.needs).toEqual(["test", "check-image"]);
+    expect(test.uses).toBe("./.github/workflows/ci.yaml");
+    expect(check.strategy.matrix.system).toEqual(systems);
+    expect(check.steps.at(-1).run).toContain("scripts/check-image.ts");
   });
 
   it("runs npm run audit every day", () => {
@@ -40,9 +50,14 @@ describe("repo/release", () => {
       const one = parse(textOf(`.github/workflows/${name}`)) as Workflow;
 
       expect(one.permissions).toEqual({});
-      for (const { run, uses } of Object.values(one.jobs).flatMap(
-        (job) => job.steps ?? [],
-      ))
+      const expanded = Object.values(one.jobs)
+        .flatMap((job) => job.steps ?? [])
+        .flatMap((step) =>
+          step.uses?.startsWith("./")
+            ? parse(textOf(`${step.uses}/action.yaml`)).runs.steps
+            : step,
+        );
+      for (const { run, uses } of expanded)
         if (uses === undefined) expect(run).not.toContain("${{");
         else expect(uses).toMatch(/@[0-9a-f]{40}$/);
     },
@@ -55,7 +70,7 @@ describe("repo/release", () => {
       cargo: "Cargo.toml",
       gomod: "go.mod",
       pip: "requirements.txt",
-      "github-actions": ".github/workflows",
+      "github-actions": ".",
     };
 
     for (const update of updates)

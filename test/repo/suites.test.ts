@@ -8,8 +8,11 @@ import { committedFiles, root, textOf } from "./committed-files.js";
 
 const { scripts, engines } = JSON.parse(textOf("package.json"));
 
+const TOOLCHAIN_PIN =
+  /(?:version: "?|rust:|rustup default |toolchain )(?:\d|stable).*/g;
+
 /** The test files that an npm script runs. */
-function filesOf(script) {
+function filesOf(script, moreArgs = []) {
   const args = scripts[script].replace("vitest run ", "").split(" ");
   const { stdout } = spawnSync(
     process.execPath,
@@ -18,6 +21,7 @@ function filesOf(script) {
       "list",
       "--filesOnly",
       ...args,
+      ...moreArgs,
       "--json",
     ],
     { cwd: root, encoding: "utf8" },
@@ -31,12 +35,17 @@ describe("repo/suites", () => {
     fast = filesOf("test");
   });
 
-  it("runs every test file in exactly one of the two suites", () => {
+  it("runs every test file in exactly one stage of .ci/run", () => {
     const all = committedFiles().filter((file) =>
       /^test\/(?!cluster\/).*\.test\.ts$/.test(file),
     );
+    const stages = textOf(".ci/stage");
+    const slow = [
+      ...stages.matchAll(/^ +npm run test:slow -- (.*)$/gm),
+    ].flatMap(([, args]) => filesOf("test:slow", args.split(" ")));
 
-    expect([...fast, ...filesOf("test:slow")].sort()).toEqual(all.sort());
+    expect(stages).toMatch(/^ +npm test$/m);
+    expect([...fast, ...slow].sort()).toEqual(all.sort());
   });
 
   it("has no test in npm test that is skipped on Linux", () => {
@@ -46,25 +55,19 @@ describe("repo/suites", () => {
     expect(fast.filter((file) => conditional.test(textOf(file)))).toEqual([]);
   });
 
-  it("runs both suites in CI, the fast one first", () => {
-    expect(textOf(".ci/run").match(/npm (?:test|run test:slow)$/gm)).toEqual([
-      "npm test",
-      "npm run test:slow",
-    ]);
+  it("has a job in the workflow for each stage of .ci/run", () => {
+    const [, stages] = /^readonly STAGES=\((.*)\)$/m.exec(textOf(".ci/run"));
+    const { jobs } = parse(textOf(".github/workflows/ci.yaml"));
+
+    expect(jobs.test.strategy.matrix.stage).toEqual(stages.split(" "));
   });
 
-  it("runs the workflows on the image's Node, and one job on the oldest supported Node", () => {
-    const [, imageNode] = /^ARG NODE_IMAGE=.*node:(\d+)/m.exec(
-      textOf("Dockerfile"),
-    );
-    const versions = committedFiles()
+  it("pins no toolchain in a workflow, except the oldest supported Node", () => {
+    const pins = committedFiles()
       .filter((file) => file.startsWith(".github/workflows/"))
-      .flatMap((file) => Object.values(parse(textOf(file)).jobs))
-      .flatMap(({ steps }) => steps ?? [])
-      .flatMap((step) => step.with?.["node-version"] ?? [])
-      .map(String);
+      .flatMap((file) => textOf(file).match(TOOLCHAIN_PIN) ?? []);
 
-    expect(versions.filter((version) => version !== imageNode)).toEqual([
+    expect(pins).toEqual([
       expect.stringContaining(engines.node.replace(">=", "")),
     ]);
   });

@@ -15,12 +15,17 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { assemble } from "../../../bench/guests.js";
+import {
+  type Container,
+  startContainer,
+  unpackImage,
+} from "../../../scripts/lib/container.js";
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
 import type { Image } from "../../../scripts/lib/xpkg/image.mjs";
 import { readImageArchive } from "../../../scripts/lib/xpkg/image-archive.mjs";
+import { shell } from "../../support/shell.js";
 import { missingTool } from "../../support/tools.js";
 import { connect } from "../loader/caller.js";
-import { type Container, startContainer, unpackImage } from "./container.js";
 
 /** A UID that is in neither the host's nor the image's passwd file. */
 const UID = 31_337;
@@ -88,6 +93,14 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       }
       expect(names.length).toBeGreaterThan(1000);
       expect(wrong).toEqual([]);
+    });
+
+    it("passes the release's check-image script", async () => {
+      const file = path.join(dir, "image.tar");
+
+      expect(
+        await shell(`npx tsx scripts/check-image.ts --image ${file}`, root),
+      ).toEqual({ code: 0, output: `${file}: runs a module\n` });
     });
 
     it("serves as an arbitrary UID without HOME on a read-only root, and exits with 0 on SIGTERM", async () => {

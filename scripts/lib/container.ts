@@ -5,7 +5,7 @@ import path from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 
-import { decompressed, type Image } from "../../../scripts/lib/xpkg/image.mjs";
+import { decompressed, type Image } from "./xpkg/image.mjs";
 
 const GIB = 1024 * 1024 * 1024;
 const START_TIMEOUT_MS = 60_000;

@@ -1,0 +1,58 @@
+name: setup
+description: Installs the tool versions of .ci/versions, and exports them as environment variables.
+
+inputs:
+  tools:
+    description: Any of node, rust, go and helm.
+    default: node
+  node-version:
+    description: Replaces the default, which is the image's Node.js. `ci` selects that of .ci/versions.
+    default: ""
+  cache:
+    description: The name of this job's build cache. Jobs that build a release's artifacts have none.
+    default: ""
+
+runs:
+  using: composite
+  steps:
+    - shell: bash
+      run: |
+        grep --invert-match '^#' .ci/versions >> "$GITHUB_ENV"
+        sed -n 's/^ARG NODE_IMAGE=.*node:\([0-9]*\).*/IMAGE_NODE_VERSION=\1/p' Dockerfile >> "$GITHUB_ENV"
+    # In a container, the runner's user owns these directories, so Git and the CLI's cache refuse them.
+    - if: job.container.id
+      shell: bash
+      run: |
+        chown "$(id -u)" "$HOME"
+        git config --global --add safe.directory "$GITHUB_WORKSPACE"
+    - if: contains(inputs.tools, 'node')
+      uses: actions/setup-node@a0853c24544627f65ddf259abe73b1d18a591444 # v5.0.0
+      with:
+        node-version: ${{ inputs.node-version == 'ci' && env.NODE_VERSION || inputs.node-version || env.IMAGE_NODE_VERSION }}
+    - if: contains(inputs.tools, 'go')
+      uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
+      with:
+        go-version: ${{ env.GO_VERSION }}
+        cache: false
+    - if: contains(inputs.tools, 'helm')
+      uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
+      with:
+        version: v${{ env.HELM_VERSION }}
+    - if: contains(inputs.tools, 'rust')
+      shell: bash
+      run: |
+        curl --proto '=https' --tlsv1.2 --fail --silent --show-error https://sh.rustup.rs |
+          sh -s -- -y --profile minimal --component clippy,rustfmt --default-toolchain "$RUST_VERSION"
+        echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
+        # Some tests change HOME.
+        printf '%s\n' "CARGO_HOME=$HOME/.cargo" "RUSTUP_HOME=$HOME/.rustup" >> "$GITHUB_ENV"
+    - if: inputs.cache
+      uses: actions/cache@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
+      with:
+        path: |
+          ~/.cache
+          ~/.cargo/registry
+          ~/.npm
+          ~/go/pkg/mod
+        key: ${{ inputs.cache }}-${{ hashFiles('.ci/versions') }}-${{ hashFiles('native/**', '**/package-lock.json', '**/go.sum', '**/requirements.txt') }}
+        restore-keys: ${{ inputs.cache }}-${{ hashFiles('.ci/versions') }}-
