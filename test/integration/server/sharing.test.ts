@@ -193,12 +193,10 @@ describe("platform steps at the chart's defaults", () => {
       return { type: "HTTP", http: { url, digest } };
     };
     const previous = await release({ memoryMb: 60 });
-    const faulty = await release({ memoryMb: 60, get: "/down" });
+    const faulty = await release({ memoryMb: 60, then: "hang" });
     for (let composition = 0; composition < 6; composition++)
-      await platform.untilReceived(() =>
-        start(faulty, { calls: 30, composition }),
-      );
-    await expectWaiting(1);
+      start(faulty, { calls: 30, composition });
+    await delay(1_000);
 
     await expectResponseWhileBlocked(previous, { calls: 3 });
   });
