@@ -423,7 +423,8 @@ function withDeadline<T>(
     const stopTimer = startTimer(leftMs + DEADLINE_GRACE_MS, () => {
       const message =
         "the request's deadline passed while reading files: check that the --cache-dir volume is responding";
-      reject(refuse("still-resolving", message));
+      // After an event loop stall, Node.js may run this timer before one that was due earlier.
+      setImmediate(reject, refuse("still-resolving", message));
     });
     work.then(resolve, reject).finally(stopTimer);
   });

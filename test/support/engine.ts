@@ -212,7 +212,7 @@ export async function startEngine({
  * `message`.
  */
 export async function snapshotEnded(
-  { lines }: TestEngine,
+  { engine, lines }: TestEngine,
   message: string,
   count = 1,
 ): Promise<LogLine> {
@@ -229,6 +229,8 @@ export async function snapshotEnded(
   const line = ended().at(-1);
   if (line === undefined) throw new Error("no snapshot was waited for");
   expect(line.message, String(line.fields["reason"])).toContain(message);
+  // A snapshot that was stored before its module was loaded is attached in the background.
+  await engine.snapshotsSettled();
   return line;
 }
 

@@ -19,5 +19,10 @@ export async function moduleRun(
     text(child.stderr),
     once(child, "close"),
   ]);
-  return { code, stdout, stderr };
+  return { code, stdout, stderr: withoutProgress(stderr) };
+}
+
+/** Removes the CLI's progress lines, whose number depends on the machine's load. */
+export function withoutProgress(stderr: string): string {
+  return stderr.replaceAll(/^[a-z ]+: running for \d+ s: .*\n/gmu, "");
 }

@@ -112,7 +112,8 @@ export function createArtifactLoader(
         logFields,
         demand,
       );
-      if (parts.awaitsSnapshots) await attached;
+      // A snapshot that is still being taken is attached only to a module that is in the store.
+      if (parts.awaitsSnapshots && source.locate !== null) await attached;
       if (job.signal?.aborted) {
         mapped.dispose();
         return null;

@@ -14,6 +14,7 @@ import { promisify } from "node:util";
 import { afterAll, beforeAll } from "vitest";
 
 import { root } from "../../repo/committed-files.js";
+import { withoutProgress } from "../../support/module-run.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 
 export const TIME = "2026-12-24T10:11:12.345Z";
@@ -58,7 +59,11 @@ export function useWorkspace() {
           ["-c", line],
           { cwd: dir, env },
           (error, stdout, stderr) => {
-            resolve({ code: error === null ? 0 : error.code, stdout, stderr });
+            resolve({
+              code: error === null ? 0 : error.code,
+              stdout,
+              stderr: withoutProgress(stderr),
+            });
           },
         );
       },
