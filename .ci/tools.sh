@@ -2,7 +2,6 @@
 # Installs the tools that the stages need. They stay in the user's cache for the next run.
 source .ci/versions
 
-IMAGE_NODE_VERSION=$(sed --quiet 's/^ARG NODE_IMAGE=.*node:\([0-9]*\).*/\1/p' Dockerfile)
 # The tests start their own registries, so the state of the docker-registry service does not matter.
 readonly DEBIAN_PACKAGES=(clang lld wasi-libc libclang-rt-14-dev-wasm32 openssl docker-registry skopeo
   python3-venv python3-dev shellcheck jq iproute2)

@@ -1,14 +1,13 @@
 // Starts the server of an image archive or .xpkg file, and runs a module in it. Needs root on Linux,
 // but no container runtime.
-import { chmod, chown, mkdir, mkdtemp, rm } from "node:fs/promises";
+import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 
 import { connectFunction } from "../bench/function-client.js";
-import { assemble } from "../bench/guests.js";
 import { stepRequest } from "../bench/platform-steps.js";
 import { fatalIn } from "../bench/response.js";
-import { startContainer, unpackImage } from "./lib/container.js";
+import { serveEchoModule, unpackImage } from "./lib/container.js";
 import { runScript, UsageError } from "./lib/xpkg/command.mjs";
 import { readImage } from "./lib/xpkg/given-files.mjs";
 import type { Image } from "./lib/xpkg/image.mjs";
@@ -40,30 +39,8 @@ await runScript(
 
 async function checkImage(image: Image, dir: string): Promise<void> {
   const tree = path.join(dir, "tree");
-  const cache = path.join(dir, "cache");
-  const modules = path.join(dir, "modules");
-  await chmod(dir, 0o755);
   await unpackImage(image, tree);
-  await mkdir(cache, { mode: 0o700 });
-  await chown(cache, UID, UID);
-  await mkdir(modules);
-  await assemble(modules, "echo");
-
-  const container = await startContainer({
-    tree,
-    image,
-    uid: UID,
-    writable: { "/cache": cache },
-    readOnly: { "/modules": modules },
-    args: [
-      "--insecure",
-      "--cache-dir=/cache",
-      "--module-dir=/modules",
-      "--address=127.0.0.1:0",
-      "--metrics-address=127.0.0.1:0",
-      "--health-address=127.0.0.1:0",
-    ],
-  });
+  const container = await serveEchoModule(dir, { tree, image, uid: UID });
   try {
     const { address } = await container.logged("listening");
     await callModule(String(address));

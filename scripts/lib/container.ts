@@ -1,10 +1,11 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdir, rm, writeFile } from "node:fs/promises";
+import { chmod, chown, mkdir, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 
+import { assemble } from "../../bench/guests.js";
 import { decompressed, type Image } from "./xpkg/image.mjs";
 
 const GIB = 1024 * 1024 * 1024;
@@ -49,14 +50,40 @@ export async function unpackImage(image: Image, tree: string): Promise<void> {
   }
 }
 
+/** Starts the server on free ports, with the module `echo.wasm`. Its cache is `<dir>/cache`. */
+export async function serveEchoModule(
+  dir: string,
+  options: Pick<ContainerOptions, "tree" | "image" | "uid">,
+): Promise<Container> {
+  const cache = path.join(dir, "cache");
+  const modules = path.join(dir, "modules");
+  // The container's user must be able to traverse the path to its root.
+  await chmod(dir, 0o755);
+  await mkdir(cache, { mode: 0o700 });
+  await chown(cache, options.uid, options.uid);
+  await mkdir(modules);
+  await assemble(modules, "echo");
+  return await startContainer({
+    ...options,
+    writable: { "/cache": cache },
+    readOnly: { "/modules": modules },
+    args: [
+      "--insecure",
+      "--cache-dir=/cache",
+      "--module-dir=/modules",
+      "--address=127.0.0.1:0",
+      "--metrics-address=127.0.0.1:0",
+      "--health-address=127.0.0.1:0",
+    ],
+  });
+}
+
 /**
  * Runs the image's entry point as a container runtime would: on a read-only root, with only the
  * image's environment, as a UID without a passwd entry, without capabilities and with no_new_privs.
  * Needs root.
  */
-export async function startContainer(
-  options: ContainerOptions,
-): Promise<Container> {
+async function startContainer(options: ContainerOptions): Promise<Container> {
   const { tree, image, uid, writable, readOnly, args } = options;
   const settings = image.config["config"] as {
     readonly Entrypoint: readonly string[];

@@ -63,23 +63,20 @@ describe("repo/release", () => {
     },
   );
 
-  it("points Dependabot only at directories that exist", () => {
+  it("points Dependabot only at directories that have a manifest", () => {
     const { updates } = parse(textOf(".github/dependabot.yml"));
-    const manifests: Record<string, string> = {
+    const manifestsIn = (dir) => ({
       npm: "package.json",
       cargo: "Cargo.toml",
       gomod: "go.mod",
       pip: "requirements.txt",
-      "github-actions": ".",
-    };
+      "github-actions": dir === "/" ? ".github/workflows" : "action.yaml",
+    });
 
     for (const update of updates)
       for (const dir of update.directories ?? [update.directory]) {
-        const file = join(
-          root,
-          dir,
-          manifests[update["package-ecosystem"]] ?? "?",
-        );
+        const manifest = manifestsIn(dir)[update["package-ecosystem"]];
+        const file = join(root, dir, manifest);
         expect(existsSync(file), file).toBe(true);
       }
   });

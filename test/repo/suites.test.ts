@@ -62,6 +62,21 @@ describe("repo/suites", () => {
     expect(jobs.test.strategy.matrix.stage).toEqual(stages.split(" "));
   });
 
+  it("runs npm test before the slow stages", () => {
+    expect(textOf(".ci/run")).toMatch(/STAGES=\(.*fast server toolchains/);
+  });
+
+  it("gives workflows the image's Node.js by default", () => {
+    const [, major] = /^ARG NODE_IMAGE=.*node:(\d+)/m.exec(
+      textOf("Dockerfile"),
+    );
+
+    expect(textOf(".ci/versions")).toContain(`IMAGE_NODE_VERSION=${major}\n`);
+    expect(textOf(".github/actions/setup/action.yaml")).toContain(
+      "|| env.IMAGE_NODE_VERSION }}",
+    );
+  });
+
   it("pins no toolchain in a workflow, except the oldest supported Node", () => {
     const pins = committedFiles()
       .filter((file) => file.startsWith(".github/workflows/"))

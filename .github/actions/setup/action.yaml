@@ -16,9 +16,7 @@ runs:
   using: composite
   steps:
     - shell: bash
-      run: |
-        grep --invert-match '^#' .ci/versions >> "$GITHUB_ENV"
-        sed -n 's/^ARG NODE_IMAGE=.*node:\([0-9]*\).*/IMAGE_NODE_VERSION=\1/p' Dockerfile >> "$GITHUB_ENV"
+      run: grep --invert-match '^#' .ci/versions >> "$GITHUB_ENV"
     # In a container, the runner's user owns these directories, so Git and the CLI's cache refuse them.
     - if: job.container.id
       shell: bash

@@ -1,23 +1,14 @@
 import { execFile } from "node:child_process";
-import {
-  chown,
-  mkdir,
-  mkdtemp,
-  readdir,
-  readFile,
-  rm,
-  stat,
-} from "node:fs/promises";
+import { mkdtemp, readdir, readFile, rm, stat } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { assemble } from "../../../bench/guests.js";
 import {
   type Container,
-  startContainer,
+  serveEchoModule,
   unpackImage,
 } from "../../../scripts/lib/container.js";
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
@@ -42,8 +33,6 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
 
     beforeAll(async () => {
       dir = await mkdtemp(path.join(tmpdir(), "package-test-"));
-      // The container's user must be able to traverse the path to its root.
-      await promisify(execFile)("chmod", ["755", dir]);
       const archive = path.join(dir, "image.tar");
       const xpkg = path.join(dir, "f.xpkg");
       await script("build-image", "--output", archive);
@@ -104,23 +93,8 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
     });
 
     it("serves as an arbitrary UID without HOME on a read-only root, and exits with 0 on SIGTERM", async () => {
-      const [cache, modules] = ["cache", "modules"].map((name) =>
-        path.join(dir, name),
-      ) as [string, string];
-      await mkdir(cache, { mode: 0o700 });
-      await chown(cache, UID, UID);
-      await mkdir(modules);
-      await assemble(modules, "echo");
-      const container = await startContainer({
-        ...{ tree, image, uid: UID },
-        writable: { "/cache": cache },
-        readOnly: { "/modules": modules },
-        args: [
-          ...["--insecure", "--cache-dir=/cache", "--module-dir=/modules"],
-          ...["--address=127.0.0.1:0", "--metrics-address=127.0.0.1:0"],
-          "--health-address=127.0.0.1:0",
-        ],
-      });
+      const cache = path.join(dir, "cache");
+      const container = await serveEchoModule(dir, { tree, image, uid: UID });
       containers.push(container);
       const { address } = await container.logged("listening");
       const caller = connect(String(address));
