@@ -73,6 +73,7 @@ function setUp(
     fastFirstCompile = false,
     baselineOnDisk = null as BaselineOnDisk | null,
     trustsCi = false,
+    snapshots = null,
   } = {},
 ) {
   const written = new Set<string>();
@@ -140,8 +141,8 @@ function setUp(
     artifacts,
     compiler,
     precompiled: trustsCi ? precompiled : null,
-    snapshots: null,
-    awaitsSnapshots: false,
+    snapshots,
+    awaitsSnapshots: true,
     fastFirstCompile,
     baselineOnDisk,
     clock,
@@ -189,6 +190,16 @@ async function failure(loader: CompiledModules, module = m1) {
 }
 
 describe("engine/load/compiled-modules tiers", () => {
+  it("stores a module before its compile's snapshot can arrive", async () => {
+    const attach = vi.fn(() => new Promise(() => undefined));
+    const snapshots = { snapshotHandlerFor: () => () => undefined, attach };
+
+    void setUp(0, { snapshots }).loader.load(m1, scope(), true);
+
+    await vi.waitFor(() => expect(attach).toHaveBeenCalled());
+    expect(store.lease(m1.digest)).not.toBeNull();
+  });
+
   it("compiles an uncached module into the disk cache and leaves no temporary file", async () => {
     const parts = setUp();
 
