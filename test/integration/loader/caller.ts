@@ -39,13 +39,13 @@ export interface StepResponse {
 
 /** Calls a function as Crossplane does. */
 export interface Caller {
-  /** @param deadlineMs the call's timeout; 30 s by default */
+  /** @param deadlineMs the call's timeout; by default 2 minutes, as in Crossplane */
   call(step: Step, deadlineMs?: number): Promise<StepResponse>;
   close(): void;
 }
 
 const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
-const DEADLINE_MS = 30_000;
+const DEADLINE_MS = 120_000;
 
 /** @param address `host:port` */
 export function connect(address: string): Caller {

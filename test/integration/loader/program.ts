@@ -53,7 +53,7 @@ export interface Programs {
 const PROGRAM = fileURLToPath(
   new URL("../../../dist/main.js", import.meta.url),
 );
-const START_TIMEOUT_MS = 30_000;
+const START_TIMEOUT_MS = 120_000;
 const POLL_MS = 10;
 
 /**
