@@ -129,9 +129,7 @@ describe("integration/egress-request-limit", () => {
     let hasOneEnded = false;
     const onEnd = () => (hasOneEnded = true);
     void Promise.race(hanging).then(onEnd, onEnd);
-    await expect
-      .poll(() => unanswered, { timeout: 20_000 })
-      .toBeGreaterThan(100);
+    await expect.poll(() => unanswered).toBeGreaterThan(100);
 
     expect(await call("platform", "concurrent-100", server)).toBe("");
     expect(await call("tenant", "sequential-16", server)).toBe("");

@@ -38,7 +38,7 @@ describe.skipIf(missingTool("go"))("integration/soak", () => {
     expect(targets.filter((line) => !/ met +\|$/.test(line))).toEqual([
       expect.stringMatching(/^\| resident set, last quarter +\| \d+ MB +\|/),
     ]);
-  }, 60_000);
+  });
 });
 
 function soak(

@@ -298,7 +298,7 @@ describe("cli/serve", () => {
     onTestFinished(() => void vi.useRealTimers());
 
     host.terminate();
-    await vi.waitUntil(() => host.closed() === 1, { timeout: 20_000 });
+    await vi.waitUntil(() => host.closed() === 1);
     vi.advanceTimersByTime(20_000);
     expect(host.exits).toEqual([]);
     vi.advanceTimersByTime(5_000);
@@ -568,7 +568,7 @@ describe("cli/serve policy and metrics", () => {
     host.reload();
 
     await expect
-      .poll(reloads, { timeout: 5_000 })
+      .poll(reloads)
       .toContain('function_wasm_policy_reloads_total{result="ok"} 1');
   });
 
@@ -737,7 +737,7 @@ describe("cli/serve loader", () => {
     const address = String(host.listening()?.["metricsAddress"]);
     const body = () => fetchEndpoint(address, "/metrics");
     await expect
-      .poll(body, { timeout: 5_000 })
+      .poll(body)
       .toContain('\nfunction_wasm_module_cache_bytes{cache="blob"} 5\n');
   });
 
