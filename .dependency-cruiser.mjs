@@ -38,7 +38,7 @@ const rules = [
     name: "src-never-imports-test-bench-or-scripts",
     comment: "Move the code into src/, or hand it in as an argument.",
     from: { path: "^src/" },
-    to: { path: "^(test|bench|scripts|examples)/" },
+    to: { path: "^(test|bench|scripts|examples|sdk)/" },
   },
   {
     name: "src-imports-no-development-package",
@@ -150,7 +150,7 @@ export default {
   options: {
     doNotFollow: { path: "node_modules" },
     exclude: {
-      path: "^(dist|build|examples|test/guests/typescript|bench/guests)/",
+      path: "^(dist|build|examples|sdk|test/guests/typescript|bench/guests)/",
     },
     tsConfig: { fileName: "tsconfig.json" },
     tsPreCompilationDeps: true,

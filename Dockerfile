@@ -31,8 +31,8 @@ COPY scripts/lib/content.mjs scripts/lib/init-files.mjs scripts/lib/
 COPY examples/database examples/database
 COPY examples/go examples/go
 COPY examples/python examples/python
-COPY examples/rust examples/rust
 COPY examples/typescript examples/typescript
+COPY sdk sdk
 COPY src src
 RUN node scripts/bundle.mjs dist \
   && npm ci --ignore-scripts --omit=dev

@@ -89,7 +89,7 @@ export default defineConfig(
     "dist/",
     "dist.*/",
     "examples/*/{out,target,build,.venv}/",
-    "examples/database/{gen/,wasmfn/,module.mjs}",
+    "examples/database/gen/",
     "test/guests/typescript/legacy/",
     "native/",
     "src/gen/",
@@ -251,6 +251,7 @@ export default defineConfig(
     // Their dependencies are not installed here. The template's own `npm run check` checks types and globals.
     files: [
       "examples/{typescript,database}/**",
+      "sdk/typescript/**",
       "bench/guests/typescript-*/**",
     ],
     extends: [tseslint.configs.disableTypeChecked],

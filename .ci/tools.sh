@@ -108,8 +108,8 @@ install_rust_target() {
 
 # Also fills the user's cache, where the tests find them.
 build_python_extensions() {
-  install_rust_target wasm32-wasip2 && cd examples/python &&
-    retry python3 -B -m wasmfn.builder extensions ../../build/python-extensions
+  install_rust_target wasm32-wasip2 && cd sdk/python &&
+    retry python3 -B -m builder extensions ../../build/python-extensions
 }
 
 # Puts the image's version of Node on the PATH. npm has the official binaries.

@@ -1,12 +1,12 @@
 version: 2
 updates:
   - package-ecosystem: npm
-    directories: [/, /examples/typescript, /examples/database]
+    directories: [/, /examples/typescript, /examples/database, /sdk/typescript]
     schedule: { interval: weekly }
     groups:
       npm: { update-types: [minor, patch] }
   - package-ecosystem: cargo
-    directories: [/native, /examples/rust]
+    directories: [/native, /sdk/rust/template]
     schedule: { interval: weekly }
     groups:
       # These must have the same version.

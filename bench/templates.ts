@@ -1,7 +1,7 @@
 import { execFile, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cp, rm } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 
@@ -9,6 +9,8 @@ import { isListening } from "../src/cli/module/run/native-server.js";
 import { freePort } from "../test/support/free-port.js";
 
 const ROOT = join(import.meta.dirname, "..");
+/** The projects of this run. */
+const created = new Set<string>();
 
 /** A function served by its language's official SDK. */
 export interface NativeServer {
@@ -23,24 +25,20 @@ export function templateDir(language: string): string {
 
 /**
  * Builds a template, and returns its folder.
- * @param overlay a folder of `bench/guests/` whose files replace the template's, in a copy
+ * @param overlay a folder of `bench/guests/` whose files replace the template's
  */
 export async function buildTemplate(
   language: string,
   overlay?: string,
 ): Promise<string> {
-  let dir = templateDir(language);
-  if (overlay !== undefined) {
-    const copy = join(ROOT, "build/bench", overlay);
-    await rm(copy, { recursive: true, force: true });
-    await cp(dir, copy, {
-      recursive: true,
-      preserveTimestamps: true,
-      verbatimSymlinks: true,
-      filter: (path) => path !== join(dir, "out") && basename(path) !== ".venv",
-    });
-    await cp(join(ROOT, "bench/guests", overlay), copy, { recursive: true });
-    dir = copy;
+  const dir = join(ROOT, "build/bench", overlay ?? language, "greeter");
+  if (!created.has(dir)) {
+    await rm(dir, { recursive: true, force: true });
+    const init = ["module", "init", dir, `--lang=${language}`];
+    await promisify(execFile)(join(ROOT, "dist/main.js"), init);
+    if (overlay !== undefined)
+      await cp(join(ROOT, "bench/guests", overlay), dir, { recursive: true });
+    created.add(dir);
   }
   // An overlay may import packages that the template's go.mod lacks.
   const env = { ...process.env, ...(overlay && { GOFLAGS: "-mod=mod" }) };

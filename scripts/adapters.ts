@@ -1,10 +1,10 @@
-// Records a change to a template's adapter or to package/schemas: `npx tsx scripts/adapters.ts`.
+// Records a change to an adapter in sdk/ or to package/schemas: `npx tsx scripts/adapters.ts`.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { format } from "prettier";
 
-import { adapters, versionFileOf } from "../src/cli/module/init/adapter.js";
+import { adapters } from "../src/cli/module/init/adapter.js";
 import { readAdapterFiles, updatedRecord } from "./lib/adapter-record.js";
 
 const root = join(import.meta.dirname, "..");
@@ -15,8 +15,7 @@ for (const [language, previous] of adapters) {
   const record = updatedRecord(previous, files);
   records.set(language, record);
   const marker = `${language} ${record.version}`;
-  const versionFile = join(root, "examples", language, versionFileOf(language));
-  writeFileSync(versionFile, `${marker}\n`);
+  writeFileSync(join(root, "sdk", language, "VERSION"), `${marker}\n`);
   console.log(record.version > previous.version ? `${marker} (new)` : marker);
 }
 

@@ -1,5 +1,5 @@
-// Looks both lock files up in the published advisories, before a release.
-// Exit code 0: nothing is known; 1: something is; 2: nothing was found, but not all could be asked.
+// Checks the lock files of the runtime and the adapters for published advisories, before a release.
+// Exit codes: 0 = no advisories; 1 = at least one; 2 = none found, but a lookup failed.
 import { spawnSync } from "node:child_process";
 
 /**
@@ -8,20 +8,17 @@ import { spawnSync } from "node:child_process";
  * @property {{ count: number }} [vulnerabilities] cargo's
  */
 
-/** @type {{ command: string[], count: (report: Report) => number | undefined }[]} */
 const AUDITS = [
-  {
-    command: ["npm", "audit"],
-    count: (report) => report.metadata?.vulnerabilities?.total,
-  },
-  {
-    command: ["cargo", "audit", "--file", "native/Cargo.lock"],
-    count: (report) => report.vulnerabilities?.count,
-  },
+  npmAudit("."),
+  npmAudit("sdk/typescript"),
+  npmAudit("examples/typescript"),
+  npmAudit("examples/database"),
+  cargoAudit("native"),
+  cargoAudit("sdk/rust/template"),
 ];
 
-const codes = AUDITS.map(({ command, count }) => {
-  const name = command.slice(0, 2).join(" ");
+const codes = AUDITS.map(({ folder, command, count }) => {
+  const name = `${folder}: ${command.slice(0, 2).join(" ")}`;
   const { stdout, stderr } = run([...command, "--json"], "pipe");
   const found = count(parse(stdout));
   if (found === undefined) {
@@ -35,6 +32,32 @@ const codes = AUDITS.map(({ command, count }) => {
   return 1;
 });
 process.exitCode = codes.includes(1) ? 1 : Math.max(...codes);
+
+/** @typedef {{ folder: string, command: string[], count: (report: Report) => number | undefined }} Audit */
+
+/**
+ * @param {string} folder
+ * @returns {Audit}
+ */
+function npmAudit(folder) {
+  return {
+    folder,
+    command: ["npm", "audit", "--prefix", folder],
+    count: (report) => report.metadata?.vulnerabilities?.total,
+  };
+}
+
+/**
+ * @param {string} folder
+ * @returns {Audit}
+ */
+function cargoAudit(folder) {
+  return {
+    folder,
+    command: ["cargo", "audit", "--file", `${folder}/Cargo.lock`],
+    count: (report) => report.vulnerabilities?.count,
+  };
+}
 
 /**
  * @param {string[]} command

@@ -9,7 +9,7 @@ const bin = path.join(root, "build", "bin");
 const example = path.join(root, "examples", "typescript");
 
 const steps = [
-  "./build",
+  "function-wasm module build .",
   "function-wasm module run out/greeter.wasm --xr xr.yaml --config '{greeting: hello}'",
   "function-wasm render xr.yaml composition.yaml --module-dir out",
 ];
@@ -42,7 +42,7 @@ That is what Crossplane would apply. You have the command function-wasm now${
 
 Write a module of your own, in a folder of yours:
 
-  function-wasm module init my-function --lang typescript  # or go, rust, python
+  function-wasm module init my-function --lang typescript --minimal  # or go, python
 
 docs/tutorial.md goes on from there.
 `);

@@ -23,7 +23,7 @@ jobs:
           apt-get update
           apt-get install --yes --no-install-recommends clang wasi-libc libclang-rt-dev-wasm32 python3-dev python3-venv
           rustup target add wasm32-wasip2
-          cd examples/python && python3 -m wasmfn.builder extensions ../../python-extensions
+          cd sdk/python && python3 -m builder extensions ../../python-extensions
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: python-extensions

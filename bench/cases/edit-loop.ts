@@ -19,17 +19,17 @@ import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 
 const ROOT = join(import.meta.dirname, "../..");
 /** Every template sets this label, so an edit of its key shows in the response. */
-const EDITED_TEXT = /app\.kubernetes\.io\/managed-by[\w-]*/u;
+export const EDITED_TEXT = /app\.kubernetes\.io\/managed-by[\w-]*/u;
 const run = promisify(execFile);
 
-interface Template {
+export interface Template {
   readonly language: string;
   readonly file: string;
   /** Serves the function natively, as the template's README says. */
   readonly native: string;
 }
 
-const TEMPLATES: readonly Template[] = [
+export const TEMPLATES: readonly Template[] = [
   { language: "go", file: "fn.go", native: "go run ." },
   {
     language: "typescript",

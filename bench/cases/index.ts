@@ -27,6 +27,7 @@ import { perMegabyte } from "./per-megabyte.js";
 import { presence } from "./presence.js";
 import { recording } from "./recording.js";
 import { requestHash } from "./request-hash.js";
+import { rebuild } from "./rebuild.js";
 import { restarts } from "./restarts.js";
 import { restricted } from "./restricted.js";
 import { signatures } from "./signatures.js";
@@ -45,6 +46,7 @@ export const cases: readonly Case[] = [
   requestHash,
   ...incremental,
   ...editLoop,
+  ...rebuild,
   exportsCase,
   start,
   warm,

@@ -4,6 +4,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"encoding/json"
 	"maps"
 
 	"github.com/crossplane/function-sdk-go/errors"
@@ -12,8 +13,6 @@ import (
 	"github.com/crossplane/function-sdk-go/request"
 	"github.com/crossplane/function-sdk-go/resource"
 	"github.com/crossplane/function-sdk-go/response"
-
-	"example.com/function-greeter/wasmfn"
 )
 
 // Config is what a Composition may set in the step's config. wasmfn.yaml has its schema.
@@ -33,9 +32,9 @@ type Function struct {
 func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) (*fnv1.RunFunctionResponse, error) {
 	rsp := response.To(req, response.DefaultTTL)
 
-	config := Config{Greeting: "hello"}
-	if err := wasmfn.GetConfig(req, &config); err != nil {
-		response.Fatal(rsp, err)
+	config, err := configOf(req)
+	if err != nil {
+		response.Fatal(rsp, errors.Wrap(err, "cannot read the config"))
 		return rsp, nil
 	}
 
@@ -65,8 +64,11 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 		response.Fatal(rsp, errors.Wrap(err, "cannot set the greeting"))
 		return rsp, nil
 	}
-	// A ConfigMap has no conditions. Use wasmfn.Readiness for kinds that report Ready, such as managed resources.
-	greeting.Ready = wasmfn.ReadyIfObserved(req, "greeting")
+	// A ConfigMap is ready once it exists. For a managed resource, check its observed Ready condition instead.
+	greeting.Ready = resource.ReadyFalse
+	if _, isObserved := req.GetObserved().GetResources()["greeting"]; isObserved {
+		greeting.Ready = resource.ReadyTrue
+	}
 	desired["greeting"] = greeting
 
 	for _, composed := range desired {
@@ -86,6 +88,17 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 
 	f.log.Info("greeted", "composite", name)
 	return rsp, nil
+}
+
+// configOf decodes the function's input, which in a module is the step's config.
+func configOf(req *fnv1.RunFunctionRequest) (Config, error) {
+	config := Config{Greeting: "hello"}
+	document, err := json.Marshal(req.GetInput().AsMap())
+	if err != nil {
+		return config, err
+	}
+	err = json.Unmarshal(document, &config)
+	return config, err
 }
 
 // namespaceOf returns the namespace for composed resources: the XR's, else its claim's, else "default".

@@ -4,6 +4,7 @@ import (
 	"context"
 	"testing"
 
+	"github.com/go-logr/logr/testr"
 	"github.com/google/go-cmp/cmp"
 	"google.golang.org/protobuf/testing/protocmp"
 	"google.golang.org/protobuf/types/known/durationpb"
@@ -100,12 +101,12 @@ func TestRunFunction(t *testing.T) {
 		},
 		"WrongConfig": {
 			reason: "A config that is not right ends the pipeline.",
-			config: `{"labels": {"team": 7}}`,
+			config: `{"greeting": 7}`,
 			want: &fnv1.RunFunctionResponse{
 				Meta: meta,
 				Results: []*fnv1.Result{{
 					Severity: fnv1.Severity_SEVERITY_FATAL,
-					Message:  "config.labels.team: expected a string, got number",
+					Message:  "cannot read the config: json: cannot unmarshal number into Go struct field Config.greeting of type string",
 					Target:   fnv1.Target_TARGET_COMPOSITE.Enum(),
 				}},
 			},
@@ -114,7 +115,7 @@ func TestRunFunction(t *testing.T) {
 
 	for name, tc := range cases {
 		t.Run(name, func(t *testing.T) {
-			f := &Function{log: logging.NewNopLogger()}
+			f := &Function{log: logging.NewLogrLogger(testr.New(t))}
 			rsp, err := f.RunFunction(context.Background(), &fnv1.RunFunctionRequest{
 				Meta:     &fnv1.RequestMeta{Tag: "a"},
 				Input:    resource.MustStructJSON(tc.config),
@@ -144,7 +145,7 @@ func TestNamespace(t *testing.T) {
 			"spec": {"claimRef": {"namespace": "team-b"}}
 		}`)
 
-		f := &Function{log: logging.NewNopLogger()}
+		f := &Function{log: logging.NewLogrLogger(testr.New(t))}
 		rsp, err := f.RunFunction(context.Background(), &fnv1.RunFunctionRequest{
 			Observed: &fnv1.State{Composite: &fnv1.Resource{Resource: xr}},
 		})

@@ -1,7 +1,4 @@
 /** Computes the entries of `src/cli/module/init/adapters.json` from the templates. */
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
-
 import {
   type AdapterRecord,
   fingerprint,
@@ -23,11 +20,10 @@ export async function readAdapterFiles(
 ): Promise<Map<string, string>> {
   const prefix = `${language}/`;
   const files = new Map<string, string>();
-  for (const file of initFiles(root)) {
+  for (const [file, { text }] of initFiles(root)) {
     const path = file.slice(prefix.length);
     if (!file.startsWith(prefix) || path === versionFileOf(language)) continue;
-    if (isAdapterSource(path) || path === BUILD_SCRIPT)
-      files.set(path, readFileSync(join(root, "examples", file), "utf8"));
+    if (isAdapterSource(path) || path === BUILD_SCRIPT) files.set(path, text);
   }
   for (const { path, text } of await readSchemas()) files.set(path, text);
   return files;

@@ -9,7 +9,7 @@ import {
 import path from "node:path";
 
 import { hashFiles, readText, sha256 } from "./content.mjs";
-import { initFilesStamp } from "./init-files.mjs";
+import { initFiles } from "./init-files.mjs";
 import { run } from "./run.mjs";
 
 /** A program of its own, which needs packages that setup may have to install first. */
@@ -72,7 +72,7 @@ function sourceStamp(root) {
   return sha256(
     JSON.stringify([
       hashFiles(path.join(root, "src")),
-      initFilesStamp(root),
+      [...initFiles(root)],
       settings.map((file) => readText(path.join(root, file))),
     ]),
   );

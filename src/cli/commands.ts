@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 
-import { addPlaceholderCommands } from "./outline.js";
+import { addPlaceholderCommands, declare } from "./outline.js";
 import type { ProcessContext } from "./process.js";
 import { requireAddressSpace } from "./serve/address-space.js";
 
@@ -37,7 +37,13 @@ const commands: Readonly<Record<string, AddCommand>> = {
     const { addPinCommand } = await import("./pin.js");
     addPinCommand(program, { clock, env, stdin });
   },
-  async module(program, start) {
+  async module(program, start, [, subcommand]) {
+    // A build runs after every edit, and does not need the runtime.
+    if (subcommand === "build") {
+      const { addBuildCommand } = await import("./module/build.js");
+      addBuildCommand(declare(program, "module"), start);
+      return;
+    }
     const { addModuleCommand } = await import("./module.js");
     addModuleCommand(program, { ...(await loadHost(start)), stdin });
   },

@@ -2,6 +2,7 @@ import type { Command } from "commander";
 
 import { declare } from "./outline.js";
 import type { ModuleHost } from "./common/host.js";
+import { addBuildCommand } from "./module/build.js";
 import { addCompareCommand } from "./module/compare.js";
 import { addCompileCommand } from "./module/compile.js";
 import { addExplainCommand } from "./module/explain.js";
@@ -20,6 +21,7 @@ import { addStepCommand } from "./module/step.js";
 export function addModuleCommand(program: Command, host: ModuleHost): void {
   const group = declare(program, "module").addHelpText("after", HELP);
   addInitCommand(group);
+  addBuildCommand(group, host);
   addPushCommand(group, host);
   addCompileCommand(group, host);
   addPullCommand(group, host);
@@ -33,6 +35,7 @@ export function addModuleCommand(program: Command, host: ModuleHost): void {
 
 const HELP = `
 Examples:
-  function-wasm module init greeter --lang go
+  function-wasm module init greeter --lang go --minimal
+  function-wasm module build .
   function-wasm module run out/greeter.wasm --xr xr.yaml
   function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1`;

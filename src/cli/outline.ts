@@ -26,8 +26,9 @@ const purposes = {
       "Resolve the module tags in Compositions and write their current digests to the files.",
   },
   module: {
-    summary: "create, run, compare, publish and inspect modules",
-    description: "Create, run, compare, publish, pull and inspect modules.",
+    summary: "create, build, run, compare, publish and inspect modules",
+    description:
+      "Create, build, run, compare, publish, pull and inspect modules.",
   },
   manifest: {
     summary: "validate, sign and verify signed module manifests",
@@ -41,7 +42,8 @@ Run "function-wasm <command> --help" for the options of a command.
 Flags without a command are passed to serve: see "function-wasm serve --help".
 
 Examples:
-  function-wasm module init my-function --lang typescript
+  function-wasm module init my-function --lang typescript --minimal
+  function-wasm module build my-function
   function-wasm render xr.yaml composition.yaml --module-dir out
   function-wasm validate compositions/`;
 

@@ -2,6 +2,7 @@ import { unwatchFile, watchFile } from "node:fs";
 
 import { createPolicyEngine } from "../admission/index.js";
 import type { ModuleHost } from "./common/host.js";
+import { printOnce } from "./common/print-once.js";
 import type { ServeHost } from "./serve.js";
 import type { Environment } from "../config/config.js";
 import { createEgress } from "../egress/index.js";
@@ -36,6 +37,9 @@ export function createHost({
     createEgress,
     createPolicyEngine: () =>
       createPolicyEngine({ monotonicMs: () => clock.monotonicMs() }),
+    warn: printOnce((message) => {
+      process.stderr.write(`function-wasm: warning: ${message}\n`);
+    }),
     createLogger(debug) {
       const output = openLogOutput(process.stderr.fd, ({ lines, errno }) => {
         logger.warn({ lines, reason: errno }, "log lines were dropped");

@@ -35,6 +35,8 @@ export interface RuntimeHost {
   readonly createEngine: typeof createEngine;
   readonly createEgress: typeof createEgress;
   readonly createPolicyEngine: () => PolicyEngine;
+  /** Prints a warning about the command's environment. */
+  readonly warn?: (message: string) => void;
 }
 
 /** The components behind every command. The loader and the engine start on first use. */

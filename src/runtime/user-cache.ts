@@ -1,15 +1,7 @@
 import { randomBytes } from "node:crypto";
-import {
-  chmod,
-  lstat,
-  mkdir,
-  mkdtemp,
-  readFile,
-  rm,
-  stat,
-} from "node:fs/promises";
+import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { isAbsolute, join } from "node:path";
+import { dirname, join } from "node:path";
 
 import type { Environment } from "../config/config.js";
 import { errnoOf } from "../common/errors.js";
@@ -22,6 +14,7 @@ import {
 import type { Clock, Metrics } from "../common/ports.js";
 import { writeFileAtomic } from "../util/atomic-file.js";
 import { noMetrics, silentLogger } from "./noop.js";
+import { openUserCacheDir, unusableCacheWarning } from "./user-cache-dir.js";
 
 /**
  * The per-user cache that commands and local servers share, so that each module is compiled once.
@@ -58,14 +51,14 @@ const MAX_BYTES = 4 * 1024 ** 3;
  */
 const KEEP_MS = 15 * 60_000;
 const KEY_BYTES = 32;
-const PRIVATE_MODE = 0o700;
 
 /** Opens the user's cache, or a temporary one if the user has no usable cache directory. */
 export async function openUserCache(
   env: Environment,
   clock: Clock,
+  warn?: (message: string) => void,
 ): Promise<CommandCache> {
-  const cache = await findUserCache(env);
+  const cache = await findUserCache(env, warn);
   if (cache === null) return await openTemporaryCache();
   return {
     ...cache,
@@ -92,41 +85,21 @@ export async function openTemporaryCache(): Promise<CommandCache> {
 }
 
 /**
- * Opens `$XDG_CACHE_HOME/function-wasm`, by default under `~/.cache`, and generates its artifact
- * key on first use. Returns `null` if the directory is unusable.
+ * Opens the user's cache, and generates its artifact key on first use. Warns and returns `null`
+ * if the directory is unusable.
  */
 export async function findUserCache(
   env: Environment,
+  warn?: (message: string) => void,
 ): Promise<UserCache | null> {
   try {
-    const home = await cacheHome(env);
-    if (home === null) return null;
-    const cacheDir = join(home, "function-wasm");
-    const compiled = join(cacheDir, "compiled");
-    await mkdir(compiled, { recursive: true, mode: PRIVATE_MODE });
-    const stats = await lstat(compiled);
-    if (!stats.isDirectory() || !isOwnedByUser(stats)) return null;
-    await chmod(compiled, PRIVATE_MODE);
-    return { cacheDir, artifactKey: await readOrCreateKey(compiled) };
-  } catch {
-    // For example, the home directory is read-only or full.
+    const compiled = await openUserCacheDir(env, "compiled");
+    const artifactKey = await readOrCreateKey(compiled);
+    return { cacheDir: dirname(compiled), artifactKey };
+  } catch (thrown) {
+    warn?.(unusableCacheWarning(thrown));
     return null;
   }
-}
-
-async function cacheHome({
-  HOME = "",
-  XDG_CACHE_HOME = "",
-}: Environment): Promise<string | null> {
-  // The XDG specification requires ignoring a relative path.
-  if (isAbsolute(XDG_CACHE_HOME)) return XDG_CACHE_HOME;
-  if (!isAbsolute(HOME)) return null;
-  // Under sudo, HOME may belong to the invoking user, who could not use root-owned files there.
-  return isOwnedByUser(await stat(HOME)) ? join(HOME, ".cache") : null;
-}
-
-function isOwnedByUser({ uid }: { readonly uid: number }): boolean {
-  return uid === process.geteuid?.();
 }
 
 /** Keeps the user cache within its size limit while a server uses it. */

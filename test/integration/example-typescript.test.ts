@@ -1,6 +1,5 @@
 import { execFile } from "node:child_process";
 import {
-  cp,
   mkdir,
   mkdtemp,
   readdir,
@@ -29,11 +28,9 @@ import {
   linkInstalled,
   writeLegacyProject,
 } from "../support/typescript-example.js";
+import { writeTemplate } from "../support/templates.js";
 
 const program = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
-const example = fileURLToPath(
-  new URL("../../examples/typescript", import.meta.url),
-);
 const NAME = "team-labels";
 
 /** Installing and building takes half a minute on an idle machine. */
@@ -423,21 +420,6 @@ async function execute(
 
 /** Copies the template, and replaces `greeter` with `name`. */
 async function copyAs(name: string, to: string): Promise<void> {
-  const generated = ["node_modules", "wasmfn/node_modules", "out"].map(
-    (generated) => join(example, generated),
-  );
-  await cp(example, to, {
-    recursive: true,
-    filter: (source) => !generated.includes(source),
-  });
-  for (const entry of await readdir(to, {
-    recursive: true,
-    withFileTypes: true,
-  })) {
-    if (!entry.isFile()) continue;
-    const file = join(entry.parentPath, entry.name);
-    const text = await readFile(file, "utf8");
-    await writeFile(file, text.replaceAll("greeter", name));
-  }
+  await writeTemplate("typescript", to, name);
   await linkInstalled(to);
 }

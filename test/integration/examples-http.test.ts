@@ -343,9 +343,13 @@ describe("integration/examples-http", () => {
     beforeAll(async () => {
       await init("go");
       for (const file of await readdir(at("go", "wasmfn")))
-        if (/^(?:http|lifecycle|overlay|serve)/u.test(file))
+        if (/^(?:http|lifecycle|logg(?:er_|ing)|overlay|serve)/u.test(file))
           await rm(at("go", `wasmfn/${file}`));
       await copyGuest("go/host_wasip1.go", at("go", "wasmfn/host_wasip1.go"));
+      await writeFile(
+        at("go", "wasmfn/logging.go"),
+        "package wasmfn\n\nvar Logger = newLogger\n",
+      );
       // The build of that time had no overlay.
       await exec(
         "go",
@@ -357,6 +361,7 @@ describe("integration/examples-http", () => {
       );
       // As for an existing function: this adds the files that are missing.
       await rm(at("go", "wasmfn/host_wasip1.go"));
+      await rm(at("go", "wasmfn/logging.go"));
       await init("go");
       await copyGuest("go/http_fn.go", at("go", "fn.go"));
       await mkdir(at("go", "early"));
@@ -541,7 +546,7 @@ describe("integration/examples-http", () => {
       const abiFile = at("rust", "src/wasmfn/abi.rs");
       await copyGuest("rust/abi.rs", abiFile);
       await build("rust", "rust-previous");
-      await copyFile(join(root, "examples/rust/src/wasmfn/abi.rs"), abiFile);
+      await copyFile(join(root, "sdk/rust/guest/wasmfn/abi.rs"), abiFile);
       await writeFile(file, current);
       await copyGuest("rust/http_lib.rs", at("rust", "src/lib.rs"));
       await copyGuest("rust/background.rs", at("rust", "src/background.rs"));

@@ -29,7 +29,7 @@ import {
   StateSchema,
 } from "../../src/gen/run_function_pb.js";
 import { WORKLOADS } from "../../src/runtime/profiles.js";
-import { committedFiles, root, textOf } from "../repo/committed-files.js";
+import { root } from "../repo/committed-files.js";
 import { MiB, startEngine } from "../support/engine.js";
 import {
   missingPythonTools,
@@ -38,6 +38,8 @@ import {
 } from "../support/python-project.js";
 import { missingTool } from "../support/tools.js";
 import { describeNestingLimit } from "./rust-nesting.js";
+import { writeTemplate } from "../support/templates.js";
+import { CLI } from "../support/project.js";
 
 const TIMEOUT_MS = 900_000;
 const program = join(root, "dist/main.js");
@@ -55,7 +57,10 @@ const examples = [
     env: { CARGO_TARGET_DIR: join(root, "build/examples") },
     /** Adds the helpers' tests to the template's, and returns the test command. */
     async addTests(dir: string): Promise<string> {
-      await copyTests("rust/wasmfn_tests.rs", join(dir, "src/wasmfn_tests.rs"));
+      await copyFile(
+        join(root, "sdk/rust/test/wasmfn_tests.rs"),
+        join(dir, "src/wasmfn_tests.rs"),
+      );
       await appendFile(
         join(dir, "src/lib.rs"),
         "#[cfg(test)]\nmod wasmfn_tests;\n",
@@ -92,10 +97,11 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         });
 
       beforeAll(async () => {
-        await copyExample(language, at(""));
+        await writeTemplate(language, at(""), NAME);
         if (language === "python") await skipBytecodePass(at(""), ".venv", env);
-        const { code, output } = await run("./build 2>&1");
+        const { code, output } = await run(`${CLI} module build 2>&1`);
         expect(code, output).toBe(0);
+        expect(output).toContain(`the project's own ${language} adapter`);
       }, TIMEOUT_MS);
 
       it("passes its own tests and those of its helpers", async () => {
@@ -246,7 +252,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
     },
   ])("the build script explains what to install when $name", async (row) => {
     const dir = await mkdtemp(join(parent, "missing-"));
-    await copyExample(row.language, dir);
+    await writeTemplate(row.language, dir, NAME);
     for (const [tool, script] of Object.entries(row.tools))
       await writeProgram(join(dir, "bin", tool), `#!/bin/sh\n${script}\n`);
 
@@ -280,20 +286,6 @@ function bucket(metadata: JsonObject): Resource {
     ready: Ready.FALSE,
     $unknown,
   });
-}
-
-async function copyTests(name: string, to: string): Promise<void> {
-  await copyFile(join(root, "test/guests/examples", name), to);
-}
-
-/** Copies a template and renames the module in every file, as `module init` does. */
-async function copyExample(language: string, to: string): Promise<void> {
-  const from = `examples/${language}/`;
-  for (const file of committedFiles()) {
-    if (!file.startsWith(from)) continue;
-    const text = textOf(file).replaceAll("greeter", NAME);
-    await writeProgram(join(to, file.slice(from.length)), text);
-  }
 }
 
 async function writeProgram(file: string, text: string): Promise<void> {

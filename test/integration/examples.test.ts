@@ -1,4 +1,4 @@
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -19,6 +19,7 @@ import {
   run,
 } from "../support/examples.js";
 import { missingTool, type Tool } from "../support/tools.js";
+import { writeTemplate } from "../support/templates.js";
 
 /** Builds each example from source, and runs it with the built program's `serve` and `render`. */
 describe("integration/examples", () => {
@@ -96,9 +97,14 @@ describe("integration/examples", () => {
   }
 
   it.skipIf(missingTool("go"))(
-    "the Go example passes its own tests without WebAssembly",
+    "the Go template and its adapter pass their tests without WebAssembly",
     async () => {
-      const folder = join(root, "examples/go");
+      const folder = join(dir, "go");
+      await writeTemplate("go", folder);
+      await cp(join(root, "sdk/go/test"), join(folder, "wasmfn"), {
+        recursive: true,
+      });
+
       const { code, output } = await run("go", ["-C", folder, "test", "./..."]);
 
       expect(code, output).toBe(0);

@@ -130,19 +130,17 @@ describe.skipIf(missingTool("go") || !haveDockerRegistry())(
     it("converts by the build's recipe, equals its container with the same environment, and switches by the manual", async () => {
       const { dir, run, write } = await platform();
       await run("go -C platform build -o ../container .");
-      await run(`${CLI} module init platform`);
+      const build = `${CLI} module build platform`;
 
-      expect(await run("platform/build", 1)).toMatch(
+      expect(await run(build, 1)).toMatch(
         /import chain: \S+ -> \S+\/controller\n.*1\. Write cmd\/function\/main\.go/su,
       );
 
       write({ "platform/cmd/function/main.go": FUNCTION_MAIN });
-      await run(`cd platform && mv module.go warmup.json cmd/function &&
-      sed 's|^package=.*|package=./cmd/function|' build >edited && cat edited >build`);
-      const module = "platform/out/function-greeter.wasm";
+      const module = "platform/cmd/function/out/function.wasm";
 
-      expect(await run("platform/build")).toMatch(
-        /^note: \S+serve\.go:\d+ reads WORKSPACE.*\nbuilt /u,
+      expect(await run(`${build}/cmd/function`)).toMatch(
+        /^note: \S+serve\.go:\d+ reads WORKSPACE.*\nmodule build: built /mu,
       );
       const marker = "marker-terraform";
       expect(readFileSync(join(dir, "container")).includes(marker)).toBe(true);

@@ -52,37 +52,77 @@ describe("integration/module init", () => {
     isProgram: (statSync(file).mode & 0o100) !== 0,
   });
 
+  const committedBelow = (folder: string) =>
+    committedFiles()
+      .filter((file) => file.startsWith(folder))
+      .map((file) => file.slice(folder.length));
+
   it.each(LANGUAGES)(
-    "generates a project with the files of examples/%s",
+    "generates a %s project with ./build, and an adapter that is marked as generated and has no tests",
     (lang) => {
-      const { code, stderr, stdout } = init(
-        ...[`${lang}/greeter`, "--lang", lang],
-      );
+      const { code, stderr, stdout } = init(`${lang}/greeter`, "--lang", lang);
 
       expect(code, stderr).toBe(0);
       expect(stdout).toContain(`cd ${lang}/greeter\n./build\n`);
       const written = join(dir, lang, "greeter");
-      const example = `examples/${lang}/`;
-      const files = committedFiles()
-        .filter((file) => file.startsWith(example))
-        .map((file) => file.slice(example.length));
-      expect(files).toContain("build");
-      expect(textOf(`${example}xrd.yaml`)).toBe(
-        textOf("examples/package/xrd.yaml"),
+      const textIn = (file: string) => contentOf(join(written, file)).text;
+      const own = [
+        ...committedBelow(`examples/${lang}/`),
+        ...committedBelow(`sdk/${lang}/template/`),
+        ...committedBelow("package/schemas/").map((name) => `.schemas/${name}`),
+      ];
+      expect(filesIn(written)).toEqual(expect.arrayContaining(own));
+      expect(contentOf(join(written, "build")).isProgram).toBe(true);
+      expect(textIn("xrd.yaml")).toBe(textOf("examples/package/xrd.yaml"));
+      expect(textIn("wasmfn.yaml")).toContain("$schema=.schemas/");
+      for (const file of own.filter((path) => !path.startsWith(".schemas/")))
+        expect(textIn(file), file).not.toMatch(/module build |\.venv-module/u);
+
+      const adapter = filesIn(written).filter((file) => !own.includes(file));
+      const sources = committedBelow(`sdk/${lang}/`).filter(
+        (file) => !/^(?:template|test)\//u.test(file),
       );
-      const schemas = readdirSync(join(root, "package/schemas")).map(
-        (name) => `.schemas/${name}`,
-      );
-      expect(filesIn(written)).toEqual([...files, ...schemas].sort());
-      for (const file of files) {
-        const { isProgram, text } = contentOf(join(root, example, file));
-        expect(contentOf(join(written, file)), file).toEqual({
-          isProgram,
-          text: text.replace("=../../package/schemas/", "=.schemas/"),
-        });
-      }
+      expect(adapter).toHaveLength(sources.length);
+      expect(adapter.join()).not.toContain("test");
+      for (const file of adapter.filter((path) =>
+        /\.(?:go|js|py|rs)$/u.test(path),
+      ))
+        expect(textIn(file), file).toMatch(
+          /^\S+ Code generated .* DO NOT EDIT\.\n/u,
+        );
     },
   );
+
+  it.each([
+    ["--lang", "go"],
+    ["--lang", "python"],
+    ["--lang", "typescript"],
+    ["--example", "database"],
+  ])("writes only the example's files with %s %s --minimal", (flag, name) => {
+    const path = `minimal/${name}/greeter`;
+
+    const { code, stderr, stdout } = init(path, flag, name, "--minimal");
+
+    expect(code, stderr).toBe(0);
+    expect(stdout).toContain("\nfunction-wasm module build .\n");
+    const files = filesIn(join(dir, path));
+    expect(files).toEqual(committedBelow(`examples/${name}/`).sort());
+    for (const file of files)
+      expect(contentOf(join(dir, path, file)).text).toBe(
+        textOf(`examples/${name}/${file}`).replace(/^# yaml-language.*\n/u, ""),
+      );
+    if (flag === "--lang") expect(files.length).toBeLessThanOrEqual(14);
+  });
+
+  it.each([
+    ["Rust", "small", "rust", "so omit --minimal"],
+    ["an existing directory", ".", "go", "run `function-wasm module build`"],
+  ])("refuses --minimal for %s", (_, path, lang, want) => {
+    expect(init(path, "--lang", lang, "--minimal")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(want),
+    });
+  });
 
   it.each(LANGUAGES)(
     "replaces the template's name in every file of a %s module",
@@ -216,20 +256,18 @@ describe("integration/module init", () => {
         "a byte order mark and CRLF line endings",
         `\uFEFF${main.replaceAll("\n", "\r\n")}`,
       ],
-    ])(
-      "gets the module.go shown in the migration guide when main.go has %s",
-      (_, text) => {
-        const folder = project({ "main.go": text, "cmd/tool/main.go": main });
+    ])("gets a module.go that runs main when main.go has %s", (_, text) => {
+      const folder = project({ "main.go": text, "cmd/tool/main.go": main });
 
-        expect(init(folder, "--lang", "go").stderr).not.toContain("warning");
+      expect(init(folder, "--lang", "go").stderr).not.toContain("warning");
 
-        const written = readFileSync(join(folder, "module.go"), "utf8");
-        const [, shown] = /```go\n(.*?)```/su.exec(textOf("docs/migration.md"));
-        expect(shown).toBe(written.replaceAll(/^\/\/(?: .*)?\n/gmu, ""));
-        expect(readFileSync(join(folder, "warmup.json"), "utf8")).toBe("{}\n");
-        expect(init(folder, "--lang", "go").stderr).toContain("already exist");
-      },
-    );
+      const written = readFileSync(join(folder, "module.go"), "utf8");
+      expect(written).toContain(
+        "wasmfn.Main(main, wasmfn.Args(), wasmfn.WarmUp(wasmfnWarmUp))",
+      );
+      expect(readFileSync(join(folder, "warmup.json"), "utf8")).toBe("{}\n");
+      expect(init(folder, "--lang", "go").stderr).toContain("already exist");
+    });
 
     it.each(["main.go", "cmd/function/main.go"])(
       "runs a %s that calls Serve through a shared library",
@@ -281,6 +319,28 @@ describe("integration/module init", () => {
       expect(init(folder).stderr).toContain("the module does not run main");
     });
 
+    it("finds the function's type in a main package below the root", () => {
+      const folder = project({
+        "cmd/function/main.go":
+          "package main\n\ntype Function struct {\n\tfnv1.UnimplementedFunctionRunnerServiceServer\n}\n\nfunc main() { fnv1.RegisterFunctionRunnerServiceServer(s, &Function{}) }\n",
+      });
+
+      expect(init(folder).code).toBe(0);
+
+      expect(contentOf(join(folder, "cmd/function/module.go")).text).toContain(
+        "wasmfn.Run(&Function{}",
+      );
+    });
+
+    it.each([
+      ["go mod tidy", {}],
+      ["go mod tidy && go mod vendor", { "vendor/modules.txt": "" }],
+    ])("prints `%s` to keep the project's checks passing", (want, files) => {
+      const folder = project({ "main.go": main, ...files });
+
+      expect(init(folder).stderr).toContain(`checks passing, run: ${want}\n`);
+    });
+
     it("keeps an earlier conversion, and warns that it does not run main", () => {
       const earlier =
         "package main\n\nfunc init() { wasmfn.Run(&Function{}) }\n";
@@ -313,7 +373,7 @@ describe("integration/module init", () => {
       {
         name: "two packages call Serve",
         files: { "a/main.go": main, "b/main.go": main },
-        want: "found a, b",
+        want: "found a, b: pass their directories to `function-wasm module build`",
       },
       {
         name: "a build directory exists",
@@ -324,6 +384,14 @@ describe("integration/module init", () => {
         name: "an unrelated module.go exists",
         files: { "main.go": main, "module.go": "package main\n" },
         want: "module.go exists",
+      },
+      {
+        name: "module.go was written for module build",
+        files: {
+          "main.go": main,
+          "module.go": "//go:build ignore\n\npackage main\n",
+        },
+        want: "expected //go:build wasip1 for ./build",
       },
     ])(
       "module init fails and writes nothing when $name",

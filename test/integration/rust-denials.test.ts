@@ -12,7 +12,7 @@ import { moduleRun } from "../support/module-run.js";
 import { missingTool } from "../support/tools.js";
 
 const exec = promisify(execFile);
-const TEMPLATE = textOf("examples/rust/src/lib.rs");
+const TEMPLATE = textOf("sdk/rust/template/src/lib.rs");
 const IGNORES_ERRORS = textOf("test/guests/examples/rust/denials_lib.rs");
 const TMP = "requires: {filesystem: {privateTmp: true}}\n";
 

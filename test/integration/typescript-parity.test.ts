@@ -1,8 +1,8 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { collate } from "../../examples/typescript/wasmfn/parity/collation.js";
-import { timsort } from "../../examples/typescript/wasmfn/parity/timsort.js";
+import { collate } from "../../sdk/typescript/guest/parity/collation.js";
+import { timsort } from "../../sdk/typescript/guest/parity/timsort.js";
 
 /** typescript-conversion.test.ts checks that a module uses these functions. */
 describe("integration/typescript-parity: algorithms that must match Node.js", () => {

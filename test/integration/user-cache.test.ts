@@ -1,6 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import {
+  chownSync,
   mkdtempSync,
   readdirSync,
   rmSync,
@@ -207,6 +208,21 @@ describe("integration/user-cache", () => {
     // The cache has Winch code for the same digest.
     expect(await explain()).toMatchObject({ code: 0 });
     expect(compilers()).toEqual(["Cranelift", "Winch"]);
+  });
+
+  it("warns once if another user owns HOME", async () => {
+    const isRoot = process.getuid() === 0;
+    if (isRoot) chownSync(dir, 65534, 65534);
+    const env = { XDG_CACHE_HOME: "", HOME: isRoot ? dir : "/" };
+
+    const { child, stderr } = start(["module", "run", at("hello.wasm")], env);
+
+    expect(await once(child, "close")).toEqual([0, null]);
+    expect(stderr().match(/warning: .*/gu)).toEqual([
+      expect.stringMatching(
+        /cache is unusable.*belongs to another user; set XDG_CACHE_HOME/u,
+      ),
+    ]);
   });
 
   it("is not used by a server in a cluster", async () => {

@@ -4,7 +4,7 @@ import {
   readAdapterFiles,
   updatedRecord,
 } from "../../scripts/lib/adapter-record.js";
-import { adapters, versionFileOf } from "../../src/cli/module/init/adapter.js";
+import { adapters } from "../../src/cli/module/init/adapter.js";
 import LANGUAGES from "../../src/cli/module/init/languages.json" with { type: "json" };
 import { root, textOf } from "./committed-files.js";
 
@@ -16,10 +16,9 @@ describe("repo/adapters", () => {
     const files = await readAdapterFiles(root, language);
 
     expect(record, REMEDY).toEqual(updatedRecord(record, files));
-    expect(
-      textOf(`examples/${language}/${versionFileOf(language)}`),
-      REMEDY,
-    ).toBe(`${language} ${record.version}\n`);
+    expect(textOf(`sdk/${language}/VERSION`), REMEDY).toBe(
+      `${language} ${record.version}\n`,
+    );
   });
 
   it.each([

@@ -20,7 +20,7 @@ describe("repo/example-bindings", () => {
       ),
     ];
 
-    const bindings = rustNumbers(textOf("examples/rust/src/fnv1.rs"));
+    const bindings = rustNumbers(textOf("sdk/rust/guest/fnv1.rs"));
 
     expect(bindings.sort()).toEqual(numbers.map(normalize).sort());
   });

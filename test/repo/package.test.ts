@@ -171,7 +171,7 @@ describe("Dockerfile", () => {
     );
     // Local build output inside the allowed folders is excluded again.
     expect(lines.slice(1 + admitted.length)).toEqual([
-      ...["**/.venv", "**/node_modules", "**/target"],
+      ...["**/.venv", "**/node_modules", "**/target", "examples/*/out"],
     ]);
     for (const name of copied)
       expect(

@@ -98,17 +98,17 @@ describe("package/schemas", () => {
     }
   });
 
-  it.each(["go", "python", "rust", "typescript"])(
-    "validates the files of the %s template that refer to it",
-    (language) => {
-      for (const file of ["wasmfn.yaml", "composition.yaml"]) {
-        const text = textOf(`examples/${language}/${file}`);
-        const [, name] = /\$schema=\.\.\/\.\.\/package\/schemas\/(.*)/u.exec(
-          text,
-        );
+  it.each([
+    "examples/go",
+    "examples/python",
+    "examples/typescript",
+    "sdk/rust/template",
+  ])("validates the files of %s that refer to it", (folder) => {
+    for (const file of ["wasmfn.yaml", "composition.yaml"]) {
+      const text = textOf(`${folder}/${file}`);
+      const [, name] = /\$schema=(?:\.\.\/)+package\/schemas\/(.*)/u.exec(text);
 
-        expect(ajv.validate(name, parse(text))).toBe(true);
-      }
-    },
-  );
+      expect(ajv.validate(name, parse(text))).toBe(true);
+    }
+  });
 });

@@ -1,6 +1,7 @@
 /** Builds the examples from source, and renders them with the built program. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { existsSync } from "node:fs";
 import { copyFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -16,13 +17,15 @@ export async function buildExample(
   example: string,
   dir: string,
 ): Promise<void> {
-  const { code, output } = await run("bash", [
-    join(root, "examples", example, "build"),
-  ]);
+  const folder = join(root, "examples", example);
+  const script = join(folder, "build");
+  const { code, output } = existsSync(script)
+    ? await run("bash", [script])
+    : await run(join(root, "dist/main.js"), ["module", "build", folder]);
   expect(code, output).toBe(0);
   const file = example === "wat" ? "echo-v1.wasm" : "greeter.wasm";
   await copyFile(
-    join(root, "examples", example, "out", file),
+    join(folder, "out", file),
     join(dir, "modules", `${example}.wasm`),
   );
 }

@@ -9,7 +9,7 @@ import { root, textOf } from "../repo/committed-files.js";
 export async function copyLifecycleGuest(dir: string): Promise<void> {
   await cp(join(root, "test/guests/go-lifecycle"), dir, { recursive: true });
   for (const file of ["lifecycle_wasip1.go", "grants_wasip1.go"]) {
-    const source = textOf(`examples/go/wasmfn/${file}`);
+    const source = textOf(`sdk/go/guest/${file}`);
     await writeFile(
       join(dir, file),
       source.replace("package wasmfn", "package main"),

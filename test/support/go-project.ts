@@ -1,15 +1,23 @@
 /** Go projects for tests of the template's build. */
-import { cpSync, mkdirSync, readdirSync, writeFileSync } from "node:fs";
+import {
+  cpSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 
 import { expect } from "vitest";
 
-import { root, textOf } from "../repo/committed-files.js";
+import { root } from "../repo/committed-files.js";
 import { run } from "./examples.js";
 import { project } from "./project.js";
+import { templateDir } from "./templates.js";
 
-const BUILD_FILES = readdirSync(join(root, "examples/go/wasmfn"))
+const TEMPLATE = templateDir("go");
+const BUILD_FILES = readdirSync(join(TEMPLATE, "wasmfn"))
   .filter((name) => name.startsWith("build") || name === "VERSION")
   .map((name) => `wasmfn/${name}`);
 
@@ -23,7 +31,7 @@ wasi.initialize(instance);`;
 export function goProject(files: Record<string, unknown>, requires = "") {
   const copied = ["build", ...BUILD_FILES].map((path) => [
     path,
-    textOf(`examples/go/${path}`),
+    readFileSync(join(TEMPLATE, path)),
   ]);
   const built = project({
     "start.mjs": START,
@@ -40,11 +48,13 @@ export function goProject(files: Record<string, unknown>, requires = "") {
 /** Builds `test/guests/go-sandbox` in `dir`, with the adapter's files that need no SDK. Returns the module's path. */
 export async function buildSandboxGuest(dir: string): Promise<string> {
   cpSync(join(root, "test/guests/go-sandbox"), dir, { recursive: true });
-  const adapter = readdirSync(join(root, "examples/go/wasmfn"))
-    .filter((name) => name.endsWith("_wasip1.go") && name !== "host_wasip1.go")
+  const adapter = readdirSync(join(TEMPLATE, "wasmfn"))
+    .filter(
+      (name) => name.endsWith("_wasip1.go") && !/^(?:host|logger)_/u.test(name),
+    )
     .map((name) => `wasmfn/${name}`);
   for (const path of ["build", ...BUILD_FILES, ...adapter])
-    cpSync(join(root, "examples/go", path), join(dir, path));
+    cpSync(join(TEMPLATE, path), join(dir, path));
   await shellIn(dir, "bash build");
   return join(dir, "out/sandbox.wasm");
 }

@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
-import { existsSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import {
   copyFile,
   cp,
@@ -19,8 +19,12 @@ import { promisify } from "node:util";
 
 import { build, type Plugin } from "esbuild";
 
+import { createAdapterCache } from "../../src/cli/module/build/adapter-cache.js";
+import { SHARED_CACHE } from "./shared-cache.js";
+import { templateDir } from "./templates.js";
+
 const root = fileURLToPath(new URL("../..", import.meta.url));
-const example = join(root, "examples/typescript");
+const example = templateDir("typescript");
 const cache = join(root, "build/typescript-packages");
 
 /** Links the template's dependencies into a copy of it, so that its build does not install them. */
@@ -28,7 +32,32 @@ export async function linkInstalled(
   project: string,
   folders = [".", "wasmfn"],
 ): Promise<void> {
-  for (const folder of folders) await link(folder, join(project, folder));
+  for (const folder of folders) {
+    const isMinimal = folder === "wasmfn" && !existsSync(join(project, folder));
+    await (isMinimal ? linkBuildTools() : link(folder, join(project, folder)));
+  }
+}
+
+/** Links the build's tools into the shared cache, so that `module build` does not install them. */
+async function linkBuildTools(): Promise<void> {
+  const clock = { nowMs: Date.now, monotonicMs: Date.now };
+  const adapters = createAdapterCache(SHARED_CACHE, clock, () => undefined);
+  await adapters.provide("typescript", async (directory) => {
+    if (!existsSync(join(directory, "wasmfn/node_modules")))
+      await linkInstalled(directory, ["wasmfn"]);
+  });
+}
+
+/** The files that install a project's dependencies, for the project in `fn/`. */
+export function installerFiles(): Record<string, string> {
+  const files = ["install.js", "local-packages.js"].map((name) => [
+    `fn/wasmfn/${name}`,
+    readFileSync(join(example, "wasmfn", name), "utf8"),
+  ]);
+  return {
+    "fn/wasmfn/package.json": '{"type": "module"}',
+    ...Object.fromEntries(files),
+  };
 }
 
 /** Writes a project as `module init` did before the template used Crossplane's SDK. */

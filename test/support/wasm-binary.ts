@@ -1,4 +1,4 @@
-import { customSection } from "../../examples/typescript/wasmfn/sections.js";
+import { customSection } from "../../sdk/typescript/builder/sections.js";
 
 /** Additions to a minimal ABI v1 module. */
 export interface CoreModuleParts {

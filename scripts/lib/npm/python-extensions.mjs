@@ -20,8 +20,8 @@ const WASM_MAGIC = "\0asm";
 export function exportPythonExtensions(root, to) {
   const { status, error } = spawnSync(
     "python3",
-    ["-B", "-m", "wasmfn.builder", "extensions", path.resolve(to)],
-    { cwd: path.join(root, "examples/python"), stdio: ["ignore", 2, 2] },
+    ["-B", "-m", "builder", "extensions", path.resolve(to)],
+    { cwd: path.join(root, "sdk/python"), stdio: ["ignore", 2, 2] },
   );
   if (error !== undefined || status !== 0) {
     throw new XpkgError(
@@ -44,7 +44,7 @@ export function pythonExtensionFiles(template, dir) {
     .split("\n")
     .filter((line) => line !== "" && !line.startsWith("#"));
   return requirements.flatMap((requirement) => {
-    // As Extension.key in the template's wasmfn/builder/extensions.py.
+    // As Extension.key in sdk/python/builder/extensions.py.
     const [name, version] = requirement.split(/==| /);
     const recipe = readFileSync(path.join(recipes, `${name}.sh`), "utf8");
     const digest = sha256(`${requirement}\n${recipe}`).slice(0, 16);

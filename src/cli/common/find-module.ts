@@ -24,7 +24,7 @@ import { readFileText } from "../files/text.js";
 import type { Runtime } from "../../runtime/create.js";
 import { warningText } from "./error-text.js";
 import type { Settings } from "../../runtime/settings.js";
-import { exists, MANIFEST_NAME } from "../module/shared/manifest-file.js";
+import { exists, MANIFEST_NAME } from "../module/shared/project-files.js";
 import { findManifestMismatch } from "../module/shared/stale-manifest.js";
 import { isFile, pinnedText, readReferenceArgument } from "./references.js";
 

@@ -36,7 +36,7 @@ export async function openRuntime(
     options.cache === "none" || settings.isGiven("cache-dir")
       ? null
       : options.cache === "user"
-        ? await openUserCache(host.env, host.clock)
+        ? await openUserCache(host.env, host.clock, host.warn)
         : await openTemporaryCache();
   const engine = {
     ...(options.cache === "user" &&
@@ -82,6 +82,6 @@ async function userKeyForCacheDir(
   host: RuntimeHost,
 ): Promise<{ readonly artifactKey: Uint8Array } | null> {
   if (settings.artifactKeyFile !== null || settings.trustCacheDir) return null;
-  const cache = await findUserCache(host.env);
+  const cache = await findUserCache(host.env, host.warn);
   return cache && { artifactKey: cache.artifactKey };
 }

@@ -3,19 +3,29 @@ import { basename, dirname, relative, resolve } from "node:path";
 
 import { type Command, Option } from "commander";
 
-import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
+import { errnoOf, errorText, quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import { addition, applyChanges, type Change } from "./init/changes.js";
+import { BUILD_SCRIPT } from "./init/build-script.js";
+import {
+  addition,
+  applyChanges,
+  type Change,
+  readContent,
+} from "./init/changes.js";
+import { BUILD_ADVICE } from "./init/conversion.js";
 import { convert, detectLanguage, manifestNameOf } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
+import { fixForChecks } from "./init/project-checks.js";
 import { type NewFile, readSchemas, readTemplate } from "./init/template.js";
 import { hasAdapter, planUpgrade } from "./init/upgrade.js";
-import { exists } from "./shared/manifest-file.js";
+import { exists, shownPath } from "./shared/project-files.js";
+import { shellWord } from "./shared/shell-word.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 
 interface InitOptions {
   readonly lang?: string;
   readonly example?: string;
+  readonly minimal?: boolean;
 }
 
 /** Adds `module init`, which creates, converts or upgrades a module project. */
@@ -24,7 +34,7 @@ export function addInitCommand(group: Command): void {
     .command("init")
     .summary("create or upgrade a module project, or convert a function")
     .description(
-      "Create a directory with a working module: source, unit test, build script and sample inputs.",
+      "Create a directory with a working module: source, unit test and sample inputs.",
     )
     .argument(
       "<name>",
@@ -44,6 +54,10 @@ export function addInitCommand(group: Command): void {
         .choices(["database"])
         .conflicts("lang"),
     )
+    .option(
+      "--minimal",
+      "write an ordinary SDK function for `module build`, without the adapter and ./build",
+    )
     .addHelpText("after", HELP)
     .action(async (path: string, options: InitOptions) => {
       process.exitCode = await withExitCode("module init", (print) =>
@@ -53,16 +67,17 @@ export function addInitCommand(group: Command): void {
 }
 
 const HELP = `
+Without --minimal, the project gets a copy of the adapter, and a ./build script that needs no CLI.
 In the directory of a function that uses Crossplane's Go, Python or TypeScript SDK, the command
-adds the files needed to build the function as a module. It does not modify the function's files.
+adds those files, and modifies no other. "module build" builds such a function without them.
 
-In a module project, the command upgrades the adapter: wasmfn/ (in Rust, src/wasmfn.rs, src/wasmfn/
+If there is a copy, the command upgrades the adapter: wasmfn/ (in Rust, src/wasmfn.rs, src/wasmfn/
 and src/fnv1.rs), build and .schemas/. It first copies adapter files that you edited to
 .wasmfn-backup/, and never downgrades.
 
 Examples:
-  function-wasm module init greeter --lang go
-  function-wasm module init database --example database
+  function-wasm module init greeter --lang go --minimal
+  function-wasm module init database --example database --minimal
   function-wasm module init .
 
 Exit codes:
@@ -71,16 +86,28 @@ Exit codes:
 
 async function init(
   path: string,
-  { lang, example }: InitOptions,
+  { lang, example, minimal = false }: InitOptions,
   print: Print,
 ): Promise<void> {
   // `resolve` would turn an unset shell variable into the current directory.
   if (path === "") requireName(path);
   const folder = resolve(path);
-  // An example has no adapter, so its copy is then converted like any other function.
-  if (example !== undefined)
-    await createProject(await readTemplate(example), folder, path);
+  if (example !== undefined) {
+    const files = await readTemplate(example);
+    await createProject(files, folder, path);
+    if (minimal) {
+      print(`${shownPath(path)} created with ${files.length} files`);
+      printNextSteps(folder, MODULE_BUILD, example, " --xr xr.yaml");
+      return;
+    }
+  }
+  // An example has no adapter, so its copy is converted like any other function.
   if (await exists(folder)) {
+    if (minimal)
+      throw new FileError(
+        "file-invalid",
+        `--minimal: expected a new directory, but ${shownPath(path)} already exists: for an existing function, ${BUILD_ADVICE}`,
+      );
     await initExisting(folder, path, lang, print);
     return;
   }
@@ -91,11 +118,30 @@ async function init(
       "file-invalid",
       `--lang is required for a new project: expected one of ${LANGUAGES.join(", ")}`,
     );
-  const files = [...(await readTemplate(lang, name)), ...(await readSchemas())];
+  if (minimal && lang === "rust")
+    throw new FileError(
+      "file-invalid",
+      "--minimal: expected --lang go, python or typescript, got rust: a Rust function uses the adapter as its SDK, so omit --minimal",
+    );
+  const files = minimal
+    ? await readTemplate(`${lang}-minimal`, name)
+    : [...(await readTemplate(lang, name)), ...(await readSchemas())];
   await createProject(files, folder, path);
-  print(`${shown(path)} created with ${files.length} files`);
-  process.stdout.write(`${cdCommand(folder)}./build
-function-wasm module run out/${name}.wasm --xr xr.yaml --config '{greeting: hello}'
+  print(`${shownPath(path)} created with ${files.length} files`);
+  const flags = " --xr xr.yaml --config '{greeting: hello}'";
+  printNextSteps(folder, minimal ? MODULE_BUILD : "./build", name, flags);
+}
+
+const MODULE_BUILD = "function-wasm module build .";
+
+function printNextSteps(
+  folder: string,
+  build: string,
+  name: string,
+  runFlags = "",
+): void {
+  process.stdout.write(`${cdCommand(folder)}${build}
+function-wasm module run out/${name}.wasm${runFlags}
 `);
 }
 
@@ -107,7 +153,7 @@ async function createProject(
 ): Promise<void> {
   await makeFolder(folder, path);
   try {
-    await applyChanges(files.map(addition), folder, shown(path));
+    await applyChanges(files.map(addition), folder, shownPath(path));
   } catch (thrown) {
     await rm(folder, { recursive: true, force: true });
     throw thrown;
@@ -121,14 +167,14 @@ async function initExisting(
   lang: string | undefined,
   print: Print,
 ): Promise<void> {
-  const language = await detectLanguage(folder, shown(path), lang);
+  const language = await detectLanguage(folder, shownPath(path), lang);
   const hadAdapter = await hasAdapter(folder, language);
   const additions = await convert(folder, language);
   const { files, name, notes = [] } = additions;
   const manifestName = await manifestNameOf(additions, folder);
   const upgrade = await planUpgrade(folder, language, manifestName);
   const changes = [...files.map(addition), ...upgrade.changes];
-  await applyChanges(changes, folder, shown(path));
+  await applyChanges(changes, folder, shownPath(path));
 
   for (const change of changes) print(`${verbOf(change)} ${change.path}`);
   const adapter = `the ${language} adapter`;
@@ -140,9 +186,12 @@ async function initExisting(
     print(`${adapter} is now version ${upgrade.version}; rebuild the module`);
   for (const warning of upgrade.warnings) print(`warning: ${warning}`);
   for (const note of notes) print(note);
-  process.stdout.write(`${cdCommand(folder)}./build
-function-wasm module run out/${upgrade.name ?? manifestName ?? name}.wasm
-`);
+  const fix = changes.length > 0 ? await fixForChecks(folder, language) : null;
+  if (fix !== null) print(`to keep the project's checks passing, run: ${fix}`);
+  // The project may have a directory of that name.
+  const hasScript = (await readContent(folder, BUILD_SCRIPT)) !== null;
+  const build = hasScript ? "./build" : MODULE_BUILD;
+  printNextSteps(folder, build, upgrade.name ?? manifestName ?? name);
 }
 
 function verbOf({ before, after }: Change): string {
@@ -173,8 +222,8 @@ async function makeFolder(folder: string, path: string): Promise<void> {
     throw new FileError(
       alreadyExists ? "file-invalid" : "file-unreadable",
       alreadyExists
-        ? `${shown(path)} already exists: choose another name, or move it`
-        : `cannot create ${shown(path)}: ${errorText(thrown)}`,
+        ? `${shownPath(path)} already exists: choose another name, or move it`
+        : `cannot create ${shownPath(path)}: ${errorText(thrown)}`,
       { cause: thrown },
     );
   }
@@ -183,11 +232,5 @@ async function makeFolder(folder: string, path: string): Promise<void> {
 /** The `cd` command for a folder, or "" if it is the current directory. */
 function cdCommand(folder: string): string {
   const path = relative("", folder);
-  if (path === "") return "";
-  const isPlain = /^[\w./-]+$/u.test(path);
-  return `cd ${isPlain ? path : `'${path.replaceAll("'", "'\\''")}'`}\n`;
-}
-
-function shown(path: string): string {
-  return escaped(path, 1000);
+  return path === "" ? "" : `cd ${shellWord(path)}\n`;
 }

@@ -26,7 +26,8 @@ import {
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
 import { jsonLine } from "../common/json-line.js";
-import { MANIFEST_NAME, type ManifestOption } from "./shared/manifest-file.js";
+import { type ManifestOption } from "./shared/manifest-file.js";
+import { MANIFEST_NAME } from "./shared/project-files.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 import {
   isSameOutputFile,

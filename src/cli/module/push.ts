@@ -104,7 +104,7 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
 const HELP = `
 Registry credentials come from the Docker config (DOCKER_CONFIG).
 Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation time.
-Nothing is published if wasmfn.yaml was edited after ./build copied it to out/.
+Nothing is published if wasmfn.yaml was edited after the build copied it to out/.
 With --pin, nothing is published if no step uses the reference or a file is not writable.
 
 Examples:

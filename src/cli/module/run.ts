@@ -28,11 +28,8 @@ import { readSettings } from "../../runtime/settings.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import { requireModuleFile } from "./shared/local-module.js";
-import {
-  exists,
-  MANIFEST_NAME,
-  type ManifestOption,
-} from "./shared/manifest-file.js";
+import { type ManifestOption } from "./shared/manifest-file.js";
+import { exists, MANIFEST_NAME } from "./shared/project-files.js";
 import { findManifestMismatch } from "./shared/stale-manifest.js";
 import {
   withExitCode,

@@ -6,6 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { root, textOf } from "../../repo/committed-files.js";
 import { project, utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
+import { templateDir } from "../../support/templates.js";
 
 const python = (code) =>
   `cd fn && python3 -B -c 'from pathlib import Path; from wasmfn.builder import environment, sources; ${code}'`;
@@ -48,7 +49,7 @@ describe.skipIf(["python3", "uv", "poetry"].some(missingTool))(
         "recipes/sources.txt",
         "../requirements.txt",
       ].flatMap((file) =>
-        textOf(`examples/python/wasmfn/${file}`).match(/[\w-]+==[\d.]+/gu),
+        textOf(`sdk/python/${file}`).match(/[\w-]+==[\d.]+/gu),
       );
       server = spawn(
         "python3",
@@ -67,7 +68,8 @@ describe.skipIf(["python3", "uv", "poetry"].some(missingTool))(
 
     const open = (files) =>
       project(files, {
-        PYTHONPATH: `${root}/examples/python`,
+        PYTHONPATH: templateDir("python"),
+        PYTHONDONTWRITEBYTECODE: "1",
         PIP_CONFIG_FILE: "/dev/null",
         PIP_INDEX_URL: `${url}/default/`,
         UV_DEFAULT_INDEX: undefined,

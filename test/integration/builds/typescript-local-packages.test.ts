@@ -5,10 +5,10 @@ import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { root } from "../../repo/committed-files.js";
 import { project } from "../../support/project.js";
+import { installerFiles } from "../../support/typescript-example.js";
 
-const INSTALL = `node "${root}/examples/typescript/wasmfn/install.js"`;
+const INSTALL = "node wasmfn/install.js";
 const PACK = "tar czf archive.tgz package";
 
 describe("TypeScript build: local packages", () => {
@@ -35,6 +35,7 @@ describe("TypeScript build: local packages", () => {
     });
     const { run, write } = project(
       {
+        ...installerFiles(),
         "fn/wasmfn/node_modules/installed": "",
         "fn/.npmrc": "install-links=true\noptimistic-repeat-install=true\n",
         "fn/package.json": manifest("fn", {

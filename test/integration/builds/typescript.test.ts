@@ -2,16 +2,19 @@ import { createServer } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { root } from "../../repo/committed-files.js";
 import { CLI, project, utf16 } from "../../support/project.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
-import { linkInstalled } from "../../support/typescript-example.js";
+import {
+  installerFiles,
+  linkInstalled,
+} from "../../support/typescript-example.js";
 import { listen } from "../peers/replicas.js";
 
 describe("TypeScript build: dependencies", () => {
-  const INSTALL = `cd fn && node "${root}/examples/typescript/wasmfn/install.js"`;
+  const INSTALL = "cd fn && node wasmfn/install.js";
   const withTools = (files) =>
     project({
+      ...installerFiles(),
       "fn/wasmfn/node_modules/installed": "",
       "fn/package.json": {},
       ...files,
@@ -65,7 +68,11 @@ describe("TypeScript build: dependencies", () => {
     const { run } = project({
       "fn/package.json": {},
       "fn/.npmrc": `registry=http://${authority}/\n//${authority}/:_authToken=hunter2\n`,
-      "fn/wasmfn/package.json": { dependencies: { ms: "2.0.0" } },
+      ...installerFiles(),
+      "fn/wasmfn/package.json": {
+        type: "module",
+        dependencies: { ms: "2.0.0" },
+      },
     });
 
     // `npm run` exports its own settings, which would override the project's.

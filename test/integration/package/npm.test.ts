@@ -18,6 +18,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { checkCommand } from "../../../scripts/lib/npm/installed-command.mjs";
 import { committedFiles, root, textOf } from "../../repo/committed-files.js";
 import { missingPythonTools } from "../../support/python-project.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
+import { linkInstalled } from "../../support/typescript-example.js";
 
 const execute = promisify(execFile);
 
@@ -72,13 +74,28 @@ afterEach(() => rm(dir, { recursive: true, force: true }));
 
 describe("integration/package", () => {
   it.each(installMethods)(
-    "$name installs a command that serves, renders and inspects",
+    "$name installs a command that builds, serves, renders and inspects",
     async ({ install }) => {
       const command = await install(dir);
       const work = path.join(dir, "work");
       await mkdir(work);
 
       await checkCommand(command, work);
+
+      const project = path.join(dir, "greeter");
+      await execute(command, [
+        "module",
+        "init",
+        project,
+        "--lang=typescript",
+        "--minimal",
+      ]);
+      await linkInstalled(project);
+      const built = await execute(command, ["module", "build"], {
+        cwd: project,
+        env: { ...process.env, ...SHARED_CACHE },
+      });
+      expect(built.stdout).toBe("out/greeter.wasm\n");
 
       const dist = path.dirname(await realpath(command));
       expect(await initFiles(dist)).toEqual(

@@ -22,6 +22,7 @@ import {
 } from "../../support/python-project.js";
 import { shell } from "../../support/shell.js";
 import { missingTool } from "../../support/tools.js";
+import { templateDir } from "../../support/templates.js";
 
 const TIMEOUT_MS = 900_000;
 const COMMAND = `node "${root}/dist/main.js"`;
@@ -418,7 +419,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       return await shell(
         "python3 -B -c 'from wasmfn.builder import dependencies; print(*dependencies.read().arguments)'",
         join(dir, "fn"),
-        { PYTHONPATH: join(root, "examples/python") },
+        { PYTHONPATH: templateDir("python"), PYTHONDONTWRITEBYTECODE: "1" },
       );
     }
 

@@ -1,12 +1,15 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { root } from "../../repo/committed-files.js";
 import { project, utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
+import { templateDir } from "../../support/templates.js";
 
 const open = (files) =>
-  project(files, { PYTHONPATH: `${root}/examples/python` });
+  project(files, {
+    PYTHONPATH: templateDir("python"),
+    PYTHONDONTWRITEBYTECODE: "1",
+  });
 /** A command that prints the value of an expression as JSON. */
 const evaluate = (expression) =>
   `python3 -B -c 'import json; from pathlib import Path; from wasmfn.builder import fallbacks, server_code, server_setup, server_variables, sources; print(json.dumps(${expression}, default=str))'`;

@@ -41,7 +41,15 @@ describe("scripts/audit", () => {
       name: "there are no advisories",
       npm: {},
       cargo: 0,
-      want: { code: 0, lines: ["npm audit: 0 known", "cargo audit: 0 known"] },
+      want: {
+        code: 0,
+        lines: [
+          ".: npm audit: 0 known",
+          "sdk/typescript: npm audit: 0 known",
+          "native: cargo audit: 0 known",
+          "sdk/rust/template: cargo audit: 0 known",
+        ],
+      },
     },
     {
       outcome: "exits with 1",

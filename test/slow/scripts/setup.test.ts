@@ -52,6 +52,7 @@ describe("scripts/setup", () => {
     { name: "src/main.ts", want: ["bundle"] },
     { name: "tsconfig.json", want: ["bundle"] },
     { name: "examples/go/main.go", want: ["bundle"] },
+    { name: "sdk/go/guest/serve.go", want: ["bundle"] },
     { name: "README.md", want: [] },
   ])(
     "repeats only the affected steps after $name changes",
@@ -343,8 +344,9 @@ function newClone(name: string, env: Record<string, string> = {}): Clone {
   clone.write("native/engine/src/lib.rs", "one");
   clone.write("src/main.ts", "one");
   clone.write("scripts/bundle.mjs", BUNDLER);
-  for (const folder of ["database", "go", "python", "rust", "typescript"])
+  for (const folder of ["database", "go", "python", "typescript"])
     clone.write(`examples/${folder}/main.go`, "one");
+  clone.write("sdk/go/guest/serve.go", "one");
   writeTools();
   return clone;
 }

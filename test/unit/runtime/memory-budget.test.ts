@@ -88,7 +88,7 @@ describe("memory budget", () => {
 
   it("has the same size limit as the warning of Go's build", () => {
     const build = new URL(
-      "../../../examples/go/wasmfn/build_notes.go",
+      "../../../sdk/go/builder/build_notes.go",
       import.meta.url,
     );
 

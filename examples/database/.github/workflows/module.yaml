@@ -38,9 +38,7 @@ jobs:
           curl --fail --silent --show-error --location --output "$RUNNER_TEMP/cli.tgz" "$FUNCTION_WASM_PACKAGE"
           npm install --global "$RUNNER_TEMP/cli.tgz"
       - name: Build
-        run: |
-          function-wasm module init .
-          ./build
+        run: function-wasm module build .
       - name: Test
         run: |
           npm run check

@@ -114,7 +114,7 @@ export async function openPrecompiler(
     noMetrics,
   );
   const cpus = chooseCpus(cpuNames, config);
-  const cache = await openUserCache(host.env, host.clock);
+  const cache = await openUserCache(host.env, host.clock, host.warn);
   const codeCache = openPrecompiledCache(cache, host.clock);
   const key = codeKeyOf(signingKey);
   return {

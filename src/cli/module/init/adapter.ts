@@ -28,6 +28,12 @@ export const adapters: ReadonlyMap<string, AdapterRecord> = new Map(
   Object.entries(ADAPTERS),
 );
 
+export function adapterOf(language: string): AdapterRecord {
+  const record = adapters.get(language);
+  if (record === undefined) throw new Error(`no adapter for ${language}`);
+  return record;
+}
+
 const SOURCES = /^(?:wasmfn\/|src\/(?:wasmfn\/|wasmfn\.rs$|fnv1\.rs$))/u;
 const MARKER = /^(?<language>[a-z][a-z0-9-]{0,31}) (?<version>\d{1,9})$/u;
 

@@ -5,7 +5,7 @@ import { dirname, join } from "node:path";
 import { errnoOf, errorText, escaped } from "../../../common/errors.js";
 import { writeFileAtomic } from "../../../util/atomic-file.js";
 import { FileError } from "../../files/error.js";
-import { exists } from "../shared/manifest-file.js";
+import { exists } from "../shared/project-files.js";
 import type { NewFile } from "./template.js";
 
 /** The content and permissions of a file. */

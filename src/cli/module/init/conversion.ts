@@ -1,4 +1,16 @@
+import { FileError } from "../../files/error.js";
 import type { NewFile } from "./template.js";
+
+/** A folder holds something other than a function, such as a shared library. */
+export class NoFunctionError extends FileError {
+  constructor(message: string) {
+    super("file-invalid", message);
+  }
+}
+
+/** The alternative for a project that cannot take a copy of the adapter. */
+export const BUILD_ADVICE =
+  "run `function-wasm module build` instead, which adds no files";
 
 /** The files that an existing function needs to become a module, besides the adapter's sources. */
 export interface Additions {

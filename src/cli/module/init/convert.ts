@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists, MANIFEST_NAME } from "../shared/manifest-file.js";
+import { exists, MANIFEST_NAME } from "../shared/project-files.js";
 import {
   BUILD_SCRIPT,
   nameInManifest,
@@ -12,7 +12,7 @@ import {
   withNameOverride,
 } from "./build-script.js";
 import { readContent } from "./changes.js";
-import type { Additions, Conversion } from "./conversion.js";
+import { type Additions, BUILD_ADVICE, type Conversion } from "./conversion.js";
 import { missingInGoFunction } from "./go-function.js";
 import { pythonFunction } from "./python-function.js";
 import { rustProject } from "./rust-project.js";
@@ -25,6 +25,9 @@ const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   rust: rustProject,
   typescript: typeScriptConversion,
 };
+
+/** A function's folder has one of these files. */
+export const MARKERS = Object.values(CONVERSIONS).flatMap((one) => one.markers);
 
 const ATTRIBUTES = ".gitattributes";
 const LINE_ENDINGS = "/build text eol=lf";
@@ -112,7 +115,7 @@ async function withName(
 }
 
 /** An adapter decides the language, because a project may have files of other languages' tools. */
-async function languagesIn(folder: string): Promise<string[]> {
+export async function languagesIn(folder: string): Promise<string[]> {
   const files = await entriesOf(folder);
   if (files.length === 0) return [];
   for (const language of Object.keys(CONVERSIONS))
@@ -128,8 +131,9 @@ async function whyNotConvertible(
 ): Promise<string> {
   if (found.length > 0)
     return `already exists, and has a ${found.join(" and ")} project: omit --lang to convert it, or choose another name`;
-  const markers = Object.values(CONVERSIONS).flatMap((one) => one.markers);
-  const reason = `has no Go, Python or TypeScript function to convert: expected one of ${markers.join(", ")}`;
+  if ((await entriesOf(folder)).some((name) => name.endsWith(".go")))
+    return `has Go files and no go.mod: ${BUILD_ADVICE}`;
+  const reason = `has no Go, Python or TypeScript function to convert: expected one of ${MARKERS.join(", ")}`;
   const embedded: string[] = [];
   for (const name of await entriesOf(join(folder, "functions"))) {
     const path = join(folder, "functions", name);
@@ -160,6 +164,6 @@ async function withLineEndings(
 }
 
 /** Empty if the path is not a readable folder. */
-function entriesOf(folder: string): Promise<string[]> {
+export function entriesOf(folder: string): Promise<string[]> {
   return readdir(folder).catch(() => []);
 }

@@ -4,18 +4,27 @@ import { join, posix } from "node:path";
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists } from "../shared/manifest-file.js";
+import { exists } from "../shared/project-files.js";
+import { BUILD_ADVICE } from "./conversion.js";
 import {
   bodyAt,
   missingFields,
   type SetField,
   withoutLiterals,
 } from "./go-fields.js";
-import { findMainPackage, type GoModule } from "./go-main.js";
+import {
+  choosePackage,
+  findOwnServerPackages,
+  findServingPackages,
+  GO_SDK,
+  type GoModule,
+} from "./go-main.js";
 import type { NewFile } from "./template.js";
 
-const MODULE_FILE = "module.go";
+export const MODULE_FILE = "module.go";
 export const WARM_UP_FILE = "warmup.json";
+/** Hides module.go from Go's tools, in a project that lacks the package that it imports. */
+export const IGNORE_CONSTRAINT = /^\/\/go:build[ \t]+ignore[ \t]*$/mu;
 
 /** The module's entry point, and warnings about it. */
 export interface Entry {
@@ -34,10 +43,35 @@ export async function entryPoint(
   folder: string,
 ): Promise<Entry> {
   const modulePath = goModule.path;
-  const mainPackage = findMainPackage(goModule, sources);
-  return mainPackage === null
-    ? entryForType(modulePath, sources, folder)
-    : await entryForMain(modulePath, sources, folder, mainPackage);
+  const serving = findServingPackages(goModule, sources);
+  const packages =
+    serving.length > 0 ? serving : findOwnServerPackages(sources);
+  // A binary with subcommands keeps its main, next to the one that was written for the module.
+  const converted = packages.find((each) =>
+    sources.get(posix.join(each, MODULE_FILE))?.includes("wasmfn."),
+  );
+  const mainPackage = choosePackage(packages, converted ?? ".") ?? ".";
+  const path = posix.join(mainPackage, MODULE_FILE);
+  if (IGNORE_CONSTRAINT.test(sources.get(path) ?? ""))
+    throw new FileError(
+      "file-invalid",
+      `${join(folder, path)}: expected //go:build wasip1 for ./build, got //go:build ignore: change that line, or ${BUILD_ADVICE}`,
+    );
+  if (serving.length > 0)
+    return await entryForMain(modulePath, sources, folder, mainPackage);
+
+  const { value, reminders, notes } = instantiation(
+    sources,
+    folder,
+    mainPackage,
+  );
+  const file = moduleFile(
+    path,
+    modulePath,
+    "The module runs this when it starts. It never calls main.",
+    `${reminders}\twasmfn.Run(${value}, wasmfn.WarmUp(wasmfnWarmUp))\n`,
+  );
+  return { file, notes };
 }
 
 /** @throws FileError file-invalid when the project's `build` would not run main */
@@ -69,7 +103,7 @@ async function entryForMain(
   if (conflict === null) return { file, notes: [] };
   throw new FileError(
     "file-invalid",
-    `${join(folder, conflict)} exists, and is not what this version of function-wasm generates: rename or delete it first`,
+    `${join(folder, conflict)} exists, and is not what this version of function-wasm generates: rename it, or ${BUILD_ADVICE}`,
   );
 }
 
@@ -90,19 +124,22 @@ async function findConflict(
 /**
  * For a project that does not use `Serve`, the entry point instantiates the function's
  * type.
+ * @returns the expression, comment lines for the fields that it lacks, and warnings
+ * @throws FileError file-invalid
  */
-function entryForType(
-  modulePath: string,
+export function instantiation(
   sources: ReadonlyMap<string, string>,
   folder: string,
-): Entry {
+  mainPackage: string,
+): { value: string; reminders: string; notes: string[] } {
+  const moduleGo = posix.join(mainPackage, MODULE_FILE);
   const own = [...sources].filter(
-    ([file]) => !file.includes("/") && file !== MODULE_FILE,
+    ([file]) => posix.dirname(file) === mainPackage && file !== moduleGo,
   );
   const { type, fields } = functionIn(own, folder);
   const hasLog = /^\s*log\s+logging\.Logger\b/mu.test(fields);
   const value = `&${type}{${hasLog ? "log: wasmfn.Logger()" : ""}}`;
-  const existing = sources.get(MODULE_FILE) ?? value;
+  const existing = sources.get(moduleGo) ?? value;
   const missing = missingFields(type, fields, existing, own).map(describe);
   const reminders = missing.map((field) => `\t// TODO: set ${field}.\n`);
   const notes = missing.map(
@@ -110,19 +147,11 @@ function entryForType(
       `warning: ${MODULE_FILE} does not set ${field}; it does not run main, so set it there`,
   );
   // Warn even if no field is missing, because main may do other setup.
-  if (!sources.has(MODULE_FILE))
+  if (!sources.has(moduleGo))
     notes.unshift(
       `warning: found no call of the SDK's Serve in this project, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
     );
-  return {
-    file: moduleFile(
-      MODULE_FILE,
-      modulePath,
-      "The module runs this when it starts. It never calls main.",
-      `${reminders.join("")}\twasmfn.Run(${value}, wasmfn.WarmUp(wasmfnWarmUp))\n`,
-    ),
-    notes,
-  };
+  return { value, reminders: reminders.join(""), notes };
 }
 
 /**
@@ -169,16 +198,28 @@ function functionIn(
   sources: readonly (readonly [file: string, text: string])[],
   folder: string,
 ): { type: string; fields: string } {
-  for (const [, text] of sources) {
+  for (const [file, text] of sources) {
     const code = withoutLiterals(text);
     for (const match of code.matchAll(/^type (\w+) struct \{/gmu)) {
       const fields = bodyAt(code, match.index + match[0].length);
-      if (/\bUnimplementedFunctionRunnerServiceServer\b/u.test(fields))
-        return { type: match[1] ?? "", fields };
+      if (!/\bUnimplementedFunctionRunnerServiceServer\b/u.test(fields))
+        continue;
+      requireV1(join(folder, file), text);
+      return { type: match[1] ?? "", fields };
     }
   }
   throw new FileError(
     "file-invalid",
-    `${folder} has a go.mod and no function: expected a main package that calls Serve of Crossplane's Go SDK, or a type that embeds its UnimplementedFunctionRunnerServiceServer`,
+    `${folder} has a go.mod and no function: expected a main package that calls Serve of Crossplane's Go SDK, or a type that embeds its UnimplementedFunctionRunnerServiceServer in the main package; if the function is elsewhere, create it in ${MODULE_FILE} (see docs/go.md)`,
   );
+}
+
+function requireV1(file: string, text: string): void {
+  const imports = (version: string): boolean =>
+    text.includes(`"${GO_SDK}/proto/${version}"`);
+  if (imports("v1beta1") && !imports("v1"))
+    throw new FileError(
+      "file-invalid",
+      `${file}: expected a function of ${GO_SDK}/proto/v1, got proto/v1beta1: change that import, because the messages are the same`,
+    );
 }

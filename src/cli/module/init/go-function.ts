@@ -3,10 +3,10 @@ import { join, posix } from "node:path";
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists } from "../shared/manifest-file.js";
+import { exists, findUpwards } from "../shared/project-files.js";
 import type { Additions } from "./conversion.js";
 import { entryPoint, WARM_UP_FILE } from "./go-entry.js";
-import { GO_SDK, readGoSources } from "./go-main.js";
+import { GO_SDK, type GoModule, readGoSources } from "./go-main.js";
 import { readTemplate } from "./template.js";
 
 /** The template's files that a conversion adds, besides the adapter's sources. */
@@ -17,16 +17,9 @@ const ADDED = /^(?:build$|wasmfn\.yaml$)/u;
  * @throws FileError file-unreadable, file-invalid
  */
 export async function missingInGoFunction(folder: string): Promise<Additions> {
-  const file = join(folder, "go.mod");
-  const goMod = await readFileText(file);
-  const path = /^module\s+"?([^\s"]+)/mu.exec(goMod)?.[1];
-  if (path === undefined)
-    throw new FileError("file-invalid", `${file} has no module directive`);
-  const name = nameOf((await packageName(folder)) ?? path);
-  const sources = await readGoSources(folder);
-  requireSupportedSdk(file, goMod, sources);
-  const requiresSdk = goMod.includes(GO_SDK);
-  const entry = await entryPoint({ path, requiresSdk }, sources, folder);
+  const { goModule, sources } = await readGoModule(folder);
+  const name = await goModuleName(folder, goModule.path);
+  const entry = await entryPoint(goModule, sources, folder);
   const files = sources.has(entry.file.path) ? [] : [entry.file];
   const mainPackage = posix.dirname(entry.file.path);
   const warmUp = posix.join(mainPackage, WARM_UP_FILE);
@@ -45,6 +38,34 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
     files.push({ ...added, text });
   }
   return { name, files, notes: entry.notes };
+}
+
+/**
+ * Reads the Go module whose go.mod is in the folder.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function readGoModule(
+  folder: string,
+): Promise<{ goModule: GoModule; sources: Map<string, string> }> {
+  const file = join(folder, "go.mod");
+  const goMod = await readFileText(file);
+  const path = /^module\s+"?([^\s"]+)/mu.exec(goMod)?.[1];
+  if (path === undefined)
+    throw new FileError("file-invalid", `${file} has no module directive`);
+  const sources = await readGoSources(folder);
+  requireSupportedSdk(file, goMod, sources);
+  // In a workspace, another module may require it.
+  const requiresSdk =
+    goMod.includes(GO_SDK) || (await findUpwards(folder, "go.work")) !== null;
+  return { goModule: { path, requiresSdk }, sources };
+}
+
+/** The default name of the module that is built from a folder. */
+export async function goModuleName(
+  folder: string,
+  importPath: string,
+): Promise<string> {
+  return nameOf((await packageName(folder)) ?? importPath);
 }
 
 /**

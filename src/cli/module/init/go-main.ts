@@ -19,7 +19,8 @@ const SDK_IMPORT =
 const IGNORED_FILE = /^\/\/go:build (?:ignore|generate|tools)\b/mu;
 
 /** A project that starts its own gRPC server registers the function with this. */
-const OWN_SERVER = "RegisterFunctionRunnerServiceServer";
+export const OWN_SERVER = "RegisterFunctionRunnerServiceServer";
+const SERVICE = /\b(?:Register|Unimplemented)FunctionRunnerServiceServer\b/u;
 
 /** What a project's go.mod says. */
 export interface GoModule {
@@ -48,15 +49,11 @@ export async function readGoSources(
   return sources;
 }
 
-/**
- * The folder of the main package that directly or indirectly calls the SDK's `Serve`, or null if
- * there is none.
- * @throws FileError file-invalid if there are several, and none is the root
- */
-export function findMainPackage(
+/** The folders of the main packages that directly or indirectly call the SDK's `Serve`. */
+export function findServingPackages(
   { path: modulePath, requiresSdk }: GoModule,
   sources: ReadonlyMap<string, string>,
-): string | null {
+): string[] {
   const files = [...sources]
     .filter(([, text]) => !IGNORED_FILE.test(text))
     .map(([path, text]) => ({ folder: posix.dirname(path), text }));
@@ -72,21 +69,37 @@ export function findMainPackage(
     for (const file of files)
       if (file.text.includes(`"${posix.join(modulePath, folder)}"`))
         serving.add(file.folder);
-  const mains = [...serving].filter((folder) =>
+  return [...serving].filter((folder) =>
     files.some(
       (file) => file.folder === folder && /^func main\(/mu.test(file.text),
     ),
   );
-  // A binary with subcommands keeps its main, next to the one that was written for the module.
-  const chosen = mains.find((folder) =>
-    sources.get(posix.join(folder, "module.go"))?.includes("wasmfn."),
-  );
-  if (chosen !== undefined) return chosen;
-  if (mains.includes(".")) return ".";
-  if (mains.length <= 1) return mains[0] ?? null;
+}
+
+/** The folders of the main packages that declare the function's type, or start their own server. */
+export function findOwnServerPackages(
+  sources: ReadonlyMap<string, string>,
+): string[] {
+  const folders = [...sources]
+    .filter(([, text]) => /^package main\b/mu.test(text))
+    .filter(([, text]) => SERVICE.test(text) && !IGNORED_FILE.test(text))
+    .map(([path]) => posix.dirname(path));
+  return [...new Set(folders)];
+}
+
+/**
+ * Returns `preferred` if it is among the packages, and otherwise the only one, or null.
+ * @throws FileError file-invalid if there are several
+ */
+export function choosePackage(
+  packages: readonly string[],
+  preferred: string,
+): string | null {
+  if (packages.includes(preferred)) return preferred;
+  if (packages.length <= 1) return packages[0] ?? null;
   throw new FileError(
     "file-invalid",
-    `expected one main package that calls Serve, found ${escaped(mains.join(", "), 1000)}: add module.go to one of them (see docs/migration.md), and run this command again`,
+    `expected one main package with a function, found ${escaped(packages.join(", "), 1000)}: pass their directories to \`function-wasm module build\``,
   );
 }
 

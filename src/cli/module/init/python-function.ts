@@ -3,8 +3,12 @@ import { basename, join } from "node:path";
 
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists } from "../shared/manifest-file.js";
-import type { Additions, Conversion } from "./conversion.js";
+import { exists } from "../shared/project-files.js";
+import {
+  type Additions,
+  type Conversion,
+  NoFunctionError,
+} from "./conversion.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 /** The template's files that turn a function into a module, besides the adapter's sources. */
@@ -52,14 +56,40 @@ export const pythonFunction: Conversion = {
   additions,
 };
 
-async function additions(folder: string): Promise<Additions> {
+/** What the build needs to know about a function. */
+export interface PythonFunction {
+  /** The default name of its module. */
+  readonly name: string;
+  /** Whether it has Upbound's layout, in which the folder is a package. */
+  readonly isEmbedded: boolean;
+  /** The inferred module.py, or null if the project has one. */
+  readonly entry: string | null;
+  /** Where the inferred module.py may be wrong. */
+  readonly notes: string[];
+}
+
+/** @throws FileError */
+export async function readPythonFunction(
+  folder: string,
+): Promise<PythonFunction> {
   await refuseConflicts(folder);
   const name = moduleName(basename(folder));
-  const files: NewFile[] = [];
+  const embedded = await embeddedEntry(folder);
   const notes: string[] = [];
-  const entry = await embeddedEntry(folder);
-  const flags = `--venv .venv-module ${entry === undefined ? "" : "--package function "}`;
-  const adapt = async ({ path, text }: NewFile): Promise<string> => {
+  const found = { name, isEmbedded: embedded !== undefined, notes };
+  if (await exists(join(folder, "module.py"))) return { ...found, entry: null };
+  const entry =
+    embedded === undefined
+      ? moduleSource(await findRunner(folder, notes))
+      : embeddedModule(embedded);
+  return { ...found, entry };
+}
+
+async function additions(folder: string): Promise<Additions> {
+  const { name, isEmbedded, entry, notes } = await readPythonFunction(folder);
+  const files: NewFile[] = [];
+  const flags = `--venv .venv-module ${isEmbedded ? "--package function " : ""}`;
+  const adapt = ({ path, text }: NewFile): string => {
     switch (path) {
       case "wasmfn.yaml":
         // Omit the template's config schema, which does not apply to this function.
@@ -68,9 +98,7 @@ async function additions(folder: string): Promise<Additions> {
         // The project may have a .venv of its own.
         return text.replace("--venv .venv ", flags);
       case "module.py":
-        return entry === undefined
-          ? moduleSource(text, await findRunner(folder, notes))
-          : embeddedModule(entry);
+        return entry ?? text;
       default:
         return text;
     }
@@ -78,7 +106,7 @@ async function additions(folder: string): Promise<Additions> {
   for (const file of await readTemplate("python")) {
     if (!ADDED.test(file.path)) continue;
     if (!(await exists(join(folder, file.path)))) {
-      files.push({ ...file, text: await adapt(file) });
+      files.push({ ...file, text: adapt(file) });
     } else if (file.path === "build" && !(await hasOurBuild(folder))) {
       notes.push(
         `build exists already; build the module with: python3 -m wasmfn.builder module ${flags}out/${name}.wasm`,
@@ -126,14 +154,14 @@ async function embeddedEntry(folder: string): Promise<string | undefined> {
   );
 }
 
-function moduleSource(template: string, { file, name }: Runner): string {
+function moduleSource({ file, name }: Runner): string {
   const path = file.replace(/^src\//u, "").replace(/(?:\/__init__)?\.py$/u, "");
-  return template
-    .replace(
-      "from function import fn",
-      `from ${path.replaceAll("/", ".")} import ${name}`,
-    )
-    .replace("fn.FunctionRunner()", `${name}()`);
+  return `"""Names the function that the WebAssembly module runs."""
+
+from ${path.replaceAll("/", ".")} import ${name}
+
+runner = ${name}()
+`;
 }
 
 /** @throws FileError file-unreadable; file-invalid if no class has a RunFunction method */
@@ -152,8 +180,7 @@ async function findRunner(folder: string, notes: string[]): Promise<Runner> {
   const runner =
     runners.find(({ name }) => name === "FunctionRunner") ?? runners[0];
   if (runner === undefined)
-    throw new FileError(
-      "file-invalid",
+    throw new NoFunctionError(
       `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK, or main.py with compose(req, rsp)`,
     );
   if (runners.length > 1)

@@ -1,7 +1,7 @@
 import { join } from "node:path";
 
 import { readFileText } from "../../files/text.js";
-import { exists } from "../shared/manifest-file.js";
+import { exists } from "../shared/project-files.js";
 import { BUILD_SCRIPT } from "./build-script.js";
 import type { Additions, Conversion } from "./conversion.js";
 import { readTemplate } from "./template.js";

@@ -16,6 +16,7 @@ export interface NewFile {
 const TEMPLATE_NAME = "greeter";
 
 const SCHEMAS = "package/schemas/";
+const SCHEMAS_REFERENCE = new RegExp(String.raw`(?:\.\./)+${SCHEMAS}`, "u");
 /** The folder in which a project has its copies of the schemas. */
 export const PROJECT_SCHEMAS = ".schemas/";
 
@@ -31,7 +32,7 @@ export async function readSchemas(): Promise<NewFile[]> {
   );
 }
 
-/** Reads the files of `examples/<example>`, with the module renamed to `name`. */
+/** Reads a project that scripts/lib/init-files.mjs has assembled, with the module renamed to `name`. */
 export async function readTemplate(
   example: string,
   name = TEMPLATE_NAME,
@@ -48,12 +49,12 @@ export async function readTemplate(
         return {
           // npm omits .gitignore and .npmrc from packages, so dotfiles are stored without the dot.
           path: path.replace(
-            /(^|\/)(?=(?:gitattributes|gitignore|npmrc)$)/u,
+            /(^|\/)(?=(?:gitattributes|gitignore|npmrc|prettierrc)$)/u,
             "$1.",
           ),
           text: text
             .replaceAll(TEMPLATE_NAME, name)
-            .replace(`../../${SCHEMAS}`, PROJECT_SCHEMAS),
+            .replace(SCHEMAS_REFERENCE, PROJECT_SCHEMAS),
           mode: (await stat(file)).mode & 0o777,
         };
       }),

@@ -3,12 +3,17 @@ import { basename, join, posix } from "node:path";
 
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists } from "../shared/manifest-file.js";
-import type { Additions, Conversion } from "./conversion.js";
+import { exists } from "../shared/project-files.js";
+import {
+  type Additions,
+  BUILD_ADVICE,
+  type Conversion,
+  NoFunctionError,
+} from "./conversion.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
-const ENTRY = "module.mjs";
+export const ENTRY = "module.mjs";
 /** The template's files that an existing function needs, besides the adapter's sources. */
 const ADDED = /^(?:module\.mjs$|build$|wasmfn\.yaml$)/u;
 const SOURCE = /(?<!\.(?:test|spec|d))\.m?[jt]s$/u;
@@ -27,7 +32,7 @@ const COMPOSE_FUNCTION =
   /^export\s+(?:async\s+)?function\s+(?<name>\w+)\s*\([^,)]*RunFunctionRequest\s*,[^,)]*ComposeResponse\b/gmu;
 
 /** An exported FunctionHandler or ComposeFunction. */
-interface Candidate {
+export interface Candidate {
   /** Relative to the project. */
   readonly file: string;
   readonly name: string;
@@ -66,7 +71,7 @@ async function additions(folder: string): Promise<Additions> {
 }
 
 /** @throws FileError when package.json is invalid or does not list the SDK */
-async function moduleName(folder: string): Promise<string> {
+export async function moduleName(folder: string): Promise<string> {
   const file = join(folder, "package.json");
   const text = await readFileText(file);
   let fields: Record<string, unknown>;
@@ -77,8 +82,7 @@ async function moduleName(folder: string): Promise<string> {
   }
   const lists = [fields["dependencies"], fields["devDependencies"]];
   if (!lists.some((list) => SDK in Object(list)))
-    throw new FileError(
-      "file-invalid",
+    throw new NoFunctionError(
       (await exists(join(folder, "src/wasmfn.ts")))
         ? `${folder} has src/wasmfn.ts, the private SDK of an earlier template: expected a function that uses ${SDK}; see the upgrade steps in CHANGELOG.md`
         : `${file}: expected ${SDK} among the dependencies of an existing function`,
@@ -99,7 +103,7 @@ async function checkBuildScript(folder: string): Promise<void> {
   if (!text.includes("wasmfn/build.js"))
     throw new FileError(
       "file-invalid",
-      `${script} exists and is not the module's build script: rename it first`,
+      `${script} exists and is not the module's build script: rename it, or ${BUILD_ADVICE}`,
     );
 }
 
@@ -110,7 +114,7 @@ function withoutSchema(manifest: string): string {
 }
 
 /** @throws FileError unless the project exports exactly one function */
-async function findFunction(folder: string): Promise<Candidate> {
+export async function findFunction(folder: string): Promise<Candidate> {
   const found: Candidate[] = [];
   for (const file of await sourceFiles(folder))
     found.push(...candidatesIn(file, await readFileText(join(folder, file))));
@@ -156,13 +160,26 @@ function candidatesIn(file: string, text: string): Candidate[] {
   }));
 }
 
-function entryFor({ file, name, isClass, isDefault }: Candidate): string {
+/** The import statement and the expression with which an entry point gets the function. */
+export function referenceTo({ file, name, isClass, isDefault }: Candidate): {
+  statement: string;
+  value: string;
+} {
   const local = name === "run" || name === "component" ? "handler" : name;
   const named = local === name ? name : `${name} as ${local}`;
+  return {
+    statement: `import ${isDefault ? local : `{ ${named} }`} from ${JSON.stringify(`./${file}`)};`,
+    value: isClass ? `new ${local}()` : local,
+  };
+}
+
+/** Generates the entry point that passes the function to the adapter. */
+export function entryFor(found: Candidate): string {
+  const { statement, value } = referenceTo(found);
   return `// The entry point of the WebAssembly module.
-import ${isDefault ? local : `{ ${named} }`} from ${JSON.stringify(`./${file}`)};
+${statement}
 import { component } from "./wasmfn/component.js";
 
-export const run = component(${isClass ? `new ${local}()` : local});
+export const run = component(${value});
 `;
 }

@@ -3,9 +3,9 @@ import { join } from "node:path";
 
 import { escaped, quoted } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { exists } from "../shared/manifest-file.js";
+import { exists } from "../shared/project-files.js";
 import {
-  adapters,
+  adapterOf,
   fingerprint,
   isAdapterSource,
   parseMarker,
@@ -66,9 +66,7 @@ export async function planUpgrade(
   language: string,
   manifestName: string | null,
 ): Promise<Upgrade> {
-  const record = adapters.get(language);
-  if (record === undefined) throw new Error(`no adapter for ${language}`);
-  const { files: history, version } = record;
+  const { files: history, version } = adapterOf(language);
   const isCurrent = await hasVersion(folder, language, version);
   const script = await readTemplateScript(folder, language);
   const name = script === null ? null : nameInScript(script);

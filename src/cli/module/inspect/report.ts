@@ -19,7 +19,7 @@ const MAX_TEXT_CHARS = 300;
 const MAX_ANNOTATIONS = 50;
 
 const UPGRADE_HINT =
-  "to upgrade, run `function-wasm module init .` in the project and rebuild";
+  "to upgrade, rebuild it; if the project has a copy of the adapter, run `function-wasm module init .` first";
 const NO_MARKER = `not recorded; if the module is from a template, its adapter is outdated: ${UPGRADE_HINT}`;
 const NO_ANNOTATION =
   "not recorded in the artifact; to check the module itself, use `module pull` and inspect the file";

@@ -1,4 +1,3 @@
-import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
 import {
@@ -8,14 +7,11 @@ import {
   type ManifestLayer,
   type ModuleManifest,
 } from "../../../admission/index.js";
-import { errorText, escaped, quoted } from "../../../common/errors.js";
-import { FileError } from "../../files/error.js";
+import { escaped } from "../../../common/errors.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { readFileText } from "../../files/text.js";
 import type { Print } from "../../common/exit-code.js";
-
-/** The default name of the manifest file next to a module. */
-export const MANIFEST_NAME = "wasmfn.yaml";
+import { exists, MANIFEST_NAME, MAX_SHOWN_CHARS } from "./project-files.js";
 
 /** The file of `--manifest`, false for `--no-manifest`, or undefined for the default. */
 export type ManifestOption = string | false | undefined;
@@ -53,9 +49,6 @@ export async function readManifestFile(
   return read.value;
 }
 
-/** The longest path that a message quotes in full. */
-export const MAX_SHOWN_CHARS = 1_000;
-
 /**
  * Checks that this runtime satisfies the manifest's `minRuntime`.
  * @throws AdmissionError runtime-too-old
@@ -64,23 +57,4 @@ export function requireRuntime(manifest: ModuleManifest, module: string): void {
   // Skip the config schema, because the step's config is unknown here.
   const anyConfig = { ...manifest, configSchema: null };
   checkRuntimeAndConfig(anyConfig, module, () => undefined);
-}
-
-/**
- * Only ENOENT means that a file is absent. Other errors are thrown, so that a module never silently
- * loses its manifest.
- */
-export async function exists(file: string): Promise<boolean> {
-  try {
-    await lstat(file);
-    return true;
-  } catch (thrown) {
-    const code = thrown instanceof Error && "code" in thrown && thrown.code;
-    if (code === "ENOENT") return false;
-    throw new FileError(
-      "file-unreadable",
-      `cannot read ${quoted(file, MAX_SHOWN_CHARS)}: ${escaped(errorText(thrown), 1000)}`,
-      { cause: thrown },
-    );
-  }
 }

@@ -1,4 +1,4 @@
-//! Work that fails outside the main call. It is added to examples/rust, beside http_lib.rs.
+//! Work that fails outside the main call. It is added to sdk/rust/template, beside http_lib.rs.
 
 use std::{panic, process, thread};
 

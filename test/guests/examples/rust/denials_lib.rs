@@ -1,4 +1,4 @@
-//! Replaces src/lib.rs of examples/rust. It ignores the error of the case that its config names.
+//! Replaces src/lib.rs of sdk/rust/template. It ignores the error of the case that its config names.
 
 pub mod fnv1;
 pub mod wasmfn;

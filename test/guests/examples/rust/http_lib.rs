@@ -1,4 +1,4 @@
-//! Replaces src/lib.rs of examples/rust. It sends the request that its config describes, and
+//! Replaces src/lib.rs of sdk/rust/template. It sends the request that its config describes, and
 //! returns the outcome as JSON.
 
 mod background;

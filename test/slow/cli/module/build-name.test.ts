@@ -13,7 +13,7 @@ const NAMING = /^name=.*?^fi\n/msu;
 const PRINT_NAME = `bash -euo pipefail -c '. ./naming; echo "$name"'`;
 
 const namingOf = (language: string) =>
-  NAMING.exec(textOf(`examples/${language}/build`))[0];
+  NAMING.exec(textOf(`sdk/${language}/template/build`))[0];
 
 /** Converts a function in the folder `derived`, and returns the name that its script uses. */
 async function converted(manifest: string) {
@@ -31,7 +31,9 @@ async function converted(manifest: string) {
 describe("the name of a template's output file", () => {
   it.each(LANGUAGES)("is read in %s as in every language", (language) => {
     expect(namingOf(language)).toBe(namingOf("go"));
-    expect(textOf(`examples/${language}/build`)).toContain('"out/$name.wasm"');
+    expect(textOf(`sdk/${language}/template/build`)).toContain(
+      '"out/$name.wasm"',
+    );
   });
 
   it.each([

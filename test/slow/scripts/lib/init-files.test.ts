@@ -17,10 +17,15 @@ import { copyInitFiles } from "../../../../scripts/lib/init-files.mjs";
 
 const EXAMPLE_FILES = [
   "database/.github/module.yaml",
+  "go-minimal/main.go",
   "go/main.go",
+  "go/wasmfn/build.go",
+  "python-minimal/gitignore",
+  "python-minimal/pkg/gitignore",
   "python/gitignore",
   "python/pkg/gitignore",
   "rust/src/lib.rs",
+  "rust/src/wasmfn.rs",
   "typescript/build",
 ];
 
@@ -32,9 +37,14 @@ beforeEach(() => {
   write("examples/go/main.go");
   write("examples/python/.gitignore");
   write("examples/python/pkg/.gitignore");
-  write("examples/rust/src/lib.rs");
-  write("examples/typescript/build");
-  chmodSync(path.join(root, "examples/typescript/build"), 0o700);
+  mkdirSync(path.join(root, "examples/typescript"));
+  write("sdk/README.md");
+  write("sdk/go/builder/build.go");
+  write("sdk/go/test/codec_test.go");
+  write("sdk/rust/guest/wasmfn.rs");
+  write("sdk/rust/template/src/lib.rs");
+  write("sdk/typescript/template/build");
+  chmodSync(path.join(root, "sdk/typescript/template/build"), 0o700);
   write("examples/c/greeter.c");
 });
 
@@ -58,7 +68,7 @@ describe("scripts/lib/init-files", () => {
     for (const dir of [
       ...["out", "node_modules", "target", ".venv", "build", "__pycache__"],
     ])
-      write(`examples/rust/${dir}/made`);
+      write(`sdk/rust/template/${dir}/made`);
 
     expect(copied()).toEqual(EXAMPLE_FILES);
   });
@@ -67,10 +77,11 @@ describe("scripts/lib/init-files", () => {
     git("init", "--quiet");
     const outer = root;
     root = path.join(outer, "node_modules/function-wasm");
-    for (const name of ["database", "go", "python", "rust", "typescript"])
+    for (const name of ["database", "go", "python", "typescript"])
       write(`examples/${name}/main`);
+    write("sdk/rust/VERSION");
 
-    expect(copied()).toHaveLength(5);
+    expect(copied()).toHaveLength(8);
     root = outer;
   });
 
@@ -82,7 +93,7 @@ describe("scripts/lib/init-files", () => {
       (name) => statSync(path.join(root, "copy", name)).mode & 0o777,
     );
     expect(text).toBe("examples/go/main.go");
-    expect(modes).toEqual([0o644, 0o644, 0o644, 0o644, 0o644, 0o755]);
+    expect(modes).toEqual([...Array(files.length - 1).fill(0o644), 0o755]);
   });
 });
 

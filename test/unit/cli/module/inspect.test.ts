@@ -2,7 +2,7 @@ import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { customSection } from "../../../../examples/typescript/wasmfn/sections.js";
+import { customSection } from "../../../../sdk/typescript/builder/sections.js";
 import { adapters } from "../../../../src/cli/module/init/adapter.js";
 import { EngineError } from "../../../../src/engine/index.js";
 import {
@@ -36,7 +36,7 @@ describe("cli/module/inspect", () => {
       code: 0,
       stdout: `\
 module: ${sha256(WASM)} (${WASM.length} bytes)
-adapter: not recorded; if the module is from a template, its adapter is outdated: to upgrade, run \`function-wasm module init .\` in the project and rebuild
+adapter: not recorded; if the module is from a template, its adapter is outdated: to upgrade, rebuild it; if the project has a copy of the adapter, run \`function-wasm module init .\` first
 abi: 1
 name: greeter
 requires:
@@ -80,7 +80,7 @@ requires:
     { marker: `go ${version}`, text: `go ${version}\n`, json: go(version) },
     {
       marker: "go 0",
-      text: `go 0, older than this CLI's version ${version}: to upgrade, run \`function-wasm module init .\``,
+      text: `go 0, older than this CLI's version ${version}: to upgrade, rebuild it; if the project has a copy of the adapter, run \`function-wasm module init .\``,
       json: go(0),
     },
     { marker: "go 99999", text: "go 99999, newer than", json: go(99999) },

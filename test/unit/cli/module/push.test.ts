@@ -11,7 +11,7 @@ import { join } from "node:path";
 import { CommanderError } from "commander";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
-import { customSection } from "../../../../examples/typescript/wasmfn/sections.js";
+import { customSection } from "../../../../sdk/typescript/builder/sections.js";
 import {
   type Engine,
   EngineError,
@@ -367,7 +367,7 @@ requires:
 
       expect(code).toBe(2);
       expect(stderr).toMatch(
-        /stale: .*out.wasmfn.yaml differs .* run .\/build/u,
+        /stale: .*out.wasmfn.yaml differs .* build the module again/u,
       );
       expect((await runModule(["inspect", target("v1")])).code).not.toBe(0);
     });

@@ -1,0 +1,90 @@
+//go:build ignore
+
+// The build explains why a package cannot be part of a module.
+
+package main
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// portingRemedy follows the errors of packages that cannot be built for WASI. Excluding only the failed import would leave
+// the rest of another subcommand in the module, so a separate main package comes first.
+const portingRemedy = `If the function does not need that code, as in a binary with other subcommands, give it its own main package:
+  1. Write cmd/function/main.go, which imports only the function's packages and calls the SDK's Serve.
+  2. Move module.go and warmup.json there, if you have them.
+  3. Run "function-wasm module build cmd/function", or set package=./cmd/function in ./build.
+Otherwise, upgrade or replace the dependency, or move your import to a file that begins with //go:build !wasip1.`
+
+// loadErrors explains each package that cannot be loaded.
+func loadErrors(packages []goPackage) error {
+	var failures []error
+	var remedies []string
+	reported := map[string]bool{}
+	for _, pkg := range packages {
+		if pkg.Error == nil || reported[pkg.Error.Err] {
+			continue
+		}
+		reason, remedy := pkg.Error.Err, ""
+		reported[reason] = true
+		switch {
+		case strings.Contains(reason, "build constraints exclude"):
+			remedy = portingRemedy
+		case strings.Contains(reason, "replacement directory"):
+			remedy = "If it holds generated models, generate them first, for example with `crossplane project build`."
+		case strings.Contains(reason, "NUL"):
+			remedy = "If the file is UTF-16, save it as UTF-8."
+		default:
+			// The compiler reports other errors with their position.
+			continue
+		}
+		failures = append(failures, refusal(packages, pkg, reason))
+		if !slices.Contains(remedies, remedy) {
+			remedies = append(remedies, remedy)
+		}
+	}
+	if len(failures) == 0 {
+		return nil
+	}
+	return fmt.Errorf("%w\n%s", errors.Join(failures...), strings.Join(remedies, "\n"))
+}
+
+// compileError explains the dependencies that failed in the compiler's output.
+func compileError(packages []goPackage, output string) error {
+	var failures []error
+	for _, pkg := range packages {
+		if pkg.Module.Main || !strings.Contains(output, "# "+pkg.ImportPath+"\n") {
+			continue
+		}
+		if pkg.Module.Path == "" {
+			return fmt.Errorf("%s: package %s does not compile with the adapter's hooks", unsupportedGo, pkg.ImportPath)
+		}
+		failures = append(failures, refusal(packages, pkg, pkg.ImportPath+" does not compile for WASI"))
+	}
+	if len(failures) == 0 {
+		return errors.New("go build failed")
+	}
+	return fmt.Errorf("%w\n%s", errors.Join(failures...), portingRemedy)
+}
+
+// refusal describes a failed package, with the shortest import chain from the main package.
+func refusal(packages []goPackage, failed goPackage, reason string) error {
+	imports := map[string][]string{}
+	for _, pkg := range packages {
+		imports[pkg.ImportPath] = pkg.Imports
+	}
+	main := packages[len(packages)-1].ImportPath
+	chains := map[string]string{main: main}
+	for queue := []string{main}; len(queue) > 0; queue = queue[1:] {
+		for _, imported := range imports[queue[0]] {
+			if chains[imported] == "" {
+				chains[imported] = chains[queue[0]] + " -> " + imported
+				queue = append(queue, imported)
+			}
+		}
+	}
+	return fmt.Errorf("%s\n  import chain: %s", reason, chains[failed.ImportPath])
+}

@@ -1,0 +1,113 @@
+/** Reads the project's files for the build's checks. */
+import { readFileSync } from "node:fs";
+import { createRequire } from "node:module";
+import path from "node:path";
+
+/** The adapter's folder as esbuild names it. `function-wasm module build` keeps it in the user's cache. */
+const ADAPTER = `${path.relative("", import.meta.dirname)}/`;
+
+/** @type {string[] | undefined} */
+let localPackages;
+
+/**
+ * @param {string} file
+ * @returns {boolean} whether the file is the project's, or that of a local package
+ */
+export function isOwnFile(file) {
+  const name = packageOf(file);
+  if (name === undefined)
+    return !/^wasmfn[/:]|^out\/|<stdin>|^\(disabled\):/.test(shortPath(file));
+  localPackages ??= findLocalPackages();
+  return localPackages.includes(name);
+}
+
+/**
+ * @param {string} file
+ * @returns {string | undefined} undefined for a file outside node_modules
+ */
+export function packageOf(file) {
+  return /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(file)?.[1];
+}
+
+/**
+ * @param {string} file
+ * @returns {string} as in stack traces, without the folders above a package
+ */
+export function shortPath(file) {
+  return withoutAdapterLocation(file).replace(/^.*\/(?=node_modules\/)/, "");
+}
+
+/**
+ * @param {string} text
+ * @returns {string} with the paths that the adapter's files would have in the project
+ */
+export function withoutAdapterLocation(text) {
+  return text.replaceAll(ADAPTER, "wasmfn/");
+}
+
+/**
+ * @param {import("./denials.js").Feature} feature
+ * @returns {boolean} whether `fallbacks` in wasmfn.yaml lists it
+ * @throws {Error} if the file or that field is invalid
+ */
+export function hasFallback(feature) {
+  const text = readText("wasmfn.yaml");
+  if (!text.includes("fallbacks")) return false;
+  /** @type {typeof import("yaml")} Most builds do not need to load it. */
+  const yaml = createRequire(import.meta.url)("yaml");
+  const document = yaml.parseDocument(text, { prettyErrors: false });
+  const [error] = document.errors;
+  if (error) throw new Error(`wasmfn.yaml is not valid YAML: ${error.message}`);
+  const fallbacks = document.toJS()?.fallbacks ?? [];
+  if (Array.isArray(fallbacks)) return fallbacks.includes(feature);
+  throw new Error(
+    `wasmfn.yaml: fallbacks: expected a list of features, got ${JSON.stringify(fallbacks)}`,
+  );
+}
+
+/**
+ * @param {import("./denials.js").Feature} feature
+ * @returns {string}
+ */
+export function fallbackHint(feature) {
+  return `If the function is meant to work without it, add "${feature}" to fallbacks in wasmfn.yaml.`;
+}
+
+/**
+ * @param {string} file
+ * @returns {string} empty if the file cannot be read, such as one in Yarn's archives
+ */
+export function readText(file) {
+  try {
+    return readFileSync(file, "utf8").replace(/^\uFEFF/, "");
+  } catch {
+    return "";
+  }
+}
+
+/**
+ * @param {string} file
+ * @returns {string} its text, with the comment lines emptied
+ */
+export function readCode(file) {
+  return readText(file).replace(/^[ \t]*(?:\/\/|\/?\*).*/gm, "");
+}
+
+/**
+ * @param {string} text
+ * @param {number} index
+ * @returns {number} from 1
+ */
+export function lineAt(text, index) {
+  return text.slice(0, index).split("\n").length;
+}
+
+/** @returns {string[]} */
+function findLocalPackages() {
+  const { dependencies, devDependencies } = JSON.parse(
+    readText("package.json") || "{}",
+  );
+  return Object.entries({ ...dependencies, ...devDependencies })
+    .filter(([, version]) => /^(?:file:|link:|workspace:|\.)/.test(version))
+    .map(([name]) => name);
+}

@@ -1,0 +1,102 @@
+/** Plans a Go build. An overlay gives the builder the files that `module init` would have added. */
+import { join, posix, relative } from "node:path";
+
+import { FileError } from "../../files/error.js";
+import { readFileText } from "../../files/text.js";
+import { MODULE_FILE, WARM_UP_FILE } from "../init/go-entry.js";
+import { goModuleName, readGoModule } from "../init/go-function.js";
+import {
+  exists,
+  findUpwards,
+  MANIFEST_NAME,
+  shownPath,
+} from "../shared/project-files.js";
+import { runGoBuilder } from "./go-builder.js";
+import { findGoEntry, warmUpSource } from "./go-entry.js";
+import type { BuildPlan } from "./plan.js";
+
+/** The runtime's limit. */
+const MAX_WARM_UP_BYTES = 1024 * 1024;
+
+/** @throws FileError */
+export async function planGo(folder: string): Promise<BuildPlan> {
+  const root = (await findUpwards(folder, "go.mod")) ?? folder;
+  const { goModule, sources } = await readGoModule(root);
+  const project = { root, goModule, sources };
+  const below = relative(root, folder) || ".";
+  const entry = findGoEntry(project, below);
+  const mainPackage = posix.dirname(entry.path);
+  const mainDir = join(root, mainPackage);
+
+  const added = new Map([[entry.path, entry.source]]);
+  const settings = entry.isInferred ? [] : [join(root, entry.path)];
+  const [warmUp] = await existing([mainDir, folder], WARM_UP_FILE);
+  if (warmUp !== undefined) settings.push(warmUp);
+  if (warmUp !== undefined && !entry.source.includes("wasmfn.WarmUp("))
+    added.set(
+      posix.join(mainPackage, "wasmfn_warm_up.go"),
+      warmUpSource(goModule, await readWarmUp(warmUp)),
+    );
+
+  const used = [...settings, join(folder, MANIFEST_NAME)];
+  const ignored = await misplacedSettings([mainDir, folder, root], used);
+  return {
+    name: await goModuleName(folder, posix.join(goModule.path, below)),
+    abi: 1,
+    settings: settings.map((file) => relative(folder, file)),
+    notes: [
+      ...entry.notes,
+      ...ignored.map(
+        (file) =>
+          `warning: ignoring ${shownPath(file)}: this build reads ${MANIFEST_NAME} in ${shownPath(folder)}, and other settings in the main package`,
+      ),
+    ],
+    run: (job) => runGoBuilder(job, project, mainPackage, added),
+  };
+}
+
+/** The settings files in these directories that are not used, and that no used file replaces. */
+async function misplacedSettings(
+  directories: readonly string[],
+  used: readonly string[],
+): Promise<string[]> {
+  const misplaced: string[] = [];
+  for (const name of [MANIFEST_NAME, WARM_UP_FILE, MODULE_FILE]) {
+    const files = await existing(directories, name);
+    if (files.some((file) => used.includes(file))) continue;
+    for (const file of files)
+      if (name !== MODULE_FILE || (await readFileText(file)).includes("wasmfn"))
+        misplaced.push(file);
+  }
+  return misplaced;
+}
+
+async function existing(
+  directories: readonly string[],
+  name: string,
+): Promise<string[]> {
+  const files: string[] = [];
+  for (const directory of new Set(directories))
+    if (await exists(join(directory, name))) files.push(join(directory, name));
+  return files;
+}
+
+async function readWarmUp(file: string): Promise<string> {
+  const text = await readFileText(file);
+  const invalid = (found: string): FileError =>
+    new FileError(
+      "file-invalid",
+      `${shownPath(file)}: expected a RunFunctionRequest in JSON of at most 1 MiB, got ${found}: write one with \`function-wasm module run --save-request\``,
+    );
+  let request: unknown;
+  try {
+    request = JSON.parse(text);
+  } catch {
+    throw invalid("invalid JSON");
+  }
+  const compact = JSON.stringify(request);
+  if (!compact.startsWith("{")) throw invalid("no object");
+  const size = Buffer.byteLength(compact);
+  if (size > MAX_WARM_UP_BYTES) throw invalid(`${size} bytes`);
+  return compact;
+}

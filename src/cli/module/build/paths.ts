@@ -1,0 +1,97 @@
+/** Turns the arguments of `module build` into functions, and finds their languages. */
+import { stat } from "node:fs/promises";
+import { join, resolve } from "node:path";
+
+import { errorText, escaped, quoted } from "../../../common/errors.js";
+import { FileError } from "../../files/error.js";
+import { readFileText } from "../../files/text.js";
+import { NoFunctionError } from "../init/conversion.js";
+import { entriesOf, languagesIn, MARKERS } from "../init/convert.js";
+import {
+  exists,
+  findUpwards,
+  MAX_SHOWN_CHARS,
+  shownPath,
+} from "../shared/project-files.js";
+
+/** The root of a project of the Crossplane CLI, or of Upbound's. */
+const PROJECT_FILES = ["crossplane-project.yaml", "upbound.yaml"];
+
+/**
+ * Replaces each Crossplane project with its functions, and removes duplicates.
+ * @throws FileError if a path does not exist
+ */
+export async function functionPaths(
+  args: readonly string[],
+): Promise<string[]> {
+  const paths: string[] = [];
+  for (const path of args.length === 0 ? ["."] : args) {
+    const stats = await stat(path).catch((cause: unknown) => {
+      throw new FileError(
+        "file-unreadable",
+        `cannot read ${quoted(path, MAX_SHOWN_CHARS)}: ${escaped(errorText(cause), 1000)}`,
+        { cause },
+      );
+    });
+    const embedded = stats.isDirectory() ? await embeddedFunctions(path) : [];
+    paths.push(...(embedded.length > 0 ? embedded : [path]));
+  }
+  return [...new Map(paths.map((path) => [resolve(path), path])).values()];
+}
+
+async function embeddedFunctions(project: string): Promise<string[]> {
+  for (const name of PROJECT_FILES) {
+    const file = join(project, name);
+    if (!(await exists(file))) continue;
+    const folder = join(project, await functionsFolder(file));
+    return (await entriesOf(folder))
+      .filter((entry) => !entry.startsWith("."))
+      .sort()
+      .map((entry) => join(folder, entry));
+  }
+  return [];
+}
+
+async function functionsFolder(projectFile: string): Promise<string> {
+  const { default: yaml } = await import("yaml");
+  const text = (await readFileText(projectFile)).replaceAll(/\r\n?/gu, "\n");
+  const [document] = yaml.parseAllDocuments(text, { prettyErrors: false });
+  const error = document?.errors[0];
+  if (error !== undefined)
+    throw new FileError(
+      "file-invalid",
+      `${shownPath(projectFile)} is not valid YAML: ${escaped(error.message)}`,
+    );
+  const folder = document?.getIn(["spec", "paths", "functions"]);
+  return typeof folder === "string" && folder !== "" ? folder : "functions";
+}
+
+/**
+ * @param folder an absolute path
+ * @param lang the value of `--lang`
+ * @throws FileError
+ */
+export async function languageOf(
+  folder: string,
+  lang: string | undefined,
+): Promise<string> {
+  const shown = shownPath(folder);
+  if (!(await stat(folder)).isDirectory())
+    throw new NoFunctionError(
+      `${shown}: expected the directory of a function, got a file`,
+    );
+  const found = await languagesIn(folder);
+  const mayBeGo = found.length === 0 || lang === "go";
+  if (mayBeGo && (await findUpwards(folder, "go.mod")) !== null) return "go";
+  const [first] = found;
+  if (first === undefined)
+    throw new NoFunctionError(
+      `${shown} has no Go, Python or TypeScript function: expected one of ${MARKERS.join(", ")}; pass the function's directory, or several, as in functions/*`,
+    );
+  if (found.length === 1) return first;
+  if (lang !== undefined && found.includes(lang)) return lang;
+  throw new FileError(
+    "file-invalid",
+    `${shown} has project files of ${found.join(" and ")}: choose one with --lang`,
+  );
+}

@@ -1,0 +1,49 @@
+import { writeFile } from "node:fs/promises";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { packageRoot } from "../../../util/package-root.js";
+import { readPythonFunction } from "../init/python-function.js";
+import { type BuildJob, type BuildPlan, withEntrySource } from "./plan.js";
+import { runBuilder } from "./run-builder.js";
+
+const ENTRY = "module.py";
+const NEEDS_PYTHON =
+  "this needs Python 3.11 or newer with venv: install python3 and python3-venv";
+/** Unlike `-m`, this keeps the project off the import path, where its files could shadow the builder's. */
+const START_BUILDER = `import sys
+sys.path = [sys.argv.pop(1), *filter(None, sys.path)]
+import importlib.util
+if sys.version_info < (3, 11) or not importlib.util.find_spec("ensurepip"):
+    print("${NEEDS_PYTHON}", file=sys.stderr)
+    sys.exit(69)
+import wasmfn.builder.__main__`;
+
+/** @throws FileError */
+export async function planPython(folder: string): Promise<BuildPlan> {
+  const { name, isEmbedded, entry, notes } = await readPythonFunction(folder);
+
+  async function run({ cache, env, output, workDir }: BuildJob): Promise<void> {
+    const args = ["module", output, "--venv", "out/.venv-module"];
+    if (isEmbedded) args.push("--package", "function");
+    if (entry !== null) {
+      await writeFile(join(workDir, ENTRY), entry);
+      args.push("--entry", join(workDir, ENTRY));
+    }
+    const adapter = await cache.provide("python");
+    const extensions = new URL("dist/python-extensions", packageRoot);
+    await runBuilder(["python3", "-c", START_BUILDER, adapter, ...args], {
+      cwd: folder,
+      env: { ...env, WASMFN_PACKAGED_EXTENSIONS: fileURLToPath(extensions) },
+      ifMissing: NEEDS_PYTHON,
+    });
+  }
+
+  return {
+    name,
+    abi: 2,
+    settings: entry === null ? [ENTRY] : [],
+    notes: withEntrySource(notes, ENTRY, entry ?? ""),
+    run,
+  };
+}

@@ -1,0 +1,53 @@
+import { rename } from "node:fs/promises";
+import { join } from "node:path";
+
+import {
+  type Candidate,
+  ENTRY,
+  entryFor,
+  findFunction,
+  moduleName,
+  referenceTo,
+} from "../init/typescript-function.js";
+import { exists } from "../shared/project-files.js";
+import { type BuildJob, type BuildPlan, withEntrySource } from "./plan.js";
+import { runBuilder } from "./run-builder.js";
+
+/** @throws FileError */
+export async function planTypeScript(folder: string): Promise<BuildPlan> {
+  const name = await moduleName(folder);
+  const hasEntry = await exists(join(folder, ENTRY));
+  const found = hasEntry ? null : await findFunction(folder);
+
+  async function run({ cache, env, output, workDir }: BuildJob): Promise<void> {
+    const node = async (...args: string[]): Promise<void> => {
+      await runBuilder([process.execPath, ...args], { cwd: folder, env });
+    };
+    // The cache's lock also protects the node_modules that a workspace's functions share.
+    const adapter = await cache.provide("typescript", (directory) =>
+      node(join(directory, "wasmfn/install.js")),
+    );
+    // The builder writes its bundle beside the module, where the project's linter would find it.
+    const staged = join(workDir, "module.wasm");
+    const source = found === null ? [] : [entryFor(found)];
+    await node(join(adapter, "wasmfn/build.js"), ENTRY, staged, ...source);
+    await rename(staged, output);
+  }
+
+  return {
+    name,
+    abi: 2,
+    settings: hasEntry ? [ENTRY] : [],
+    notes: found?.takesArguments ? missingArguments(found) : [],
+    run,
+  };
+}
+
+function missingArguments(found: Candidate): string[] {
+  const { statement, value } = referenceTo(found);
+  return withEntrySource(
+    [`warning: the module passes no arguments to new ${found.name}()`],
+    ENTRY,
+    `${statement}\n\nexport default ${value};\n`,
+  );
+}
