@@ -19,11 +19,8 @@ import { filesBelow } from "./content.mjs";
  */
 
 /** The examples that are templates. Rust's is in sdk/, because it cannot compile without its adapter. */
-const LANGUAGE_EXAMPLES = ["go", "python", "typescript"];
-const SOURCE_FOLDERS = [
-  ...[...LANGUAGE_EXAMPLES, "database"].map((name) => `examples/${name}`),
-  "sdk",
-];
+const EXAMPLES = ["database", "go", "python", "typescript"];
+const SOURCE_FOLDERS = [...EXAMPLES.map((name) => `examples/${name}`), "sdk"];
 
 /** The folders that builds and tests create. */
 const BUILT = new Set([
@@ -64,7 +61,23 @@ const STANDALONE_EDITS = [
   ["README.md", "function-wasm module build .", "./build"],
   ["README.md", "out/.venv-module", ".venv"],
   ["package.json", "function-wasm module build .", "./build"],
-  ["tsconfig.json", '["src"]', '["src", "module.mjs", "wasmfn/*.js"]'],
+  [
+    "database/.gitignore",
+    "/gen/\n",
+    `/gen/
+# \`function-wasm module init .\` writes these, so they always match the installed CLI.
+/.gitattributes
+/build
+/module.mjs
+/wasmfn/
+`,
+  ],
+  ["database/README.md", "./build", "function-wasm module init . && ./build"],
+  [
+    "typescript/tsconfig.json",
+    '["src"]',
+    '["src", "module.mjs", "wasmfn/*.js"]',
+  ],
   [
     "main.go",
     "package main\n",
@@ -113,12 +126,11 @@ function copiesOf(source, text) {
   const [top, project = "", ...rest] = source.split("/");
   const file = rest.join("/");
   if (top === "sdk") return sdkCopiesOf(project, file, text);
-  if (!LANGUAGE_EXAMPLES.includes(project))
-    return [[`${project}/${file}`, text]];
 
   let standalone = text;
   for (const [edited, from, to] of STANDALONE_EDITS)
-    if (edited === file) standalone = standalone.replaceAll(from, to);
+    if (source.endsWith(`/${edited}`))
+      standalone = standalone.replaceAll(from, to);
   // A minimal project has no copy of the schemas.
   const minimal = text.replace(/^# yaml-language-server: .*\n/, "");
   return [

@@ -149,7 +149,11 @@ describe("integration/module init", () => {
     expect(code, stderr).toBe(0);
     expect(stdout).toContain("module run out/database.wasm\n");
     expect(filesIn(join(dir, "network"))).toContain("wasmfn/build.js");
+    expect(contentOf(join(dir, "network/.gitignore")).text).toContain(
+      "\n/wasmfn/\n",
+    );
     for (const file of exampleFiles()) {
+      if (/(?:\.gitignore|README\.md)$/u.test(file)) continue;
       const copy = join(dir, "network", relative("examples/database", file));
       expect(readFileSync(copy, "utf8"), file).toBe(textOf(file));
     }
@@ -339,6 +343,16 @@ describe("integration/module init", () => {
       const folder = project({ "main.go": main, ...files });
 
       expect(init(folder).stderr).toContain(`checks passing, run: ${want}\n`);
+    });
+
+    it("warns if an existing module.go does not use warmup.json", () => {
+      const folder = project({
+        "main.go": main,
+        "module.go": "package main\n\nfunc init() { wasmfn.Main(main) }\n",
+        "warmup.json": "{}",
+      });
+
+      expect(init(folder).stderr).toContain("./build ignores warmup.json");
     });
 
     it("keeps an earlier conversion, and warns that it does not run main", () => {

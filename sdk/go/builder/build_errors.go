@@ -15,8 +15,8 @@ import (
 // the rest of another subcommand in the module, so a separate main package comes first.
 const portingRemedy = `If the function does not need that code, as in a binary with other subcommands, give it its own main package:
   1. Write cmd/function/main.go, which imports only the function's packages and calls the SDK's Serve.
-  2. Move module.go and warmup.json there, if you have them.
-  3. Run "function-wasm module build cmd/function", or set package=./cmd/function in ./build.
+  2. Move wasmfn.yaml, module.go and warmup.json there, if you have them.
+  3. Run "function-wasm module build cmd/function". With ./build, leave wasmfn.yaml and set package=./cmd/function there.
 Otherwise, upgrade or replace the dependency, or move your import to a file that begins with //go:build !wasip1.`
 
 // loadErrors explains each package that cannot be loaded.

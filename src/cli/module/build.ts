@@ -9,7 +9,7 @@ import { failureText } from "../common/error-text.js";
 import type { ExitCode, Print } from "../common/exit-code.js";
 import { createAdapterCache } from "./build/adapter-cache.js";
 import { buildFunction, type BuildSession } from "./build/build-function.js";
-import { functionPaths } from "./build/paths.js";
+import { functionPaths, mustHaveFunction } from "./build/paths.js";
 import { BuilderFailure } from "./build/run-builder.js";
 import { NoFunctionError } from "./init/conversion.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
@@ -65,7 +65,7 @@ export function addBuildCommand(group: Command, host: BuildHost): void {
 
 const HELP = `
 The command prints the path of each module to stdout. Of several paths, it skips those without a
-function. A project that has a copy of the adapter is built with that copy.
+function. In a directory with the adapter and ./build of "module init", it runs that script.
 
 Optional files beside the function:
   wasmfn.yaml                       the module manifest
@@ -124,7 +124,7 @@ async function buildOne(path: string, session: BuildSession): Promise<Result> {
     }
     const message = failureText(thrown);
     print(message);
-    return thrown instanceof NoFunctionError
+    return thrown instanceof NoFunctionError && !mustHaveFunction(path)
       ? { path, status: "skipped", message: "no function", exitCode: 0 }
       : { path, status: "failed", message, exitCode: 2 };
   } finally {

@@ -93,7 +93,7 @@ async function init(
   if (path === "") requireName(path);
   const folder = resolve(path);
   if (example !== undefined) {
-    const files = await readTemplate(example);
+    const files = await readTemplate(minimal ? `${example}-minimal` : example);
     await createProject(files, folder, path);
     if (minimal) {
       print(`${shownPath(path)} created with ${files.length} files`);

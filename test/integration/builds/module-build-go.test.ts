@@ -76,7 +76,7 @@ describe.skipIf(missingTool("go"))("module build: Go", () => {
       /2 built, 1 skipped, 1 failed\n.*undefined: server\.Typo.*run: function-wasm module build cmd\/broken\n$/su,
     );
     expect(await run(CHANGES)).toBe(
-      "cmd/a/out/\ncmd/b/out/\ncmd/broken/out/\n",
+      "cmd/a/out/\ncmd/b/out/\ncmd/broken/out/\ncmd/tool/out/\n",
     );
     expect(await run(`${START} cmd/a/out/a.wasm`)).toBe("a []\n");
     expect(await run(`${START} cmd/b/out/blog.wasm`)).toMatch(

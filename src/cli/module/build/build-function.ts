@@ -7,6 +7,7 @@ import { writeFileAtomic } from "../../../util/atomic-file.js";
 import type { Print } from "../../common/exit-code.js";
 import { FileError } from "../../files/error.js";
 import { adapterOf } from "../init/adapter.js";
+import { hasAdapter } from "../init/upgrade.js";
 import { MANIFEST_NAME, shownPath } from "../shared/project-files.js";
 import type { AdapterCache } from "./adapter-cache.js";
 import { planGo } from "./go.js";
@@ -59,6 +60,10 @@ export async function buildFunction(
   print(
     `using this CLI's ${language} adapter (version ${adapterOf(language).version}), with ${shownPath(settings.join(", ")) || "no settings files"}`,
   );
+  if (await hasAdapter(plan.root, language))
+    print(
+      `warning: ignoring the copy of the adapter in ${shownPath(plan.root)}, which only its own ./build uses`,
+    );
   for (const note of plan.notes) print(note);
 
   return await withOutputDir(folder, print, async (out) => {

@@ -1,7 +1,6 @@
 /** Finds a Go function's main package, and the files that the build adds to it. */
 import { join, posix } from "node:path";
 
-import { FileError } from "../../files/error.js";
 import { NoFunctionError } from "../init/conversion.js";
 import {
   IGNORE_CONSTRAINT,
@@ -9,11 +8,12 @@ import {
   MODULE_FILE,
 } from "../init/go-entry.js";
 import {
+  callsServe,
   choosePackage,
-  findOwnServerPackages,
-  findServingPackages,
+  findMainPackages,
+  GO_SDK,
   type GoModule,
-  OWN_SERVER,
+  startsOwnServer,
 } from "../init/go-main.js";
 import { shownPath } from "../shared/project-files.js";
 import { withEntrySource } from "./plan.js";
@@ -31,7 +31,8 @@ export interface GoEntry {
   /** The file that registers the function with the adapter. It is in the main package. */
   readonly path: string;
   readonly source: string;
-  readonly isInferred: boolean;
+  /** `guessed`: the program's own code never mentions the SDK, so it may be an unrelated tool. */
+  readonly origin: "guessed" | "inferred" | "project";
   readonly notes: readonly string[];
 }
 
@@ -41,31 +42,50 @@ export interface GoEntry {
  */
 export function findGoEntry(project: GoProject, folder: string): GoEntry {
   const { root, goModule, sources } = project;
-  const serving = findServingPackages(goModule, sources);
+  const mains = (matches: (text: string) => boolean): string[] =>
+    findMainPackages(goModule, sources, matches).filter((path) =>
+      isWithin(path, folder),
+    );
+  const serving = mains(callsServe);
+  const withOwnServer = mains(startsOwnServer);
   const configured = [...sources]
     .filter(([path]) => posix.basename(path) === MODULE_FILE)
     .filter(([, text]) => ADAPTER_IMPORT.test(text))
-    .map(([path]) => posix.dirname(path));
-  const candidates = new Set(
-    [...serving, ...configured, ...findOwnServerPackages(sources)].filter(
-      (path) => isWithin(path, folder),
-    ),
-  );
-  const mainPackage = choosePackage([...candidates].sort(), folder);
-  if (mainPackage === null) throw noFunction(project, folder);
+    .map(([path]) => posix.dirname(path))
+    .filter((path) => isWithin(path, folder));
+  const certain = [...new Set([...serving, ...withOwnServer, ...configured])];
+  // Any other program may call Serve through a dependency, which the builder verifies.
+  const likely =
+    choosePackage(certain.sort(), folder) ??
+    choosePackage(
+      mains((text) => text.includes(GO_SDK)),
+      folder,
+    );
+  const mainPackage =
+    likely ??
+    choosePackage(
+      mains(() => goModule.requiresSdk),
+      folder,
+    );
+  if (mainPackage === null) throw noGoFunction(join(root, folder));
 
   const moduleGo = posix.join(mainPackage, MODULE_FILE);
   if (configured.includes(mainPackage)) {
     const text = sources.get(moduleGo) ?? "";
     const source = text.replace(IGNORE_CONSTRAINT, "//go:build wasip1");
-    return { path: moduleGo, source, isInferred: false, notes: [] };
+    return { path: moduleGo, source, origin: "project", notes: [] };
   }
 
   // The project may have an unrelated module.go.
   const path = posix.join(mainPackage, "wasmfn_entry.go");
-  if (serving.includes(mainPackage)) {
+  if (serving.includes(mainPackage) || !withOwnServer.includes(mainPackage)) {
     const source = initSource(goModule, "\twasmfn.Main(main)\n");
-    return { path, source, isInferred: true, notes: [] };
+    return {
+      path,
+      source,
+      origin: likely === null ? "guessed" : "inferred",
+      notes: [],
+    };
   }
   const { value, reminders, notes } = instantiation(sources, root, mainPackage);
   const source = initSource(goModule, `${reminders}\twasmfn.Run(${value})\n`);
@@ -73,8 +93,8 @@ export function findGoEntry(project: GoProject, folder: string): GoEntry {
   return {
     path,
     source,
-    isInferred: true,
-    notes: withEntrySource(notes, shownPath(moduleGo), saved),
+    origin: "inferred",
+    notes: withEntrySource(notes, join(root, moduleGo), saved),
   };
 }
 
@@ -93,14 +113,8 @@ function isWithin(path: string, folder: string): boolean {
   return folder === "." || `${path}/`.startsWith(`${folder}/`);
 }
 
-/** A program that may serve a function through the project's own server is never skipped. */
-function noFunction({ root, sources }: GoProject, folder: string): FileError {
-  const message = `${shownPath(join(root, folder))} has no function: expected a main package that calls Serve of Crossplane's Go SDK, or that has a ${MODULE_FILE} (see docs/go.md)`;
-  const files = [...sources];
-  const hasMain = files.some(
-    ([path, text]) => isWithin(path, folder) && /^func main\(/mu.test(text),
+export function noGoFunction(folder: string): NoFunctionError {
+  return new NoFunctionError(
+    `${shownPath(folder)} has no function: expected a main package that calls Serve of Crossplane's Go SDK, or that has a ${MODULE_FILE} (see docs/go.md)`,
   );
-  return hasMain && files.some(([, text]) => text.includes(OWN_SERVER))
-    ? new FileError("file-invalid", message)
-    : new NoFunctionError(message);
 }

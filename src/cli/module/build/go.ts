@@ -1,6 +1,7 @@
 /** Plans a Go build. An overlay gives the builder the files that `module init` would have added. */
 import { join, posix, relative } from "node:path";
 
+import { errorText } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { MODULE_FILE, WARM_UP_FILE } from "../init/go-entry.js";
@@ -12,7 +13,7 @@ import {
   shownPath,
 } from "../shared/project-files.js";
 import { runGoBuilder } from "./go-builder.js";
-import { findGoEntry, warmUpSource } from "./go-entry.js";
+import { findGoEntry, noGoFunction, warmUpSource } from "./go-entry.js";
 import type { BuildPlan } from "./plan.js";
 
 /** The runtime's limit. */
@@ -29,7 +30,7 @@ export async function planGo(folder: string): Promise<BuildPlan> {
   const mainDir = join(root, mainPackage);
 
   const added = new Map([[entry.path, entry.source]]);
-  const settings = entry.isInferred ? [] : [join(root, entry.path)];
+  const settings = entry.origin === "project" ? [join(root, entry.path)] : [];
   const [warmUp] = await existing([mainDir, folder], WARM_UP_FILE);
   if (warmUp !== undefined) settings.push(warmUp);
   if (warmUp !== undefined && !entry.source.includes("wasmfn.WarmUp("))
@@ -43,6 +44,7 @@ export async function planGo(folder: string): Promise<BuildPlan> {
   return {
     name: await goModuleName(folder, posix.join(goModule.path, below)),
     abi: 1,
+    root,
     settings: settings.map((file) => relative(folder, file)),
     notes: [
       ...entry.notes,
@@ -51,7 +53,16 @@ export async function planGo(folder: string): Promise<BuildPlan> {
           `warning: ignoring ${shownPath(file)}: this build reads ${MANIFEST_NAME} in ${shownPath(folder)}, and other settings in the main package`,
       ),
     ],
-    run: (job) => runGoBuilder(job, project, mainPackage, added),
+    async run(job) {
+      try {
+        await runGoBuilder(job, project, mainPackage, added);
+      } catch (thrown) {
+        const isTool =
+          entry.origin === "guessed" &&
+          errorText(thrown).includes("never calls Serve");
+        throw isTool ? noGoFunction(folder) : thrown;
+      }
+    },
   };
 }
 

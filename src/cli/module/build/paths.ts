@@ -1,4 +1,5 @@
 /** Turns the arguments of `module build` into functions, and finds their languages. */
+import { existsSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
 
@@ -16,6 +17,24 @@ import {
 
 /** The root of a project of the Crossplane CLI, or of Upbound's. */
 const PROJECT_FILES = ["crossplane-project.yaml", "upbound.yaml"];
+
+/** Settings, a Crossplane package and servers, which a library does not have. */
+const FUNCTION_FILES = [
+  "wasmfn.yaml",
+  "warmup.json",
+  "module.mjs",
+  "package/crossplane.yaml",
+  "main.py",
+  "function/main.py",
+  "main.ts",
+  "src/main.ts",
+  "src/main.rs",
+];
+
+/** Whether it is an error, instead of a reason to skip the path, that the build finds no function there. */
+export function mustHaveFunction(path: string): boolean {
+  return FUNCTION_FILES.some((file) => existsSync(join(path, file)));
+}
 
 /**
  * Replaces each Crossplane project with its functions, and removes duplicates.
@@ -81,8 +100,11 @@ export async function languageOf(
       `${shown}: expected the directory of a function, got a file`,
     );
   const found = await languagesIn(folder);
-  const mayBeGo = found.length === 0 || lang === "go";
-  if (mayBeGo && (await findUpwards(folder, "go.mod")) !== null) return "go";
+  const mayBeGoPackage =
+    found.length === 0 ||
+    (await entriesOf(folder)).some((name) => name.endsWith(".go"));
+  const goRoot = mayBeGoPackage ? await findUpwards(folder, "go.mod") : null;
+  if (goRoot !== null && goRoot !== folder) found.push("go");
   const [first] = found;
   if (first === undefined)
     throw new NoFunctionError(

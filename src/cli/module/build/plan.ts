@@ -1,4 +1,5 @@
 import type { Environment } from "../../../config/config.js";
+import { shownPath } from "../shared/project-files.js";
 import type { AdapterCache } from "./adapter-cache.js";
 
 /** How to build one function. Planning only reads the project. */
@@ -6,6 +7,8 @@ export interface BuildPlan {
   /** The module's name, unless the manifest has one. */
   readonly name: string;
   readonly abi: 1 | 2;
+  /** The directory in which the builder runs. */
+  readonly root: string;
   /** The optional files that the build uses, other than the manifest. */
   readonly settings: readonly string[];
   readonly notes: readonly string[];
@@ -31,5 +34,8 @@ export function withEntrySource(
   source: string,
 ): string[] {
   if (notes.length === 0) return [];
-  return [...notes, `to change that, save this as ${file}:\n\n${source}`];
+  return [
+    ...notes,
+    `to change that, save this as ${shownPath(file)}:\n\n${source}`,
+  ];
 }

@@ -3,7 +3,9 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { packageRoot } from "../../../util/package-root.js";
+import { FileError } from "../../files/error.js";
 import { readPythonFunction } from "../init/python-function.js";
+import { shownPath } from "../shared/project-files.js";
 import { type BuildJob, type BuildPlan, withEntrySource } from "./plan.js";
 import { runBuilder } from "./run-builder.js";
 
@@ -21,7 +23,13 @@ import wasmfn.builder.__main__`;
 
 /** @throws FileError */
 export async function planPython(folder: string): Promise<BuildPlan> {
-  const { name, isEmbedded, entry, notes } = await readPythonFunction(folder);
+  const { name, isEmbedded, entry, notes, runnerFiles } =
+    await readPythonFunction(folder);
+  if (runnerFiles.length > 1)
+    throw new FileError(
+      "file-invalid",
+      `${shownPath(folder)}: expected one function, found them in ${shownPath(runnerFiles.join(", "))}: pass each function's directory, or choose one in ${ENTRY} (see docs/python.md)`,
+    );
 
   async function run({ cache, env, output, workDir }: BuildJob): Promise<void> {
     const args = ["module", output, "--venv", "out/.venv-module"];
@@ -42,8 +50,9 @@ export async function planPython(folder: string): Promise<BuildPlan> {
   return {
     name,
     abi: 2,
+    root: folder,
     settings: entry === null ? [ENTRY] : [],
-    notes: withEntrySource(notes, ENTRY, entry ?? ""),
+    notes: withEntrySource(notes, join(folder, ENTRY), entry ?? ""),
     run,
   };
 }

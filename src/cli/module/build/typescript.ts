@@ -37,17 +37,18 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
   return {
     name,
     abi: 2,
+    root: folder,
     settings: hasEntry ? [ENTRY] : [],
-    notes: found?.takesArguments ? missingArguments(found) : [],
+    notes: found?.takesArguments ? missingArguments(found, folder) : [],
     run,
   };
 }
 
-function missingArguments(found: Candidate): string[] {
+function missingArguments(found: Candidate, folder: string): string[] {
   const { statement, value } = referenceTo(found);
   return withEntrySource(
     [`warning: the module passes no arguments to new ${found.name}()`],
-    ENTRY,
+    join(folder, ENTRY),
     `${statement}\n\nexport default ${value};\n`,
   );
 }

@@ -149,7 +149,7 @@ export function instantiation(
   // Warn even if no field is missing, because main may do other setup.
   if (!sources.has(moduleGo))
     notes.unshift(
-      `warning: found no call of the SDK's Serve in this project, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
+      `warning: found no call of the SDK's Serve in this program, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
     );
   return { value, reminders: reminders.join(""), notes };
 }

@@ -37,7 +37,15 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
         : added.text.replace(/^package=\.$/mu, () => assignment);
     files.push({ ...added, text });
   }
-  return { name, files, notes: entry.notes };
+  const notes = [...entry.notes];
+  // Only `module build` adds the request to a module.go that lacks it.
+  const lacksWarmUp =
+    sources.get(entry.file.path)?.includes("wasmfn.WarmUp(") === false;
+  if (lacksWarmUp && (await exists(join(folder, warmUp))))
+    notes.push(
+      `warning: ./build ignores ${WARM_UP_FILE} until module.go embeds it and passes it to wasmfn.WarmUp`,
+    );
+  return { name, files, notes };
 }
 
 /**

@@ -18,8 +18,6 @@ const SDK_IMPORT =
   /^\s*(?:import\s+)?(?<alias>\w+\s+)?"github\.com\/crossplane\/function-sdk-go"/mu;
 const IGNORED_FILE = /^\/\/go:build (?:ignore|generate|tools)\b/mu;
 
-/** A project that starts its own gRPC server registers the function with this. */
-export const OWN_SERVER = "RegisterFunctionRunnerServiceServer";
 const SERVICE = /\b(?:Register|Unimplemented)FunctionRunnerServiceServer\b/u;
 
 /** What a project's go.mod says. */
@@ -51,29 +49,46 @@ export async function readGoSources(
 
 /** The folders of the main packages that directly or indirectly call the SDK's `Serve`. */
 export function findServingPackages(
-  { path: modulePath, requiresSdk }: GoModule,
+  goModule: GoModule,
   sources: ReadonlyMap<string, string>,
+): string[] {
+  const isInProject = [...sources.values()].some(
+    (text) =>
+      !IGNORED_FILE.test(text) && (callsServe(text) || startsOwnServer(text)),
+  );
+  // Otherwise a shared library must call it, which the build verifies.
+  const matches = isInProject ? callsServe : () => goModule.requiresSdk;
+  return findMainPackages(goModule, sources, matches);
+}
+
+/** The folders of the main packages that have a matching file, or that import one within the Go module. */
+export function findMainPackages(
+  { path: modulePath }: GoModule,
+  sources: ReadonlyMap<string, string>,
+  matches: (text: string) => boolean,
 ): string[] {
   const files = [...sources]
     .filter(([, text]) => !IGNORED_FILE.test(text))
     .map(([path, text]) => ({ folder: posix.dirname(path), text }));
-  const serving = new Set(
-    files.filter(({ text }) => callsServe(text)).map(({ folder }) => folder),
+  const found = new Set(
+    files.filter(({ text }) => matches(text)).map(({ folder }) => folder),
   );
-  // Otherwise a shared library must call it, which the build verifies.
-  const hasOwnServer = files.some(({ text }) => text.includes(OWN_SERVER));
-  if (serving.size === 0 && requiresSdk && !hasOwnServer)
-    for (const { folder } of files) serving.add(folder);
   // Iterating over a Set also visits the folders that are added during the loop.
-  for (const folder of serving)
+  for (const folder of found) {
+    const imported = `"${posix.join(modulePath, folder)}"`;
     for (const file of files)
-      if (file.text.includes(`"${posix.join(modulePath, folder)}"`))
-        serving.add(file.folder);
-  return [...serving].filter((folder) =>
+      if (!found.has(file.folder) && file.text.includes(imported))
+        found.add(file.folder);
+  }
+  return [...found].filter((folder) =>
     files.some(
       (file) => file.folder === folder && /^func main\(/mu.test(file.text),
     ),
   );
+}
+
+export function startsOwnServer(text: string): boolean {
+  return text.includes("RegisterFunctionRunnerServiceServer");
 }
 
 /** The folders of the main packages that declare the function's type, or start their own server. */
@@ -103,7 +118,7 @@ export function choosePackage(
   );
 }
 
-function callsServe(text: string): boolean {
+export function callsServe(text: string): boolean {
   const imported = SDK_IMPORT.exec(text);
   if (imported === null) return false;
   const name = imported.groups?.["alias"]?.trim() ?? "function";

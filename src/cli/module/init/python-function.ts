@@ -66,6 +66,8 @@ export interface PythonFunction {
   readonly entry: string | null;
   /** Where the inferred module.py may be wrong. */
   readonly notes: string[];
+  /** The files of the classes that are equally likely to be the function. `entry` uses the first. */
+  readonly runnerFiles: readonly string[];
 }
 
 /** @throws FileError */
@@ -76,13 +78,17 @@ export async function readPythonFunction(
   const name = moduleName(basename(folder));
   const embedded = await embeddedEntry(folder);
   const notes: string[] = [];
-  const found = { name, isEmbedded: embedded !== undefined, notes };
+  const found = {
+    name,
+    isEmbedded: embedded !== undefined,
+    notes,
+    runnerFiles: [],
+  };
   if (await exists(join(folder, "module.py"))) return { ...found, entry: null };
-  const entry =
-    embedded === undefined
-      ? moduleSource(await findRunner(folder, notes))
-      : embeddedModule(embedded);
-  return { ...found, entry };
+  if (embedded !== undefined)
+    return { ...found, entry: embeddedModule(embedded) };
+  const { runner, runnerFiles } = await findRunner(folder, notes);
+  return { ...found, entry: moduleSource(runner), runnerFiles };
 }
 
 async function additions(folder: string): Promise<Additions> {
@@ -165,7 +171,10 @@ runner = ${name}()
 }
 
 /** @throws FileError file-unreadable; file-invalid if no class has a RunFunction method */
-async function findRunner(folder: string, notes: string[]): Promise<Runner> {
+async function findRunner(
+  folder: string,
+  notes: string[],
+): Promise<{ runner: Runner; runnerFiles: string[] }> {
   const runners: Runner[] = [];
   const sources = new Map<string, string>();
   for (const file of await sourceFiles(folder, "", MAX_DEPTH)) {
@@ -177,11 +186,12 @@ async function findRunner(folder: string, notes: string[]): Promise<Runner> {
         runners.push({ file, name });
     }
   }
-  const runner =
-    runners.find(({ name }) => name === "FunctionRunner") ?? runners[0];
+  const conventional = runners.filter(({ name }) => name === "FunctionRunner");
+  const likely = conventional.length > 0 ? conventional : runners;
+  const [runner] = likely;
   if (runner === undefined)
     throw new NoFunctionError(
-      `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK, or main.py with compose(req, rsp)`,
+      `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK, or main.py with compose(req, rsp); otherwise, define runner in module.py (see docs/python.md)`,
     );
   if (runners.length > 1)
     notes.push(
@@ -189,7 +199,7 @@ async function findRunner(folder: string, notes: string[]): Promise<Runner> {
     );
   for (const [file, text] of sources)
     notes.push(...droppedArguments(runner, file, text));
-  return runner;
+  return { runner, runnerFiles: likely.map(({ file }) => file) };
 }
 
 /** Returns a warning for each call that passes arguments to the runner's constructor. */

@@ -116,16 +116,21 @@ function withoutSchema(manifest: string): string {
 /** @throws FileError unless the project exports exactly one function */
 export async function findFunction(folder: string): Promise<Candidate> {
   const found: Candidate[] = [];
-  for (const file of await sourceFiles(folder))
-    found.push(...candidatesIn(file, await readFileText(join(folder, file))));
+  let mayServe = false;
+  for (const file of await sourceFiles(folder)) {
+    const text = await readFileText(join(folder, file));
+    found.push(...candidatesIn(file, text));
+    mayServe ||= /\b(?:serve|newGrpcServer|RunFunction)\(/u.test(text);
+  }
   const [first] = found;
   if (first !== undefined && found.length === 1) return first;
   const names = found.map(({ file, name }) => `${name} in ${file}`).join(", ");
-  throw new FileError(
-    "file-invalid",
+  const message =
     `${folder}: expected one exported FunctionHandler class or ComposeFunction in . or src/, found ${names || "none"}. ` +
-      `Write ${ENTRY} yourself (see docs/typescript.md) and run this command again`,
-  );
+    `Write ${ENTRY} yourself (see docs/typescript.md) and run this command again`;
+  throw first !== undefined || mayServe
+    ? new FileError("file-invalid", message)
+    : new NoFunctionError(message);
 }
 
 /** The project's top-level sources and those below src/, without tests. */

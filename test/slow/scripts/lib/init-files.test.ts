@@ -16,6 +16,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { copyInitFiles } from "../../../../scripts/lib/init-files.mjs";
 
 const EXAMPLE_FILES = [
+  "database-minimal/.github/module.yaml",
   "database/.github/module.yaml",
   "go-minimal/main.go",
   "go/main.go",
@@ -81,7 +82,7 @@ describe("scripts/lib/init-files", () => {
       write(`examples/${name}/main`);
     write("sdk/rust/VERSION");
 
-    expect(copied()).toHaveLength(8);
+    expect(copied()).toHaveLength(9);
     root = outer;
   });
 

@@ -10,6 +10,10 @@ const SDK = "github.com/crossplane/function-sdk-go";
 const MAIN = `package main\n\nimport "${SDK}"\n\nfunc main() { function.Serve(nil) }\n`;
 const GO = { "go.mod": `module example.com/fn\n\nrequire ${SDK} v0.7.1\n` };
 const FUNCTION = { ...GO, "main.go": MAIN };
+const RUNNER = "class Runner:\n    def RunFunction(self): ...\n";
+const PACKAGE = {
+  dependencies: { "@crossplane-org/function-sdk-typescript": "0.7.0" },
+};
 const ownServer = (version: string) => `package main
 
 import fn "${SDK}/proto/${version}"
@@ -56,6 +60,17 @@ describe("cli/module/build", () => {
       name: "two main packages",
       files: { ...GO, "cmd/a/main.go": MAIN, "cmd/b/main.go": MAIN },
       want: "found cmd/a, cmd/b",
+    },
+    {
+      name: "a Go package with another language's file",
+      files: { ...GO, "a/main.go": MAIN, "a/requirements.txt": "" },
+      paths: ["a"],
+      want: "choose one with --lang",
+    },
+    {
+      name: "two Python functions",
+      files: { "pyproject.toml": "", "a/fn.py": RUNNER, "b/fn.py": RUNNER },
+      want: "found them in a/fn.py, b/fn.py",
     },
     {
       name: "a function of v1beta1",
@@ -132,7 +147,7 @@ describe("cli/module/build", () => {
       file: "module.py",
       files: {
         "requirements.txt": "",
-        "fn.py": "class Runner:\n    def RunFunction(self): ...\n",
+        "fn.py": RUNNER,
         "main.py": "serve(Runner(region))\n",
       },
       want: "runner = Runner()",
@@ -140,9 +155,7 @@ describe("cli/module/build", () => {
     {
       file: "module.mjs",
       files: {
-        "package.json": {
-          dependencies: { "@crossplane-org/function-sdk-typescript": "0.7.0" },
-        },
+        "package.json": PACKAGE,
         "fn.ts":
           "export class Fn {\n  constructor(region) {}\n  RunFunction() {}\n}\n",
       },
@@ -151,9 +164,9 @@ describe("cli/module/build", () => {
   ])(
     "warns and prints a $file if the inferred one lacks arguments",
     async ({ file, files, want }) => {
-      const { stderr } = await plan(files, ".");
+      const { dir, stderr } = await plan(files, ".");
 
-      const [before, source] = stderr.split(`save this as ${file}:\n`);
+      const [before, source] = stderr.split(`save this as ${dir}/${file}:\n`);
       expect(before).toContain("warning:");
       expect(source).toContain(want);
     },
@@ -172,6 +185,45 @@ describe("cli/module/build", () => {
       /warning: ignoring \S+wasmfn\.yaml/u,
     );
     expect((await plan(files, "b")).stderr).not.toContain("warning");
+  });
+
+  it("runs a main that may serve through a dependency, whatever the other functions do", async () => {
+    const { stderr } = await plan(
+      {
+        ...GO,
+        "a/main.go": MAIN,
+        "b/main.go": ownServer("v1"),
+        "c/main.go": ownServer("v1").replace(/fn\.Register\w+/u, "shared.Run"),
+      },
+      "c",
+    );
+
+    expect(stderr).toMatch(/^.*no settings files\n.*this needs Go.*\n$/u);
+  });
+
+  it("warns that it ignores a copy of the adapter without ./build", async () => {
+    const { stderr } = await plan({ ...FUNCTION, "wasmfn/wasmfn.go": "" }, ".");
+
+    expect(stderr).toContain("warning: ignoring the copy of the adapter");
+  });
+
+  it("skips a library, but fails for a server whose function it cannot find", async () => {
+    const { stderr } = await plan(
+      {
+        "library/package.json": PACKAGE,
+        "a/package.json": PACKAGE,
+        "a/index.ts": "serve(create());",
+        "b/requirements.txt": "",
+        "b/function/main.py": "",
+        "c/wasmfn.yaml": "",
+      },
+      "library",
+      "a",
+      "b",
+      "c",
+    );
+
+    expect(stderr).toMatch(/1 skipped, 3 failed\n.*library: no function/u);
   });
 
   it("reports each function of a Crossplane project, and continues after a failure", async () => {
