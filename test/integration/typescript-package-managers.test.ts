@@ -12,6 +12,7 @@ import { dirname, join } from "node:path";
 import { afterAll, describe, expect, it } from "vitest";
 
 import { root } from "../repo/committed-files.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
 import { shell } from "../support/shell.js";
 import { linkInstalled } from "../support/typescript-example.js";
 
@@ -92,6 +93,11 @@ export const compose: ComposeFunction = () => console.log(text);`,
       workspace,
     );
     const locked = readFileSync(join(workspace, lock), "utf8");
+    await linkInstalled(fn, ["wasmfn"]);
+    await succeed(
+      `XDG_CACHE_HOME="${SHARED_CACHE.XDG_CACHE_HOME}" node "${root}/dist/main.js" module build && rm -r out`,
+      fn,
+    );
     await succeed(
       `node "${root}/dist/main.js" module init . --lang typescript`,
       fn,
