@@ -73,6 +73,7 @@ const COMMANDS = [
   { name: "pin", pulls: true, admits: false, args: "$ID.composition" },
   { name: "module compile", pulls: true, admits: false, args: null },
   { name: "module push", pulls: false, admits: false, args: null },
+  { name: "module build", pulls: false, admits: false, args: null },
   { name: "module init", pulls: false, admits: false, args: null },
   { name: "module recorded", pulls: false, admits: false, args: null },
   { name: "manifest", pulls: false, admits: false, args: null },

@@ -22,6 +22,8 @@ import { guest } from "../support/guests.js";
 const root = fileURLToPath(new URL("../..", import.meta.url));
 
 describe("integration/validate", () => {
+  /** The command runs without HOME, so `--resolve` uses a temporary cache. */
+  const NO_CACHE = expect.stringMatching(/^.*the cache is unusable.*\n$/u);
   let dir: string;
 
   beforeAll(async () => {
@@ -195,7 +197,7 @@ describe("integration/validate", () => {
       .trimEnd()
       .split("\n")
       .map((line) => JSON.parse(line) as Record<string, unknown>);
-    expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
+    expect({ code, stderr }).toEqual({ code: 1, stderr: NO_CACHE });
     expect(lines).toMatchObject([
       { verdict: "admitted", credentials: [], env: [] },
       { verdict: "admitted" },
@@ -226,7 +228,7 @@ describe("integration/validate", () => {
     );
     const refused = await validate(["-", "--resolve"], input);
 
-    expect(granted).toMatchObject({ code: 0, stderr: "" });
+    expect(granted).toMatchObject({ code: 0, stderr: NO_CACHE });
     expect(granted.stdout).toContain("\n  credentials: db\n");
     expect(refused.stdout).toContain("refused [operator-policy-missing]");
     expect(refused.code).toBe(1);
