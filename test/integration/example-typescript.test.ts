@@ -28,7 +28,7 @@ import {
   linkInstalled,
   writeLegacyProject,
 } from "../support/typescript-example.js";
-import { writeTemplate } from "../support/templates.js";
+import { templateDir, writeTemplate } from "../support/templates.js";
 
 const program = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 const NAME = "team-labels";
@@ -270,13 +270,18 @@ describe(
       };
       await writeLegacyProject(dir);
 
-      expect(await execute("./build", [], options)).toMatchObject({ code: 0 });
+      expect(
+        await execute(program, ["module", "build"], options),
+      ).toMatchObject({
+        code: 0,
+        stderr: expect.stringContaining("own adapter, src/wasmfn.ts"),
+      });
       const args = [
         "module",
         "run",
         "out/greeter.wasm",
         "--xr",
-        join(example, "xr.yaml"),
+        join(templateDir("typescript"), "xr.yaml"),
       ];
       const greeted = await execute(
         program,
