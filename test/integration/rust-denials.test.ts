@@ -139,7 +139,9 @@ mod more_tests {
 
       const { stderr } = await run("--config={case: http}");
 
-      expect(stderr).toMatch(/warning: .* differs from .*: run \.\/build/u);
+      expect(stderr).toMatch(
+        /warning: .* differs from .*: build the module again/u,
+      );
     });
 
     it("succeeds with a fallback, and in UTC", async () => {

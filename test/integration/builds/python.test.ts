@@ -47,7 +47,7 @@ describe.skipIf(["python3", "uv", "poetry"].some(missingTool))(
       const pins = [
         "builder/environment.py",
         "recipes/sources.txt",
-        "../requirements.txt",
+        "../../examples/python/requirements.txt",
       ].flatMap((file) =>
         textOf(`sdk/python/${file}`).match(/[\w-]+==[\d.]+/gu),
       );

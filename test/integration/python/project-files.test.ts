@@ -18,7 +18,11 @@ const empty = (names) => Object.fromEntries(names.map((name) => [name, ""]));
 describe.skipIf(missingTool("python3"))("Python build: project files", () => {
   describe("local files", () => {
     async function staged(run) {
-      await run(evaluate('sources.stage(None, Path(".stage"))'));
+      await run(
+        evaluate(
+          'sources.stage(sources.Layout(Path("module.py"), None), Path(".stage"))',
+        ),
+      );
       const files = await run("cd .stage && find * -type f");
       return files.trim().split("\n").sort();
     }
