@@ -262,7 +262,7 @@ async function filesIn(
   return files;
 }
 
-function unreadableError(location: string, thrown: unknown): FileError {
+export function unreadableError(location: string, thrown: unknown): FileError {
   const reason =
     errnoOf(thrown) === "EISDIR"
       ? "expected a file, got a directory"

@@ -16,7 +16,7 @@ import { adapterOf, isAdapterSource } from "../init/adapter.js";
 import { type NewFile, readTemplate } from "../init/template.js";
 import { withLock } from "./lock.js";
 
-/** The adapters of other CLI versions are deleted after 30 days without a build. */
+/** An adapter is evicted after 30 days without a build. */
 const KEEP_MS = 30 * 24 * 3_600_000;
 
 export interface AdapterCache {

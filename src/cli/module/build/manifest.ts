@@ -1,4 +1,4 @@
-/** Reads the optional module manifest before the build, so that an error in it costs no wait. */
+/** Reads the optional module manifest before the build, so that an invalid one fails fast. */
 import { join } from "node:path";
 
 import { quoted } from "../../../common/errors.js";

@@ -3,17 +3,12 @@ import { existsSync } from "node:fs";
 import { stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
 
-import { errorText, escaped, quoted } from "../../../common/errors.js";
+import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { readFileText } from "../../files/text.js";
+import { readFileText, unreadableError } from "../../files/text.js";
 import { NoFunctionError } from "../init/conversion.js";
 import { entriesOf, languagesIn, MARKERS } from "../init/convert.js";
-import {
-  exists,
-  findUpwards,
-  MAX_SHOWN_CHARS,
-  shownPath,
-} from "../shared/project-files.js";
+import { exists, findUpwards, shownPath } from "../shared/project-files.js";
 
 /** The root of a project of the Crossplane CLI, or of Upbound's. */
 const PROJECT_FILES = ["crossplane-project.yaml", "upbound.yaml"];
@@ -31,7 +26,7 @@ const FUNCTION_FILES = [
   "src/main.rs",
 ];
 
-/** Whether it is an error, instead of a reason to skip the path, that the build finds no function there. */
+/** Whether the build fails, instead of skipping the path, if it finds no function there. */
 export function mustHaveFunction(path: string): boolean {
   return FUNCTION_FILES.some((file) => existsSync(join(path, file)));
 }
@@ -46,11 +41,7 @@ export async function functionPaths(
   const paths: string[] = [];
   for (const path of args.length === 0 ? ["."] : args) {
     const stats = await stat(path).catch((cause: unknown) => {
-      throw new FileError(
-        "file-unreadable",
-        `cannot read ${quoted(path, MAX_SHOWN_CHARS)}: ${escaped(errorText(cause), 1000)}`,
-        { cause },
-      );
+      throw unreadableError(path, cause);
     });
     const embedded = stats.isDirectory() ? await embeddedFunctions(path) : [];
     paths.push(...(embedded.length > 0 ? embedded : [path]));

@@ -7,11 +7,10 @@ import {
   type ManifestLayer,
   type ModuleManifest,
 } from "../../../admission/index.js";
-import { escaped } from "../../../common/errors.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { readFileText } from "../../files/text.js";
 import type { Print } from "../../common/exit-code.js";
-import { exists, MANIFEST_NAME, MAX_SHOWN_CHARS } from "./project-files.js";
+import { exists, MANIFEST_NAME, shownPath } from "./project-files.js";
 
 /** The file of `--manifest`, false for `--no-manifest`, or undefined for the default. */
 export type ManifestOption = string | false | undefined;
@@ -31,10 +30,10 @@ export async function readManifestFile(
   if (option === false) return null;
   const file = option ?? join(dirname(wasmFile), MANIFEST_NAME);
   if (option === undefined && !(await exists(file))) {
-    print(`no manifest: there is no ${escaped(file, MAX_SHOWN_CHARS)}`);
+    print(`no manifest: there is no ${shownPath(file)}`);
     return null;
   }
-  print(`manifest ${escaped(file, MAX_SHOWN_CHARS)}`);
+  print(`manifest ${shownPath(file)}`);
   const text = await (option === undefined
     ? readFileText(file)
     : withFlagPrefix("--manifest", () => readFileText(file)));
@@ -42,7 +41,7 @@ export async function readManifestFile(
   if (read.kind === "error") {
     throw new AdmissionError(
       "manifest-invalid",
-      `module ${module}: its manifest is invalid: ${escaped(file, MAX_SHOWN_CHARS)}: ${read.message}`,
+      `module ${module}: its manifest is invalid: ${shownPath(file)}: ${read.message}`,
     );
   }
   requireRuntime(read.value.manifest, module);

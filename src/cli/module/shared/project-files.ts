@@ -1,14 +1,14 @@
 import { lstat } from "node:fs/promises";
 import { dirname, join } from "node:path";
 
-import { errorText, escaped, quoted } from "../../../common/errors.js";
-import { FileError } from "../../files/error.js";
+import { errnoOf, escaped } from "../../../common/errors.js";
+import { unreadableError } from "../../files/text.js";
 
 /** The default name of the manifest file next to a module. */
 export const MANIFEST_NAME = "wasmfn.yaml";
 
 /** The longest path that a message quotes in full. */
-export const MAX_SHOWN_CHARS = 1_000;
+const MAX_SHOWN_CHARS = 1_000;
 
 /**
  * Only ENOENT means that a file is absent. Other errors are thrown, so that a module never silently
@@ -19,13 +19,8 @@ export async function exists(file: string): Promise<boolean> {
     await lstat(file);
     return true;
   } catch (thrown) {
-    const code = thrown instanceof Error && "code" in thrown && thrown.code;
-    if (code === "ENOENT") return false;
-    throw new FileError(
-      "file-unreadable",
-      `cannot read ${quoted(file, MAX_SHOWN_CHARS)}: ${escaped(errorText(thrown), 1000)}`,
-      { cause: thrown },
-    );
+    if (errnoOf(thrown) === "ENOENT") return false;
+    throw unreadableError(file, thrown);
   }
 }
 

@@ -3,9 +3,8 @@ import { stat } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 
 import { toManifestLayer } from "../../../admission/index.js";
-import { escaped } from "../../../common/errors.js";
 import { readFileText } from "../../files/text.js";
-import { exists, MANIFEST_NAME, MAX_SHOWN_CHARS } from "./project-files.js";
+import { exists, MANIFEST_NAME, shownPath } from "./project-files.js";
 
 export interface ManifestMismatch {
   readonly message: string;
@@ -27,7 +26,7 @@ export async function findManifestMismatch(
   if (!(await exists(copy)) || !(await exists(source))) return null;
   if ((await contentOf(copy)).equals(await contentOf(source))) return null;
   return {
-    message: `${escaped(copy, MAX_SHOWN_CHARS)} differs from ${escaped(source, MAX_SHOWN_CHARS)}: build the module again`,
+    message: `${shownPath(copy)} differs from ${shownPath(source)}: build the module again`,
     isStale: (await stat(copy)).mtimeMs <= (await stat(source)).mtimeMs,
   };
 }
