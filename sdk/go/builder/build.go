@@ -1,7 +1,7 @@
 //go:build ignore
 
 // This program builds the module. It adds its own settings to those in GOFLAGS, adds hooks to the standard
-// library, omits controller code and unused Kubernetes API types, and explains build failures.
+// library, omits controller code, unused methods and unused Kubernetes API types, and explains build failures.
 //
 //	go run wasmfn/build.go wasmfn/build_*.go <main package> <module.wasm> [overlay.json]
 //
@@ -14,7 +14,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -197,6 +196,12 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	if err := b.editFieldCache(edits, packages); err != nil {
 		return err
 	}
+	if err := b.editProtobuf(edits, packages); err != nil {
+		return err
+	}
+	if err := b.editKong(edits, packages); err != nil {
+		return err
+	}
 	packages, err = b.omitControllerCode(edits, packages)
 	if err != nil {
 		return err
@@ -204,40 +209,51 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	if err := b.hookKubernetesClient(edits, packages); err != nil {
 		return err
 	}
+	graph, err := b.buildSmallest(edits, packages, output)
+	if err != nil {
+		return err
+	}
+	noteUnusedMethods(graph, edits, packages)
+	return nil
+}
+
+// buildSmallest builds the module without unused Kubernetes API types, if it can.
+func (b *builder) buildSmallest(edits overlay, packages []goPackage, output string) (linkGraph, error) {
 	if canOmitAPITypes(packages) {
 		smaller := edits.clone()
 		if err := b.omitAPITypes(smaller, packages); err != nil {
-			return err
+			return nil, err
 		}
-		if err := b.goBuild(smaller, packages, output); err != nil {
-			return err
-		}
+		graph, err := b.goBuild(smaller, packages, output)
 		// Every Kubernetes client has a RESTClient, and needs the complete scheme.
-		if !fileContains(output, clientGo+"/rest.NewRESTClient") {
-			return nil
+		if err != nil || !fileContains(output, clientGo+"/rest.NewRESTClient") {
+			return graph, err
 		}
 	}
 	return b.goBuild(edits, packages, output)
 }
 
-func (b *builder) goBuild(edits overlay, packages []goPackage, output string) error {
+func (b *builder) goBuild(edits overlay, packages []goPackage, output string) (linkGraph, error) {
 	relocated, err := b.relocateEdited(edits, packages)
 	if err != nil {
-		return err
+		return nil, err
 	}
 	overlayFile := filepath.Join(b.work, "overlay.json")
 	if err := relocated.write(overlayFile); err != nil {
-		return err
+		return nil, err
 	}
-	ldflags := strings.TrimSpace(b.flags["ldflags"] + " -s -w")
+	ldflags := strings.TrimSpace(b.flags["ldflags"] + " -s -w -dumpdep")
 	command := b.command(wasi, "build", "-buildmode=c-shared", "-trimpath", "-tags="+b.tags, "-ldflags="+ldflags,
 		"-overlay="+overlayFile, "-o", output, b.mainPackage)
-	var stderr bytes.Buffer
-	command.Stderr = io.MultiWriter(os.Stderr, &stderr)
-	if command.Run() == nil {
-		return nil
+	var stderr strings.Builder
+	command.Stderr = &stderr
+	err = command.Run()
+	graph, messages := splitLinkGraph(stderr.String())
+	fmt.Fprint(os.Stderr, messages)
+	if err != nil {
+		return nil, compileError(packages, messages)
 	}
-	return compileError(packages, stderr.String())
+	return graph, nil
 }
 
 // recordAdapterVersion appends the custom section that `function-wasm module inspect` shows.
