@@ -25,10 +25,22 @@ function sumOfThreads(pid: number, file: string, pattern: RegExp): number {
 
 /** The CPU time of a process and its finished children, in microseconds. Linux only. */
 export function cpuWithChildrenUs(pid: number): number {
+  const { childrenUs, ownUs } = timesOf(pid);
+  return ownUs + childrenUs;
+}
+
+/** The CPU time of a process's finished children, in microseconds. Linux only. */
+export function childCpuUs(pid: number): number {
+  return timesOf(pid).childrenUs;
+}
+
+function timesOf(pid: number): Record<"childrenUs" | "ownUs", number> {
   const stat = readFileSync(`/proc/${pid}/stat`, "utf8");
-  // utime, stime, cutime and cstime, in hundredths of a second.
-  const times = stat.slice(stat.lastIndexOf(")")).split(" ").slice(12, 16);
-  return times.reduce((sum, time) => sum + Number(time), 0) * 10_000;
+  const fields = stat.slice(stat.lastIndexOf(")")).split(" ");
+  // A user and a system time, in hundredths of a second.
+  const pairAt = (index: number): number =>
+    (Number(fields[index]) + Number(fields[index + 1])) * 10_000;
+  return { ownUs: pairAt(12), childrenUs: pairAt(14) };
 }
 
 /** The peak and current resident set of a process. Linux only. */

@@ -13,8 +13,8 @@ import {
 } from "../../src/cli/pipeline/function-client.js";
 import { RunFunctionRequestSchema } from "../../src/gen/run_function_pb.js";
 import type { Bench, Case } from "../bench.js";
-import { childrenCpuUs } from "../children-cpu.js";
 import { ascending, percentile } from "../percentile.js";
+import { childCpuUs } from "../process-usage.js";
 import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 
 const ROOT = join(import.meta.dirname, "../..");
@@ -124,11 +124,11 @@ async function createProject(
     const text = `app.kubernetes.io/managed-by-${process.pid}-${"x".repeat(++edits)}`;
     const source = await readFile(join(dir, file), "utf8");
     await writeFile(join(dir, file), source.replace(EDITED_TEXT, text));
-    const beforeUs = await childrenCpuUs();
+    const beforeUs = childCpuUs(process.pid);
     const output = await loop();
     if (!output.includes(text))
       throw new Error(`the ${language} result does not show the edit`);
-    return (await childrenCpuUs()) - beforeUs;
+    return childCpuUs(process.pid) - beforeUs;
   }
 
   return {

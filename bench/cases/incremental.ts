@@ -11,10 +11,10 @@ import {
   FIRST_CALL_MS,
   requestFile,
 } from "../bench.js";
-import { childrenCpuUs } from "../children-cpu.js";
 import type { Guest } from "../guests.js";
 import { requireAllOk } from "../load-client.js";
 import { startFunction, withServers } from "../server-process.js";
+import { childCpuUs } from "../process-usage.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const PROGRAM = join(import.meta.dirname, "../../dist/main.js");
@@ -146,9 +146,9 @@ async function build(
 
 /** @param start returns its wall time in microseconds */
 async function costOf(start: () => Promise<number>): Promise<Cost> {
-  const before = await childrenCpuUs();
+  const before = childCpuUs(process.pid);
   const wallUs = await start();
-  return { wallUs, cpuUs: (await childrenCpuUs()) - before };
+  return { wallUs, cpuUs: childCpuUs(process.pid) - before };
 }
 
 function row(

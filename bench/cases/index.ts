@@ -24,6 +24,7 @@ import {
 } from "./memory-budget.js";
 import { neighbours } from "./neighbours.js";
 import { perMegabyte } from "./per-megabyte.js";
+import { platform } from "./platform.js";
 import { presence } from "./presence.js";
 import { recording } from "./recording.js";
 import { requestHash } from "./request-hash.js";
@@ -42,6 +43,7 @@ export const cases: readonly Case[] = [
   ...languages,
   sparse,
   goCompile,
+  platform,
   ...restarts,
   requestHash,
   ...incremental,

@@ -5,8 +5,8 @@ import { join } from "node:path";
 import { promisify } from "node:util";
 
 import type { Bench, Case } from "../bench.js";
-import { childrenCpuUs } from "../children-cpu.js";
 import { ascending, percentile } from "../percentile.js";
+import { childCpuUs } from "../process-usage.js";
 import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 import { EDITED_TEXT, type Template, TEMPLATES } from "./edit-loop.js";
 
@@ -73,9 +73,9 @@ async function editAndRun(
   const label = `app.kubernetes.io/managed-by-${Date.now()}`;
   const source = await readFile(file, "utf8");
   await writeFile(file, source.replace(EDITED_TEXT, label));
-  const cpuBeforeUs = await childrenCpuUs();
+  const cpuBeforeUs = childCpuUs(process.pid);
   const startedAtMs = performance.now();
   await run(program, args);
   const latency = (performance.now() - startedAtMs) * 1000;
-  return { CPU: (await childrenCpuUs()) - cpuBeforeUs, latency };
+  return { CPU: childCpuUs(process.pid) - cpuBeforeUs, latency };
 }
