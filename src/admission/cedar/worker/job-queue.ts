@@ -11,6 +11,8 @@ export interface JobLimits {
   readonly decideMs: number;
   /** The limit on Cedar's memory. A worker that exceeds it is replaced before the next job. */
   readonly workerMemoryBytes: number;
+  /** A worker's initial idle timeout. */
+  readonly idleMs: number;
   /** The maximum number of queued jobs. */
   readonly maxWaiting: number;
 }
@@ -60,7 +62,13 @@ interface PendingJob {
   readonly reject: (error: AdmissionError) => void;
 }
 
-/** The worker starts lazily, with the first job. */
+/** A worker that is needed again within this time was stopped too early. */
+const earlyRestartMs = 600_000;
+
+/**
+ * The worker starts with the first job, and stops when it is idle, to free about 20 MiB. Each early
+ * restart doubles the idle timeout, so periodic jobs soon keep their worker.
+ */
 export function createJobQueue(
   startWorker: () => PolicyWorker,
   limits: JobLimits,
@@ -71,17 +79,34 @@ export function createJobQueue(
   let isReady = false;
   let isClosed = false;
   let timer: NodeJS.Timeout | undefined;
+  let idleMs = limits.idleMs;
+  let wasStoppedRecently = false;
 
   /** Runs the current job, or else the next queued one. */
   function advance(): void {
     current ??= waiting.shift();
-    if (current === undefined) return;
+    if (current === undefined) {
+      // The next job's timeout replaces this timer.
+      if (worker !== undefined) timer = setTimeout(stopIdle, idleMs).unref();
+      return;
+    }
     // A worker that exists at this point is idle and ready.
     if (worker === undefined) start();
     else send(worker, current);
   }
 
+  function stopIdle(): void {
+    void discard();
+    wasStoppedRecently = true;
+    timer = setTimeout(() => {
+      wasStoppedRecently = false;
+      idleMs = limits.idleMs;
+    }, earlyRestartMs).unref();
+  }
+
   function start(): void {
+    if (wasStoppedRecently) idleMs *= 2;
+    wasStoppedRecently = false;
     try {
       worker = startWorker();
     } catch (thrown) {
@@ -120,10 +145,11 @@ export function createJobQueue(
   }
 
   function send(to: PolicyWorker, { job, needsText }: PendingJob): void {
-    const isDecision = job.kind === "decide";
-    startTimeout(isDecision ? limits.decideMs : limits.compileMs);
+    // A new worker must parse the policy again, which takes as long as a compile.
+    const isParsed = job.kind === "decide" && !needsText;
+    startTimeout(isParsed ? limits.decideMs : limits.compileMs);
     try {
-      to.postMessage(isDecision && !needsText ? { ...job, text: null } : job);
+      to.postMessage(isParsed ? { ...job, text: null } : job);
     } catch (thrown) {
       abandonWorker(errorText(thrown));
     }

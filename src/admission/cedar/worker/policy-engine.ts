@@ -52,6 +52,8 @@ const defaultLimits = {
   decideMs: 5_000,
   // Leaves two thirds of Cedar's memory limit for the next job.
   workerMemoryBytes: 128 * mebibyte,
+  // Policies and decisions are cached outside the workers, so polling alone needs no worker.
+  idleMs: 30_000,
 };
 
 const maxWaitingCompiles = 64;

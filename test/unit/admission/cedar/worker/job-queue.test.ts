@@ -18,6 +18,7 @@ const LIMITS: JobLimits = {
   compileMs: 10_000,
   decideMs: 5_000,
   workerMemoryBytes: 1_000,
+  idleMs: 30_000,
   maxWaiting: 3,
 };
 const REFUSED: JobReply = { kind: "refused", message: "no" };
@@ -57,6 +58,35 @@ describe("admission/cedar/worker/job-queue", () => {
 
     await expect(second).resolves.toEqual(REFUSED);
     expect(workers).toHaveLength(1);
+  });
+
+  it.each([
+    { name: "keeps its worker", pausesSeconds: [29, 29, 29], want: 1 },
+    { name: "stops an idle worker", pausesSeconds: [30], want: 2 },
+    {
+      name: "soon stops restarting for a job in every poll",
+      pausesSeconds: Array(100).fill(65),
+      want: 3,
+    },
+    {
+      name: "resets the idle timeout after a long pause",
+      pausesSeconds: [65, 65, 900, 30],
+      want: 5,
+    },
+  ])("$name, and loses no job", async ({ pausesSeconds, want }) => {
+    const { queue, workers } = open();
+
+    for (const seconds of [0, ...pausesSeconds]) {
+      vi.advanceTimersByTime(seconds * 1_000);
+      const before = workers.length;
+      const outcome = run(queue, compileJob("a"));
+      workers[before]?.ready();
+      workers.at(-1).reply(REFUSED);
+      await expect(outcome).resolves.toEqual(REFUSED);
+    }
+
+    expect(workers).toHaveLength(want);
+    expect(workers.filter(({ terminated }) => !terminated)).toHaveLength(1);
   });
 
   it("does not let a worker keep the process alive", () => {
@@ -294,7 +324,20 @@ describe("admission/cedar/worker/job-queue", () => {
       workers[0]?.reply(REFUSED);
       await outcome;
 
-      expect(vi.getTimerCount()).toBe(0);
+      vi.advanceTimersByTime(2 * LIMITS.compileMs);
+      expect(workers[0]?.terminated).toBe(false);
+    });
+
+    it("is that of a compile if a new worker must parse a decision's policy", async () => {
+      const { queue, workers } = open();
+      const outcome = run(queue, { kind: "decide", hash: "a", text: "a" });
+      workers[0]?.ready();
+      workers[0]?.reply({ kind: "unknown" });
+
+      vi.advanceTimersByTime(LIMITS.compileMs - 1);
+      workers[0]?.reply(DECIDED);
+
+      await expect(outcome).resolves.toEqual(DECIDED);
     });
   });
 
