@@ -55,6 +55,9 @@ await build({
   banner: {
     js: 'import{createRequire as forPackages}from"node:module";const require=forPackages(import.meta.url);',
   },
+  // V8 keeps the source in memory, with two bytes per character if any comment is not Latin-1.
+  minifyWhitespace: true,
+  lineLimit: 200,
   sourcemap: true,
   sourcesContent: false,
   logLevel: "warning",

@@ -32,6 +32,11 @@ initImage: ""
 policy: |
   // No grants.
 
+# Repositories or path prefixes that hold only your own code, such as ghcr.io/example-org/functions.
+# Their modules have a much shorter cold start, because a faster but less safe compiler
+# runs first. Never list one that a tenant can push to; see "Winch" in docs/sandbox.md.
+ownRepositories: []
+
 # "restricted" applies the restricted profile to every module.from step, in every CompositionRevision.
 # Set it if tenants choose modules; see docs/restricted-profile.md.
 moduleFromProfile: ""
@@ -61,7 +66,7 @@ replicas: 2
 resources:
   requests:
     cpu: 500m
-    memory: 1Gi
+    memory: 512Mi
   limits:
     memory: 4Gi
 # Each of these overrides one limit that the runtime otherwise derives from limits.memory; see

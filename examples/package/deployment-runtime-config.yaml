@@ -57,7 +57,7 @@ spec:
                 requests:
                   cpu: 500m
                   ephemeral-storage: 7168Mi
-                  memory: 1Gi
+                  memory: 512Mi
               securityContext:
                 allowPrivilegeEscalation: false
                 capabilities:
@@ -112,7 +112,7 @@ spec:
                 requests:
                   cpu: 500m
                   ephemeral-storage: 7168Mi
-                  memory: 1Gi
+                  memory: 512Mi
               securityContext:
                 allowPrivilegeEscalation: false
                 capabilities:

@@ -85,6 +85,8 @@ export interface Config {
   readonly registryMirrors: ReadonlyMap<string, string>;
   readonly registryMirrorOnly: boolean;
   readonly warmModules: readonly string[];
+  /** As the operator wrote them. */
+  readonly ownRepositories: readonly string[];
   /** An absolute path. */
   readonly sandboxPolicyFile: string | null;
   /** An absolute path. */
@@ -325,6 +327,7 @@ export function configFrom(command: Command, env: Environment): Config {
       optional("registry-mirror", parseMirrorPairs) ??
       new Map<string, string>(),
     registryMirrorOnly: required("registry-mirror-only", parseBoolean),
+    ownRepositories: Object.freeze(optional("own-repository", parseList) ?? []),
     warmModules: Object.freeze(optional("warm-modules", parseList) ?? []),
     sandboxPolicyFile: optional("sandbox-policy-file", parsePath),
     cosignKey: optional("cosign-key", parsePath),

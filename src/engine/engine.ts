@@ -29,7 +29,7 @@ import {
   type NativeEngine,
 } from "./native.js";
 import type { EngineOptions } from "./options.js";
-import { returnMemory, trimMemory } from "./process.js";
+import * as processMemory from "./process.js";
 import { createPrecompiledModules } from "./artifacts/precompiled-modules.js";
 import { createNativeRuns, type NativeRuns } from "./run/native-runs.js";
 import type { RunRequest } from "./run/run.js";
@@ -134,11 +134,12 @@ export function createEngine(
   const addon = loadAddon();
   const maxConcurrentRuns =
     options.maxConcurrentRuns || DEFAULT_CONCURRENT_RUNS;
-  const memoryRelease = createMemoryRelease({ returnMemory, trimMemory });
+  const memoryRelease = createMemoryRelease(processMemory);
   const runs = createNativeRuns((thrown) => {
     logger.error({ err: thrown }, "cannot report a run's outcome");
   }, memoryRelease);
   const { cacheDir, baselineOnDisk = null, trustCacheDir } = options;
+  const { fastFirstCompile, ownRepositories = [] } = options;
   const untrustedReason = trustCacheDir ? whyUntrusted(cacheDir) : null;
   const trustsCacheDir = trustCacheDir && untrustedReason === null;
   if (untrustedReason !== null && options.artifactKey === null)
@@ -154,7 +155,10 @@ export function createEngine(
       stackLimitBytes: options.stackLimitBytes,
       memoryLimitBytes: options.memoryLimitBytes,
       poolSlots: maxConcurrentRuns,
-      quickCompiles: options.fastFirstCompile || baselineOnDisk !== null,
+      quickCompiles:
+        fastFirstCompile ||
+        ownRepositories.length > 0 ||
+        baselineOnDisk !== null,
       artifactKey,
       trustCacheDir: trustsCacheDir,
       maxResponseBytes: options.maxResponseBytes,
@@ -221,9 +225,11 @@ export function createEngine(
           })
         : null,
     awaitsSnapshots: trustsCacheDir,
-    fastFirstCompile: options.fastFirstCompile,
+    fastFirstCompile,
+    ownRepositories,
     baselineOnDisk,
   });
+  if (options.sweepsMemory === true) memoryRelease.startSweeping(native);
   let closed = false;
   const run = createRunner(options, {
     ...parts,
@@ -233,6 +239,16 @@ export function createEngine(
     egressAllowanceBytes: addon.egressAllowanceBytes(),
     isClosed: () => closed,
   });
+
+  const load: Engine["load"] = async (module, scope, maySnapshot = true) => {
+    const stored = await compiledModules.load(module, scope, maySnapshot);
+    const waitForUpgrade = compiledModules.upgradeOf(module, scope);
+    if (waitForUpgrade === null)
+      return new EngineLease(native, module, stored, maySnapshot);
+    const loadOptimized = async () =>
+      (await waitForUpgrade()) ? await load(module, scope, maySnapshot) : null;
+    return new EngineLease(native, module, stored, maySnapshot, loadOptimized);
+  };
 
   return {
     get compiledDir() {
@@ -257,10 +273,7 @@ export function createEngine(
         ? native.hashRequest(bytes, context)
         : await native.hashRequestAsync(bytes, context),
 
-    async load(module, scope, maySnapshot = true) {
-      const stored = await compiledModules.load(module, scope, maySnapshot);
-      return new EngineLease(native, module, stored, maySnapshot);
-    },
+    load,
 
     async whyNoSnapshot(candidate, { env, stepEnv = [], privateTmp }) {
       const { module, maySnapshot } = ownLease(candidate, native);

@@ -10,6 +10,12 @@ export interface ModuleLease {
   readonly description: string;
   /** 1 = WASI preview 1 core module, 2 = component. */
   readonly abi: 1 | 2;
+  /**
+   * Set for baseline code that is being replaced. Waits for the optimized code and leases it, or
+   * resolves to null if its compile failed.
+   * @throws EngineError as `Engine.load`
+   */
+  readonly loadOptimized?: (() => Promise<ModuleLease | null>) | undefined;
   /** Idempotent. */
   release(): void;
 }
@@ -21,6 +27,7 @@ export class EngineLease implements ModuleLease {
   /** The engine that loaded the module. No other engine can run it. */
   readonly native: NativeEngine;
   readonly maySnapshot: boolean;
+  readonly loadOptimized: ModuleLease["loadOptimized"];
   readonly #stored: StoredLease;
 
   constructor(
@@ -28,9 +35,11 @@ export class EngineLease implements ModuleLease {
     module: ModuleHandle,
     stored: StoredLease,
     maySnapshot: boolean,
+    loadOptimized?: ModuleLease["loadOptimized"],
   ) {
     this.native = native;
     this.maySnapshot = maySnapshot;
+    this.loadOptimized = loadOptimized;
     this.digest = module.digest;
     this.description = module.description;
     this.#stored = stored;

@@ -88,6 +88,8 @@ export interface RunReport {
   egressFailures: RequestFailure[];
   /** Whether the run attempted an HTTP request, granted or not. */
   attemptedEgress: boolean;
+  /** Whether the run sent no HTTP request that may have side effects. */
+  isRepeatable: boolean;
   /** Set when a Go module ran without a snapshot. */
   snapshotMiss?: SnapshotMiss;
 }
@@ -178,6 +180,11 @@ export interface NativeModule {
 export interface NativeEngine {
   readonly compatibilityHash: string;
   readonly pooled: boolean;
+  /**
+   * Returns the free memory of the C library and of the pool to the operating system, on another
+   * thread. The pool is skipped if a run is in progress.
+   */
+  releaseMemory(): Promise<null>;
   seal(
     writtenPath: string,
     kind: ModuleKind,
@@ -256,6 +263,9 @@ export interface NativeAddon {
   egressAllowanceBytes(): number;
   exitWithin(milliseconds: number, code: number): void;
   trimMemory(): void;
+  tuneAllocator(trimThresholdBytes: number, mmapThresholdBytes: number): void;
+  /** Starts an incremental garbage collection that also shrinks the heap. Returns false if it cannot. */
+  startShrinkingHeap(): boolean;
 }
 
 /** A CPU target for precompiled code. */

@@ -39,6 +39,8 @@ export interface EngineOptions {
   readonly compileBudget?: CompileBudget | undefined;
   /** Whether a snapshot is postponed when it would delay a compile. Default false. */
   readonly preemptsSnapshots?: boolean;
+  /** Whether the process periodically returns its unused memory. Default false. */
+  readonly sweepsMemory?: boolean;
   /** The disk cache quota. Null, the default, lets compiled code fill the cache between sweeps. */
   readonly quota?: CacheQuota | null;
   /**
@@ -57,6 +59,8 @@ export interface EngineOptions {
    * less mature.
    */
   readonly fastFirstCompile: boolean;
+  /** OCI repository prefixes whose modules are compiled as with `fastFirstCompile`. Default: none. */
+  readonly ownRepositories?: readonly string[];
   /** Whether large modules reuse the compiled code of earlier versions from their repository. Default false. */
   readonly incrementalCompile?: boolean;
   /** How baseline code in `compiled/` is used. By default it is neither read nor kept. */

@@ -16,6 +16,7 @@ import {
 } from "../engine/index.js";
 import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
 import type { Denial } from "../common/denials.js";
+import { errorText } from "../common/errors.js";
 import type { Group } from "../common/group.js";
 import type { Logger, RequestFailure, RequestScope } from "../common/ports.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
@@ -215,14 +216,14 @@ async function execute(
   const { profile } = step.input;
   trace?.begin("run");
   const forwarded = forwardedRequest(moduleCall, prepared);
-  if (!profile) return await runInSandbox(moduleCall, prepared, forwarded);
+  if (!profile) return await runWithRetry(moduleCall, prepared, forwarded);
 
   const visible = await restrictRequest(
     forwarded === request.bytes ? request : scanRequest(forwarded),
     openResponsePolicy(moduleCall),
     trace && ((path) => trace.addHidden(path)),
   );
-  const run = await runInSandbox(moduleCall, prepared, visible);
+  const run = await runWithRetry(moduleCall, prepared, visible);
   const response = rebuildResponse(run.response, {
     request,
     visible,
@@ -240,11 +241,41 @@ function forwardedRequest(
   return config.injectInto(withholdCredentials(call.request, grants.carried));
 }
 
+/** A run that exceeds its time or stack on baseline code is repeated once the optimized code is ready. */
+async function runWithRetry(
+  moduleCall: ModuleCall,
+  prepared: PreparedModule,
+  bytes: Uint8Array,
+): Promise<FinishedRun> {
+  const { loadOptimized } = prepared.lease;
+  const run = { isRetryable: false };
+  try {
+    return await runInSandbox(moduleCall, prepared, bytes, () => {
+      run.isRetryable = true;
+    });
+  } catch (thrown) {
+    if (!run.isRetryable || loadOptimized === undefined) throw thrown;
+    moduleCall.logger.info(
+      { reason: errorText(thrown) },
+      "waiting for optimized code",
+    );
+    moduleCall.call.tenantCall?.reload();
+    const lease = await loadOptimized();
+    if (lease === null) throw thrown;
+    try {
+      return await runInSandbox(moduleCall, { ...prepared, lease }, bytes);
+    } finally {
+      lease.release();
+    }
+  }
+}
+
 /** Runs a new instance, unless the step uses the response cache and it has the response. */
 async function runInSandbox(
   { call, chosen, found, logger, options }: ModuleCall,
   { env, grants, lease }: PreparedModule,
   bytes: Uint8Array,
+  onRetryableLimit?: () => void,
 ): Promise<FinishedRun> {
   const { egress, engine, requestShare, responseCache } = options;
   const { group, step, request, scope, tenantCall, trace, xr } = call;
@@ -271,6 +302,7 @@ async function runInSandbox(
     hasSecrets,
     onEgressFailures: (failures) => (egressFailures = failures),
     onDenials: (reported) => (denials = reported),
+    onRetryableLimit,
     source: chosen.source,
     async beforeRun() {
       await requestShare?.waitForResponses(group, scope);

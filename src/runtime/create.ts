@@ -16,6 +16,7 @@ import {
   type Loader,
 } from "../loader/index.js";
 import { openAdmission } from "./admission.js";
+import { readOwnRepositories } from "./own-repositories.js";
 import type { Profile } from "./profiles.js";
 import {
   engineOptions,
@@ -119,6 +120,7 @@ export async function createRuntime(
     const egressSettings = egressOptions(settings, env, clock);
     const parsers = createSourceParsers(scheme);
     const warm = warmSources(settings, parsers);
+    const ownRepositories = readOwnRepositories(settings, parsers);
     const opened = await openAdmission(
       settings,
       profile,
@@ -137,6 +139,7 @@ export async function createRuntime(
     const getEngineOptions = (): EngineOptions =>
       (options ??= {
         ...engineOptions(settings),
+        ownRepositories,
         trustedCodeKeys: codeKeys && (() => fingerprintsOf(codeKeys.current())),
         // The quota does not apply outside a cluster, where compiled code goes to the user's cache.
         quota: profile.engine.cacheDir === undefined ? quota : null,

@@ -53,6 +53,7 @@ export function serverProfile(
     grantsAll: false,
     engine: {
       preemptsSnapshots: true,
+      sweepsMemory: true,
       ...(sharedCache && { ...sharedCache, baselineOnDisk: "improved" }),
     },
     loader: {},

@@ -146,6 +146,9 @@ spec:
                 # Crossplane's headless Service, which resolves to the ready pods of the active revision.
                 - --peers={{ $v.name }}.{{ $v.namespace }}.svc:{{ $peerPort }}
                 {{- end }}
+                {{- range $v.ownRepositories }}
+                - {{ print "--own-repository=" . | quote }}
+                {{- end }}
                 {{- with $v.moduleFromProfile }}
                 - --module-from-profile={{ . }}
                 {{- end }}

@@ -15,6 +15,7 @@ use rustix::fs::{Mode, OFlags};
 use sha2::Sha256;
 
 use crate::failure::LoadError;
+use crate::page_cache;
 use crate::precheck::ModuleKind;
 
 const MAGIC: &[u8; 7] = b"wasmfn1";
@@ -268,10 +269,12 @@ fn mac_of(
     let mut chunk = vec![0; CHUNK_BYTES];
     loop {
         match reader.read(&mut chunk)? {
-            0 => return Ok(mac),
+            0 => break,
             read => mac.update(&chunk[..read]),
         }
     }
+    page_cache::deactivate(file, length);
+    Ok(mac)
 }
 
 #[cfg(test)]

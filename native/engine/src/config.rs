@@ -154,6 +154,14 @@ pub(crate) fn on_demand_engine(config: &EngineConfig) -> Result<Engine> {
     Engine::new(&compiler_config(config.stack_limit_bytes))
 }
 
+/// The size of a pooled memory.
+pub(crate) fn slot_bytes(config: &EngineConfig) -> usize {
+    config
+        .memory_limit_bytes
+        .next_multiple_of(WASM_PAGE_BYTES)
+        .min(MAX_MEMORY_BYTES)
+}
+
 /// An engine whose runs take memory from slots reserved at start.
 ///
 /// # Errors
@@ -161,10 +169,6 @@ pub(crate) fn on_demand_engine(config: &EngineConfig) -> Result<Engine> {
 /// When the address space for the slots cannot be reserved, for example under `ulimit -v`.
 pub(crate) fn pooling_engine(config: &EngineConfig) -> Result<Engine> {
     let slots = config.pool_slots.max(1);
-    let max_memory_bytes = config
-        .memory_limit_bytes
-        .next_multiple_of(WASM_PAGE_BYTES)
-        .min(MAX_MEMORY_BYTES);
     let keep_resident_bytes = if PoolingAllocationConfig::is_pagemap_scan_available() {
         KEEP_SCANNED_BYTES
     } else {
@@ -185,11 +189,13 @@ pub(crate) fn pooling_engine(config: &EngineConfig) -> Result<Engine> {
         // A statically linked component has the program's table and that of `wit-component`'s shim.
         .max_tables_per_module(2)
         .table_elements(200_000)
-        .max_memory_size(max_memory_bytes)
+        .max_memory_size(slot_bytes(config))
         .pagemap_scan(Enabled::Auto)
         .linear_memory_keep_resident(keep_resident_bytes)
         .table_keep_resident(KEEP_RESIDENT_BYTES);
     let mut wasmtime = compiler_config(config.stack_limit_bytes);
+    // It compiles only the empty module of `IdleSlots`, which must start no threads.
+    wasmtime.parallel_compilation(false);
     wasmtime.allocation_strategy(InstanceAllocationStrategy::Pooling(pool));
     Engine::new(&wasmtime)
 }

@@ -3,7 +3,8 @@
 use std::fs::File;
 use std::os::fd::AsRawFd as _;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Once, OnceLock};
 
 use host::{RunState, printable};
 use wasmtime::component::{Component, InstancePre as ComponentPre};
@@ -12,6 +13,7 @@ use wasmtime::{Engine, Module, Precompiled, Result};
 use crate::artifact::{self, Artifact, ArtifactKey, Trust};
 use crate::core_pre::CorePre;
 use crate::failure::LoadError;
+use crate::page_cache;
 use crate::precheck::ModuleKind;
 use crate::sandbox::{Allocator, Sandbox};
 use crate::snapshot::{GO_MARKER, Notes};
@@ -34,6 +36,8 @@ pub struct CompiledModule {
     artifact: File,
     copied: Option<Copied>,
     snapshot: OnceLock<Snapshot>,
+    has_run_from_snapshot: AtomicBool,
+    deactivation: Once,
 }
 
 /// The state of a module after its initialization.
@@ -102,6 +106,8 @@ impl CompiledModule {
             }),
             artifact: file,
             snapshot: OnceLock::new(),
+            has_run_from_snapshot: AtomicBool::new(false),
+            deactivation: Once::new(),
         };
         if module.pooled.is_none() {
             let map_into = |allocator: &Allocator| map(&allocator.engine, &module.artifact, kind);
@@ -190,6 +196,25 @@ impl CompiledModule {
 
     pub(crate) fn snapshot(&self) -> Option<&Snapshot> {
         self.snapshot.get()
+    }
+
+    pub(crate) fn mark_run_from_snapshot(&self) {
+        self.has_run_from_snapshot.store(true, Ordering::Relaxed);
+    }
+
+    /// Runs that start from a snapshot need neither the initial memory nor the initializers' code.
+    /// The kernel reactivates the pages that they do need.
+    pub(crate) fn deactivate_startup_pages(&self) {
+        if !self.has_run_from_snapshot.load(Ordering::Relaxed) {
+            return;
+        }
+        self.deactivation.call_once(|| {
+            let size_bytes = self.artifact.metadata().map_or(0, |file| file.len());
+            page_cache::deactivate(&self.artifact, size_bytes);
+            if let Some(Linked::Core(pre)) = self.linked() {
+                page_cache::deactivate_mapped(pre.module().image_range());
+            }
+        });
     }
 
     /// Whichever variant is loaded.

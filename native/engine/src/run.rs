@@ -76,6 +76,8 @@ pub struct Report {
     pub egress_failures: Vec<EgressFailure>,
     /// Whether it started an HTTP request, granted or not.
     pub attempted_egress: bool,
+    /// Whether it sent no HTTP request that may have side effects.
+    pub is_repeatable: bool,
     /// Set when a Go module ran without a snapshot.
     pub snapshot_miss: Option<SnapshotMiss>,
 }
@@ -108,6 +110,7 @@ impl Report {
             denial_reports: DenialReports::default(),
             egress_failures: Vec::new(),
             attempted_egress: false,
+            is_repeatable: false,
             snapshot_miss: None,
         }
     }
@@ -122,6 +125,7 @@ impl Sandbox {
         request: &[u8],
         options: &RunOptions,
     ) -> Report {
+        let _slots = self.hold_slots().await;
         let _ticking = self.activate();
         let deadline = &options.deadline;
         deadline.begin();
@@ -163,6 +167,7 @@ impl Sandbox {
             tmp_denial: run.tmp_denial,
             denial_reports: run.output.take_denial_reports(),
             snapshot_miss: run.snapshot_miss.filter(|_| module.is_go()),
+            is_repeatable: run.is_repeatable(),
             attempted_egress: run
                 .egress_failures
                 .as_ref()
@@ -222,6 +227,7 @@ impl Run<'_> {
                 SnapshotMiss::Grants
             }
             Some(snapshot) => {
+                module.mark_run_from_snapshot();
                 match self.attempt_with(sandbox, module, Some(snapshot)).await {
                     Err(error) if !self.is_repeatable() => return Err(error.into_failure()),
                     Err(CallError::NotResumed) => SnapshotMiss::Grants,

@@ -1,21 +1,26 @@
 //! The engines, and the thread that ticks their epochs.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 
+use tokio::sync::RwLockReadGuard;
 use wasmtime::component::Linker as ComponentLinker;
 use wasmtime::{Engine, Linker, Result};
 
 use host::RunState;
 
 use crate::config::{self, EngineConfig};
+use crate::idle_slots::IdleSlots;
+use crate::module::CompiledModule;
 use crate::ticker::{ActiveRun, Ticker};
 
 /// Everything runs share: nothing of a guest.
 pub struct Sandbox {
     pooled: Option<Allocator>,
+    idle_slots: Option<IdleSlots>,
     on_demand: Allocator,
     quick: Option<Allocator>,
     ticker: Ticker,
+    modules: Mutex<Vec<Weak<CompiledModule>>>,
 }
 
 /// One engine and what modules are linked to in it.
@@ -46,6 +51,10 @@ impl Sandbox {
     /// When wasmtime refuses the settings on this machine.
     pub fn new(config: &EngineConfig) -> Result<Self> {
         let pooled = config::pooling_engine(config).and_then(Allocator::new).ok();
+        let idle_slots = pooled
+            .as_ref()
+            .map(|pool| IdleSlots::new(&pool.engine, config::slot_bytes(config)))
+            .transpose()?;
         let on_demand = Allocator::new(config::on_demand_engine(config)?)?;
         let quick = if config.quick_compiles {
             Some(Allocator::new(config::quick_engine(config)?)?)
@@ -57,9 +66,11 @@ impl Sandbox {
         let ticker = Ticker::start(&engines)?;
         Ok(Self {
             pooled,
+            idle_slots,
             on_demand,
             quick,
             ticker,
+            modules: Mutex::default(),
         })
     }
 
@@ -67,6 +78,37 @@ impl Sandbox {
     #[must_use]
     pub fn is_pooled(&self) -> bool {
         self.pooled.is_some()
+    }
+
+    /// Includes a module in [`Sandbox::release_memory`] for as long as it is loaded.
+    pub fn track(&self, module: CompiledModule) -> Arc<CompiledModule> {
+        let module = Arc::new(module);
+        let mut modules = self.modules();
+        modules.retain(|other| other.strong_count() > 0);
+        modules.push(Arc::downgrade(&module));
+        module
+    }
+
+    /// Releases the pool's slots, and the page cache that modules needed only until they had a
+    /// snapshot. Does nothing while a run is in progress.
+    pub fn release_memory(&self) {
+        // Slots go first, because they keep the modules' initial memory mapped.
+        if !self.idle_slots.as_ref().is_none_or(IdleSlots::release) {
+            return;
+        }
+        let modules = self.modules().clone();
+        for module in modules.iter().filter_map(Weak::upgrade) {
+            module.deactivate_startup_pages();
+        }
+    }
+
+    fn modules(&self) -> MutexGuard<'_, Vec<Weak<CompiledModule>>> {
+        self.modules.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// A run holds this while it may use the pool.
+    pub(crate) async fn hold_slots(&self) -> Option<RwLockReadGuard<'_, ()>> {
+        Some(self.idle_slots.as_ref()?.hold().await)
     }
 
     pub(crate) fn pooled(&self) -> Option<&Allocator> {

@@ -7,6 +7,8 @@ use std::path::Path;
 use rustix::fs::{Mode, OFlags};
 use sha2::{Digest, Sha256};
 
+use crate::page_cache;
+
 /// Why a module file could not be read.
 #[derive(Debug)]
 pub enum SourceError {
@@ -39,9 +41,11 @@ pub fn read_module(path: &Path, digest: &str, size_bytes: u64) -> Result<Vec<u8>
     let capacity = usize::try_from(size_bytes)
         .map_err(|_| SourceError::Io(format!("a file of {size_bytes} bytes is too large")))?;
     let mut bytes = Vec::with_capacity(capacity);
-    file.take(size_bytes)
+    (&file)
+        .take(size_bytes)
         .read_to_end(&mut bytes)
         .map_err(read_failed)?;
+    page_cache::deactivate(&file, size_bytes);
     let found = format!("sha256:{}", hex(&Sha256::digest(&bytes)));
     if found != digest {
         return Err(SourceError::Changed(format!(

@@ -6,6 +6,7 @@
 mod egress;
 mod error;
 mod live;
+pub mod memory;
 mod promise;
 mod report;
 mod request_hash;
@@ -44,16 +45,6 @@ const BLOCKING_THREADS: usize = 4;
 unsafe extern "C" {
     /// Ends the process and nothing else: `exit` waits for threads, too.
     safe fn _exit(code: i32) -> !;
-    /// Gives the system all free pages but that many bytes; glibc's alone.
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    safe fn malloc_trim(keep_bytes: usize) -> i32;
-}
-
-/// Returns what was freed to the system, where the C library does not do so by itself.
-#[napi(catch_unwind)]
-pub fn trim_memory() {
-    #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    malloc_trim(0);
 }
 
 /// Host memory that a run with an egress grant may use beyond its limit.
@@ -331,6 +322,20 @@ impl NativeEngine {
         self.pooled
     }
 
+    /// Returns the allocator's free memory and the pool's to the system, on a thread that runs no
+    /// modules.
+    #[napi(ts_return_type = "Promise<null>", catch_unwind)]
+    pub fn release_memory<'env>(&self, env: &'env Env) -> napi::Result<Object<'env>> {
+        let open = self.open()?;
+        let sandbox = Arc::clone(&open.sandbox);
+        let work = blocking(move || {
+            sandbox.release_memory();
+            memory::trim_memory();
+            Ok(())
+        });
+        promise::settle(env, &open.runtime, work)
+    }
+
     /// Authenticates what the compiler wrote to `written_path` and moves it into place.
     #[napi(ts_return_type = "Promise<null>", catch_unwind)]
     pub fn seal<'env>(
@@ -367,7 +372,7 @@ impl NativeEngine {
                 let path = PathBuf::from(artifact.file_path);
                 let module = CompiledModule::load(&sandbox, &path, &key, trust, &artifact.digest)?;
                 Ok(NativeModule {
-                    module: Some(Arc::new(module)),
+                    module: Some(sandbox.track(module)),
                 })
             })
             .await

@@ -35,6 +35,7 @@ impl Completion {
             denial_reports,
             egress_failures,
             attempted_egress,
+            is_repeatable,
             snapshot_miss,
         } = self.report;
         let (response, failure) = match answer {
@@ -74,6 +75,7 @@ impl Completion {
             strict_features: denial_reports.strict_features,
             egress_failures: egress_failures.into_iter().map(Into::into).collect(),
             attempted_egress,
+            is_repeatable,
             snapshot_miss: snapshot_miss.map(|miss| {
                 match miss {
                     SnapshotMiss::Unavailable => "unavailable",
@@ -131,6 +133,7 @@ pub struct RunReport {
     pub strict_features: String,
     pub egress_failures: Vec<RequestFailure>,
     pub attempted_egress: bool,
+    pub is_repeatable: bool,
     pub snapshot_miss: Option<String>,
 }
 

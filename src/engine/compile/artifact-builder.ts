@@ -6,6 +6,7 @@ import type {
   ModuleKind,
 } from "../../common/ports.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
+import { PREEMPTED } from "./compile-jobs.js";
 import type { CompileExtras, Compiler, SnapshotResult } from "./compiler.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { type IncrementalCompile, scopedRef } from "./incremental-cache.js";
@@ -24,7 +25,7 @@ export interface ArtifactBuilder {
 
 export interface BuildOptions extends Pick<
   CompileExtras,
-  "demand" | "isForSnapshot" | "signal"
+  "demand" | "isForSnapshot" | "signal" | "yields"
 > {
   /**
    * Requests baseline code, which compiles fast and runs slowly. It is sealed under
@@ -72,13 +73,22 @@ export function createArtifactBuilder(
 ): ArtifactBuilder {
   return {
     async build(module, kind, options) {
-      const built = await buildOnce(module, kind, options);
+      const built = await buildUntilNotPreempted(module, kind, options);
       if (built.kind !== "unsealed") return built;
       artifacts.fallBack(built.text);
-      return await buildOnce(module, kind, options);
+      return await buildUntilNotPreempted(module, kind, options);
     },
     discard,
   };
+
+  async function buildUntilNotPreempted(
+    ...args: Parameters<ArtifactBuilder["build"]>
+  ): ReturnType<ArtifactBuilder["build"]> {
+    for (;;) {
+      const built = await buildOnce(...args);
+      if (built !== PREEMPTED) return built;
+    }
+  }
 
   async function buildOnce(
     module: ModuleFile,

@@ -29,6 +29,8 @@ interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
   };
   /** Whether another job may kill this job once its only remaining work is the snapshot. */
   readonly isPreemptible?: boolean;
+  /** See `CompileExtras`. */
+  readonly yields?: (() => boolean) | undefined;
   /** Removes the job from its queue, or kills it. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -54,6 +56,9 @@ const NOT_STARTED = {
   full: "too many modules are waiting to be compiled",
   dropped: "no request has needed it for two minutes",
 } as const;
+
+/** The outcome of a job that yielded, and was killed before it had a result. */
+export const PREEMPTED = unavailable("another compile took precedence");
 
 /** The lifecycle of compiler jobs: queueing, cache space reservation, preemption and shutdown. */
 export interface CompileJobs {
@@ -88,6 +93,7 @@ export function createCompileJobs(
       disk,
       isPreemptible = false,
       signal,
+      yields = () => false,
       ...needs
     }: JobRequirements,
     work: Work,
@@ -96,11 +102,15 @@ export function createCompileJobs(
   ): Promise<void> {
     const killed = new AbortController();
     const kill = () => killed.abort();
+    const wasPreempted = () =>
+      killed.signal.aborted && !isClosed() && !signal?.aborted;
     signal?.addEventListener("abort", kill);
     const { isBackground = false, isBaseline = false } = needs;
     const memoryBytes = Math.min(needs.memoryBytes ?? 0, lane.maxBytes);
     const job: QueuedJob = {
-      isBackground,
+      get isBackground() {
+        return isBackground || yields();
+      },
       isBaseline,
       memoryBytes,
       preempt: isBackground ? kill : null,
@@ -122,12 +132,24 @@ export function createCompileJobs(
         return;
       }
       closing.signal.addEventListener("abort", kill);
+      const isYielding = yields();
+      if (isYielding)
+        job.preempt = () => {
+          if (yields()) kill();
+        };
       const isLimited = memoryBytes > 0 && lane.maxBytes < Infinity;
       const run = await work({
         signal: killed.signal,
         memoryBytes: isLimited ? memoryBytes : undefined,
       });
       const outcome = await run.outcome;
+      if (isYielding && outcome.kind !== "done" && wasPreempted()) {
+        onOutcome(PREEMPTED);
+        await run.snapshot;
+        return;
+      }
+      // Its snapshot gets the same grace period as any other.
+      if (isYielding) job.preempt = null;
       onOutcome(outcome);
       const graceMs = isPreemptible ? SNAPSHOT_GRACE_MS : Infinity;
       const stopTimer = startTimer(graceMs, () => {

@@ -6,9 +6,12 @@ export interface QueuedJob {
   readonly isBaseline: boolean;
   /** The child process's memory limit. */
   readonly memoryBytes: number;
-  /** Whether the job only takes a snapshot. Such a job starts only when no other job is waiting. */
+  /**
+   * Whether the module has code already: the job takes a snapshot, or replaces baseline code. Such a
+   * job starts only when no other job is waiting, and no baseline compile is running.
+   */
   readonly isBackground: boolean;
-  /** Kills the job. Set only while a snapshot is the only work that would be lost. */
+  /** Kills the job. Set only while nothing but background work would be lost. */
   preempt: (() => void) | null;
 }
 
@@ -20,7 +23,7 @@ export interface CompileQueue {
 
 /**
  * A queue of compiler jobs that is round-robin by tenant and starts a job only when enough memory
- * is free. A job that would wait for a running snapshot preempts that snapshot.
+ * is free. A job that would wait for running background work preempts it.
  */
 export function createCompileQueue(
   maxConcurrent: number,
@@ -39,7 +42,9 @@ export function createCompileQueue(
     );
     const hasMemory = usedBytes + work.memoryBytes <= maxMemoryBytes;
     if (work.isBackground) {
-      const isIdle = queue.waiting().every(({ isBackground }) => isBackground);
+      const isIdle =
+        !running.some(({ isBaseline }) => isBaseline) &&
+        queue.waiting().every(({ isBackground }) => isBackground);
       return hasSlot && hasMemory && isIdle ? "start" : "skip";
     }
     if (hasSlot && hasMemory) return "start";

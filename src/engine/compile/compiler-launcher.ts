@@ -93,6 +93,7 @@ export function createLauncher(
         digest: module.digest,
         sizeBytes: module.sizeBytes,
         kind: task.kind,
+        compiler: task.quick ? "winch" : "cranelift",
         elapsedMs: Math.round(elapsedMs()),
       });
       const progress = setInterval(() => {

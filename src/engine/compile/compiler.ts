@@ -97,6 +97,11 @@ export interface CompileExtras extends LaunchExtras {
   readonly demand?: Demand | undefined;
   /** Whether the compile only produces a snapshot for a module that is already compiled. */
   readonly isForSnapshot?: boolean | undefined;
+  /**
+   * Whether the compile currently lets all others go first. If it is running when another needs its
+   * slot or memory, it fails with `PREEMPTED`.
+   */
+  readonly yields?: (() => boolean) | undefined;
   /** Cancels the compile and its snapshot. `onSnapshot` is then not called. */
   readonly signal?: AbortSignal | undefined;
 }
@@ -296,6 +301,7 @@ export function createCompiler(
       {
         lane,
         signal: extras.signal,
+        yields: extras.yields,
         demand: isForSnapshot ? lastingDemand(demand) : demand,
         isBaseline: isBaseline && !isSmall(module),
         memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),

@@ -41,6 +41,15 @@ export interface CompiledModules {
     scope: RequestScope,
     maySnapshot: boolean,
   ): Promise<StoredLease>;
+  /**
+   * Returns null unless the module's baseline code is being replaced. The function waits for that,
+   * and resolves to whether optimized code is ready.
+   * @throws EngineError still-compiling, run-cancelled, from the function
+   */
+  upgradeOf(
+    module: ModuleHandle,
+    scope: RequestScope,
+  ): (() => Promise<boolean>) | null;
 }
 
 /** A load in progress. */
@@ -61,7 +70,7 @@ export function createCompiledModules(
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
   const builder = createArtifactBuilder(native, artifacts, compiler, logger);
   const loader = createArtifactLoader(parts);
-  const upgrades = createUpgrades(store, logger);
+  const upgrades = createUpgrades(store, clock, logger);
   const helpers = { ...parts, builder, loader, upgrades };
   const loadUncached = withDiskCache(
     withPrecompiledCode(createLocalCompile(helpers), helpers),
@@ -84,6 +93,12 @@ export function createCompiledModules(
       if (maySnapshot)
         loader.attachDeferredSnapshot(lease.module, module, scope);
       return lease;
+    },
+    upgradeOf(module, scope) {
+      const done = upgrades.pending(module.digest);
+      if (done === undefined) return null;
+      const progress = { compiling: true, sinceMs: clock.monotonicMs() };
+      return () => waitFor(done, progress, module, scope);
     },
   };
 
@@ -114,7 +129,7 @@ export function createCompiledModules(
       flights.get(module.digest) ?? startFlight(module, scope, maySnapshot);
     flight.demand.join(demandOf(scope));
     flight.race.join(module);
-    const failure = await waitFor(flight, module, scope);
+    const failure = await waitFor(flight.done, flight.progress, module, scope);
     // Another cache scope's incremental cache entries may have caused the failure.
     const { key } = flight.progress;
     const applies = key === module.digest || key === scopedKey(module);
@@ -167,11 +182,12 @@ export function createCompiledModules(
     return flight;
   }
 
-  async function waitFor(
-    { done, progress }: Flight,
+  async function waitFor<T>(
+    done: Promise<T>,
+    progress: Pick<LoadProgress, "compiling" | "sinceMs">,
     module: ModuleHandle,
     scope: RequestScope,
-  ): Promise<LoadFailure | null> {
+  ): Promise<T> {
     return await awaitInScope(done, scope, clock, (why) => {
       throw why === "cancelled"
         ? new EngineError(
@@ -180,7 +196,7 @@ export function createCompiledModules(
           )
         : new EngineError(
             "still-compiling",
-            `${describeModule(module)} ${progressText(progress)}`,
+            `${describeModule(module)} ${progressText(progress.compiling)}`,
             {
               detail: `for ${Math.round((clock.monotonicMs() - progress.sinceMs) / 1000)} s so far`,
             },
@@ -189,7 +205,7 @@ export function createCompiledModules(
   }
 }
 
-function progressText({ compiling }: LoadProgress): string {
+function progressText(compiling: boolean): string {
   return compiling
     ? "is still compiling: the request's deadline passed, compilation continues in the background"
     : "is still being fetched: the request's deadline passed, the download continues in the background";

@@ -39,7 +39,7 @@ export function withDiskCache(
 
   return async (job) => {
     const { module, digest, race, logFields, snapshots } = job;
-    await upgrades.pending(digest);
+    await upgrades.expedite(digest);
     let missKind: "miss" | "stale" = "miss";
     /** Resolves to `undefined` if none of the artifacts is usable. */
     const loadFirst = async (

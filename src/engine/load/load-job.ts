@@ -49,6 +49,8 @@ export interface CompiledModulesParts {
   readonly awaitsSnapshots: boolean;
   /** Whether a large module gets a baseline compile first and an optimized compile afterwards. */
   readonly fastFirstCompile: boolean;
+  /** See `EngineOptions`. */
+  readonly ownRepositories?: readonly string[];
   /** `null` = baseline code is neither read from nor kept on disk. */
   readonly baselineOnDisk: BaselineOnDisk | null;
   readonly clock: Clock;
@@ -70,6 +72,8 @@ export interface LoadJob {
   readonly snapshots: Snapshots | null;
   /** Whether the job replaces baseline code that is already in memory. */
   readonly isUpgrade: boolean;
+  /** Set for an upgrade; see `CompileExtras`. */
+  readonly yields?: () => boolean;
   /** Aborted once precompiled code is in memory. The job then stops, and counts as a success. */
   readonly signal?: AbortSignal;
 }

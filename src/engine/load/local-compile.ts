@@ -1,4 +1,4 @@
-import type { Digest, ModuleFile } from "../../common/ports.js";
+import type { Digest, ModuleFile, ModuleHandle } from "../../common/ports.js";
 import {
   type ArtifactLoader,
   NO_SNAPSHOT,
@@ -41,7 +41,7 @@ interface LocalCompileParts extends CompiledModulesParts {
 /** The load stage that downloads, checks and compiles a module, and loads the resulting artifact. */
 export function createLocalCompile(parts: LocalCompileParts): LoadStage {
   const { compiler, builder, loader, upgrades, clock } = parts;
-  const { incremental = null, baselineOnDisk } = parts;
+  const { incremental = null, baselineOnDisk, ownRepositories = [] } = parts;
 
   return async (job) => {
     const { race, progress, isUpgrade } = job;
@@ -60,7 +60,7 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     };
     const isLocalFile = job.module.repository === undefined;
     const isBaselineFirst =
-      parts.fastFirstCompile &&
+      (parts.fastFirstCompile || isOwn(job.module)) &&
       module.sizeBytes > SMALL_MODULE_BYTES &&
       !isUpgrade &&
       (isLocalFile || baselineOnDisk !== "enough");
@@ -70,6 +70,16 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     if (baselineOnDisk !== "enough") upgrades.start(job, optimize);
     return null;
   };
+
+  /**
+   * The loader has verified that the repository, or the operator's mirror of it, has the digest. A
+   * tenant therefore gains nothing by naming it. An HTTP location has a scheme, and never matches.
+   */
+  function isOwn({ repository = "" }: ModuleHandle): boolean {
+    return ownRepositories.some((own) =>
+      `${repository}/`.startsWith(`${own}/`),
+    );
+  }
 
   /** Returns `undefined` if the module is compiled without the incremental cache. */
   function cacheFor(
@@ -106,6 +116,7 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
       demand,
       logFields,
       signal,
+      yields: job.yields,
     });
     const key = cache?.isScoped === true ? scopedKey(job.module) : digest;
     progress.key = key;
@@ -128,7 +139,8 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     if (built.kind !== "made") return built;
     const { artifact, key } = built;
     const loaded = await loader.load(artifact, key, job, NO_SNAPSHOT);
-    if (!isKept) await builder.discard(artifact.filePath);
+    // Not awaited: the upgrade must be pending before a call leases this code.
+    if (!isKept) void builder.discard(artifact.filePath);
     return loaded;
   }
 

@@ -26,6 +26,8 @@ export interface ModuleStore {
     signedBy?: string | null,
     share?: { readonly user: Tenant; readonly sizeBytes: number },
   ): StoredLease;
+  /** Unlike a lease, this does not count as a use. */
+  has(digest: Digest): boolean;
   /** Removes the matching modules. Leased ones are freed when their last lease ends. */
   dropWhere(isUnwanted: (module: StoredModule, key: Digest) => boolean): void;
   /** The number of modules in memory. */
@@ -102,6 +104,7 @@ export function createModuleStore(
       evictOverLimit();
       return lease;
     },
+    has: (digest) => entries.has(digest),
     dropWhere(isUnwanted) {
       for (const [digest, entry] of entries) {
         if (!isUnwanted(entry, digest)) continue;

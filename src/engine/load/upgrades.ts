@@ -1,46 +1,91 @@
 import { lastingDemand } from "../../common/demand.js";
-import type { Digest, Logger } from "../../common/ports.js";
+import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { unexpectedFailure } from "./load-failure.js";
 import type { LoadJob, LoadStage } from "./load-job.js";
 import type { ModuleStore } from "./module-store.js";
 
+/**
+ * Upgrades yield to the compiles that calls are waiting for. If none has finished for this long, one
+ * takes its turn anyway, so that a tenant's stream of new modules cannot postpone them forever.
+ */
+const MAX_YIELD_MS = 300_000;
+const INITIAL_BACKOFF_MS = 60_000;
+const MAX_BACKOFF_MS = 3_600_000;
+
 /** Background jobs that replace a module's baseline code with optimized code. */
 export interface Upgrades {
-  /** Runs `optimize` in the background. If it fails, the baseline code stays in use. */
+  /**
+   * Runs `optimize` in the background. If it fails, the baseline code stays in use. A transient
+   * failure is retried while that code is in memory.
+   */
   start(job: LoadJob, optimize: LoadStage): void;
   /** The digest's upgrade, if one is in progress. Resolves to whether it succeeded. */
   pending(digest: Digest): Promise<boolean> | undefined;
+  /** As `pending`, for a call that has no code to run. The upgrade stops yielding. */
+  expedite(digest: Digest): Promise<boolean> | undefined;
 }
 
-export function createUpgrades(store: ModuleStore, logger: Logger): Upgrades {
+export function createUpgrades(
+  store: ModuleStore,
+  clock: Clock,
+  logger: Logger,
+): Upgrades {
   const pending = new Map<Digest, Promise<boolean>>();
+  const expedited = new Set<Digest>();
+  let progressAtMs = 0;
+
+  function start(
+    job: LoadJob,
+    optimize: LoadStage,
+    backoffMs = INITIAL_BACKOFF_MS,
+  ): void {
+    if (pending.size === 0) progressAtMs = clock.monotonicMs();
+    pending.set(job.digest, upgrade(job, optimize, backoffMs));
+  }
+
+  async function upgrade(
+    job: LoadJob,
+    optimize: LoadStage,
+    backoffMs: number,
+  ): Promise<boolean> {
+    const { digest, logFields } = job;
+    const baselineKey = job.progress.key;
+    const progress = { ...job.progress };
+    const failure = await optimize({
+      ...job,
+      demand: lastingDemand(job.demand),
+      progress,
+      isUpgrade: true,
+      yields: () =>
+        !expedited.has(digest) &&
+        clock.monotonicMs() - progressAtMs < MAX_YIELD_MS,
+    }).catch(unexpectedFailure);
+    pending.delete(digest);
+    expedited.delete(digest);
+    progressAtMs = clock.monotonicMs();
+    if (failure === null && progress.key !== baselineKey)
+      store.dropWhere((_module, key) => key === baselineKey);
+    if (failure?.kind !== "unloadable") return failure === null;
+
+    const { code, detail, permanent, reason } = failure;
+    logger.warn(
+      { ...logFields, digest, reason, detail },
+      "optimized compile failed; keeping baseline code",
+    );
+    if (!permanent && code !== "module-changed")
+      setTimeout(() => {
+        if (store.has(baselineKey) && !pending.has(digest))
+          start(job, optimize, Math.min(2 * backoffMs, MAX_BACKOFF_MS));
+      }, backoffMs).unref();
+    return false;
+  }
 
   return {
-    start(job, optimize) {
-      const { digest, logFields } = job;
-      const baselineKey = job.progress.key;
-      const progress = { ...job.progress };
-      const upgrade = optimize({
-        ...job,
-        demand: lastingDemand(job.demand),
-        progress,
-        isUpgrade: true,
-      })
-        .catch(unexpectedFailure)
-        .then((failure) => {
-          pending.delete(digest);
-          if (failure === null && progress.key !== baselineKey)
-            store.dropWhere((_module, key) => key === baselineKey);
-          if (failure?.kind !== "unloadable") return failure === null;
-          const { reason, detail } = failure;
-          logger.warn(
-            { ...logFields, digest, reason, detail },
-            "optimized compile failed; keeping baseline code",
-          );
-          return false;
-        });
-      pending.set(digest, upgrade);
-    },
+    start,
     pending: (digest) => pending.get(digest),
+    expedite(digest) {
+      if (pending.has(digest)) expedited.add(digest);
+      return pending.get(digest);
+    },
   };
 }

@@ -1,3 +1,4 @@
+import type { NativeEngine } from "../native.js";
 import type * as Process from "../process.js";
 
 const MEBIBYTE = 1024 * 1024;
@@ -11,12 +12,25 @@ const CHECK_INTERVAL_MS = 1_000;
 /** A process that is never idle releases its memory after this many checks. */
 const MAX_BUSY_CHECKS = 15;
 
+const SWEEP_INTERVAL_MS = 10_000;
+/** Above this rate, the next calls would need the released memory again immediately. */
+const MAX_QUIET_CALLS_PER_SECOND = 25;
+/** A busy or idle server releases memory once in this many sweeps. */
+const MAX_SKIPPED_SWEEPS = 6;
+/** Less growth than this is not worth a compacting garbage collection. */
+const MIN_HEAP_GROWTH_BYTES = 8 * MEBIBYTE;
+
 /** Decides when freed memory is returned to the operating system. */
 export interface MemoryRelease {
   /** Reports buffers that are no longer used: a call's request and response, or HTTP bodies. */
   readonly buffersFreed: (bytes: number) => void;
   /** @param peakHostBytes the run's host memory, including `/tmp` */
   runEnded(peakHostBytes: number): void;
+  /**
+   * Starts to return untracked memory periodically: the garbage of small calls, downloads and
+   * compiles, the memory of stopped threads, and the pool's unused slots.
+   */
+  startSweeping(native: Pick<NativeEngine, "releaseMemory">): void;
   close(): void;
 }
 
@@ -26,13 +40,21 @@ export interface MemoryRelease {
  * anyway, because the memory budget has already given it to other runs.
  */
 export function createMemoryRelease(
-  memory: Pick<typeof Process, "returnMemory" | "trimMemory">,
+  memory: Pick<
+    typeof Process,
+    "heapBytes" | "returnMemory" | "shrinkHeap" | "trimMemory" | "tuneAllocator"
+  >,
 ): MemoryRelease {
   let freedBytes = 0;
   let isBusy = false;
   let needsTrim = false;
   let checks = 0;
   let timer: NodeJS.Timeout | undefined;
+  let sweeper: NodeJS.Timeout | undefined;
+  let calls = 0;
+  let skippedSweeps = 0;
+  /** The heap's smallest size since it was last shrunk. */
+  let minHeapBytes = 0;
 
   function add(bytes: number): void {
     isBusy = true;
@@ -58,13 +80,43 @@ export function createMemoryRelease(
     scheduleCheck();
   }
 
+  function sweep(native: Pick<NativeEngine, "releaseMemory">): void {
+    const callsPerSecond = calls / (SWEEP_INTERVAL_MS / 1_000);
+    const isUnderLoad = callsPerSecond > MAX_QUIET_CALLS_PER_SECOND;
+    const isQuiet = calls > 0 && !isUnderLoad;
+    // Under load, the heap grows back before its small size is measured.
+    if (isUnderLoad) minHeapBytes = 0;
+    calls = 0;
+    skippedSweeps += 1;
+    if (!isQuiet && skippedSweeps < MAX_SKIPPED_SWEEPS) return;
+    skippedSweeps = 0;
+    const heapBytes = memory.heapBytes();
+    minHeapBytes = Math.min(minHeapBytes, heapBytes);
+    if (heapBytes >= minHeapBytes + MIN_HEAP_GROWTH_BYTES) {
+      memory.shrinkHeap();
+      if (!isUnderLoad) minHeapBytes = heapBytes;
+    }
+    // A failed release is harmless, and the next sweep tries again.
+    native.releaseMemory().catch(() => undefined);
+  }
+
   return {
-    buffersFreed: (bytes) => add(bytes > MAX_IGNORED_BUFFER_BYTES ? bytes : 0),
+    buffersFreed(bytes) {
+      calls += 1;
+      add(bytes > MAX_IGNORED_BUFFER_BYTES ? bytes : 0);
+    },
+    startSweeping(native) {
+      memory.tuneAllocator();
+      sweeper = setInterval(sweep, SWEEP_INTERVAL_MS, native).unref();
+    },
     runEnded(peakHostBytes) {
       const isLarge = peakHostBytes >= MIN_RUN_BYTES;
       needsTrim ||= isLarge;
       add(isLarge ? peakHostBytes : 0);
     },
-    close: () => clearTimeout(timer),
+    close() {
+      clearTimeout(timer);
+      clearInterval(sweeper);
+    },
   };
 }

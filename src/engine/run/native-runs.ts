@@ -177,4 +177,5 @@ const CANCELLED: RunReport = {
   strictFeatures: "",
   egressFailures: [],
   attemptedEgress: false,
+  isRepeatable: false,
 };

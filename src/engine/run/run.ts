@@ -64,6 +64,11 @@ export interface RunRequest {
   readonly onEgressAttempt?: () => void;
   /** Called before a run ends, if the sandbox denied it anything. */
   readonly onDenials?: (denials: readonly Denial[]) => void;
+  /**
+   * Called before a run fails for lack of time or stack, which optimized code needs less of than
+   * baseline code. Not called if repeating the run could repeat the side effect of an HTTP request.
+   */
+  readonly onRetryableLimit?: (() => void) | undefined;
   /** Called when the run has a slot. The run starts when the promise resolves. */
   readonly beforeRun?: (() => Promise<void>) | undefined;
   /** Whose share the run takes. By default, its module's. */
@@ -174,12 +179,12 @@ export function run(
         return;
       }
       stopListening();
-      fail(
-        failureOf(
-          bounds.deadlineInMs <= bounds.timeoutMs ? "deadline" : "timeout",
-          "a single instruction is blocking the sandbox",
-        ),
-      );
+      const kind =
+        bounds.deadlineInMs <= bounds.timeoutMs ? "deadline" : "timeout";
+      // Without a report, only a run that cannot send requests is known to have no side effects.
+      if (kind === "timeout" && request.egress === null)
+        request.onRetryableLimit?.();
+      fail(failureOf(kind, "a single instruction is blocking the sandbox"));
     };
     const firstCheckInMs =
       Math.min(bounds.timeoutMs, bounds.deadlineInMs) + OVERDUE_MS;
@@ -204,6 +209,8 @@ function applyReport(
   if (report.attemptedEgress) request.onEgressAttempt?.();
   if (failure === undefined && egressFailures.length > 0)
     request.onEgressFailures?.(egressFailures);
+  if (report.isRepeatable && lacksTimeOrStack(failure))
+    request.onRetryableLimit?.();
   const denials = denialsOf(report, outOfMemory(request));
   if (denials.length > 0) request.onDenials?.(denials);
   return logGuestLines(
@@ -212,6 +219,12 @@ function applyReport(
     request.logger,
     failure !== undefined,
   );
+}
+
+function lacksTimeOrStack(failure: RunFailure | undefined): boolean {
+  return failure?.kind === "trap"
+    ? failure.detail.endsWith("call stack exhausted")
+    : failure?.kind === "timeout";
 }
 
 function outcomeOf(failure: RunFailure | undefined): RunOutcome {

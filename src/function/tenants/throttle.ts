@@ -72,6 +72,8 @@ export interface TenantCall {
   enqueue(digest: Digest): void;
   /** Marks the call as running. A running call is never throttled. */
   started(): void;
+  /** Returns the call to the load phase, to wait for optimized code. Its first run does not count. */
+  reload(): void;
   /**
    * The error to report instead of the one that a throttled call threw; null = the call is not
    * throttled.
@@ -255,6 +257,12 @@ class Call implements TenantCall {
 
   started(): void {
     this.#enter("run");
+  }
+
+  reload(): void {
+    this.#enter("load");
+    if (this.#isProbe) this.#tenant.breaker.endProbe(false);
+    this.#isProbe = false;
   }
 
   throttle(reason: Reason): void {

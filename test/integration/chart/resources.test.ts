@@ -19,7 +19,7 @@ describe.skipIf(missingTool("helm"))("chart: resources", () => {
     { limits: { memory: "1G" }, want: { memory: "1G" } },
     { limits: { memory: "0.75Gi" }, want: { memory: "0.75Gi" } },
     { limits: { memory: 805_306_368 }, want: { memory: 805_306_368 } },
-    { limits: { memory: "2Gi" }, want: { memory: "1Gi" } },
+    { limits: { memory: "2Gi" }, want: { memory: "512Mi" } },
     { limits: { cpu: "250m" }, want: { cpu: "250m" } },
     { limits: { cpu: 0.25 }, want: { cpu: 0.25 } },
     { limits: { cpu: 2 }, want: { cpu: "500m" } },

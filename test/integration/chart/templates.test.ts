@@ -53,6 +53,21 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     );
   });
 
+  it("passes ownRepositories, which is empty by default", () => {
+    const ownRepositories = ["ghcr.io/acme/functions", "registry:5000"];
+    const flagsOf = (values) =>
+      argsOf(values).filter((arg) => arg.startsWith("--own-repository"));
+
+    expect(flagsOf({})).toEqual([]);
+    expect(flagsOf({ ownRepositories })).toEqual(
+      ownRepositories.map((one) => `--own-repository=${one}`),
+    );
+    for (const wrong of ["acme/functions", "ghcr.io/acme/*", "ghcr.io/fn:v1"])
+      expect(() => render({ ownRepositories: [wrong] })).toThrow(
+        /ownRepositories/u,
+      );
+  });
+
   it.each([
     { values: {}, isOn: false },
     { values: { moduleFromProfile: "restricted" }, isOn: true },

@@ -66,6 +66,7 @@ describe("config", () => {
       maxTotalRunMemoryBytes: 0,
       maxConcurrentCompiles: 1,
       fastFirstCompile: false,
+      ownRepositories: [],
       incrementalCompile: true,
       metricsByModule: false,
       snapshots: true,
@@ -194,6 +195,12 @@ describe("config", () => {
         ["ghcr.io", "reg.example:5000/ghcr"],
         ["index.docker.io", "mirror.example"],
       ]),
+    },
+    {
+      flag: "own-repository",
+      text: "ghcr.io/a, ghcr.io/b",
+      key: "ownRepositories",
+      want: ["ghcr.io/a", "ghcr.io/b"],
     },
     {
       flag: "warm-modules",

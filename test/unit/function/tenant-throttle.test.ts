@@ -83,6 +83,19 @@ describe("tenant throttle: slow loads", () => {
     expect(metrics.counted).toEqual(Array(101).fill("throttled slow-load"));
   });
 
+  it("treats the wait for optimized code as a load", () => {
+    const calls = queue(10);
+    for (const call of calls) {
+      call.started();
+      call.reload();
+    }
+
+    vi.advanceTimersByTime(5_000);
+
+    expect(waiting(calls)).toBe(4);
+    expect(metrics.counted).toEqual(Array(6).fill("throttled slow-load"));
+  });
+
   it("refuses further waiting calls of a slow tenant promptly, but serves loaded modules", () => {
     enter(4);
     vi.advanceTimersByTime(60_000);

@@ -139,6 +139,7 @@ describe("engine/compile/compiler with the real compiler", () => {
           digest: file.digest,
           sizeBytes: file.sizeBytes,
           kind: "core",
+          compiler: "cranelift",
           elapsedMs: expect.any(Number) as number,
         },
       },
@@ -312,6 +313,7 @@ describe("engine/compile/compiler jobs", () => {
           digest: file.digest,
           sizeBytes: 1,
           kind: "core",
+          compiler: "cranelift",
           elapsedMs: expect.any(Number) as number,
         },
       });

@@ -16,6 +16,7 @@ import {
 } from "../../../../src/engine/load/compiled-modules.js";
 import type { BaselineOnDisk } from "../../../../src/engine/load/load-job.js";
 import { createPrecompiledModules } from "../../../../src/engine/artifacts/precompiled-modules.js";
+import { PREEMPTED } from "../../../../src/engine/compile/compile-jobs.js";
 import {
   createModuleStore,
   type ModuleStore,
@@ -316,6 +317,66 @@ describe("engine/load/compiled-modules baseline code", () => {
     await settle();
 
     expect(baselineFlags(parts)).toEqual([false, true, false]);
+  });
+
+  /** Loads baseline code. The test ends the optimizing compile. */
+  async function startUpgrade() {
+    const parts = setUp(0, { fastFirstCompile: true });
+    slowCompile(parts).resolve(null);
+    const upgrade = slowCompile(parts);
+    await parts.loader.load(large, scope());
+    return { ...parts, upgrade };
+  }
+
+  it("restarts a preempted upgrade, and a call keeps waiting for it", async () => {
+    const parts = await startUpgrade();
+    const waiting = parts.loader.upgradeOf(large, scope())();
+
+    parts.upgrade.resolve(PREEMPTED);
+
+    expect(await waiting).toBe(true);
+    expect(baselineFlags(parts)).toEqual([true, false, false]);
+    expect(parts.loader.upgradeOf(large, scope())).toBeNull();
+  });
+
+  it("stops waiting for an upgrade at the call's deadline", async () => {
+    const { loader } = await startUpgrade();
+    const waiting = refusal(loader.upgradeOf(large, scope(1_000))());
+
+    await vi.advanceTimersByTimeAsync(1_000);
+
+    expect(await waiting).toMatchObject({ code: "still-compiling" });
+  });
+
+  it("stops an upgrade from yielding when a call finds its baseline code evicted", async () => {
+    const { compile, loader } = await startUpgrade();
+    store.dropWhere(() => true);
+
+    void loader.load(large, scope());
+
+    expect(compile.mock.lastCall[3].yields()).toBe(false);
+  });
+
+  it("lets an upgrade yield for five minutes", async () => {
+    const { compile } = await startUpgrade();
+    const [, , , { yields }] = compile.mock.lastCall;
+
+    await vi.advanceTimersByTimeAsync(299_000);
+    expect(yields()).toBe(true);
+    await vi.advanceTimersByTimeAsync(1_000);
+    expect(yields()).toBe(false);
+  });
+
+  it.each([
+    ["retries", "unavailable", 3],
+    ["does not retry", "exhausted", 2],
+  ])("%s an upgrade whose compiler was %s", async (_, kind, compiles) => {
+    const { calls, upgrade } = await startUpgrade();
+
+    upgrade.resolve({ kind, text: "no" });
+    await vi.advanceTimersByTimeAsync(180_000);
+
+    expect(calls().compiles).toBe(compiles);
   });
 
   const onDisk = `/cache/${large.digest}.quick`;

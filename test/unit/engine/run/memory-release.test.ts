@@ -98,3 +98,70 @@ describe("engine/run/memory-release", () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 });
+
+describe("engine/run/memory-release sweeps", () => {
+  beforeEach(() => vi.useFakeTimers());
+  afterEach(() => vi.useRealTimers());
+
+  function startSweeping() {
+    const heap = { bytes: 80 * MiB };
+    const shrinkHeap = vi.fn(() => (heap.bytes = 30 * MiB));
+    const releaseMemory = vi.fn(() => Promise.resolve(null));
+    const release = createMemoryRelease({
+      heapBytes: () => heap.bytes,
+      shrinkHeap,
+      tuneAllocator: vi.fn(),
+    });
+    release.startSweeping({ releaseMemory });
+    const minuteOf = (callsPerSecond) => {
+      for (let second = 0; second < 60; second++) {
+        for (let call = 0; call < callsPerSecond; call++)
+          release.buffersFreed(KiB);
+        vi.advanceTimersByTime(1_000);
+      }
+    };
+    return { heap, minuteOf, release, releaseMemory, shrinkHeap };
+  }
+
+  it.each([
+    ["a polled", 6, 25],
+    ["a busy", 1, 26],
+    ["an idle", 1, 0],
+  ])("releases the memory of %s server %i times a minute", (_, want, rate) => {
+    const { minuteOf, releaseMemory, shrinkHeap } = startSweeping();
+
+    minuteOf(rate);
+
+    expect(releaseMemory).toHaveBeenCalledTimes(want);
+    expect(shrinkHeap).toHaveBeenCalledOnce();
+  });
+
+  it("shrinks the heap again only after it has grown by 8 MiB", () => {
+    const { heap, minuteOf, shrinkHeap } = startSweeping();
+    minuteOf(3);
+
+    heap.bytes += 7 * MiB;
+    minuteOf(3);
+    expect(shrinkHeap).toHaveBeenCalledOnce();
+
+    heap.bytes += MiB;
+    minuteOf(3);
+    expect(shrinkHeap).toHaveBeenCalledTimes(2);
+  });
+
+  it("shrinks a heap that grew back under load, once the load ends", () => {
+    const { heap, minuteOf } = startSweeping();
+    minuteOf(100);
+    heap.bytes = 80 * MiB;
+
+    minuteOf(3);
+
+    expect(heap.bytes).toBe(30 * MiB);
+  });
+
+  it("stops when it is closed", () => {
+    startSweeping().release.close();
+
+    expect(vi.getTimerCount()).toBe(0);
+  });
+});
