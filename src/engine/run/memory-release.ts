@@ -16,7 +16,9 @@ const SWEEP_INTERVAL_MS = 10_000;
 /** Above this rate, the next calls would need the released memory again immediately. */
 const MAX_QUIET_CALLS_PER_SECOND = 25;
 /** A busy or idle server releases memory once in this many sweeps. */
-const MAX_SKIPPED_SWEEPS = 6;
+const SWEEPS_PER_FORCED_RELEASE = 6;
+/** A burst can hide growth: the heap grows back before a sweep has seen its small size. */
+const SWEEPS_PER_FORCED_SHRINK = 12;
 /** Less growth than this is not worth a compacting garbage collection. */
 const MIN_HEAP_GROWTH_BYTES = 8 * MEBIBYTE;
 
@@ -52,7 +54,7 @@ export function createMemoryRelease(
   let timer: NodeJS.Timeout | undefined;
   let sweeper: NodeJS.Timeout | undefined;
   let calls = 0;
-  let skippedSweeps = 0;
+  let sweeps = 0;
   /** The heap's smallest size since it was last shrunk. */
   let minHeapBytes = 0;
 
@@ -82,19 +84,16 @@ export function createMemoryRelease(
 
   function sweep(native: Pick<NativeEngine, "releaseMemory">): void {
     const callsPerSecond = calls / (SWEEP_INTERVAL_MS / 1_000);
-    const isUnderLoad = callsPerSecond > MAX_QUIET_CALLS_PER_SECOND;
-    const isQuiet = calls > 0 && !isUnderLoad;
-    // Under load, the heap grows back before its small size is measured.
-    if (isUnderLoad) minHeapBytes = 0;
+    const isQuiet = calls > 0 && callsPerSecond <= MAX_QUIET_CALLS_PER_SECOND;
     calls = 0;
-    skippedSweeps += 1;
-    if (!isQuiet && skippedSweeps < MAX_SKIPPED_SWEEPS) return;
-    skippedSweeps = 0;
+    sweeps += 1;
+    if (!isQuiet && sweeps % SWEEPS_PER_FORCED_RELEASE !== 0) return;
     const heapBytes = memory.heapBytes();
     minHeapBytes = Math.min(minHeapBytes, heapBytes);
-    if (heapBytes >= minHeapBytes + MIN_HEAP_GROWTH_BYTES) {
+    const hasGrown = heapBytes >= minHeapBytes + MIN_HEAP_GROWTH_BYTES;
+    if (hasGrown || sweeps % SWEEPS_PER_FORCED_SHRINK === 0) {
       memory.shrinkHeap();
-      if (!isUnderLoad) minHeapBytes = heapBytes;
+      minHeapBytes = heapBytes;
     }
     // A failed release is harmless, and the next sweep tries again.
     native.releaseMemory().catch(() => undefined);

@@ -113,14 +113,14 @@ describe("engine/run/memory-release sweeps", () => {
       tuneAllocator: vi.fn(),
     });
     release.startSweeping({ releaseMemory });
-    const minuteOf = (callsPerSecond) => {
-      for (let second = 0; second < 60; second++) {
+    const serve = (callsPerSecond, seconds = 60) => {
+      for (let second = 0; second < seconds; second++) {
         for (let call = 0; call < callsPerSecond; call++)
           release.buffersFreed(KiB);
         vi.advanceTimersByTime(1_000);
       }
     };
-    return { heap, minuteOf, release, releaseMemory, shrinkHeap };
+    return { heap, serve, release, releaseMemory, shrinkHeap };
   }
 
   it.each([
@@ -128,33 +128,33 @@ describe("engine/run/memory-release sweeps", () => {
     ["a busy", 1, 26],
     ["an idle", 1, 0],
   ])("releases the memory of %s server %i times a minute", (_, want, rate) => {
-    const { minuteOf, releaseMemory, shrinkHeap } = startSweeping();
+    const { serve, releaseMemory, shrinkHeap } = startSweeping();
 
-    minuteOf(rate);
+    serve(rate);
 
     expect(releaseMemory).toHaveBeenCalledTimes(want);
     expect(shrinkHeap).toHaveBeenCalledOnce();
   });
 
-  it("shrinks the heap again only after it has grown by 8 MiB", () => {
-    const { heap, minuteOf, shrinkHeap } = startSweeping();
-    minuteOf(3);
+  it("shrinks the heap again once it has grown by 8 MiB", () => {
+    const { heap, serve, shrinkHeap } = startSweeping();
+    serve(3);
 
     heap.bytes += 7 * MiB;
-    minuteOf(3);
+    serve(3, 20);
     expect(shrinkHeap).toHaveBeenCalledOnce();
 
     heap.bytes += MiB;
-    minuteOf(3);
+    serve(3, 20);
     expect(shrinkHeap).toHaveBeenCalledTimes(2);
   });
 
-  it("shrinks a heap that grew back under load, once the load ends", () => {
-    const { heap, minuteOf } = startSweeping();
-    minuteOf(100);
+  it("shrinks a heap that grew back unnoticed, within two minutes", () => {
+    const { heap, serve } = startSweeping();
+    serve(100);
     heap.bytes = 80 * MiB;
 
-    minuteOf(3);
+    serve(3);
 
     expect(heap.bytes).toBe(30 * MiB);
   });
