@@ -66,7 +66,6 @@ describe("a rolling restart during a registry outage", () => {
         },
       },
     ]);
-    create(xrOf(kind));
   }
 
   beforeAll(async () => {
@@ -94,6 +93,8 @@ describe("a rolling restart during a registry outage", () => {
       expectedDigest: manifestDigest,
       credentials: "registry",
     });
+    // Only now: kubectl blocks this process, and so its registry, while it waits for a definition.
+    for (const kind of KINDS) create(xrOf(kind));
     await vi.waitFor(
       () => expect(phases()).toEqual(["before", "before"]),
       RECONNECT,
@@ -131,6 +132,7 @@ describe("a rolling restart during a registry outage", () => {
 
   it("still refuses a step that does not name the credential", async () => {
     defineWith(ANONYMOUS_KIND, { ref: pinned });
+    create(xrOf(ANONYMOUS_KIND));
 
     await expect
       .poll(() => list(ANONYMOUS_KIND, "-n", NAME)[0].status?.conditions)
