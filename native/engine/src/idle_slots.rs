@@ -72,7 +72,8 @@ unsafe fn discard(start: *mut u8, bytes: usize) {
 #[cfg(not(target_os = "linux"))]
 unsafe fn discard(_: *mut u8, _: usize) {}
 
-#[cfg(all(test, target_os = "linux"))]
+#[cfg(test)]
+#[cfg(target_os = "linux")]
 mod tests {
     use futures::FutureExt as _;
 
