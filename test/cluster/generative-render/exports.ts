@@ -22,6 +22,8 @@ export interface Source {
   standalone: object[];
   /** Composed objects as the API server returns them in another version. */
   converted: object[];
+  /** The connection Secret of a legacy XR. */
+  secrets: object[];
 }
 
 const OTHER_UID = "99999999-0000-0000-0000-000000000000";
@@ -144,7 +146,7 @@ export function exportOf(
   const added = chosen(ADDITIONS).flatMap((add) => add(source));
   const exported = structuredClone({
     owner: source.owner,
-    observed: random.shuffle([...source.composed, ...added]),
+    observed: random.shuffle([...source.composed, ...source.secrets, ...added]),
   });
   for (const damage of chosen(DAMAGE)) damage.apply(exported, source, random);
   return exported;

@@ -142,6 +142,7 @@ export class Site {
       leaked,
       standalone,
       converted: [converted],
+      secrets: before.connection ? [before.connection] : [],
     };
     const run = (label: keyof Previews) => {
       const exported = exportOf(source, exports[label], random);
