@@ -16,9 +16,6 @@ function resourcesOf(values: object) {
 describe.skipIf(missingTool("helm"))("chart: resources", () => {
   it.each([
     { limits: { memory: "512Mi" }, want: { memory: "512Mi", cpu: "500m" } },
-    { limits: { memory: "1G" }, want: { memory: "1G" } },
-    { limits: { memory: "0.75Gi" }, want: { memory: "0.75Gi" } },
-    { limits: { memory: 805_306_368 }, want: { memory: 805_306_368 } },
     { limits: { memory: "2Gi" }, want: { memory: "512Mi" } },
     { limits: { cpu: "250m" }, want: { cpu: "250m" } },
     { limits: { cpu: 0.25 }, want: { cpu: 0.25 } },
@@ -30,6 +27,15 @@ describe.skipIf(missingTool("helm"))("chart: resources", () => {
       requests: want,
     });
   });
+
+  it.each(["1G", "0.75Gi", 805_306_368])(
+    "lowers a request of 1Gi to a limit of %s",
+    (memory) => {
+      const resources = { requests: { memory: "1Gi" }, limits: { memory } };
+
+      expect(resourcesOf({ resources }).requests).toMatchObject({ memory });
+    },
+  );
 
   it.each([
     { values: {}, want: "7168Mi" },

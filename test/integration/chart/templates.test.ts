@@ -56,7 +56,9 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   it("passes ownRepositories, which is empty by default", () => {
     const ownRepositories = ["ghcr.io/acme/functions", "registry:5000"];
     const flagsOf = (values) =>
-      argsOf(values).filter((arg) => arg.startsWith("--own-repository"));
+      render(values).pod.containers[0].args.filter((arg) =>
+        arg.startsWith("--own-repository"),
+      );
 
     expect(flagsOf({})).toEqual([]);
     expect(flagsOf({ ownRepositories })).toEqual(
