@@ -23,7 +23,7 @@ const SIGNED_MANIFESTS = [
 const isPath = ({ unit }: Flag) => unit === "file" || unit === "dir";
 /** These flags are checked during startup, after parsing, so their tests need the real program. */
 const isCheckedLate = (flag: Flag) =>
-  isPath(flag) || flag.name === "warm-modules";
+  isPath(flag) || ["own-repository", "warm-modules"].includes(flag.name);
 
 /**
  * Runs `serve` in this process and expects a flag parsing error. The fake `ServeHost` has only
