@@ -35,6 +35,27 @@ export function checkTarget(figure: number, target: Target): string {
   return `${sign} ${target.limit} ${target.unit}: ${met ? "met" : "missed"}`;
 }
 
+/** A row that compares a result with its baseline. `limit` is the largest acceptable ratio. */
+export function ratioRow(
+  measurement: string,
+  [result = NaN, baseline = NaN]: readonly number[],
+  format: (figure: number) => string,
+  baselineName: string,
+  limit?: number,
+): Row {
+  const ratio = result / baseline;
+  return {
+    measurement,
+    result: format(result),
+    baseline: `${baselineName} ${format(baseline)}`,
+    comparison: formatRatio(ratio),
+    target:
+      limit === undefined
+        ? ""
+        : checkTarget(ratio, { kind: "at-most", limit, unit: "×" }),
+  };
+}
+
 /** Renders a Markdown table, padded so that it is also readable in a terminal. */
 export function renderTable(rows: readonly Row[]): string {
   const heading: Row = {

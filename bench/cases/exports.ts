@@ -6,7 +6,7 @@ import { stringify } from "yaml";
 import { readObjects } from "../../src/cli/files/kubernetes-object.js";
 import { readCrds } from "../../src/cli/pipeline/crds.js";
 import type { Case } from "../bench.js";
-import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
+import { formatUs, ratioRow, type Row } from "../table.js";
 
 const GROUP = "storage.example.org";
 const FORMATS = {
@@ -73,14 +73,7 @@ function row(
   [baseline, baselineUs]: readonly [string, number],
   limit: number,
 ): Row {
-  const ratio = us / baselineUs;
-  return {
-    measurement,
-    result: formatUs(us),
-    baseline: `${baseline} ${formatUs(baselineUs)}`,
-    comparison: formatRatio(ratio),
-    target: checkTarget(ratio, { kind: "at-most", limit, unit: "×" }),
-  };
+  return ratioRow(measurement, [us, baselineUs], formatUs, baseline, limit);
 }
 
 async function cpuUsOf(work: () => Promise<unknown>): Promise<number> {

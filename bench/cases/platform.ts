@@ -16,7 +16,7 @@ import {
 } from "../polling.js";
 import { childCpuUs } from "../process-usage.js";
 import { type ServerProcess, startFunction } from "../server-process.js";
-import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
+import { checkTarget, formatUs, ratioRow, type Row } from "../table.js";
 import { buildTemplate, startNative } from "../templates.js";
 
 const FUNCTIONS = 7;
@@ -203,25 +203,5 @@ function limitRow(measurement: string, sizeMb: number, limit: number): Row {
     baseline: "",
     comparison: "",
     target: checkTarget(sizeMb, { kind: "at-most", limit, unit: "MiB" }),
-  };
-}
-
-function ratioRow(
-  measurement: string,
-  [result = NaN, baseline = NaN]: readonly number[],
-  format: (figure: number) => string,
-  baselineName: string,
-  limit?: number,
-): Row {
-  const ratio = result / baseline;
-  return {
-    measurement,
-    result: format(result),
-    baseline: `${baselineName} ${format(baseline)}`,
-    comparison: formatRatio(ratio),
-    target:
-      limit === undefined
-        ? ""
-        : checkTarget(ratio, { kind: "at-most", limit, unit: "×" }),
   };
 }

@@ -241,7 +241,7 @@ function forwardedRequest(
   return config.injectInto(withholdCredentials(call.request, grants.carried));
 }
 
-/** A run that exceeds its time or stack on baseline code is repeated once the optimized code is ready. */
+/** A run that exceeds its time or stack on baseline code is retried once the optimized code is ready. */
 async function runWithRetry(
   moduleCall: ModuleCall,
   prepared: PreparedModule,

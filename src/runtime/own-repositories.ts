@@ -1,6 +1,7 @@
 import { quoted } from "../common/errors.js";
 import type { SourceParsers } from "../common/ports.js";
 import { ConfigError } from "../config/config.js";
+import { isRepositoryPrefix } from "../util/formats/repository-prefix.js";
 import type { Settings } from "./settings.js";
 
 /** Completes a prefix to a reference. It has two parts, or Docker Hub's `library/` would be added. */
@@ -40,20 +41,16 @@ export function readOwnRepositories(
     const copy = ownMirror && canonical([ownMirror, ...path].join("/"));
     for (const [registry, location] of registryMirrors) {
       const mirror = canonical(location);
-      if (contains(own, mirror))
+      if (isRepositoryPrefix(own, mirror))
         throw refuse(
           `${quoted(text)} includes the --registry-mirror of ${registry}, which serves other people's modules; expected a path that holds only your own`,
         );
       if (registry === host || copy === undefined) continue;
-      if (contains(mirror, copy) || contains(copy, mirror))
+      if (isRepositoryPrefix(mirror, copy) || isRepositoryPrefix(copy, mirror))
         throw refuse(
           `${quoted(text)} is pulled from ${copy}, where --registry-mirror also serves the modules of ${registry}; expected a separate mirror path for each registry`,
         );
     }
     return own;
   });
-}
-
-function contains(prefix: string, location: string): boolean {
-  return `${location}/`.startsWith(`${prefix}/`);
 }

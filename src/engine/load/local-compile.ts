@@ -1,4 +1,5 @@
 import type { Digest, ModuleFile, ModuleHandle } from "../../common/ports.js";
+import { isRepositoryPrefix } from "../../util/formats/repository-prefix.js";
 import {
   type ArtifactLoader,
   NO_SNAPSHOT,
@@ -76,9 +77,7 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
    * tenant therefore gains nothing by naming it. An HTTP location has a scheme, and never matches.
    */
   function isOwn({ repository = "" }: ModuleHandle): boolean {
-    return ownRepositories.some((own) =>
-      `${repository}/`.startsWith(`${own}/`),
-    );
+    return ownRepositories.some((own) => isRepositoryPrefix(own, repository));
   }
 
   /** Returns `undefined` if the module is compiled without the incremental cache. */

@@ -6,7 +6,7 @@ import type { ModuleStore } from "./module-store.js";
 
 /**
  * Upgrades yield to the compiles that calls are waiting for. If none has finished for this long, one
- * takes its turn anyway, so that a tenant's stream of new modules cannot postpone them forever.
+ * takes its turn anyway, so that a tenant's stream of new modules cannot starve them.
  */
 const MAX_YIELD_MS = 300_000;
 const INITIAL_BACKOFF_MS = 60_000;

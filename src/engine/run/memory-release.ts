@@ -95,7 +95,7 @@ export function createMemoryRelease(
       memory.shrinkHeap();
       minHeapBytes = heapBytes;
     }
-    // A failed release is harmless, and the next sweep tries again.
+    // A failed release is harmless, and the next sweep retries.
     native.releaseMemory().catch(() => undefined);
   }
 

@@ -72,7 +72,7 @@ export interface TenantCall {
   enqueue(digest: Digest): void;
   /** Marks the call as running. A running call is never throttled. */
   started(): void;
-  /** Returns the call to the load phase, to wait for optimized code. Its first run does not count. */
+  /** Returns the call to the load phase, to wait for optimized code. The circuit breaker ignores its first run. */
   reload(): void;
   /**
    * The error to report instead of the one that a throttled call threw; null = the call is not

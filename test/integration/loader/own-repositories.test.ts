@@ -131,7 +131,7 @@ describe("integration/loader/own-repositories", () => {
     ["stack", NEEDS_STACK, "call stack exhausted"],
     ["time", NEEDS_TIME, "limits.timeout"],
   ])(
-    "repeats a call on optimized code if Winch's needs too much %s",
+    "retries a call on optimized code if Winch's needs too much %s",
     async (_, code, reason) => {
       const program = await start();
       const module = publish("platform", await largeModule(code));
@@ -167,9 +167,9 @@ describe("integration/loader/own-repositories", () => {
   });
 
   it.each([
-    ["repeats", "GET", 2, []],
+    ["retries", "GET", 2, []],
     [
-      "does not repeat",
+      "does not retry",
       "POST",
       1,
       [expect.stringContaining("call stack exhausted")],

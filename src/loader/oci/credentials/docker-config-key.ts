@@ -1,3 +1,4 @@
+import { isRepositoryPrefix } from "../../../util/formats/repository-prefix.js";
 import { escaped } from "../../../common/errors.js";
 import { parseReference } from "../../reference/reference.js";
 import type { IsPlainHttp } from "../../reference/registry-scheme.js";
@@ -128,9 +129,7 @@ function splitPort(text: string): { name: string; port: string } {
 }
 
 function isUnder(path: string, repository: string): boolean {
-  return (
-    path === "" || repository === path || repository.startsWith(`${path}/`)
-  );
+  return path === "" || isRepositoryPrefix(path, repository);
 }
 
 function isMoreSpecific(a: DockerConfigKey, b: DockerConfigKey): boolean {
