@@ -1,4 +1,4 @@
-import type { Command, Option } from "commander";
+import { Help, type Command, type Option } from "commander";
 
 import { flags, type Flag } from "../../src/config/flags.js";
 import { helpOf, pathOf } from "./command-tree.js";
@@ -15,35 +15,50 @@ export function cliPage(commands: readonly Command[]): string {
       ["Command", "Purpose"],
       named
         .filter((command) => command.commands.length === 0)
-        .map((command) => [
-          `[\`${pathOf(command)}\`](#${pathOf(command).replace(" ", "-")})`,
-          prose(command.summary()),
-        ]),
+        .map((command) => [linkTo(command), prose(command.summary())]),
     ),
-    ...named.flatMap(section),
+    ...named.flatMap((command) => section(command, named)),
   ].join("\n\n");
 }
 
-function section(command: Command): string[] {
+function linkTo(command: Command): string {
+  const path = pathOf(command);
+  return `[\`${path}\`](#${path.replace(" ", "-")})`;
+}
+
+function section(command: Command, all: readonly Command[]): string[] {
   const path = pathOf(command);
   const heading = `${path.includes(" ") ? "###" : "##"} ${path}`;
   const description = prose(command.description());
-  if (command.commands.length > 0) return [heading, description];
+  if (command.commands.length > 0)
+    return [heading, description, textBlock(commonExitCodes(command))];
   const help = command.createHelp();
   const options = command.options.filter(({ hidden }) => !hidden);
+  const describedBy = (owner: Command) =>
+    options.filter(
+      (option) =>
+        sharedFlag(option) === undefined && firstWith(option, all) === owner,
+    );
   const rows = [
     ...command.registeredArguments.map((argument) => [
       `\`${argument.name()}\``,
       prose(help.argumentDescription(argument)),
     ]),
-    ...options
-      .filter((option) => sharedFlag(option) === undefined)
-      .map((option) => [
-        `\`${option.flags}\``,
-        prose(help.optionDescription(option)),
-      ]),
+    ...describedBy(command).map((option) => [
+      `\`${option.flags}\``,
+      prose(help.optionDescription(option)),
+    ]),
   ];
-  const epilogue = helpOf(command).slice(command.helpInformation().length);
+  const repeated = all
+    .filter((other) => other !== command)
+    .flatMap((other) => {
+      const names = describedBy(other).map(
+        (option) => `\`--${option.name()}\``,
+      );
+      return names.length === 0
+        ? []
+        : `- As for ${linkTo(other)}: ${names.join(", ")}`;
+    });
   return [
     heading,
     `\`${help.commandUsage(command)}\``,
@@ -51,9 +66,42 @@ function section(command: Command): string[] {
     rows.length === 0 ? "" : table(["Argument or option", "Description"], rows),
     path === "serve"
       ? "See [Flags of `serve`](flags.md) for its options."
-      : sharedFlagList(options),
-    `\`\`\`text\n${epilogue.trim()}\n\`\`\``,
+      : [...repeated, sharedFlagList(options)].join("\n"),
+    textBlock(epilogueOf(command).replace(commonExitCodes(command.parent), "")),
   ];
+}
+
+/** The first command that has an option with the same flags and description. Only its section describes it. */
+function firstWith(
+  option: Option,
+  all: readonly Command[],
+): Command | undefined {
+  const help = new Help();
+  return all.find(({ options }) =>
+    options.some(
+      (other) =>
+        !other.hidden &&
+        other.flags === option.flags &&
+        help.optionDescription(other) === help.optionDescription(option),
+    ),
+  );
+}
+
+/** The notes, examples and exit codes that `--help` prints after the options. */
+function epilogueOf(command: Command): string {
+  return helpOf(command).slice(command.helpInformation().length);
+}
+
+/** The exit codes that all subcommands of a group have, or an empty string if they differ. */
+function commonExitCodes(group: Command | null): string {
+  const [first = "", ...rest] = (group?.commands ?? []).map(
+    (command) => /^Exit codes:.*/msu.exec(epilogueOf(command))?.[0],
+  );
+  return rest.every((codes) => codes === first) ? first : "";
+}
+
+function textBlock(text: string): string {
+  return text === "" ? "" : `\`\`\`text\n${text.trim()}\n\`\`\``;
 }
 
 /** The flag of `serve` that an option stands for. A command may have its own option of the same name. */
