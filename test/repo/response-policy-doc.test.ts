@@ -41,10 +41,10 @@ const [GATE, , TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
       parseAllDocuments(text)[0].toJS().spec.pipeline.at(-1).input
         .compositionPolicy,
   );
-// The changelog's Cedar block starts with a condition for an existing permit, so prepend such a
-// permit.
+// The upgrade guide's Cedar block starts with a condition for an existing permit, so prepend such
+// a permit.
 const UPGRADED = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
-  when { context.change == "add" } ${blocks(textOf("CHANGELOG.md"), "cedar")[0]}`;
+  when { context.change == "add" } ${blocks(textOf("docs/upgrading.md"), "cedar")[0]}`;
 
 describe("the response fields of docs/cedar-policy.md", () => {
   /** Messages whose fields are not listed separately. A selector is evaluated as a whole. */
@@ -229,7 +229,7 @@ describe("the documented policies", () => {
 
   describe.each([
     {
-      name: "the upgrade rules in the changelog",
+      name: "the rules in the upgrade guide",
       policy: UPGRADED,
       isComplete: true,
       ...addOnly("v1", "ConfigMap"),
