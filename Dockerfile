@@ -1,6 +1,7 @@
 # The image that runs the program: docker build --tag function-wasm .
 # Without Docker, node scripts/build-image.mjs makes one like it. All stages have one Debian, so that what
-# the first one links is there in the last. A release pins them by digest: --build-arg RUNTIME_IMAGE=…@sha256:…
+# the first one links is there in the last. The release workflow uses that script, not this file.
+# To pin a base image by digest, pass --build-arg RUNTIME_IMAGE=…@sha256:…
 ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-trixie
 ARG NODE_IMAGE=docker.io/library/node:24-trixie-slim
 ARG RUNTIME_IMAGE=gcr.io/distroless/nodejs24-debian13
