@@ -23,6 +23,8 @@ const FUNCTIONS = 7;
 const MIB = 1024 * 1024;
 /** Long enough for the Cedar workers to stop. */
 const SETTLE_MS = 45_000;
+/** Long enough for the release that deactivates the initial memory of a module. */
+const FIRST_RELEASE_MS = 12_000;
 const LOAD_TIMEOUT_MS = 1_800_000;
 
 /** What `module step` prints for a module that requests nothing. */
@@ -107,6 +109,7 @@ async function oneModuleRows(
 ): Promise<Row[]> {
   const beforeMb = await activePageCacheMb();
   await callUntilOptimized(server, one);
+  await poll(one, FIRST_RELEASE_MS);
   const activeMb = (await activePageCacheMb()) - beforeMb;
   const { anonymousMb } = await pollAfterBurst(bench, one);
   return [
