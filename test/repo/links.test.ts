@@ -24,6 +24,15 @@ describe("repo/links", () => {
     expect(links.length).toBeGreaterThan(100);
     expect(links.filter(isBroken).map(({ text }) => text)).toEqual([]);
   });
+
+  it("has no broken link in an error message or a comment", () => {
+    const links = committedFiles()
+      .filter((file) => /^(?:sdk|src)\/.*\.(?:go|js|py|rs|ts)$/.test(file))
+      .flatMap((file) => pagesNamedIn(file));
+
+    expect(links.length).toBeGreaterThan(10);
+    expect(links.filter(isBroken).map(({ text }) => text)).toEqual([]);
+  });
 });
 
 interface Link {
@@ -44,6 +53,15 @@ function linksOf(file: string): Link[] {
     const target = to === "" ? file : path.join(path.dirname(file), to);
     return { text: `${file}: ${to}#${anchor}`, target, anchor };
   });
+}
+
+function pagesNamedIn(file: string): Link[] {
+  const links = textOf(file).matchAll(/(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g);
+  return Array.from(links, ([link, target, anchor = ""]) => ({
+    text: `${file}: ${link}`,
+    target,
+    anchor,
+  }));
 }
 
 function isBroken({ target, anchor }: Link): boolean {

@@ -19,7 +19,7 @@ func (b *builder) warn(packages []goPackage, output string) error {
 	// checkPodAPIs has found no client in the function's own code, and a library may never create the one that it links.
 	if !b.manifest.hasFallback("kubernetes") && fileContains(output, clientGo+"/rest.HTTPClientFor") {
 		fmt.Fprintln(os.Stderr, "warning: a dependency contains a Kubernetes client, and a call fails if it creates one: "+
-			"request resources from Crossplane with Requirements")
+			"request resources from Crossplane with Requirements (see docs/migration-recipes.md)")
 	}
 	compiled := map[string][]string{}
 	for _, pkg := range packages {

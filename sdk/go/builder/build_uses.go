@@ -34,7 +34,7 @@ var podAPIs = []podAPI{
 		`k8s\.io/.*\.New\w*ForConfig\w*`,
 		`sigs\.k8s\.io/controller-runtime(/pkg/client/config)?\.(GetConfig\w*|NewManager)`,
 		`sigs\.k8s\.io/controller-runtime/pkg/(cache|client|cluster|manager)\.New(WithWatch)?`,
-	), "a module has no access to the Kubernetes API: request resources from Crossplane with Requirements"},
+	), "a module has no access to the Kubernetes API: request resources from Crossplane with Requirements (see docs/migration-recipes.md)"},
 	{"files", anyOf(
 		`(os|io/ioutil)\.(DirFS|Lstat|Open|OpenFile|OpenInRoot|OpenRoot|ReadDir|ReadFile|Readlink|Stat)`,
 		`path/filepath\.(Glob|Walk|WalkDir)`,

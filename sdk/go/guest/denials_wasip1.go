@@ -15,7 +15,7 @@ type denial struct{ feature, reason string }
 
 const clusterVariable = "KUBERNETES_SERVICE_HOST"
 
-const noCluster = "a module has no access to the Kubernetes API: request resources from Crossplane with Requirements"
+const noCluster = "a module has no access to the Kubernetes API: request resources from Crossplane with Requirements (see docs/migration-recipes.md)"
 
 // deniedEvents are the events of build_hooks.go that are always denials.
 var deniedEvents = map[string]denial{

@@ -30,9 +30,9 @@ func checkPath(file string) {
 		deny("files", "a module has no devices in /dev: use crypto/rand, io.Discard or os.Stderr")
 	default:
 		if name := variableNaming(file); name != "" {
-			deny("files", name+" names a path, but a module has no files: use go:embed, or a step credential")
+			deny("files", name+" names a path, but a module has no files: use go:embed, or a step credential (see docs/migration-recipes.md)")
 		} else if isWithin(file, secretMounts...) {
-			deny("files", "a module has no mounted secrets or identity tokens: use a step credential")
+			deny("files", "a module has no mounted secrets or identity tokens: use a step credential (see docs/migration-recipes.md)")
 		}
 	}
 }

@@ -22,7 +22,8 @@ class Denial(NamedTuple):
 
 KUBERNETES = Denial(
     "kubernetes",
-    "a module has no kubeconfig: request resources from Crossplane with Requirements",
+    "a module has no kubeconfig: request resources from Crossplane with Requirements "
+    "(see docs/migration-recipes.md)",
 )
 PROCESSES = Denial("processes", "a module cannot start processes")
 SOCKETS = Denial("sockets", "a module has no sockets; use urllib or requests for HTTP")

@@ -17,7 +17,8 @@ from wasmfn_frames import project_path
 
 KUBERNETES_CLIENTS = ("kr8s", "kubernetes", "kubernetes_asyncio", "lightkube", "pykube")
 USE_REQUIREMENTS = (
-    "A module has no kubeconfig: request resources from Crossplane with Requirements."
+    "A module has no kubeconfig: request resources from Crossplane with Requirements "
+    "(see docs/migration-recipes.md)."
 )
 
 _UNSUPPORTED = {

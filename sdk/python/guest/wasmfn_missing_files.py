@@ -58,7 +58,7 @@ def in_project(error: OSError) -> Denial | None:
     return Denial(
         "files",
         f"a module cannot access {shown}: use a data file in the function's package, "
-        "or the step's config",
+        "the step's config, or a credential (see docs/migration-recipes.md)",
     )
 
 

@@ -173,7 +173,7 @@ function advice(chain = []) {
   if (dependency === undefined) return "";
   const steps = new Set(chain.map((file, index) => packages[index] ?? file));
   const remedy = packages.includes("@kubernetes/client-node")
-    ? "A module has no kubeconfig: request resources from Crossplane with Requirements."
+    ? "A module has no kubeconfig: request resources from Crossplane with Requirements (see docs/migration-recipes.md)."
     : `Replace ${dependency} with a package that runs in a browser.`;
   return `\n  import chain: ${[...steps].join(" -> ")}\n  ${remedy}`;
 }

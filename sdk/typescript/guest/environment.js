@@ -144,6 +144,6 @@ function denyCluster(name) {
   if (!isOwn(callersOf(new Error())[0])) return;
   deny(
     "kubernetes",
-    `a module has no ${name}, and no access to the Kubernetes API: request resources from Crossplane with Requirements`,
+    `a module has no ${name}, and no access to the Kubernetes API: request resources from Crossplane with Requirements (see docs/migration-recipes.md)`,
   );
 }

@@ -37,7 +37,7 @@ func (*Reader) Connect() { kube.InClusterConfig() }`,
 
     write({ "main.go": main("new(cluster.Reader).Connect()") });
     expect(await run("bash build", 1)).toMatch(
-      /client\.go:5 uses kube\.InClusterConfig.*\n.*fallbacks: \[kubernetes\]/u,
+      /client\.go:5 uses kube\.InClusterConfig.*docs\/migration-recipes\.md.*\n.*fallbacks: \[kubernetes\]/u,
     );
     expect(existsSync(join(dir, "out/greeter.wasm"))).toBe(false);
 

@@ -4,6 +4,12 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { root } from "../../repo/committed-files.js";
+import {
+  expectReads,
+  recipe,
+  RECIPE_FILES,
+  recipeComposition,
+} from "../../support/migration-recipes.js";
 import { CLI, project } from "../../support/project.js";
 import {
   missingPythonTools,
@@ -99,9 +105,24 @@ describe("module build: TypeScript", () => {
   });
 });
 
+const inMethod = (code: string) => code.replaceAll(/^(?=.)/gmu, " ".repeat(8));
+
+const PYTHON_RECIPES = `from crossplane.function import request, resource, response
+
+class FunctionRunner:
+    async def RunFunction(self, req, _):
+        rsp = response.to(req)
+        xr = resource.struct_to_dict(req.observed.composite.resource)
+${inMethod(recipe("python", "require_resources"))}
+${inMethod(recipe("python", "get_credentials"))}
+        owner = namespace["metadata"]["labels"]["owner"]
+        response.normal(rsp, f"owner={owner} classes={len(classes)} tokenLength={len(token)}")
+        return rsp
+`;
+
 describe.skipIf(missingPythonTools())("module build: Python", () => {
-  it("builds the function of a Crossplane project, with its models", async () => {
-    const { dir, run } = project(
+  it("builds the function of a Crossplane project, with its models, and then the migration recipes", async () => {
+    const { dir, run, write } = project(
       {
         "crossplane-project.yaml": "kind: Project\n",
         "functions/kcl/main.k": "",
@@ -120,6 +141,16 @@ describe.skipIf(missingPythonTools())("module build: Python", () => {
         `${CLI} module run functions/compose-app/out/compose-app.wasm --xr xr.yaml`,
       ),
     ).toContain("retentionDays: 30");
+
+    // The recipes reuse this project, because installing its dependencies takes most of the time.
+    write({
+      ...RECIPE_FILES,
+      "composition.yaml": recipeComposition("compose-app.wasm"),
+      "functions/compose-app/function/fn.py": PYTHON_RECIPES,
+      "functions/compose-app/wasmfn.yaml": `abi: 2\n${recipe("yaml", "credentials: [api]")}`,
+    });
+    await run(`${BUILD} && cp -R functions/compose-app/out out`);
+    await expectReads(run);
   }, 900_000);
 });
 

@@ -113,7 +113,7 @@ describe("TypeScript build: diagnostics", () => {
 
   it.each([
     ["lib", "Replace outer with"],
-    ["@kubernetes/client-node", "with Requirements"],
+    ["@kubernetes/client-node", "docs/migration-recipes.md"],
   ])("prints the import chain and the remedy for %s", async (name, remedy) => {
     const { run } = await template({
       "fn/src/function.ts": 'export { compose } from "outer";',

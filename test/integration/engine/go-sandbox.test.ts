@@ -84,7 +84,10 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     ["mkdir /cache/a", /^files: .*outside \/tmp/u],
     ["chown /tmp/a", /^files: .*owner/u],
     ["read /dev/urandom", /^files: .*devices/u],
-    ["read /var/run/secrets/azure/tokens/token", /^files: .*identity tokens/u],
+    [
+      "read /var/run/secrets/azure/tokens/token",
+      /^files: .*identity tokens.*docs\/migration-recipes\.md/u,
+    ],
     ["exists /var/run/secrets/kubernetes.io/serviceaccount", /^kubernetes: /u],
     ["getenv KUBERNETES_SERVICE_HOST", /^kubernetes: /u],
     ["tls", /^http: .*ServerName/u],

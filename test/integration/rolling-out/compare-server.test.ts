@@ -524,7 +524,7 @@ describe.skipIf(missingTool("go"))(
         expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
         return stderr;
       };
-      const cannotConnect = `module compare: <old>: cannot connect to ${url}: expected a function's server that was started with --insecure, because TLS is not supported\n`;
+      const cannotConnect = `module compare: <old>: cannot connect to ${url}: expected a function's server that was started with --insecure, because TLS is not supported (see docs/migration.md#a-server-without-the-insecure-flag)\n`;
 
       expect(await refusal(url)).toBe(cannotConnect);
       await once(tls.close(), "close");

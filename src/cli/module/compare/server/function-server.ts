@@ -85,7 +85,7 @@ export async function openFunctionServer(
   let client = await connect(target, clock);
   if (client === null)
     throw refuse(
-      `cannot connect to ${name}: expected a function's server that was started with --insecure, because TLS is not supported`,
+      `cannot connect to ${name}: expected a function's server that was started with --insecure, because TLS is not supported (see docs/migration.md#a-server-without-the-insecure-flag)`,
     );
   /** The request during which the connection was lost. */
   let lostDuring = "";
