@@ -1,4 +1,4 @@
-# Runs the cluster tests on kind. See CONTRIBUTING.md.
+# Runs the cluster tests on kind. See test/cluster/README.md.
 name: cluster
 
 on:

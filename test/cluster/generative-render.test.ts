@@ -1,6 +1,6 @@
 /**
  * Gives randomly generated responses to `render`, `module run` and Crossplane, without the
- * restricted profile. See CONTRIBUTING.md.
+ * restricted profile. See test/cluster/README.md.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 

@@ -1,6 +1,6 @@
 /**
  * Runs randomly generated tenant hooks under the cookbook's recipe, and compares each XR with a
- * control XR that has no hook. See CONTRIBUTING.md.
+ * control XR that has no hook. See test/cluster/README.md.
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 

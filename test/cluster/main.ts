@@ -1,6 +1,6 @@
 /**
  * `npm run test:cluster`: prepares the cluster given on the command line, runs the tests and cleans
- * up. See CONTRIBUTING.md.
+ * up. See test/cluster/README.md.
  */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";

@@ -1,6 +1,7 @@
 /**
  * The parts of a response that may differ in the cluster: those that a warning names, and those
- * that Crossplane does not reach after a failure.
+ * that Crossplane does not reach after a failure. A warning never exempts an exit code, or a plan's
+ * `keep`, `leave behind` or `delete`.
  */
 import {
   conditionOf,
