@@ -109,6 +109,10 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
       "accept values that both versions generate, such as passwords, and list their fields",
     )
     .option(
+      "--allow-unmatched",
+      "assume that a required resource does not exist if no file has it",
+    )
+    .option(
       "--allow-egress",
       "really send the modules' HTTP requests that --sandbox-policy-file grants; each is repeated many times",
     )
@@ -216,6 +220,7 @@ interface Options
     Partial<CompositionOptions & RecordingOptions> {
   readonly env?: readonly Pair[];
   readonly allowEgress?: true;
+  readonly allowUnmatched?: true;
   readonly replacedPaths: readonly Unusable[];
   readonly oldManifest?: string;
   readonly newManifest?: string;
@@ -251,9 +256,11 @@ async function compare(
       "--allow-egress: expected --sandbox-policy-file, whose rules grant the requests",
     );
   const files = await readRequestFiles(options, createDiagnostics(print));
-  const pool = hasRequired(options)
-    ? { ...files.pool, keepsGiven: true }
-    : null;
+  const isComplete = options.allowUnmatched === true;
+  const pool =
+    hasRequired(options) || isComplete
+      ? { ...files.pool, keepsGiven: true, isComplete }
+      : null;
   const parts = await openRunRuntime(
     settings,
     host,

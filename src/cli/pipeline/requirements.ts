@@ -48,6 +48,8 @@ export interface Pool {
    * a requirement.
    */
   readonly keepsGiven?: boolean;
+  /** Whether a requirement without a match in the pool has none in the cluster either. */
+  readonly isComplete?: boolean;
   /** Receives warnings about requirements. */
   readonly diagnostics: Diagnostics;
 }

@@ -201,8 +201,22 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       recorded: { spec: { does: "require" } },
       code: 2,
       want: [
-        'could not be compared: requires "settings", which the request does not include: pass it with --required-resources',
+        'could not be compared: requires "settings", which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist',
       ],
+    },
+    {
+      name: "no change for a required resource that does not exist, with --allow-unmatched",
+      recorded: { spec: { does: "require" } },
+      args: "--allow-unmatched",
+      code: 0,
+      want: ["the same"],
+    },
+    {
+      name: "changes after an unmatched requirement, with --allow-unmatched",
+      recorded: { spec: { does: "require", region: "eu" } },
+      args: "--allow-unmatched",
+      code: 1,
+      want: ["changes 1 of 3 resources", REGION],
     },
     {
       name: "a newly required resource, without listing resources not yet composed as deleted",
@@ -214,7 +228,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
         "requirements | resources.settings.kind: (none) → ConfigMap",
         "requirements | resources.settings.matchName: (none) → settings",
         expect.stringMatching(
-          /^note \| requires "settings", .* --required-resources$/u,
+          /^note \| requires "settings", .* --required-resources/u,
         ),
       ],
     },

@@ -171,7 +171,7 @@ export function findingOf(
   const required = differences.filter(({ part }) => part === "requirements");
   const unmet = [...old.unmet, ...next.unmet].map((one) => quoted(one));
   if (unmet.length > 0) {
-    const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources`;
+    const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
     if (differences.length === 0 && !isSingleCall)
       return notCompared(name, lack);
     notes.push(lack);

@@ -283,9 +283,12 @@ async function complete(
   if (pool !== null && response.requirements !== undefined)
     response = await callUntilStable(call, request, pool);
   const failure = fatalMessage(response);
-  return failure === null
-    ? { failure, response, unmet: unmetRequirements(given, response, request) }
-    : { failure, response: failureOf(failure), unmet: [] };
+  if (failure !== null)
+    return { failure, response: failureOf(failure), unmet: [] };
+  const unmet = pool?.isComplete
+    ? []
+    : unmetRequirements(given, response, request);
+  return { failure, response, unmet };
 }
 
 function failureOf(message: string | null): ComparedResponse {
