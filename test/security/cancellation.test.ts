@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
   messages,
+  runsStarted,
   startEndless,
   startEngine,
   type TestEngine,
@@ -36,7 +37,7 @@ describe("security/cancellation", () => {
 
     for (let round = 0; round < RUNS; round++) {
       const holding = startEndless(engine, lease);
-      await new Promise((resolve) => setTimeout(resolve, 15));
+      await runsStarted(engine, 1);
       const waiting = engine.run(quick);
       await holding.cancel();
       expect(messages(await waiting)).toEqual(["hello world"]);

@@ -117,7 +117,8 @@ describe("smoke/scheduling", () => {
       .then(() => order.push("same step"));
 
     await engine.run(quick, { ...narrow, stepKey: "other" });
-    await sleep(100);
+    // A second run of the narrow step would have ended by the time that only one run is left.
+    await expect.poll(() => engine.runsInFlight()).toBe(1);
     order.push("other step");
     await holding.cancel();
     await waiting;
@@ -218,7 +219,3 @@ describe("smoke/scheduling", () => {
     expect(messages(await engine.call("v1/hello"))).toEqual(["hello world"]);
   });
 });
-
-async function sleep(ms: number): Promise<void> {
-  await new Promise((resolve) => setTimeout(resolve, ms));
-}

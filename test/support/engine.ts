@@ -318,6 +318,18 @@ export function startEndless(
   };
 }
 
+/** Waits until this many runs hold a slot. */
+export async function runsStarted(
+  engine: TestEngine,
+  count: number,
+): Promise<void> {
+  // A run gets its slot before the guest starts, so the first check comes after one interval.
+  let checks = 0;
+  await vi.waitUntil(() => checks++ > 0 && engine.runsInFlight() === count, {
+    interval: 15,
+  });
+}
+
 /** The messages of a response's results. */
 export function messages(response: Uint8Array): string[] {
   const { results } = fromBinary(RunFunctionResponseSchema, response);

@@ -31,13 +31,14 @@ export function usePlatform(budget) {
       client?.close();
       client = connectFunction(platform.server.address);
     },
-    /** Waits until the server has begun the calls that `work` returns. */
+    /** Waits until the server has begun the calls that `work` makes, and returns those calls. */
     async untilReceived(work) {
       const before = await startedCalls(platform.server);
       const calls = work();
       await expect
         .poll(() => startedCalls(platform.server))
         .toBeGreaterThanOrEqual(before + calls.length);
+      return calls;
     },
     /** Writes and loads a module. Returns the Input's `module` for it. */
     async load(kind, behaviour) {

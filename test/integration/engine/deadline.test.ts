@@ -7,6 +7,7 @@ import {
   messages,
   MiB,
   refusal,
+  runsStarted,
   startEndless,
   startEngine,
   timed,
@@ -140,7 +141,7 @@ describe("integration/engine/deadline", () => {
       const running = timed(
         engine.run(lease, { timeoutMs: HOUR_MS, signal: caller.signal }),
       );
-      await sleep(40);
+      await runsStarted(engine, 1);
       caller.abort();
       const { outcome } = await running;
 
@@ -218,7 +219,7 @@ describe("integration/engine/deadline", () => {
       const runs = Array.from({ length: 8 }, () =>
         timed(engine.run(lease, { timeoutMs: HOUR_MS, signal })),
       );
-      await sleep(200);
+      await runsStarted(engine, runs.length);
       caller.abort();
       await Promise.all(runs);
 
@@ -257,7 +258,7 @@ describe("integration/engine/deadline", () => {
       const spinners = Array.from({ length: 8 }, () =>
         startEndless(engine, lease),
       );
-      await sleep(100);
+      await runsStarted(engine, spinners.length);
 
       expect(messages(await engine.run(quick))).toEqual(["hello world"]);
 

@@ -1,6 +1,4 @@
 /** Seeded mixes of platform steps with real sizes: faulty steps must not stall healthy ones. */
-import { setTimeout as delay } from "node:timers/promises";
-
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
@@ -40,7 +38,7 @@ function grantOf({ memoryMb, sizeBytes = 0, responseBytes = 0 }) {
   return neededMb <= 0 ? 0 : Math.ceil(1.125 * (neededMb + 1));
 }
 
-/** Whether a step is sure to get run memory beside faulty steps, by the rule in docs/operating.md. */
+/** Whether a step is sure to get run memory beside faulty steps, by the rule in decision 0025. */
 function isGuaranteed(step, faultySteps, marginMb) {
   const grants = faultySteps.map(grantOf);
   const largest = Math.max(...grants);
@@ -80,23 +78,22 @@ describe.each([
     const callTooLarge = await prepare("large", tooLarge);
     const stop = new AbortController();
     const ended = [];
-    const blocked = callFaulty(stop.signal).map(async (call) => {
+    const faulty = await platform.untilReceived(() => callFaulty(stop.signal));
+    const blocked = faulty.map(async (call) => {
       const error = await call;
       if (REFUSED.test(error) || stop.signal.aborted) return;
       ended.push(error);
       stop.abort();
     });
     try {
-      await delay(300);
       const errors = await errorsOf(callFitting(stop.signal));
       expect(ended).toEqual([]);
       expect(errors).toEqual([]);
 
       // These may have to wait for the faulty runs to end, but must then complete.
-      const waiting = errorsOf(callTooLarge());
-      await delay(100);
+      const waiting = await platform.untilReceived(callTooLarge);
       stop.abort();
-      expect(await waiting).toEqual([]);
+      expect(await errorsOf(waiting)).toEqual([]);
     } finally {
       stop.abort();
       await Promise.all(blocked);

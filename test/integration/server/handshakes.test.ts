@@ -125,11 +125,8 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     return status === "0" ? shown : null;
   }
 
-  /**
-   * Starts a client that reconnects after every refusal. The returned function stops the client and
-   * returns the number of refusals.
-   */
-  function floodHandshakes(secureContext: SecureContext): () => number {
+  /** Starts a client that reconnects after every refusal. */
+  function floodHandshakes(secureContext: SecureContext) {
     let socket: TLSSocket | undefined;
     let refused = 0;
     let isOver = false;
@@ -142,14 +139,16 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
       }
     }
     void run();
-    return () => {
-      isOver = true;
-      socket?.destroy();
-      return refused;
+    return {
+      refusals: () => refused,
+      stop() {
+        isOver = true;
+        socket?.destroy();
+      },
     };
   }
 
-  /** Makes 30 calls per second until the returned function is called. */
+  /** Makes 30 calls per second until `stop` is called. */
   function callContinuously(clients: SecureContext[]) {
     const responses: Promise<string | null>[] = [];
     let pendingCalls = 0;
@@ -160,10 +159,17 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
       pendingCalls += 1;
       responses.push(call(client).finally(() => (pendingCalls -= 1)));
     }, 1_000 / 30);
-    return async (leastCalls: number) => {
-      await expect.poll(() => responses.length).toBeGreaterThan(leastCalls);
-      clearInterval(timer);
-      return Promise.all(responses);
+    return {
+      async untilMoreCalls(count: number) {
+        const before = responses.length;
+        await expect
+          .poll(() => responses.length - before)
+          .toBeGreaterThan(count);
+      },
+      stop() {
+        clearInterval(timer);
+        return Promise.all(responses);
+      },
     };
   }
 
@@ -176,8 +182,10 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
       floodHandshakes(contextOf(name)),
     );
     const clients = [contextOf("old")];
-    const stop = callContinuously(clients);
-    await delay(1_000);
+    const caller = callContinuously(clients);
+    await caller.untilMoreCalls(50);
+    for (const { refusals } of attackers)
+      await expect.poll(refusals).toBeGreaterThan(5);
 
     // A mismatched key pair, then an empty ca.crt: the last valid set must stay in use.
     const failedReloads = () =>
@@ -200,12 +208,12 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
     await expect
       .poll(() => call(newClient), { interval: 200 })
       .toBe(fingerprintOf("new-server"));
-    await delay(1_000);
+    await caller.untilMoreCalls(50);
 
-    const responses = await stop(100);
+    const responses = await caller.stop();
     expect(responses.filter((response) => response === null)).toHaveLength(0);
     expect(new Set(responses).size).toBe(2);
-    for (const end of attackers) expect(end()).toBeGreaterThan(5);
+    for (const attacker of attackers) attacker.stop();
   });
 
   /** Creates a certificate chain that is slow to verify, for a client with the key `chain`. */
@@ -250,13 +258,15 @@ describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
       });
       return Array.from({ length: 20 }, () => floodHandshakes(secureContext));
     });
-    await delay(1_000);
+    // A chain that fits is refused only after a slow verification.
+    await expect
+      .poll(() => attackers.slice(20).some(({ refusals }) => refusals() > 0))
+      .toBe(true);
 
     const client = contextOf("old");
     for (let i = 0; i < 3; i++) expect(await call(client)).not.toBeNull();
 
-    const refused = attackers.map((end) => end());
-    expect(Math.max(...refused)).toBeGreaterThan(0);
+    for (const attacker of attackers) attacker.stop();
   });
 
   it("closes the oldest connections when more than 1,024 send no data, and still serves valid clients", async () => {

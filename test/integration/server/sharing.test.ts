@@ -127,7 +127,10 @@ describe("platform steps at the chart's defaults", () => {
   it("refuses none of 80 requests of 500 KB that fit, however slow their API is", async () => {
     const step = await platform.load("step", { get: "/down" });
     await finish(platform.call(step));
-    const calls = start(step, { calls: 80, sizeBytes: 500_000 });
+    const calls = await platform.untilReceived(() =>
+      start(step, { calls: 80, sizeBytes: 500_000 }),
+    );
+    await expectWaiting(1);
 
     // A step counts as stalled after 5 s.
     await delay(6_000);
@@ -151,12 +154,15 @@ describe("platform steps at the chart's defaults", () => {
     const before = platform.api.requests;
     const session = connect(`http://${platform.server.address}`);
     onTestFinished(() => session.destroy());
-    const calls = Array.from({ length: 100 }, () =>
-      callWithoutReading(session, stepRequest(large)),
+    const calls = await platform.untilReceived(() =>
+      Array.from({ length: 100 }, () =>
+        callWithoutReading(session, stepRequest(large)),
+      ),
     );
 
     // 12 responses fill the request memory, and 36 more runs may have started by then.
     await expect.poll(() => platform.api.requests - before).toBeGreaterThan(12);
+    // No further run may start, however long the responses stay unsent.
     await delay(2_000);
     expect(await errorsOf(platform.call(healthy))).toEqual([]);
     expect(platform.api.requests - before).toBeLessThanOrEqual(50);
@@ -186,17 +192,27 @@ describe("platform steps at the chart's defaults", () => {
     await once(server.listen(0, "127.0.0.1"), "listening");
     onTestFinished(() => void server.close());
     /** Releases have one location, which omits the query string. */
+    const urlOf = (path) =>
+      `http://127.0.0.1:${server.address().port}/fn.wasm?${path}`;
+    const digestAt = (path) => digestOf(readFileSync(join(platform.dir, path)));
     const release = async (behaviour) => {
-      const { path } = await platform.load("release", behaviour);
-      const url = `http://127.0.0.1:${server.address().port}/fn.wasm?${path}`;
-      const digest = digestOf(readFileSync(join(platform.dir, path)));
-      return { type: "HTTP", http: { url, digest } };
+      const { path, manifestPath } = await platform.load("release", behaviour);
+      const http = {
+        url: urlOf(path),
+        digest: digestAt(path),
+        manifestURL: urlOf(manifestPath),
+        manifestDigest: digestAt(manifestPath),
+      };
+      return { type: "HTTP", http };
     };
-    const previous = await release({ memoryMb: 60 });
-    const faulty = await release({ memoryMb: 60, then: "hang" });
-    for (let composition = 0; composition < 6; composition++)
-      start(faulty, { calls: 30, composition });
-    await delay(1_000);
+    const previous = await release({ memoryMb: 60, get: "/0" });
+    const faulty = await release({ memoryMb: 60, get: "/down", then: "hang" });
+    await platform.untilReceived(() =>
+      [0, 1, 2, 3, 4, 5].flatMap((composition) =>
+        start(faulty, { calls: 30, composition }),
+      ),
+    );
+    await expectWaiting(1);
 
     await expectResponseWhileBlocked(previous, { calls: 3 });
   });

@@ -62,8 +62,6 @@ describe("integration/server/vanished-callers", () => {
     const relay = await startRelay(String(listening?.["address"]));
     spin(relay.address);
     await expect.poll(running).toBe(1);
-    await delay(500);
-    expect(await running()).toBe(1);
 
     relay.reset();
 

@@ -1,7 +1,6 @@
 import type * as fsPromises from "node:fs/promises";
 import { constants } from "node:fs";
 import path from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { ScriptedRegistry } from "../../support/scripted-registry.js";
 import { pinned, tagged } from "./loading.js";
@@ -128,11 +127,12 @@ describe("loader: concurrent pulls", () => {
       credentials: "regcred",
     };
     const good = `Basic ${btoa("alice:hunter2")}`;
-    // The OCI manifest is public. Only Alice may pull the layer, and that download is slow.
+    // The OCI manifest is public. Only Alice may pull the layer, and her download ends after Mallory's.
+    let hasMalloryFailed = false;
     registry.intercept(async ({ headers, path: requestPath }) => {
       if (!requestPath.includes("/blobs/")) return "pass";
       if (headers.authorization === good) {
-        await delay(200);
+        await vi.waitUntil(() => hasMalloryFailed);
         return "pass";
       }
       return {
@@ -144,7 +144,9 @@ describe("loader: concurrent pulls", () => {
 
     const [alice, mallory] = await Promise.all([
       pull(loading, source, credentialFor("alice")),
-      failureOf(pull(loading, source, credentialFor("mallory"))),
+      failureOf(pull(loading, source, credentialFor("mallory"))).finally(
+        () => (hasMalloryFailed = true),
+      ),
     ]);
 
     expect(alice.bytes).toEqual(WASM);

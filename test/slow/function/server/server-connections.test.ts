@@ -71,6 +71,14 @@ async function serve(
 
 const emptyResponse = () => Promise.resolve(responseBytes({}));
 
+/** The header of an HTTP/2 GOAWAY frame, after its length. */
+const GOAWAY = Buffer.from([7, 0, 0, 0, 0, 0]);
+
+/** Unlike `expect.poll`, this does not advance fake timers. */
+async function until(isMet: () => boolean): Promise<void> {
+  while (!isMet()) await delay(5);
+}
+
 /** A module that runs until its call is cancelled. */
 function hangingModule() {
   const scopes: RequestScope[] = [];
@@ -331,17 +339,17 @@ describe("function/server/server connections", () => {
     });
 
     it("serves a call sent before the client received GOAWAY", async () => {
-      const { via, holdResponses, resumeResponses } = await startRelay(
-        await serve(emptyResponse),
-      );
+      const respond = vi.fn(emptyResponse);
+      const { via, holdResponses, holdsGoaway, resumeResponses } =
+        await startRelay(await serve(respond));
       const session = open(0, via);
       await call(session);
       holdResponses();
 
       const drained = servers[0]?.drain(20_000);
-      await delay(100);
+      await until(holdsGoaway);
       const ended = call(session);
-      await delay(100);
+      await until(() => respond.mock.calls.length === 2);
       resumeResponses();
 
       expect(await ended).toMatchObject({ code: status.OK });
@@ -392,19 +400,21 @@ describe("function/server/server connections", () => {
 
     it("serves a call sent before the client received GOAWAY", async () => {
       useFakeTimeouts();
-      const port = await serve(emptyResponse, {
+      const respond = vi.fn(emptyResponse);
+      const port = await serve(respond, {
         maxConnectionAgeMs: 2_000,
         maxConnectionAgeGraceMs: 20_000,
       });
-      const { via, holdResponses, resumeResponses } = await startRelay(port);
+      const { via, holdResponses, holdsGoaway, resumeResponses } =
+        await startRelay(port);
       const session = open(port, via);
       await call(session);
       holdResponses();
       vi.advanceTimersByTime(2_200);
-      await delay(50);
+      await until(holdsGoaway);
 
       const ended = call(session);
-      await delay(100);
+      await until(() => respond.mock.calls.length === 2);
       resumeResponses();
 
       expect(await ended).toMatchObject({ code: status.OK });
@@ -413,10 +423,13 @@ describe("function/server/server connections", () => {
     it("delivers both GOAWAY and the responses to a client that reads slowly", async () => {
       useFakeTimeouts();
       const tag = "a".repeat(3 * 1024 * 1024);
-      const port = await serve(
-        () => Promise.resolve(responseBytes({ meta: { tag } })),
-        { maxConnectionAgeMs: 2_000, maxConnectionAgeGraceMs: 20_000 },
+      const respond = vi.fn(() =>
+        Promise.resolve(responseBytes({ meta: { tag } })),
       );
+      const port = await serve(respond, {
+        maxConnectionAgeMs: 2_000,
+        maxConnectionAgeGraceMs: 20_000,
+      });
       const { via, holdResponses, resumeResponses } = await startRelay(port);
       const session = open(port, via);
       await once(session, "connect");
@@ -427,7 +440,7 @@ describe("function/server/server connections", () => {
       holdResponses();
       // These responses exceed the kernel's socket buffers.
       const calls = Array.from({ length: 8 }, () => call(session));
-      await delay(300);
+      await until(() => respond.mock.calls.length === calls.length);
       vi.advanceTimersByTime(2_200);
       await delay(50);
       resumeResponses();
@@ -461,7 +474,7 @@ describe("function/server/server connections", () => {
         maxConnectionAgeGraceMs: 2_000,
       });
       const ended = call(open(port));
-      while (scopes.length === 0) await delay(5);
+      await until(() => scopes.length > 0);
 
       vi.advanceTimersByTime(2_100);
       const { code } = await ended;
@@ -541,6 +554,7 @@ describe("function/server/server connections", () => {
     cut: () => void;
     /** Holds back the server's data until `resumeResponses`. */
     holdResponses: () => void;
+    holdsGoaway: () => boolean;
     resumeResponses: () => void;
     serverClosed: Promise<string>;
   }> {
@@ -572,6 +586,11 @@ describe("function/server/server connections", () => {
       holdResponses() {
         far.unpipe(near);
         far.pause();
+      },
+      holdsGoaway() {
+        const held = far.read() ?? Buffer.alloc(0);
+        far.unshift(held);
+        return held.includes(GOAWAY);
       },
       resumeResponses() {
         far.pipe(near);

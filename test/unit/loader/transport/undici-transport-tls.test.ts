@@ -136,8 +136,13 @@ describe("loader/transport/undici-transport: TLS", () => {
     await transport.close();
   });
 
-  it("verifies certificates despite NODE_TLS_REJECT_UNAUTHORIZED=0", async () => {
+  it("verifies certificates despite NODE_TLS_REJECT_UNAUTHORIZED=0", async ({
+    onTestFinished,
+  }) => {
     vi.stubEnv("NODE_TLS_REJECT_UNAUTHORIZED", "0");
+    // Node.js warns about the variable.
+    const warn = vi.spyOn(process, "emitWarning").mockReturnValue();
+    onTestFinished(() => warn.mockRestore());
     const port = await serve(leaf.ofOne);
 
     await expect(
