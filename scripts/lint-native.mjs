@@ -54,15 +54,12 @@ async function lint(files) {
   /** @type {string[]} */
   let found;
   try {
-    await withTargetDir(
-      machine,
-      () =>
-        run(machine, command, {
-          what: "cargo clippy",
-          env: cargoEnv(machine),
-          onOutputLine: (line) => output.push(line),
-        }),
-      "clippy-sources.json",
+    await withTargetDir(machine, () =>
+      run(machine, command, {
+        what: "cargo clippy",
+        env: cargoEnv(machine),
+        onOutputLine: (line) => output.push(line),
+      }),
     );
   } finally {
     found = findings(output.join("\n"), files);

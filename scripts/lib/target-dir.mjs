@@ -55,56 +55,77 @@ export function cargoEnv(machine) {
  * Runs `work` while no other clone builds in the same target directory, and makes cargo see what
  * differs between the clones.
  *
- * Cargo tells a changed source file by its time stamp, and names what it builds from our crates by
- * their place within the workspace. So a clone whose files are older than the last build, made from
- * another clone with other sources, would be given that one's libraries as up to date. Hence a note
- * in the target directory says which contents it was built from, and files that differ are touched.
- *
  * @template T
  * @param {import("./setup.mjs").Machine} machine
  * @param {() => Promise<T>} work runs cargo
- * @param {string} [noteName] a command with artifacts of its own, such as Clippy, needs its own note
  * @returns {Promise<T>}
  */
-export async function withTargetDir(machine, work, noteName = "sources.json") {
+export async function withTargetDir(machine, work) {
   const dir = path.join(cargoTargetDir(machine), "function-wasm");
   mkdirSync(dir, { recursive: true });
   const unlock = await lock(machine, path.join(dir, "lock"));
+  const noteFile = path.join(dir, "sources.json");
   try {
-    const noteFile = path.join(dir, noteName);
-    const nativeDir = path.join(machine.root, "native");
-    const now = hashFiles(nativeDir);
-    const before = readNote(noteFile);
-    const same = Object.entries(now).filter(
-      ([file, hash]) => before[file] === hash,
-    );
-    // Should the build stop half way, nothing is known of the files it was to see anew.
-    writeFileSync(noteFile, JSON.stringify(Object.fromEntries(same)));
-    const changed = Object.keys(now).filter(
-      (file) => before[file] !== now[file],
-    );
-    for (const file of changed) {
-      utimesSync(path.join(nativeDir, file), new Date(), new Date());
-    }
-
-    const result = await work();
-
-    writeFileSync(noteFile, JSON.stringify(now));
-    return result;
+    const sources = dateSources(machine, noteFile);
+    // If a file is edited or this process dies while cargo runs, its artifacts have unknown sources.
+    rmSync(noteFile, { force: true });
+    return await work().finally(() => {
+      const unedited = Object.entries(sources).filter(
+        ([file, { changedAtMs }]) =>
+          modifiedAtMs(machine, file) === changedAtMs,
+      );
+      writeFileSync(noteFile, JSON.stringify(Object.fromEntries(unedited)));
+    });
   } finally {
     unlock();
   }
 }
 
+/** @typedef {Record<string, { hash: string, changedAtMs: number }>} Sources by path in native/ */
+
+/**
+ * Cargo detects changes by modification time, and does not distinguish clones. It would give an old
+ * clone another clone's libraries, and recompile the unchanged sources of a new clone. So each file
+ * gets the time at which its content last changed, as seen from the target directory.
+ *
+ * @param {import("./setup.mjs").Machine} machine
+ * @param {string} noteFile has the previous result
+ * @returns {Sources}
+ */
+function dateSources(machine, noteFile) {
+  const nativeDir = path.join(machine.root, "native");
+  const before = readNote(noteFile);
+  /** @type {Sources} */
+  const sources = {};
+  for (const [file, hash] of Object.entries(hashFiles(nativeDir))) {
+    const known = before[file];
+    let changedAtMs = known?.hash === hash ? known.changedAtMs : Date.now();
+    // A bare cargo may have built other contents in a directory that the user chose.
+    if (machine.env["CARGO_TARGET_DIR"])
+      changedAtMs = Math.max(changedAtMs, modifiedAtMs(machine, file));
+    const time = new Date(changedAtMs);
+    utimesSync(path.join(nativeDir, file), time, time);
+    sources[file] = { hash, changedAtMs };
+  }
+  return sources;
+}
+
+/**
+ * @param {import("./setup.mjs").Machine} machine
+ * @param {string} file in native/
+ * @returns {number} 0 when it does not exist
+ */
+function modifiedAtMs(machine, file) {
+  return Math.round(touchedAtMs(path.join(machine.root, "native", file)) ?? 0);
+}
+
 /**
  * @param {string} file
- * @returns {Record<string, string>} empty when it is missing or torn
+ * @returns {Sources} empty when it is missing or truncated
  */
 function readNote(file) {
   try {
-    return /** @type {Record<string, string>} */ (
-      JSON.parse(readFileSync(file, "utf8"))
-    );
+    return /** @type {Sources} */ (JSON.parse(readFileSync(file, "utf8")));
   } catch {
     return {};
   }

@@ -190,8 +190,34 @@ describe("scripts/setup", () => {
     expect(second.touchedAt("native/engine/src/lib.rs")).toBeGreaterThan(
       OLD.getTime(),
     );
-    expect(second.touchedAt("native/Cargo.toml")).toBe(OLD.getTime());
+    expect(second.touchedAt("native/Cargo.toml")).toBe(
+      first.touchedAt("native/Cargo.toml"),
+    );
   });
+
+  it.each([
+    { name: "backdates", env: {}, isBackdated: true },
+    {
+      name: "with CARGO_TARGET_DIR, does not backdate",
+      env: { CARGO_TARGET_DIR: "../target" },
+      isBackdated: false,
+    },
+  ])(
+    "$name the unchanged files of a new clone",
+    async ({ env, isBackdated }) => {
+      const first = newClone("a", env);
+      await setup(first.machine, { install: true });
+      const second = newClone("b", env);
+      second.write("native/engine/src/lib.rs", "two");
+
+      await setup(second.machine, { install: true });
+
+      const file = "native/Cargo.toml";
+      expect(second.touchedAt(file) === first.touchedAt(file)).toBe(
+        isBackdated,
+      );
+    },
+  );
 
   it("touches the changed files again after a failed build", async () => {
     const clone = newClone("a");
