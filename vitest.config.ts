@@ -33,7 +33,7 @@ const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
 
 type Project = NonNullable<TestProjectInlineConfiguration["test"]>;
 
-/** `npm test`. CONTRIBUTING.md says what belongs in each directory. */
+/** `npm test`. docs/contributing/testing.md says what belongs in each directory. */
 const fastSuite: Project[] = [
   {
     name: "unit",
@@ -82,7 +82,9 @@ export default defineConfig(({ mode }) => ({
   test: {
     // Processes, not worker threads: the addon installs signal handlers.
     pool: "forks",
-    maxWorkers: 2,
+    execArgv: ["--trace-warnings"],
+    // The slow tests often wait for a server or a download, so two would leave the cores idle.
+    maxWorkers: mode === "slow" ? 3 : 2,
     sequence: { groupOrder: 1 },
     // Timeouts only end a test that hangs, so they leave room for a busy machine.
     testTimeout: 60_000,

@@ -1,6 +1,6 @@
 // Generates docs/flags.md from the flag table, docs/cli.md from the commands, and package/schemas:
 // `npm run docs`.
-import { writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 
 import { format } from "prettier";
 
@@ -18,12 +18,21 @@ await writePage("flags.md", flagsPage(flags, unsupportedFlags));
 await writePage("cli.md", cliPage(await loadCommands()));
 for (const [name, schema] of Object.entries(editorSchemas())) {
   const file = new URL(`../package/schemas/${name}`, import.meta.url);
-  writeFileSync(file, await format(JSON.stringify(schema), { parser: "json" }));
+  writeIfChanged(
+    file,
+    await format(JSON.stringify(schema), { parser: "json" }),
+  );
 }
 
 async function writePage(name: string, markdown: string): Promise<void> {
   const file = new URL(`../docs/${name}`, import.meta.url);
-  writeFileSync(file, await format(markdown, { parser: "markdown" }));
+  writeIfChanged(file, await format(markdown, { parser: "markdown" }));
+}
+
+/** .ci/run checks these files while tests read them. */
+function writeIfChanged(file: URL, text: string): void {
+  if (existsSync(file) && readFileSync(file, "utf8") === text) return;
+  writeFileSync(file, text);
 }
 
 function flagsPage(

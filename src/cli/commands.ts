@@ -38,7 +38,12 @@ const commands: Readonly<Record<string, AddCommand>> = {
     addPinCommand(program, { clock, env, stdin });
   },
   async module(program, start, [, subcommand]) {
-    // A build runs after every edit, and does not need the runtime.
+    // These subcommands do not need the runtime.
+    if (subcommand === "init") {
+      const { addInitCommand } = await import("./module/init.js");
+      addInitCommand(declare(program, "module"));
+      return;
+    }
     if (subcommand === "build") {
       const { addBuildCommand } = await import("./module/build.js");
       addBuildCommand(declare(program, "module"), start);

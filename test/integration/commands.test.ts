@@ -18,7 +18,8 @@ import {
 } from "../unit/admission/signed-manifests/signing.js";
 import { newKey, signedPayload } from "../unit/loader/signatures/signing.js";
 import { usePrograms } from "./loader/program.js";
-import { inputOf, useWorkspace, xr } from "./rolling-out/workspace.js";
+import { useInProcessWorkspace } from "./rolling-out/in-process.js";
+import { inputOf, xr } from "./rolling-out/workspace.js";
 
 const REGISTRY_FLAGS = [
   "--insecure-registry",
@@ -85,7 +86,7 @@ const admitting = COMMANDS.filter(({ admits }) => admits);
 const named = (...names: string[]) =>
   COMMANDS.filter(({ name }) => names.includes(name));
 
-const desk = useWorkspace();
+const desk = useInProcessWorkspace();
 const programs = usePrograms("suite");
 const key = newKey();
 let origin: ScriptedRegistry;
@@ -177,7 +178,7 @@ async function use(
   { args, name }: Row,
   { id, module, ref }: ReturnType<typeof publish>,
   flags: string[] = [],
-  env = "",
+  env = {},
 ) {
   if (name === "serve") {
     const server = await programs.start([
@@ -192,8 +193,11 @@ async function use(
     const output = [...messages, ...audited.map(({ msg }) => msg)].join("\n");
     return { ok: messages[0] === "hello world", output };
   }
-  const { code, stderr, stdout } = await desk.sh(
-    `ID=${id} REF=${ref}; ${env} XDG_CACHE_HOME=$PWD/$ID.cache function-wasm ${name} ${args} ${flags.join(" ")}`,
+  const { code, stderr, stdout } = await desk.run(
+    `${name} ${args} ${flags.join(" ")}`
+      .replaceAll("$ID", id)
+      .replaceAll("$REF", ref),
+    { ...env, XDG_CACHE_HOME: desk.at(`${id}.cache`) },
   );
   return { ok: code === 0, output: stdout + stderr };
 }
@@ -213,7 +217,7 @@ const signedManifestFlags = (mode: string) => [
 describe("shared flags", () => {
   it("the test table covers every command", async () => {
     const commandsOf = async (group: string) => {
-      const { stdout } = await desk.run(`${group}--help`);
+      const { stdout } = await desk.sh(`function-wasm ${group}--help`);
       const [, section = ""] =
         /^Commands:\n(.*?)(?:\n\n|$(?!\n))/msu.exec(stdout) ?? [];
       return Array.from(
@@ -231,7 +235,7 @@ describe("shared flags", () => {
   it.each(COMMANDS.filter(({ admits, pulls }) => admits || pulls))(
     "$name lists its flag groups in its help",
     async ({ admits, name, pulls }) => {
-      const { stdout } = await desk.run(`${name} --help`);
+      const { stdout } = await desk.sh(`function-wasm ${name} --help`);
 
       expect(stdout.match(/(?<=^ {2})--[a-z-]+/gmu)).toEqual(
         expect.arrayContaining([
@@ -285,7 +289,7 @@ describe("mirrors", () => {
     })),
   ])("$name $outcome", async (row) => {
     const published = publish();
-    const env = `REGISTRY_MIRROR=${origin.authority}=${mirror.authority}`;
+    const env = { REGISTRY_MIRROR: `${origin.authority}=${mirror.authority}` };
 
     expect(await use(row, published, [], env)).toMatchObject({ ok: true });
     expect(published.requestsAt(mirror).length > 0).toBe(row.reads);
@@ -349,11 +353,15 @@ describe("a slow registry", () => {
               await delay(5_500);
             return "pass";
           });
-          return { name: row.name, ...(await use(row, published)) };
+          // Separate processes wait concurrently.
+          const result = await desk.sh(
+            `ID=${published.id} REF=${published.ref}; XDG_CACHE_HOME=$PWD/$ID.cache function-wasm ${row.name} ${row.args}`,
+          );
+          return { name: row.name, ...result };
         }),
     );
 
-    expect(results.filter(({ ok }) => !ok)).toEqual([]);
+    expect(results.filter(({ code }) => code !== 0)).toEqual([]);
   });
 });
 
@@ -418,7 +426,7 @@ describe("signatures", () => {
     "$name ignores COSIGN_KEY, which may be a signing key",
     async (row) => {
       expect(
-        await use(row, publish(), [], "COSIGN_KEY=cosign.key"),
+        await use(row, publish(), [], { COSIGN_KEY: "cosign.key" }),
       ).toMatchObject({ ok: true });
     },
   );

@@ -40,6 +40,7 @@ import { missingTool } from "../support/tools.js";
 import { describeNestingLimit } from "./rust-nesting.js";
 import { writeTemplate } from "../support/templates.js";
 import { CLI } from "../support/project.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
 
 const TIMEOUT_MS = 900_000;
 const program = join(root, "dist/main.js");
@@ -93,7 +94,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
       const run = (command: string) =>
         runBash(command, at(""), {
           ...env,
-          XDG_CACHE_HOME: join(parent, "cache"),
+          ...SHARED_CACHE,
         });
 
       beforeAll(async () => {

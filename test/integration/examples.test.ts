@@ -20,6 +20,7 @@ import {
 } from "../support/examples.js";
 import { missingTool, type Tool } from "../support/tools.js";
 import { writeTemplate } from "../support/templates.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
 
 /** Builds each example from source, and runs it with the built program's `serve` and `render`. */
 describe("integration/examples", () => {
@@ -86,7 +87,7 @@ describe("integration/examples", () => {
         const { code, output } = await run(
           process.execPath,
           [join(root, "dist/main.js"), "module", "run", module, "--xr", xr],
-          { XDG_CACHE_HOME: join(dir, "user-cache") },
+          SHARED_CACHE,
         );
 
         expect(code, output).toBe(0);

@@ -21,6 +21,9 @@ const BUILD_FILES = readdirSync(join(TEMPLATE, "wasmfn"))
   .filter((name) => name.startsWith("build") || name === "VERSION")
   .map((name) => `wasmfn/${name}`);
 
+/** Without its directory in the cache key, Go compiles and links the builder once for all projects. */
+const SHARED_BUILDER = { GOFLAGS: `${process.env["GOFLAGS"] ?? ""} -trimpath` };
+
 const START = `import { readFileSync } from "node:fs";
 import { WASI } from "node:wasi";
 const wasi = new WASI({ version: "preview1", args: ["function"] });
@@ -33,13 +36,16 @@ export function goProject(files: Record<string, unknown>, requires = "") {
     path,
     readFileSync(join(TEMPLATE, path)),
   ]);
-  const built = project({
-    "start.mjs": START,
-    ...Object.fromEntries(copied),
-    "wasmfn.yaml": "abi: 1\nname: greeter\n",
-    "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
-    ...files,
-  });
+  const built = project(
+    {
+      "start.mjs": START,
+      ...Object.fromEntries(copied),
+      "wasmfn.yaml": "abi: 1\nname: greeter\n",
+      "go.mod": `module example.com/fn\r\n\r\ngo 1.24\r\n${requires}`,
+      ...files,
+    },
+    SHARED_BUILDER,
+  );
   /** Returns what the module prints when it starts. */
   const start = (want = 0) => built.run("node --no-warnings start.mjs", want);
   return { ...built, start };

@@ -23,6 +23,7 @@ import {
 import { shell } from "../../support/shell.js";
 import { missingTool } from "../../support/tools.js";
 import { templateDir } from "../../support/templates.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
 
 const TIMEOUT_MS = 900_000;
 const COMMAND = `node "${root}/dist/main.js"`;
@@ -276,7 +277,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       const { output } = await shell(
         `${COMMAND} module run out/*.wasm --output json ${flags} 2>/dev/null`,
         dir,
-        { XDG_CACHE_HOME: join(parent, "cache") },
+        SHARED_CACHE,
       );
       return JSON.parse(output).results;
     }
@@ -539,7 +540,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       const { output } = await shell(
         `${COMMAND} module run out/greeter.wasm --xr "${root}/examples/python/xr.yaml" --config '{greeting: hi}' --output json 2>/dev/null`,
         dir,
-        { XDG_CACHE_HOME: join(parent, "cache") },
+        SHARED_CACHE,
       );
 
       expect(JSON.parse(output)).toMatchObject({

@@ -23,6 +23,7 @@ import {
 import { root } from "../../repo/committed-files.js";
 import { missingPythonTools } from "../../support/python-project.js";
 import { shell } from "../../support/shell.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
 
 const TIMEOUT_MS = 900_000;
 const COMMAND = `node "${root}/dist/main.js"`;
@@ -59,7 +60,7 @@ describe.skipIf(missingPythonTools())(
     async function resourcesOf(target: string): Promise<unknown> {
       await succeed(
         `${COMMAND} module run ${target} --xr ../../xr.yaml --output json >../../result.json`,
-        { XDG_CACHE_HOME: join(project, "cache") },
+        SHARED_CACHE,
       );
       const result = await readFile(join(project, "result.json"), "utf8");
       return JSON.parse(result).resources;

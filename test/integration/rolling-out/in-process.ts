@@ -20,8 +20,8 @@ const oneAtATime = pLimit(1);
  */
 export function useInProcessWorkspace() {
   const workspace = useWorkspace();
-  const run = (args: string) =>
-    oneAtATime(() => runCommand(splitArguments(args), workspace.at));
+  const run = (args: string, env: NodeJS.ProcessEnv = {}) =>
+    oneAtATime(() => runCommand(splitArguments(args), workspace.at, env));
 
   /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
   async function compare(args: string) {
@@ -41,11 +41,16 @@ function splitArguments(line: string): string[] {
   return words.map((word) => word.replace(/^'(.*)'$/u, "$1"));
 }
 
-async function runCommand(argv: string[], at: (name: string) => string) {
+async function runCommand(
+  argv: string[],
+  at: (name: string) => string,
+  env: NodeJS.ProcessEnv,
+) {
   const program = createProgram({
     PATH: process.env["PATH"],
     ...SHARED_CACHE,
     DOCKER_CONFIG: at("."),
+    ...env,
   });
   const cwd = process.cwd();
   const { written, restore } = captureWrites();
