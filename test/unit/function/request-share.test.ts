@@ -22,10 +22,10 @@ describe("the share of request memory", () => {
       hasUnreadRequests: () => hasUnreadRequests,
     };
     const share = new RequestShare(memory, clock, metrics);
-    const enter = (path, count, within = scope()) =>
+    const enter = (path, count, within) =>
       Array.from({ length: count }, () => {
         const call = { state: "waits", leave: () => undefined };
-        share.enter(groupOf(path), 10 * MB, within).then(
+        share.enter(groupOf(path), 10 * MB, within ?? scope()).then(
           (leave) => Object.assign(call, { state: "runs", leave }),
           (error) => (call.state = error.message),
         );
