@@ -110,7 +110,7 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--allow-unmatched",
-      "assume that a required resource does not exist if no file has it",
+      "assume that a required resource or schema that no file has does not exist",
     )
     .option(
       "--allow-egress",

@@ -209,14 +209,21 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
       recorded: { spec: { does: "require" } },
       args: "--allow-unmatched",
       code: 0,
-      want: ["the same"],
+      want: [
+        "the same",
+        'note | assumed that the cluster has no match for "settings"',
+      ],
     },
     {
       name: "changes after an unmatched requirement, with --allow-unmatched",
       recorded: { spec: { does: "require", region: "eu" } },
       args: "--allow-unmatched",
       code: 1,
-      want: ["changes 1 of 3 resources", REGION],
+      want: [
+        "changes 1 of 3 resources",
+        REGION,
+        expect.stringContaining("assumed"),
+      ],
     },
     {
       name: "a newly required resource, without listing resources not yet composed as deleted",

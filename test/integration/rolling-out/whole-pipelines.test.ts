@@ -199,6 +199,26 @@ describe("pipelines with other functions", () => {
     });
   });
 
+  it("compare is inconclusive when an earlier step lacks a required resource, unless --allow-unmatched is given", async () => {
+    const settings = {
+      apiVersion: "v1",
+      kind: "ConfigMap",
+      match: { case: "matchName", value: "settings" },
+    };
+    write(
+      "reader/fn.wasm",
+      await cannedModule({ requirements: { resources: { settings } } }),
+    );
+    const flags = "--function-module function-other=reader/fn.wasm";
+    const stdout = expect.stringContaining('the pipeline requires "settings"');
+
+    expect(await compare(flags)).toMatchObject({ code: 2, stdout });
+    expect(await compare(`${flags} --allow-unmatched`)).toMatchObject({
+      code: 0,
+      stdout,
+    });
+  });
+
   it("compare accepts two versions of a converted module", async () => {
     const { stdout } = await run(
       "module compare other/fn.wasm new.wasm --xrs xr.yaml --composition mixed.yaml --function-module function-other=other/fn.wasm",

@@ -149,6 +149,11 @@ export function findingOf(
     notes.push(
       `compared without ${pathsText(redactedPaths)}, which is redacted or missing`,
     );
+  const absent = SIDES.flatMap((side) => round[side].assumedAbsent ?? []);
+  if (absent.length > 0)
+    notes.push(
+      `assumed that the cluster has no match for ${listed(absent.map((one) => quoted(one)))}`,
+    );
   const resources = Object.keys({
     ...old.response.desired?.resources,
     ...next.response.desired?.resources,

@@ -76,6 +76,8 @@ export interface Run extends Pick<
   readonly call: Call;
   /** Names of requirements that were not met. If there are any, the response is not final. */
   readonly unmet: readonly string[];
+  /** The requirements that `--allow-unmatched` removed from `unmet`. */
+  readonly assumedAbsent?: readonly string[];
 }
 
 /** The results of both versions. */
@@ -277,7 +279,7 @@ async function complete(
   given: RunFunctionRequest,
   pool: Pool | null,
   call: (request: RunFunctionRequest) => Promise<RunFunctionResponse>,
-): Promise<Pick<Run, "failure" | "response" | "unmet">> {
+): Promise<Pick<Run, "assumedAbsent" | "failure" | "response" | "unmet">> {
   const request = { ...given };
   let response = await call(given);
   if (pool !== null && response.requirements !== undefined)
@@ -285,10 +287,10 @@ async function complete(
   const failure = fatalMessage(response);
   if (failure !== null)
     return { failure, response: failureOf(failure), unmet: [] };
-  const unmet = pool?.isComplete
-    ? []
-    : unmetRequirements(given, response, request);
-  return { failure, response, unmet };
+  const unmet = unmetRequirements(given, response, request);
+  return pool?.isComplete
+    ? { failure, response, unmet: [], assumedAbsent: unmet }
+    : { failure, response, unmet };
 }
 
 function failureOf(message: string | null): ComparedResponse {

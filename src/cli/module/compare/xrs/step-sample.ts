@@ -1,5 +1,5 @@
 /** Builds the request of one step of an XR's pipeline. */
-import { quoted } from "../../../../common/errors.js";
+import { listed, quoted } from "../../../../common/errors.js";
 import { appendFieldPath } from "../../../../util/formats/field-path.js";
 import type { Print } from "../../../common/exit-code.js";
 import { hasTrueCondition } from "../../../crossplane/observed.js";
@@ -62,13 +62,19 @@ export async function sampleOf(
     ...inputs.credentialData,
     ...unknown.map((one) => [one, {}] as const),
   ]);
-  const { failure, request } = await runAround(
+  const { failure, request, unmet } = await runAround(
     { ...inputs, credentialData, steps },
     step,
     {},
     routed,
   );
   if (failure !== null) return failure.message;
+  if (unmet.length > 0 && missing.length === 0) {
+    const lack = `the pipeline requires ${listed(unmet.map((one) => quoted(one)))}, which no file has`;
+    if (routed.compareContext.pool === null)
+      missing.push(`${lack}: pass --required-resources`);
+    else note(lack);
+  }
   const newRequest = edited && editedRequest(request, edited, inputs);
   if (typeof newRequest === "string") return newRequest;
   return {
