@@ -1,4 +1,5 @@
 import {
+  existsSync,
   mkdirSync,
   openSync,
   closeSync,
@@ -95,13 +96,16 @@ export async function withTargetDir(machine, work) {
 function dateSources(machine, noteFile) {
   const nativeDir = path.join(machine.root, "native");
   const before = readNote(noteFile);
+  // The note does not know what a bare cargo has built, so an earlier time could hide a change.
+  const mayRunBareCargo =
+    Boolean(machine.env["CARGO_TARGET_DIR"]) ||
+    existsSync(path.join(nativeDir, "target"));
   /** @type {Sources} */
   const sources = {};
   for (const [file, hash] of Object.entries(hashFiles(nativeDir))) {
     const known = before[file];
     let changedAtMs = known?.hash === hash ? known.changedAtMs : Date.now();
-    // A bare cargo may have built other contents in a directory that the user chose.
-    if (machine.env["CARGO_TARGET_DIR"])
+    if (mayRunBareCargo)
       changedAtMs = Math.max(changedAtMs, modifiedAtMs(machine, file));
     const time = new Date(changedAtMs);
     utimesSync(path.join(nativeDir, file), time, time);

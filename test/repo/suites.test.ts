@@ -44,7 +44,7 @@ describe("repo/suites", () => {
       ...stages.matchAll(/^ +npm run test:slow -- (.*)$/gm),
     ].flatMap(([, args]) => filesOf("test:slow", args.split(" ")));
 
-    expect(stages).toMatch(/^ +npm test /m);
+    expect(stages).toMatch(/^ +npm test 2>&1 /m);
     expect([...fast, ...slow].sort()).toEqual(all.sort());
   });
 

@@ -37,7 +37,7 @@ const xrIn = (namespace: string) => ({
 /** What a user exports from the cluster, and the operator policy. */
 export const RECIPE_FILES = {
   "xr.yaml": xrIn("team-a"),
-  "xr-without-namespace.yaml": xrIn("deleted"),
+  "xr-in-missing-namespace.yaml": xrIn("deleted"),
   "required.yaml": list(
     {
       apiVersion: "v1",
@@ -91,7 +91,7 @@ export async function expectReads(
   const render = (xr: string) =>
     `${CLI} render ${xr} composition.yaml --module-dir out --include-function-results ${RECIPE_FLAGS}`;
 
-  expect(await run(render("xr-without-namespace.yaml"), 1)).toContain(
+  expect(await run(render("xr-in-missing-namespace.yaml"), 1)).toContain(
     "the namespace does not exist",
   );
   const output = await run(render("xr.yaml"));

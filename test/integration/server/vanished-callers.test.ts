@@ -62,6 +62,9 @@ describe("integration/server/vanished-callers", () => {
     const relay = await startRelay(String(listening?.["address"]));
     spin(relay.address);
     await expect.poll(running).toBe(1);
+    // The run must not end by itself.
+    await delay(500);
+    expect(await running()).toBe(1);
 
     relay.reset();
 
