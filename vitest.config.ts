@@ -83,8 +83,7 @@ export default defineConfig(({ mode }) => ({
     // Processes, not worker threads: the addon installs signal handlers.
     pool: "forks",
     execArgv: ["--trace-warnings"],
-    // The slow tests often wait for a server or a download, so two would leave the cores idle.
-    maxWorkers: mode === "slow" ? 3 : 2,
+    maxWorkers: 2,
     sequence: { groupOrder: 1 },
     // Timeouts only end a test that hangs, so they leave room for a busy machine.
     testTimeout: 60_000,
