@@ -13,7 +13,7 @@ const RECORD_PROGRAMS = new URL(
   import.meta.url,
 ).href;
 
-const MAX_RUN_MS = 58_000;
+const MAX_RUN_MS = 280_000;
 
 /**
  * Checks that the soak test runs. Its timing targets need an idle machine, so they are relaxed
@@ -25,7 +25,7 @@ describe.skipIf(missingTool("go"))("integration/soak", () => {
 
   it("meets every target except a deliberately impossible one", async () => {
     const { code, stdout, stderr } = await soak(
-      ...["--requests", "1000", "--minutes", "0.5"],
+      ...["--requests", "1000", "--minutes", "3"],
       // An impossible target: resident memory would have to shrink by 100%.
       ...["--max-growth=-100", "--max-health", "5000"],
     );
