@@ -110,7 +110,7 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--allow-unmatched",
-      "assume that a required resource or schema that no file has does not exist",
+      "treat a required resource or schema as nonexistent if no file contains it",
     )
     .option(
       "--allow-egress",
