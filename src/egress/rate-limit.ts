@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 
 import type { Clock, Digest } from "../common/ports.js";
+import { entryLimit } from "../util/lru.js";
 
 /**
  * The number of token buckets kept, which exceeds the number of modules that can be active
@@ -24,9 +25,9 @@ export function createRateLimit(
 ): RateLimit {
   if (ratePerMinute === 0) return () => true;
   const capacity = burst === 0 ? Math.max(1, ratePerMinute) : burst;
-  const buckets = new LRUCache<Digest, { tokens: number; atMs: number }>({
-    max: MAX_MODULES,
-  });
+  const buckets = new LRUCache<Digest, { tokens: number; atMs: number }>(
+    entryLimit(MAX_MODULES),
+  );
   return (module) => {
     const atMs = clock.monotonicMs();
     const before = buckets.get(module) ?? { tokens: capacity, atMs };

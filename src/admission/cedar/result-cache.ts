@@ -49,7 +49,6 @@ export function createResultCache<T extends object>(
   monotonicMs: () => number,
 ): ResultCache<T> {
   const values = new LRUCache<string, T>({
-    max: limits.maxKeys,
     maxSize: limits.maxChars,
     sizeCalculation: (value, key) =>
       key.length + (limits.charsOf?.(value) ?? 0) + 1,
@@ -72,6 +71,8 @@ export function createResultCache<T extends object>(
   function store(key: string, { value, ttlMs }: Cacheable<T>): void {
     if (ttlMs === 0) return;
     values.set(key, value);
+    // The `max` option would allocate every slot in advance.
+    if (values.size > limits.maxKeys) values.pop();
     if (ttlMs === null) return;
     setTimeout(() => {
       if (values.peek(key) === value) values.delete(key);

@@ -1,6 +1,4 @@
-import { AdmissionError } from "../../admission/index.js";
-import { EngineError } from "../../engine/index.js";
-import { LoaderError } from "../../loader/index.js";
+import { WasmFunctionError } from "../../common/errors.js";
 import { RenderError } from "../crossplane/error.js";
 import { failureText } from "./error-text.js";
 
@@ -51,15 +49,23 @@ export function exitCodeOf(thrown: unknown): ExitCode {
   return isFailedCheck || isRefusal(thrown) ? 1 : 2;
 }
 
-/** Whether a runtime with the same flags would always refuse the module. */
+/**
+ * Whether a runtime with the same flags would always refuse the module. It compares names, because
+ * importing the error classes would load the whole runtime in every command.
+ */
 function isRefusal(thrown: unknown): boolean {
-  if (thrown instanceof AdmissionError) return true;
-  if (thrown instanceof EngineError)
-    return ["module-invalid", "compile-failed"].includes(thrown.code);
-  return (
-    thrown instanceof LoaderError &&
-    ["artifact-invalid", "module-empty", "module-too-large"].includes(
-      thrown.code,
-    )
-  );
+  if (!(thrown instanceof WasmFunctionError)) return false;
+  const { code, name } = thrown as WasmFunctionError<string>;
+  switch (name) {
+    case "AdmissionError":
+      return true;
+    case "EngineError":
+      return ["module-invalid", "compile-failed"].includes(code);
+    case "LoaderError":
+      return ["artifact-invalid", "module-empty", "module-too-large"].includes(
+        code,
+      );
+    default:
+      return false;
+  }
 }

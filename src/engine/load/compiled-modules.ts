@@ -7,6 +7,7 @@ import { createArtifactLoader } from "./artifact-loader.js";
 import { createArtifactBuilder } from "../compile/artifact-builder.js";
 import { withDiskCache } from "./disk-lookup.js";
 import { EngineError } from "../error.js";
+import { entryLimit } from "../../util/lru.js";
 import { createFileRace, type FileRace } from "./file-race.js";
 import {
   describeModule,
@@ -78,7 +79,7 @@ export function createCompiledModules(
   );
   const flights = new Map<Digest, Flight>();
   const failures = new LRUCache<Digest, ModuleFailure>({
-    max: MAX_CACHED_FAILURES,
+    ...entryLimit(MAX_CACHED_FAILURES),
     ttl: FAILURE_TTL_MS,
     ttlResolution: 0,
     perf: { now: () => clock.monotonicMs() + 1 },

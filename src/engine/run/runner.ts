@@ -8,6 +8,7 @@ import type { StepSnapshots } from "../artifacts/step-snapshots.js";
 import { EngineError } from "../error.js";
 import type { EngineLease } from "../lease.js";
 import type { EngineOptions } from "../options.js";
+import { entryLimit } from "../../util/lru.js";
 import {
   type BoundedRunRequest,
   run,
@@ -52,7 +53,7 @@ export function createRunner(
   const turnEnd = createTurnEnd();
   /** By group and module digest. */
   const estimates = new LRUCache<string, MemoryEstimate>({
-    max: MAX_ESTIMATES,
+    ...entryLimit(MAX_ESTIMATES),
     memoMethod: () => ({ bytes: 0 }),
   });
 

@@ -6,6 +6,7 @@ import { LRUCache } from "lru-cache";
 
 import type { Clock } from "../../common/ports.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
+import { entryLimit } from "../../util/lru.js";
 import {
   GAP_LIFETIME_MS,
   gapOf,
@@ -41,7 +42,7 @@ const writeIntervalMs = 1_000;
 
 export function createGapFile(dir: string, clock: Clock): GapFile {
   const file = path.join(dir, `gaps-${randomBytes(8).toString("hex")}.jsonl`);
-  const gaps = new LRUCache<string, Gap>({ max: maxGaps });
+  const gaps = new LRUCache<string, Gap>(entryLimit(maxGaps));
   let timer: NodeJS.Timeout | undefined;
   let lastWrite = Promise.resolve();
   let writtenAtMs = -Infinity;

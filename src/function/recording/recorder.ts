@@ -13,6 +13,7 @@ import type { Engine } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
 import type { AdmittedStep } from "../input-cache.js";
 import type { ScannedRequest } from "../request.js";
+import { entryLimit } from "../../util/lru.js";
 import { CpuBudget } from "./cpu-budget.js";
 import {
   type GapReason,
@@ -107,7 +108,7 @@ export function createRecorder(
     refresh: new CpuBudget(0.01, 1_000, clock),
   };
   /** The version that was last sent to the worker thread, by key. */
-  const versions = new LRUCache<string, Version>({ max: maxKnownSteps });
+  const versions = new LRUCache<string, Version>(entryLimit(maxKnownSteps));
   const countSkipped = (): void => metrics.requestRecorded("skipped");
   const logError = (err: unknown): void =>
     logger.error({ err }, "internal error");

@@ -22,7 +22,6 @@ import {
 import { refuseCompression } from "./grpc-encoding.js";
 import type { GrpcMetrics } from "../metrics/index.js";
 import { recordDeadline } from "./grpc-timeout.js";
-import { addHealth } from "./health.js";
 import {
   beforeEveryCall,
   onEverySession,
@@ -31,7 +30,6 @@ import {
 import type { ListenAddress } from "./listen-address.js";
 import { listen } from "./listener.js";
 import type { RequestMemory } from "./request-memory.js";
-import { addReflection } from "./reflection.js";
 import type { RunFunction } from "../run-function.js";
 import {
   rewriteStatuses,
@@ -91,6 +89,9 @@ export async function startServer(
   logger: Logger,
   metrics: GrpcMetrics,
 ): Promise<FunctionServer> {
+  // The health library parses a .proto file when it loads, which commands without a server can skip.
+  const { addHealth } = await import("./health.js");
+  const { addReflection } = await import("./reflection.js");
   const calls = createCallTracker(runFunction, options.onMemoryFreed);
   const connections = createOpenStreams<Connection>();
   const openCalls = createOpenStreams<Duplex>();

@@ -19,6 +19,7 @@ import {
 } from "../../common/request-scope.js";
 import { EngineError } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
+import { entryLimit } from "../../util/lru.js";
 import { RefusalDelay } from "./refusal-delay.js";
 import { TimeoutBreaker } from "./timeout-breaker.js";
 
@@ -101,7 +102,7 @@ export function createTenantThrottle(
   clock: Clock,
   metrics: Pick<Metrics, "tenantThrottled">,
 ): TenantThrottle {
-  const tenants = new LRUCache<string, TenantState>({ max: MAX_TENANTS });
+  const tenants = new LRUCache<string, TenantState>(entryLimit(MAX_TENANTS));
   return {
     enter(name, caller, isReported) {
       let tenant = tenants.get(name);

@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest } from "../../common/ports.js";
 import type { AccessStore } from "../store/access-store.js";
+import { entryLimit } from "../../util/lru.js";
 
 /** A request by one identity to pull a digest from a location. */
 export interface AccessRequest {
@@ -77,7 +78,7 @@ export function createAccessProofs(
   clock: Clock,
 ): AccessProofs {
   /** In-memory cache, so that most requests do not access the store. */
-  const known = new LRUCache<string, CachedProof>({ max: MAX_CACHED });
+  const known = new LRUCache<string, CachedProof>(entryLimit(MAX_CACHED));
 
   let changes = 0;
 

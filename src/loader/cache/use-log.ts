@@ -1,5 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest, Tenant } from "../../common/ports.js";
+import { entryLimit } from "../../util/lru.js";
 
 /** When a tenant, or the platform, last used a digest. */
 export interface DigestUse {
@@ -28,9 +29,9 @@ export interface UseLog {
 const MAX_DIGESTS = 10_000;
 
 export function createUseLog(clock: Clock): UseLog {
-  const uses = new LRUCache<Digest, Map<Tenant, number>>({
-    max: MAX_DIGESTS,
-  });
+  const uses = new LRUCache<Digest, Map<Tenant, number>>(
+    entryLimit(MAX_DIGESTS),
+  );
   function* usesSince(sinceMs: number): Iterable<DigestUse> {
     for (const [digest, users] of uses)
       for (const [tenant, atMs] of users)

@@ -3,6 +3,7 @@ import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
 import { isRefusal, type LoaderError } from "../error.js";
 import type { PointerStore } from "../store/pointer-store.js";
+import { entryLimit } from "../../util/lru.js";
 import type { Image } from "./images/image.js";
 import {
   withDigest,
@@ -90,9 +91,9 @@ export function createTagResolver({
   readonly pointers: PointerStore;
 }): TagResolver {
   /** Keyed by tag and credential. */
-  const lastResolutions = new LRUCache<string, LastResolution>({
-    max: MAX_CACHE_ENTRIES,
-  });
+  const lastResolutions = new LRUCache<string, LastResolution>(
+    entryLimit(MAX_CACHE_ENTRIES),
+  );
 
   async function fetch(
     ref: TagReference,

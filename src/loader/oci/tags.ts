@@ -23,6 +23,7 @@ import type { AccessProofs, TagAccessRequest } from "../cache/access-checks.js";
 import { sniffContent } from "../transport/content-sniffing.js";
 import type { PointerStore } from "../store/pointer-store.js";
 import { createLogOnce } from "../../util/log-once.js";
+import { entryLimit } from "../../util/lru.js";
 import type { Image } from "./images/image.js";
 import type { Images } from "./images/images.js";
 import {
@@ -137,20 +138,24 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   };
   const lookups = createSingleFlight<Timed<TagLookup>>(flightsOptions, clock);
   const manifestFetches = createSingleFlight<Resolution>(flightsOptions, clock);
-  const reusable = new LRUCache<string, Reusable>({ max: MAX_CACHE_ENTRIES });
+  const reusable = new LRUCache<string, Reusable>(
+    entryLimit(MAX_CACHE_ENTRIES),
+  );
   /** Keyed by tag. */
-  const outages = new LRUCache<string, Outage>({ max: MAX_CACHE_ENTRIES });
+  const outages = new LRUCache<string, Outage>(entryLimit(MAX_CACHE_ENTRIES));
   const logOnce = createLogOnce();
   /** The last digest of each tag, used to log when a tag moves. */
-  const lastDigests = new LRUCache<string, Digest>({ max: MAX_CACHE_ENTRIES });
+  const lastDigests = new LRUCache<string, Digest>(
+    entryLimit(MAX_CACHE_ENTRIES),
+  );
   /**
    * Records that a step's expected digest identifies content within the manifest, such as a layer,
    * instead of the manifest itself. Keyed by the resolved and expected digests. Cached because only
    * a freshly fetched manifest can be searched.
    */
-  const mispinnedParts = new LRUCache<string, ManifestPart>({
-    max: MAX_CACHE_ENTRIES,
-  });
+  const mispinnedParts = new LRUCache<string, ManifestPart>(
+    entryLimit(MAX_CACHE_ENTRIES),
+  );
 
   async function digestMismatchError(
     result: TagLookup,

@@ -19,6 +19,7 @@ import type {
   SignatureStore,
   SignedSubject,
 } from "../store/signature-store.js";
+import { entryLimit } from "../../util/lru.js";
 import { type Evidence, verifyEvidence, type Trust } from "./evidence.js";
 import { findEvidence } from "./referrers.js";
 
@@ -71,9 +72,11 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
    * When each accepted record was last marked as used, keyed by repository, digest, requirement and
    * trust material.
    */
-  const accepted = new LRUCache<string, number>({ max: MAX_ACCEPTED });
+  const accepted = new LRUCache<string, number>(entryLimit(MAX_ACCEPTED));
   /** When each legacy record was accepted during an outage. Uses the same keys as `accepted`. */
-  const acceptedInOutage = new LRUCache<string, number>({ max: MAX_ACCEPTED });
+  const acceptedInOutage = new LRUCache<string, number>(
+    entryLimit(MAX_ACCEPTED),
+  );
   const flights = createSingleFlight<undefined>(
     { budgetMs: BUDGET_MS, failureTtlMs: FAILURE_TTL_MS },
     clock,

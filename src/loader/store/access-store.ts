@@ -6,6 +6,7 @@ import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Logger } from "../../common/ports.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
 import { createLogOnce } from "../../util/log-once.js";
+import { entryLimit } from "../../util/lru.js";
 import { type AccessKey, createAccessName } from "./access-name.js";
 import { openSalt } from "./access-salt.js";
 import { openCacheDir } from "./cache-dir.js";
@@ -53,7 +54,7 @@ export function createAccessStore(
   tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
   const serialize = createKeyedQueue();
   /** A null `provedAtMs` marks a deleted record whose file could not be removed. */
-  const known = new LRUCache<string, CachedRecord>({ max: MAX_IN_MEMORY });
+  const known = new LRUCache<string, CachedRecord>(entryLimit(MAX_IN_MEMORY));
   const logOnce = createLogOnce();
   const salt = attemptSalt();
   const nameOf = createAccessName(salt ?? randomBytes(32));
