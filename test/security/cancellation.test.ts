@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   messages,
   runsStarted,
+  slotsHeld,
   startEndless,
   startEngine,
   type TestEngine,
@@ -10,11 +11,11 @@ import {
 
 const RUNS = 20;
 
-/** Cancelling a request must free the only run slot, whatever the guest is doing. */
+/** Cancelling a request must free its run slot for a waiting call, whatever the guest is doing. */
 describe("security/cancellation", () => {
   let engine: TestEngine;
   beforeAll(async () => {
-    engine = await startEngine({ maxConcurrentRuns: 1 });
+    engine = await startEngine({ maxConcurrentRuns: 2, engineWorkers: 1 });
   });
   afterAll(() => engine.close());
 
@@ -33,17 +34,23 @@ describe("security/cancellation", () => {
     ["p2/sleep-hour", "a component that sleeps for an hour"],
   ])("frees the run slot when the caller cancels $1", async (guest) => {
     const lease = await engine.load(guest);
+    const blocker = await engine.load("hostile/loop-alloc");
     const quick = await engine.load("v1/hello");
 
     for (let round = 0; round < RUNS; round++) {
       const holding = startEndless(engine, lease);
       await runsStarted(engine, 1);
+      const other = startEndless(engine, blocker);
+      await slotsHeld(engine, 2);
       const waiting = engine.run(quick);
       await holding.cancel();
       expect(messages(await waiting)).toEqual(["hello world"]);
+      await other.cancel();
+      await slotsHeld(engine, 0);
     }
 
     lease.release();
+    blocker.release();
     quick.release();
   });
 });

@@ -319,15 +319,22 @@ export function startEndless(
 }
 
 /** Waits until this many runs hold a slot. */
+export async function slotsHeld(
+  engine: TestEngine,
+  count: number,
+): Promise<void> {
+  await vi.waitUntil(() => engine.runsInFlight() === count, { interval: 1 });
+}
+
+/** Waits until the workers have taken this many runs from their queue. Requires a free slot for a probe run. */
 export async function runsStarted(
   engine: TestEngine,
   count: number,
 ): Promise<void> {
-  // A run gets its slot before the guest starts, so the first check comes after one interval.
-  let checks = 0;
-  await vi.waitUntil(() => checks++ > 0 && engine.runsInFlight() === count, {
-    interval: 15,
-  });
+  await slotsHeld(engine, count);
+  // The queue is FIFO, so the probe leaves it last.
+  await engine.call("v1/hello");
+  await slotsHeld(engine, count);
 }
 
 /** The messages of a response's results. */

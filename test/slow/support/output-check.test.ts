@@ -158,7 +158,7 @@ const fine = printing("fine");
 const fails = "throw new Error('no');";
 const isNotHandled = `
   void Promise.reject(new Error("not handled"));
-  await new Promise((resolve) => setTimeout(resolve, 10));`;
+  await new Promise((resolve) => setImmediate(resolve));`;
 
 describe("support/output-check in a run of vitest", () => {
   it("fails a full run of passing tests for a leaked secret and for missing log output", async () => {

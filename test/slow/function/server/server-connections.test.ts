@@ -442,6 +442,7 @@ describe("function/server/server connections", () => {
       const calls = Array.from({ length: 8 }, () => call(session));
       await until(() => respond.mock.calls.length === calls.length);
       vi.advanceTimersByTime(2_200);
+      // The client's latency, during which the server must not close the connection.
       await delay(50);
       resumeResponses();
 

@@ -12,7 +12,6 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { setTimeout as delay } from "node:timers/promises";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
@@ -442,8 +441,7 @@ describe("engine/compile/compiler-process limits", () => {
     await vi.waitUntil(() => hasStarted(artifact()));
 
     for (let poll = 0; poll < 30; poll += 1) {
-      // Two clock ticks, the unit in which Linux counts CPU time.
-      await delay(20);
+      await untilCpuTimeGrows(pidOf(artifact()));
       vi.advanceTimersByTime(10_000);
     }
 
@@ -678,3 +676,17 @@ describe("engine/compile/compiler-process with the incremental cache", () => {
     expect((await compile("six", [file])).hits).toBe(0);
   });
 });
+
+async function untilCpuTimeGrows(pid: number): Promise<void> {
+  // Only Linux has the counters that the parent checks.
+  if (process.platform !== "linux") return;
+  const userAndSystemTicks = () =>
+    readFileSync(`/proc/${pid}/stat`, "utf8")
+      .split(") ")
+      .at(-1)
+      .split(" ")
+      .slice(11, 13)
+      .join();
+  const before = userAndSystemTicks();
+  await vi.waitUntil(() => userAndSystemTicks() !== before, { interval: 5 });
+}

@@ -1,3 +1,4 @@
+import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { once } from "node:events";
 import { Agent, request, type IncomingMessage } from "node:http";
 import {
@@ -7,7 +8,6 @@ import {
   type Socket,
 } from "node:net";
 import { text } from "node:stream/consumers";
-import { setTimeout as delay } from "node:timers/promises";
 
 import {
   afterEach,
@@ -305,12 +305,18 @@ describe("function/metrics/metrics-server", () => {
       const exposition = vi.fn(() => written);
       const server = await serve({ exposition });
       const client = await connectTo(server);
+      const received = vi.fn();
+      subscribe("http.server.request.start", received);
+      onTestFinished(
+        () => void unsubscribe("http.server.request.start", received),
+      );
 
       client.write(get.repeat(2));
       const other = send(server);
       await vi.waitUntil(() => exposition.mock.calls.length > 0);
+      // Polling would advance the fake clock, and expire the cached response.
       vi.useRealTimers();
-      await delay(50);
+      await vi.waitUntil(() => received.mock.calls.length === 3);
       respond({ contentType: "text/plain", body: "page" });
 
       expect((await other).body).toBe("page");

@@ -13,12 +13,12 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
   fileStateKey,
   hashFile,
 } from "../../../../src/loader/store/hash-file.js";
+import { nextFileRead } from "../../../support/file-reads.js";
 
 /** Large enough that a test can act while the file is being hashed. */
 const LARGE_BYTES = 128 * 1024 * 1024;
@@ -109,7 +109,7 @@ describe("loader/store/hash-file", () => {
     writeLargeFile();
 
     const result = hashFile(file, stats(), never());
-    await sleep(2);
+    await nextFileRead();
     change();
 
     expect(await result).toMatchObject({
@@ -123,7 +123,7 @@ describe("loader/store/hash-file", () => {
     const abort = new AbortController();
 
     const result = hashFile(file, stats(), abort.signal);
-    await sleep(2);
+    await nextFileRead();
     abort.abort();
 
     expect(await result).toMatchObject({

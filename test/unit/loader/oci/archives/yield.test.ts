@@ -21,7 +21,7 @@ describe("loader/oci/archives/yield", () => {
 
   it("resumes a waiter after the queue has been empty", async () => {
     await yieldToEventLoop();
-    await new Promise((resolve) => setTimeout(resolve, 5));
+    await new Promise((resolve) => setImmediate(resolve));
 
     await expect(yieldToEventLoop()).resolves.toBeUndefined();
   });

@@ -8,7 +8,6 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
   createDigestCache,
@@ -18,6 +17,7 @@ import {
   createRequestScope,
   type CancellableScope,
 } from "../../../../../src/common/request-scope.js";
+import { nextFileRead } from "../../../../support/file-reads.js";
 
 const HOUR_MS = 3_600_000;
 /** Large enough that a test can act while the file is being hashed. */
@@ -146,7 +146,7 @@ describe("loader/sources/path/digest-cache", () => {
 
     const first = cache.digestOf(file, stats, gone);
     const second = cache.digestOf(missing(), stats, caller());
-    await sleep(2);
+    await nextFileRead();
     gone.cancel();
 
     expect(await first).toMatchObject(CANCELLED);
@@ -159,7 +159,7 @@ describe("loader/sources/path/digest-cache", () => {
 
     const first = cache.digestOf(file, stats, gone);
     const second = cache.digestOf(file, stats, gone);
-    await sleep(2);
+    await nextFileRead();
     gone.cancel();
 
     expect(await first).toMatchObject(CANCELLED);
