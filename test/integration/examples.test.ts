@@ -26,7 +26,6 @@ import { SHARED_CACHE } from "../support/shared-cache.js";
 describe("integration/examples", () => {
   let dir: string;
   let server: ServerProcess;
-  const built = new Map<string, Promise<void>>();
 
   beforeAll(async () => {
     dir = await mkdtemp(join(tmpdir(), "examples-test-"));
@@ -139,13 +138,7 @@ describe("integration/examples", () => {
     expect(output).toContain("greeting");
   }, 600_000);
 
-  /** Builds `<example>.wasm`, once. */
-  async function build(example: string): Promise<void> {
-    const building = built.get(example) ?? buildExample(example, dir);
-    built.set(example, building);
-    await building;
-  }
-
+  const build = (example: string) => buildExample(example, dir);
   const render = (example: string, options: RenderOptions = {}) =>
     renderExample(example, dir, server.address, options);
 });

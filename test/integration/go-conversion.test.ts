@@ -9,7 +9,6 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { WASI } from "node:wasi";
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -23,6 +22,18 @@ import { missingTool } from "../support/tools.js";
 
 const FIXTURE = join(root, "test/guests/go-function");
 const LIBRARY = "example.com/function-wasm-test/server";
+
+/** V8 compiles lazily, so this takes seconds where the server's compile takes a minute. */
+const PRINT_WARM_UP_REQUEST = `
+  import { readFileSync } from "node:fs";
+  import { WASI } from "node:wasi";
+  const wasi = new WASI({ version: "preview1", args: ["function"] });
+  const imports = { ...wasi.getImportObject(), wasmfn: { log: () => 0, http: () => 0n } };
+  const { instance } = await WebAssembly.instantiate(readFileSync(process.argv[1]), imports);
+  wasi.initialize(instance);
+  const range = instance.exports.wasmfn_warm_up_request();
+  const bytes = Buffer.from(instance.exports.memory.buffer, Number(range >> 32n), Number(range & 0xffff_ffffn));
+  console.log(bytes.toString("base64"));`;
 
 describe.skipIf(missingTool("go"))("a converted Go function", () => {
   let dir = "";
@@ -109,20 +120,16 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     await call(...config, "--save-request", at("cmd/function/warmup.json"));
     expect(await build()).toMatchObject({ code: 0 });
 
-    // V8 compiles lazily, so this takes seconds where the server's compile takes a minute.
-    const wasi = new WASI({ version: "preview1", args: ["function"] });
-    const { instance } = await WebAssembly.instantiate(
-      readFileSync(at("out/function-greeter.wasm")),
-      { ...wasi.getImportObject(), wasmfn: { log: () => 0, http: () => 0n } },
-    );
-    wasi.initialize(instance);
-    const range = instance.exports.wasmfn_warm_up_request();
-    const bytes = new Uint8Array(
-      instance.exports.memory.buffer,
-      Number(range >> 32n),
-      Number(range & 0xffff_ffffn),
-    );
+    const { code, output } = await run(process.execPath, [
+      "--no-warnings",
+      "--input-type=module",
+      "--eval",
+      PRINT_WARM_UP_REQUEST,
+      at("out/function-greeter.wasm"),
+    ]);
 
+    expect(code, output).toBe(0);
+    const bytes = Buffer.from(output, "base64");
     expect(fromBinary(RunFunctionRequestSchema, bytes).input).toMatchObject({
       config: { note: "a-typical-value" },
     });
@@ -133,6 +140,12 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
 
     expect(module.includes("k8s.io/apimachinery/pkg/runtime")).toBe(true);
     expect(module.includes("k8s.io/api/batch/v1")).toBe(false);
+  });
+
+  it("omits the project path", () => {
+    expect(readFileSync(at("out/function-greeter.wasm")).includes(dir)).toBe(
+      false,
+    );
   });
 
   it("leaves the sources unchanged", () => {

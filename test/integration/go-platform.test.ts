@@ -2,15 +2,12 @@
  * A Go platform with the shapes of real ones moves by the manual: `Serve` in a shared library, a provider's types in the
  * module cache, a setting in a struct tag, a binary with subcommands, and a random field.
  */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { appendFileSync, cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parse } from "yaml";
 
-import { isListening } from "../../src/cli/module/run/native-server.js";
 import { root, textOf } from "../repo/committed-files.js";
 import {
   haveDockerRegistry,
@@ -21,6 +18,7 @@ import { local, requireFromModuleCache } from "../support/go-project.js";
 import { CLI, project } from "../support/project.js";
 import { missingTool } from "../support/tools.js";
 import { composition, xr } from "./rolling-out/workspace.js";
+import { startNativeFunction } from "../support/native-function.js";
 
 const GUESTS = join(root, "test/guests");
 
@@ -59,13 +57,7 @@ async function startContainer(binary) {
   const port = await freePort();
   const args = ["function", "--insecure", `--address=127.0.0.1:${port}`];
   const env = { WORKSPACE: "payments" };
-  const server = spawn(binary, args, { env, stdio: "ignore" });
-  onTestFinished(async () => {
-    server.kill();
-    await once(server, "close");
-  });
-  await expect.poll(() => isListening(port)).toBe(true);
-  return `grpc://127.0.0.1:${port}`;
+  return await startNativeFunction([binary, ...args], env, port);
 }
 
 function uneditedComposition() {

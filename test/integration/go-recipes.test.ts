@@ -1,13 +1,10 @@
 /** One Go function with the code of every migration recipe, because each build takes a minute. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { createServer } from "node:https";
 import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { isListening } from "../../src/cli/module/run/native-server.js";
 import { codeBlock } from "../cluster/code-blocks.js";
 import { textOf } from "../repo/committed-files.js";
 import { freePort } from "../support/free-port.js";
@@ -18,6 +15,7 @@ import {
   RECIPE_FLAGS,
   recipeComposition,
 } from "../support/migration-recipes.js";
+import { startNativeFunction } from "../support/native-function.js";
 import { CLI, project } from "../support/project.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import { missingTool } from "../support/tools.js";
@@ -133,14 +131,7 @@ async function startEditedServer({ dir, run, write }, stepEnv) {
     AWS_SECRET_ACCESS_KEY: "hunter2",
     AWS_CA_BUNDLE: join(dir, "ca.crt"),
   };
-  const server = spawn(join(dir, "server"), { env, stdio: "ignore" });
-  const closed = once(server, "close");
-  onTestFinished(async () => {
-    server.kill();
-    await closed;
-  });
-  await expect.poll(() => isListening(port)).toBe(true);
-  return `grpc://127.0.0.1:${port}`;
+  return await startNativeFunction([join(dir, "server")], env, port);
 }
 
 describe.skipIf(missingTool("go"))("the migration recipes in Go", () => {
@@ -167,13 +158,14 @@ describe.skipIf(missingTool("go"))("the migration recipes in Go", () => {
         exitCode,
       );
 
-    expect(await expectReads(run)).toContain("account=123456789012");
-
     const server = await startEditedServer(fn, env);
     expect(
       await run(
         `${CLI} module compare ${server} out/recipes.wasm --xrs xr.yaml --composition composition.yaml --module-dir out --allow-egress ${RECIPE_FLAGS}`,
       ),
     ).toContain("1 of 1 the same");
+
+    // `render` reuses the compiled code of the comparison.
+    expect(await expectReads(run)).toContain("account=123456789012");
   }, 900_000);
 });

@@ -5,6 +5,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { committedFiles, root, textOf } from "./committed-files.js";
+import { SERVER_STAGE } from "../support/output-check.js";
 
 const { scripts, engines } = JSON.parse(textOf("package.json"));
 
@@ -41,11 +42,17 @@ describe("repo/suites", () => {
     );
     const stages = textOf(".ci/stage");
     const slow = [
-      ...stages.matchAll(/^ +npm run test:slow -- (.*)$/gm),
+      ...stages.matchAll(/^ +without_warnings npm run test:slow -- (.*)$/gm),
     ].flatMap(([, args]) => filesOf("test:slow", args.split(" ")));
 
-    expect(stages).toMatch(/^ +npm test 2>&1 /m);
+    expect(stages).toMatch(/^ +without_warnings npm test$/m);
     expect([...fast, ...slow].sort()).toEqual(all.sort());
+  });
+
+  it("checks that the server stage records every kind of output", () => {
+    expect(textOf(".ci/stage")).toContain(
+      `-- --project ${SERVER_STAGE.join(" --project ")}\n`,
+    );
   });
 
   it("has no test in npm test that is skipped on Linux", () => {

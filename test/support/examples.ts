@@ -9,14 +9,22 @@ import { expect } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import { root } from "../repo/committed-files.js";
+import { builtOnce } from "./built-once.js";
 
 const xrFile = join(root, "examples/go/xr.yaml");
 
-/** Builds an example into `<dir>/modules`. */
+/** Builds an example once per run, and copies it into `<dir>/modules`. */
 export async function buildExample(
   example: string,
   dir: string,
 ): Promise<void> {
+  const module = await builtOnce(`examples/${example}`, (file) =>
+    build(example, file),
+  );
+  await copyFile(module, join(dir, "modules", `${example}.wasm`));
+}
+
+async function build(example: string, to: string): Promise<void> {
   const folder = join(root, "examples", example);
   const script = join(folder, "build");
   const { code, output } = existsSync(script)
@@ -24,10 +32,7 @@ export async function buildExample(
     : await run(join(root, "dist/main.js"), ["module", "build", folder]);
   expect(code, output).toBe(0);
   const file = example === "wat" ? "echo-v1.wasm" : "greeter.wasm";
-  await copyFile(
-    join(folder, "out", file),
-    join(dir, "modules", `${example}.wasm`),
-  );
+  await copyFile(join(folder, "out", file), to);
 }
 
 export interface RenderOptions {

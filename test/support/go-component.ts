@@ -9,6 +9,8 @@ import {
   componentNew,
 } from "@bytecodealliance/jco-transpile/wasm-tools";
 
+import { goGuest } from "./go-guests.js";
+
 const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
 
@@ -16,24 +18,12 @@ const PREVIEW_1 = "wasi_snapshot_preview1";
 
 /**
  * Builds `test/guests/go-component/` as Go authors do, from Go's core module, this project's WIT
- * world and the adapter from WASI preview 1 to 0.2. Intermediate files stay in `dir`.
+ * world and the adapter from WASI preview 1 to 0.2.
  */
-export async function buildGoComponent(dir: string): Promise<Uint8Array> {
-  const core = join(dir, "go-component.wasm");
-  await run(
-    "go",
-    [
-      ...["build", "-buildmode=c-shared", "-trimpath"],
-      // For runtime.sbrk.
-      ...["-ldflags=-s -w -checklinkname=0", "-o", core, "."],
-    ],
-    {
-      cwd: join(root, "test/guests/go-component"),
-      env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
-    },
-  );
+export async function buildGoComponent(): Promise<Uint8Array> {
   const embedded = await componentEmbed({
-    binary: await readFile(core),
+    // The flag allows runtime.sbrk.
+    binary: await goGuest("go-component", "-checklinkname=0"),
     witSource: await readFile(join(root, "wit/wasmfn-function.wit"), "utf8"),
     world: "function",
   });

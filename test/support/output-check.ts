@@ -18,6 +18,8 @@ import {
 
 const CONTEXT_CHARS = 80;
 const MAX_FINDINGS = 20;
+/** The projects of the slow suite that together produce every kind of output. */
+export const SERVER_STAGE = ["unit-slow", "integration"];
 
 /** The output recorded during one test file. */
 export interface RecordedOutput {
@@ -29,7 +31,7 @@ export interface RecordedOutput {
 export interface FinishedRun {
   /** Paths of test files. */
   readonly testFiles: readonly string[];
-  /** Whether the run covered the whole suite, without filters. */
+  /** Whether the run covered a whole suite, or the whole `server` stage. */
   readonly isWhole: boolean;
 }
 
@@ -110,7 +112,8 @@ async function finishedRun({ vitest }: TestProject): Promise<FinishedRun> {
   return {
     testFiles: ran.map((file) => relative(root, file)),
     isWhole:
-      projects.length === 0 &&
+      (projects.length === 0 ||
+        SERVER_STAGE.every((name) => projects.includes(name))) &&
       testNamePattern === undefined &&
       all.every(({ moduleId }) => ran.includes(moduleId)),
   };

@@ -1,4 +1,4 @@
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
@@ -21,10 +21,7 @@ import {
   snapshotEnded,
   startEngine,
 } from "../../support/engine.js";
-import {
-  buildLifecycleGuest,
-  copyLifecycleGuest,
-} from "../../support/go-lifecycle.js";
+import { lifecycleGuest } from "../../support/go-guests.js";
 import { largeCustomSection } from "../../support/hostile-modules.js";
 import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
@@ -39,23 +36,26 @@ describe.skipIf(missingTool("go"))(
     let dir: string;
     beforeAll(async () => {
       dir = await mkdtemp(join(tmpdir(), "go-lifecycle-"));
-      await copyLifecycleGuest(dir);
     });
     afterAll(() => rm(dir, { recursive: true }));
 
-    const build = (behaviour: string) => buildLifecycleGuest(dir, behaviour);
-
+    /** These engines share one cache, so only the first load of a module compiles it and takes a snapshot. */
     async function load(behaviour: string, snapshots = true, limits = {}) {
       const misses: string[] = [];
       const snapshotMissed = (reason: string) => void misses.push(reason);
       const engine = await startEngine({
         ...limits,
+        cacheDir: join(dir, "engine-cache"),
+        artifactKey: new Uint8Array(32),
         snapshots,
         metrics: { ...noMetrics, snapshotMissed },
       });
-      const lease = await engine.load(await readFile(await build(behaviour)));
+      const lease = await engine.load(await lifecycleGuest(behaviour));
       const taken =
-        snapshots && (await snapshotEnded(engine, "snapshot taken"));
+        snapshots &&
+        engine.compiles() > 0 &&
+        (await snapshotEnded(engine, "snapshot taken"));
+      await engine.engine.snapshotsSettled();
       const ask = async (request: string, options: CallOptions = {}) =>
         messages(
           await engine.run(lease, {
@@ -71,26 +71,13 @@ describe.skipIf(missingTool("go"))(
       };
     }
 
-    it("collects no more garbage while its memory is granted in steps", async () => {
-      const { ask, engine, misses } = await load("plain", true, {
-        maxTotalRunMemoryBytes: 1024 * MiB,
-      });
-      onTestFinished(() => engine.close());
-
-      expect(await ask("allocate 18 0", { memoryBytes: 512 * MiB })).toBe(
-        "0 after 1",
-      );
-      await ask("allocate 16 48", { memoryBytes: 512 * MiB });
-      expect(misses).toEqual([]);
-    });
-
     it("postpones a slow snapshot for another compile, and then serves a tenant from the snapshot", async () => {
       const engine = await startEngine({
         preemptsSnapshots: true,
         maxTotalRunMemoryBytes: 1024 * MiB,
       });
       onTestFinished(() => engine.close());
-      const wasm = await readFile(await build("sleeps"));
+      const wasm = await lifecycleGuest("sleeps");
       const lease = await engine.load(wasm);
 
       await engine.load(largeCustomSection(wasm.length));
@@ -129,6 +116,7 @@ describe.skipIf(missingTool("go"))(
     describe("with a snapshot", () => {
       let module: Awaited<ReturnType<typeof load>>;
       beforeAll(async () => {
+        // This must be the first load of the module, to see the snapshot's log line.
         module = await load("plain");
         return () => module.engine.close();
       }, 600_000);
@@ -205,6 +193,19 @@ describe.skipIf(missingTool("go"))(
       );
     });
 
+    it("runs no extra garbage collection when memory is granted incrementally", async () => {
+      const { ask, engine, misses } = await load("plain", true, {
+        maxTotalRunMemoryBytes: 1024 * MiB,
+      });
+      onTestFinished(() => engine.close());
+
+      expect(await ask("allocate 18 0", { memoryBytes: 512 * MiB })).toBe(
+        "0 after 1",
+      );
+      await ask("allocate 16 48", { memoryBytes: 512 * MiB });
+      expect(misses).toEqual([]);
+    });
+
     it("postpones garbage collection even without a snapshot, and retries when denied memory", async () => {
       const { ask, engine, misses } = await load("plain", false);
       onTestFinished(() => engine.close());
@@ -276,6 +277,8 @@ describe.skipIf(missingTool("go"))(
       ],
     ])("`module run` $3", async (behaviour, manifest, note) => {
       await writeFile(join(dir, "wasmfn.yaml"), `abi: 1\n${manifest}\n`);
+      const module = join(dir, `${behaviour}.wasm`);
+      await writeFile(module, await lifecycleGuest(behaviour));
       const policy = join(dir, "policy.cedar");
       await writeFile(
         policy,
@@ -283,7 +286,7 @@ describe.skipIf(missingTool("go"))(
       );
 
       const { code, stderr } = await moduleRun(
-        [await build(behaviour), "--sandbox-policy-file", policy],
+        [module, "--sandbox-policy-file", policy],
         {
           XDG_CACHE_HOME: join(dir, "cache"),
         },

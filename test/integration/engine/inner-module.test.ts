@@ -1,7 +1,3 @@
-import { mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import type { ModuleLease } from "../../../src/engine/index.js";
@@ -59,23 +55,18 @@ async function observe(
 }
 
 describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
-  let dir: string;
   const artifactKey = new Uint8Array(32);
   let component: Uint8Array;
   let engine: TestEngine;
   let inner: ModuleLease;
   let whole: ModuleLease;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "go-component-test-"));
-    component = await buildGoComponent(dir);
+    component = await buildGoComponent();
     engine = await startEngine({ artifactKey });
     inner = await engine.load(component);
     whole = await engine.load(withNonstandardLayout(component));
   }, 600_000);
-  afterAll(async () => {
-    await engine.close();
-    await rm(dir, { recursive: true, force: true });
-  });
+  afterAll(() => engine.close());
 
   it("runs the inner core module directly, unless the component has non-standard wiring", () => {
     expect(compiledKinds(engine)).toEqual(["inner", "component"]);
@@ -191,6 +182,39 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
       expect(await observe(engine, inner, request, [])).toEqual(
         await observe(engine, whole, request, []),
       );
+  });
+
+  it("has a private /tmp through WASI preview 1 and 0.2, also after a snapshot that was taken without it", async () => {
+    const used = [
+      "[] <nil>",
+      "<nil>",
+      "<nil>",
+      "<nil>",
+      "hello, world! <nil>",
+      "[a greeting] <nil>",
+      "[/tmp/a /tmp/a/b /tmp/a/b/c /tmp/a/b/large=300000] <nil>",
+      "<nil>",
+      "[greeting] <nil>",
+      "Read-only file system",
+      "No space left on device",
+    ].join("; ");
+
+    const useTmp = async (lease: ModuleLease) =>
+      messages(
+        await engine.run(lease, {
+          request: Buffer.from("tmp"),
+          privateTmp: true,
+        }),
+      )
+        .join()
+        .trimEnd();
+
+    for (const lease of [inner, whole]) {
+      expect(await useTmp(lease)).toBe(used);
+      await snapshotEnded(engine, "snapshot taken");
+      await engine.run(lease, { request: Buffer.from("size") });
+      expect(await useTmp(lease)).toBe(used);
+    }
   });
 
   it("enforces maxResponseBytes", async () => {

@@ -13,15 +13,10 @@ import {
   MiB,
   refusal,
   residentBytes,
-  snapshotEnded,
   startEngine,
   type CallOptions,
   type TestEngine,
 } from "../../support/engine.js";
-import {
-  buildGoComponent,
-  withNonstandardLayout,
-} from "../../support/go-component.js";
 import { missingTool } from "../../support/tools.js";
 
 const source = fileURLToPath(
@@ -180,57 +175,6 @@ describe.skipIf(missingTool("clang"))(
         "/tmp: No such file or directory",
         "fopen: No such file or directory",
       ]);
-    });
-  },
-);
-
-describe.skipIf(missingTool("go"))(
-  "integration/engine/private-tmp Go",
-  { timeout: TIMEOUT_MS },
-  () => {
-    let dir: string;
-    let engine: TestEngine;
-    let component: Uint8Array;
-    beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), "private-tmp-test-"));
-      component = await buildGoComponent(dir);
-      engine = await startEngine();
-    }, TIMEOUT_MS);
-    afterAll(async () => {
-      await engine.close();
-      await rm(dir, { recursive: true, force: true });
-    });
-
-    const used = [
-      "[] <nil>",
-      "<nil>",
-      "<nil>",
-      "<nil>",
-      "hello, world! <nil>",
-      "[a greeting] <nil>",
-      "[/tmp/a /tmp/a/b /tmp/a/b/c /tmp/a/b/large=300000] <nil>",
-      "<nil>",
-      "[greeting] <nil>",
-      "Read-only file system",
-      "No space left on device",
-    ].join("; ");
-
-    it("works through WASI preview 1, also after a snapshot that was taken without it", async () => {
-      const lease = await engine.load(component);
-
-      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
-      await snapshotEnded(engine, "snapshot taken");
-      await engine.run(lease, { request: Buffer.from("size") });
-      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
-      lease.release();
-    });
-
-    it("works through WASI 0.2", async () => {
-      const lease = await engine.load(withNonstandardLayout(component));
-
-      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
-      expect(await runScenario(engine, lease, "tmp")).toEqual([used]);
-      lease.release();
     });
   },
 );

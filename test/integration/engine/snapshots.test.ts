@@ -1,9 +1,6 @@
-import { execFile } from "node:child_process";
 import { mkdtemp, readFile, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 
 import {
   afterAll,
@@ -31,8 +28,8 @@ import {
 } from "../../support/engine.js";
 import { missingTool } from "../../support/tools.js";
 import { echo, useRigs } from "../../unit/egress/rig.js";
+import { goGuest } from "../../support/go-guests.js";
 
-const source = fileURLToPath(new URL("../../guests/go-start", import.meta.url));
 const TIMEOUT_MS = 600_000;
 
 describe.skipIf(missingTool("go"))(
@@ -63,28 +60,17 @@ describe.skipIf(missingTool("go"))(
       return engine;
     }
 
-    async function build(behaviour: string, name = ""): Promise<Buffer> {
-      const file = join(dir, `${behaviour}-${name}.wasm`);
-      const names = `-X main.habit=${behaviour} -X main.name=${name}`;
-      await promisify(execFile)(
-        "go",
-        [
-          ...["build", "-buildmode=c-shared", "-trimpath"],
-          ...[`-ldflags=-s -w ${names}`, "-o", file, "."],
-        ],
-        {
-          cwd: source,
-          env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
-        },
+    const build = (behaviour: string) =>
+      goGuest(
+        "go-start",
+        `-X main.habit=${behaviour} -X main.name=${behaviour}`,
       );
-      return await readFile(file);
-    }
 
     /** Loads a module into the shared engine once, and waits for its snapshot. A compile takes seconds. */
     async function snapshotted(behaviour: string): Promise<ModuleLease> {
       let lease = leases.get(behaviour);
       if (lease === undefined) {
-        lease = await shared.load(await build(behaviour, behaviour));
+        lease = await shared.load(await build(behaviour));
         leases.set(behaviour, lease);
         await snapshotEnded(shared, "snapshot taken", leases.size);
       }
@@ -93,7 +79,7 @@ describe.skipIf(missingTool("go"))(
 
     /** Loads the same module the way a step with `snapshot: off` does. */
     async function withoutSnapshot(behaviour: string): Promise<ModuleLease> {
-      const file = await shared.write(await build(behaviour, behaviour));
+      const file = await shared.write(await build(behaviour));
       return await shared.engine.load(file, scope(), false);
     }
 
@@ -283,7 +269,7 @@ describe.skipIf(missingTool("go"))(
             snapshotEnded: (outcome) => outcomes.push(outcome),
           },
         });
-        const module = await build(behaviour, "plain");
+        const module = await build(behaviour);
         const lease = await engine.load(module);
 
         const line = await snapshotEnded(engine, "no snapshot");
@@ -296,7 +282,7 @@ describe.skipIf(missingTool("go"))(
         );
         const env = [{ name: "GREETING", value: "hello" }];
         expect(await callModule(engine, lease, "x", { env })).toBe(
-          `plain ${hex("x")}`,
+          `${behaviour} ${hex("x")}`,
         );
         const later = await start({ artifactKey, cacheDir });
         await later.load(module);
@@ -319,14 +305,14 @@ describe.skipIf(missingTool("go"))(
 
     it("takes no snapshot when the engine or the manifest disables it", async () => {
       const off = await start({ snapshots: false });
-      const module = await build("repeats", "plain");
+      const module = await build("repeats");
       await off.call(module);
       expect(await artifactPaths(off.cacheDir)).toHaveLength(1);
 
       const on = await start();
       const file = await on.write(module);
       const lease = await on.engine.load(file, scope(), false);
-      expect(await callModule(on, lease, "x")).toBe(`plain ${hex("x")}`);
+      expect(await callModule(on, lease, "x")).toBe(`repeats ${hex("x")}`);
       expect(await artifactPaths(on.cacheDir)).toHaveLength(1);
     });
 
@@ -347,24 +333,26 @@ describe.skipIf(missingTool("go"))(
 
     it("serves baseline code until the optimized code is ready", async () => {
       const engine = await start({ fastFirstCompile: true });
-      const module = await build("repeats", "soon");
+      const module = await build("repeats");
 
       const early = await engine.load(module);
       expect(engine.compiles()).toBe(1);
-      expect(await callModule(engine, early, "x")).toBe(`soon ${hex("x")}`);
+      expect(await callModule(engine, early, "x")).toBe(`repeats ${hex("x")}`);
       await snapshotEnded(engine, "snapshot taken");
       const late = await engine.load(module);
 
       expect(engine.compiles()).toBe(2);
       for (const lease of [early, late])
-        expect(await callModule(engine, lease, "y")).toBe(`soon ${hex("y")}`);
+        expect(await callModule(engine, lease, "y")).toBe(
+          `repeats ${hex("y")}`,
+        );
       expect(await artifactPaths(engine.cacheDir)).toHaveLength(2);
     });
 
     it("adds a missing snapshot to an existing cache, and reuses it after a restart", async () => {
       const artifactKey = Buffer.alloc(32, 7);
       const cacheDir = join(dir, "kept");
-      const module = await build("repeats", "kept");
+      const module = await build("repeats");
       const earlier = await start({ cacheDir, artifactKey, snapshots: false });
       await earlier.call(module);
       await earlier.close();
@@ -376,7 +364,7 @@ describe.skipIf(missingTool("go"))(
       const later = await start({ cacheDir, artifactKey });
       const lease = await later.load(module);
 
-      expect(await callModule(later, lease, "x")).toBe(`kept ${hex("x")}`);
+      expect(await callModule(later, lease, "x")).toBe(`repeats ${hex("x")}`);
       expect(later.compiles()).toBe(0);
       expect(await artifactPaths(cacheDir)).toHaveLength(2);
     });

@@ -133,6 +133,11 @@ interface Child {
   end(signal: "SIGKILL" | "SIGTERM"): Promise<void>;
 }
 
+const running = new Set<ChildProcess>();
+process.once("exit", () => {
+  for (const child of running) child.kill("SIGKILL");
+});
+
 function spawnProgram([command = "", ...args]: readonly string[]): Child {
   const child: ChildProcess = spawn(command, args, {
     stdio: ["ignore", "ignore", "pipe"],
@@ -147,8 +152,8 @@ function spawnProgram([command = "", ...args]: readonly string[]): Child {
   let hasEnded = false;
   // Wait for "close", because output may still be unread at "exit".
   const closed = once(child, "close").then(() => (hasEnded = true));
-  const kill = () => child.kill("SIGKILL");
-  process.once("exit", kill);
+  running.add(child);
+  child.once("close", () => running.delete(child));
   return {
     pid: child.pid ?? 0,
     stderr: () => stderr,
@@ -160,7 +165,6 @@ function spawnProgram([command = "", ...args]: readonly string[]): Child {
     async end(signal) {
       if (!hasEnded) child.kill(signal);
       await closed;
-      process.off("exit", kill);
     },
   };
 }

@@ -1,4 +1,3 @@
-import { execFile } from "node:child_process";
 import { randomBytes } from "node:crypto";
 import {
   readdirSync,
@@ -8,7 +7,6 @@ import {
   writeFileSync,
 } from "node:fs";
 import { join } from "node:path";
-import { promisify } from "node:util";
 
 import { describe, expect, it } from "vitest";
 
@@ -18,6 +16,7 @@ import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 import { signedRepositories } from "../../support/signed-repository.js";
 import { missingTool } from "../../support/tools.js";
 import { compiles, FAILED, FINISHED, HELLO, useReplicas } from "./replicas.js";
+import { goGuest } from "../../support/go-guests.js";
 
 describe("peers: copying compiled code", () => {
   const { programs, publish, registry, start } = useReplicas();
@@ -62,16 +61,7 @@ describe("peers: copying compiled code", () => {
   });
 
   it.skipIf(missingTool("go"))("copies a Go module's snapshot", async () => {
-    const wasm = join(programs.dir(), "go.wasm");
-    await promisify(execFile)(
-      "go",
-      ["build", "-buildmode=c-shared", "-trimpath", "-o", wasm, "."],
-      {
-        cwd: join(root, "test/guests/go-start"),
-        env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
-      },
-    );
-    const { file, step } = await publish("go", readFileSync(wasm));
+    const { file, step } = await publish("go", await goGuest("go-start"));
     const old = await start();
     await old.call(step, 240_000);
     await expect

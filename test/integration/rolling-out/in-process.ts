@@ -14,6 +14,12 @@ import { useWorkspace } from "./workspace.js";
 /** Commands share the process's working directory, output streams and exit code. */
 const oneAtATime = pLimit(1);
 
+/** Commands share Cedar's threads, which are slow to start. A decision depends only on its inputs. */
+const policies = {
+  ...createTestPolicyEngine(),
+  close: () => Promise.resolve(),
+};
+
 /**
  * A workspace whose `run` executes a command in this process, with the real engine. That saves the
  * program's startup time. `sh` still starts the built program.
@@ -75,7 +81,7 @@ function createProgram(env: NodeJS.ProcessEnv): Command {
       clock: { nowMs: () => Date.now(), monotonicMs: () => performance.now() },
       hangUps: { onReload: () => undefined, onTerminalClosed: () => undefined },
     }),
-    createPolicyEngine: createTestPolicyEngine,
+    createPolicyEngine: () => policies,
   };
   const program = new Command("function-wasm").exitOverride();
   addRenderCommand(program, {

@@ -9,11 +9,11 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { promisify } from "node:util";
 
 import { afterAll, beforeAll } from "vitest";
 
 import { root } from "../../repo/committed-files.js";
+import { goGuest } from "../../support/go-guests.js";
 import { withoutProgress } from "../../support/module-run.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 
@@ -73,21 +73,8 @@ export function useWorkspace() {
     ...{ at, write, sh },
     run: (args: string) => sh(`function-wasm ${args}`),
     /** Builds a version of `test/guests/go-buckets`. */
-    build: (name: string, version: 1 | 2) =>
-      promisify(execFile)(
-        "go",
-        [
-          "build",
-          "-buildmode=c-shared",
-          `-ldflags=-s -w -X main.version=${version}`,
-          "-o",
-          at(name),
-        ],
-        {
-          cwd: join(root, "test/guests/go-buckets"),
-          env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
-        },
-      ),
+    build: async (name: string, version: 1 | 2) =>
+      write(name, await goGuest("go-buckets", `-X main.version=${version}`)),
     /**
      * Writes a recording as a server would. Each request ran `old.wasm` unless it names another
      * module.

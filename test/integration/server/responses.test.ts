@@ -1,10 +1,7 @@
-import { execFile } from "node:child_process";
 import { createHash } from "node:crypto";
 import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
-import { promisify } from "node:util";
 
 import {
   create,
@@ -27,6 +24,7 @@ import {
 } from "../../../src/gen/run_function_pb.js";
 import { guest } from "../../support/guests.js";
 import { missingTool } from "../../support/tools.js";
+import { goGuest } from "../../support/go-guests.js";
 
 const RUN_FUNCTION =
   "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
@@ -95,18 +93,9 @@ describe("integration/server/responses", () => {
     "a Go module that iterates over maps",
     () => {
       beforeAll(async () => {
-        await promisify(execFile)(
-          "go",
-          [
-            ...["build", "-buildmode=c-shared", "-trimpath", "-ldflags=-s -w"],
-            ...["-o", join(dir, "modules", "go-maps.wasm"), "."],
-          ],
-          {
-            cwd: fileURLToPath(
-              new URL("../../guests/go-maps", import.meta.url),
-            ),
-            env: { ...process.env, GOOS: "wasip1", GOARCH: "wasm" },
-          },
+        await writeFile(
+          join(dir, "modules", "go-maps.wasm"),
+          await goGuest("go-maps"),
         );
       }, 300_000);
 

@@ -29,10 +29,7 @@ import {
   scope,
   startEngine,
 } from "../../support/engine.js";
-import {
-  buildLifecycleGuest,
-  copyLifecycleGuest,
-} from "../../support/go-lifecycle.js";
+import { lifecycleGuest } from "../../support/go-guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
@@ -63,8 +60,7 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
   let shared: Awaited<ReturnType<typeof start>>;
   beforeAll(async () => {
     dir = await mkdtemp(join(tmpdir(), "step-env-"));
-    await copyLifecycleGuest(dir);
-    await buildLifecycleGuest(dir, "plain");
+    await writeFile(join(dir, "plain.wasm"), await lifecycleGuest("plain"));
     await writeFile(join(dir, "key"), ARTIFACT_KEY);
     for (const [name, fields] of Object.entries(MANIFESTS))
       await writeFile(join(dir, name), JSON.stringify({ abi: 1, ...fields }));

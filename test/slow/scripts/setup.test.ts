@@ -202,12 +202,19 @@ describe("scripts/setup", () => {
       env: { CARGO_TARGET_DIR: "../target" },
       isBackdated: false,
     },
+    {
+      name: "with native/target, does not backdate",
+      env: {},
+      built: "native/target/CACHEDIR.TAG",
+      isBackdated: false,
+    },
   ])(
     "$name the unchanged files of a new clone",
-    async ({ env, isBackdated }) => {
+    async ({ env, built, isBackdated }) => {
       const first = newClone("a", env);
       await setup(first.machine, { install: true });
       const second = newClone("b", env);
+      if (built !== undefined) second.write(built, "");
       second.write("native/engine/src/lib.rs", "two");
 
       await setup(second.machine, { install: true });

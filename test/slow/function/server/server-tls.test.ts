@@ -75,13 +75,17 @@ describe.skipIf(missingTool("openssl"))(
       };
       const withCertificate = credentials.createSsl(ca, key, cert, lenient);
       const without = credentials.createSsl(ca, null, null, lenient);
+      // SNI does not allow an IP address.
+      const options = { "grpc.ssl_target_name_override": "function-wasm" };
 
       const response = await call(
-        clientOf(server, withCertificate),
+        clientOf(server, withCertificate, options),
         requestBytes(),
       );
       const refused = await failure(
-        call(clientOf(server, without), requestBytes(), { deadlineMs: 1500 }),
+        call(clientOf(server, without, options), requestBytes(), {
+          deadlineMs: 1500,
+        }),
       );
       const plain = await failure(
         call(clientOf(server), requestBytes(), { deadlineMs: 1500 }),
