@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { mkdir, mkdtemp, rename } from "node:fs/promises";
+import { mkdir, mkdtemp, readFile, rename } from "node:fs/promises";
 import { join } from "node:path";
 
 import { lock } from "proper-lockfile";
@@ -14,13 +14,13 @@ const LOCK_OPTIONS = {
 };
 
 /**
- * Returns the path of a module that all test files of a run share. Do not write to it.
+ * Returns a module that all test files of a run share.
  * @param build writes the module to a file in an empty directory, unless another test has built `name`
  */
 export async function builtOnce(
   name: string,
   build: (file: string) => Promise<unknown>,
-): Promise<string> {
+): Promise<Buffer> {
   const dir = join(SHARED_CACHE.XDG_CACHE_HOME, "modules");
   const module = join(dir, `${encodeURIComponent(name)}.wasm`);
   await mkdir(dir, { recursive: true });
@@ -31,7 +31,7 @@ export async function builtOnce(
       await build(file);
       await rename(file, module);
     }
-    return module;
+    return await readFile(module);
   } finally {
     await release();
   }

@@ -21,7 +21,7 @@ export async function buildExample(
   const module = await builtOnce(`examples/${example}`, (file) =>
     build(example, file),
   );
-  await copyFile(module, join(dir, "modules", `${example}.wasm`));
+  await writeFile(join(dir, "modules", `${example}.wasm`), module);
 }
 
 async function build(example: string, to: string): Promise<void> {

@@ -1,6 +1,6 @@
 /** Builds the Go modules of `test/guests/` that need no SDK, each once per run. */
 import { execFile } from "node:child_process";
-import { cp, readFile, writeFile } from "node:fs/promises";
+import { cp, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 
@@ -11,15 +11,14 @@ const GUESTS = join(root, "test/guests");
 
 /** @param linkerFlags for example `-X main.version=2` */
 export async function goGuest(name: string, linkerFlags = ""): Promise<Buffer> {
-  const module = await builtOnce(`${name} ${linkerFlags}`, (file) =>
+  return await builtOnce(`${name} ${linkerFlags}`, (file) =>
     build(join(GUESTS, name), linkerFlags, file),
   );
-  return await readFile(module);
 }
 
 /** `go-lifecycle`, with the adapter's optional exports. */
 export async function lifecycleGuest(behaviour: string): Promise<Buffer> {
-  const module = await builtOnce(`go-lifecycle ${behaviour}`, async (file) => {
+  return await builtOnce(`go-lifecycle ${behaviour}`, async (file) => {
     const dir = dirname(file);
     await cp(join(GUESTS, "go-lifecycle"), dir, { recursive: true });
     for (const name of ["lifecycle_wasip1.go", "grants_wasip1.go"]) {
@@ -31,7 +30,6 @@ export async function lifecycleGuest(behaviour: string): Promise<Buffer> {
     }
     await build(dir, `-X main.habit=${behaviour}`, file);
   });
-  return await readFile(module);
 }
 
 function build(cwd: string, linkerFlags: string, file: string) {

@@ -1,5 +1,5 @@
 // A guest (ABI v1) for what a start leaves in memory. What it answers is its habit, which the linker
-// sets (-X main.habit=…), as it does the name.
+// sets (-X main.habit=…).
 package main
 
 import (
@@ -16,7 +16,7 @@ import (
 	"unsafe"
 )
 
-var habit, name string
+var habit string
 
 // Made when the module starts.
 var (
@@ -125,7 +125,7 @@ func answer(request string) string {
 	case "tells":
 		return tell()
 	default:
-		return name + " " + hex(request)
+		return habit + " " + hex(request)
 	}
 }
 

@@ -61,10 +61,7 @@ describe.skipIf(missingTool("go"))(
     }
 
     const build = (behaviour: string) =>
-      goGuest(
-        "go-start",
-        `-X main.habit=${behaviour} -X main.name=${behaviour}`,
-      );
+      goGuest("go-start", `-X main.habit=${behaviour}`);
 
     /** Loads a module into the shared engine once, and waits for its snapshot. A compile takes seconds. */
     async function snapshotted(behaviour: string): Promise<ModuleLease> {

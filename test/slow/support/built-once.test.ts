@@ -1,4 +1,4 @@
-import { readFile, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 
 import { describe, expect, it, vi } from "vitest";
 
@@ -7,7 +7,7 @@ import { builtOnce } from "../../support/built-once.js";
 describe("support/built-once", () => {
   it("shares one build between concurrent and later callers", async () => {
     const build = vi.fn((file) => writeFile(file, "module"));
-    const read = async () => readFile(await builtOnce("a/b", build), "utf8");
+    const read = async () => String(await builtOnce("a/b", build));
 
     expect(await Promise.all([read(), read()])).toEqual(["module", "module"]);
     expect(await read()).toBe("module");
@@ -25,6 +25,6 @@ describe("support/built-once", () => {
       writeFile(file, "complete"),
     );
 
-    expect(await readFile(module, "utf8")).toBe("complete");
+    expect(String(module)).toBe("complete");
   });
 });

@@ -15,6 +15,7 @@ import { dirname, join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
+import { cpuWithChildrenUs } from "../../../../bench/process-usage.js";
 import {
   runCompiler,
   type CompilerJob,
@@ -680,13 +681,6 @@ describe("engine/compile/compiler-process with the incremental cache", () => {
 async function untilCpuTimeGrows(pid: number): Promise<void> {
   // Only Linux has the counters that the parent checks.
   if (process.platform !== "linux") return;
-  const userAndSystemTicks = () =>
-    readFileSync(`/proc/${pid}/stat`, "utf8")
-      .split(") ")
-      .at(-1)
-      .split(" ")
-      .slice(11, 13)
-      .join();
-  const before = userAndSystemTicks();
-  await vi.waitUntil(() => userAndSystemTicks() !== before, { interval: 5 });
+  const before = cpuWithChildrenUs(pid);
+  await vi.waitUntil(() => cpuWithChildrenUs(pid) > before, { interval: 5 });
 }
