@@ -7,8 +7,10 @@ import type { Clock } from "../../common/ports.js";
 import type { Environment } from "../../config/config.js";
 import { failureText } from "../common/error-text.js";
 import type { ExitCode, Print } from "../common/exit-code.js";
+import { FileError } from "../files/error.js";
 import { createAdapterCache } from "./build/adapter-cache.js";
 import { buildFunction, type BuildSession } from "./build/build-function.js";
+import { defaultOutputDirs, outputDirsIn } from "./build/output-dir.js";
 import { functionPaths, mustHaveFunction } from "./build/paths.js";
 import { BuilderFailure } from "./build/run-builder.js";
 import { NoFunctionError } from "./init/conversion.js";
@@ -19,6 +21,11 @@ import { shellWord } from "./shared/shell-word.js";
 interface BuildHost {
   readonly env: Environment;
   readonly clock: Clock;
+}
+
+interface BuildOptions {
+  readonly lang?: string;
+  readonly outputDir?: string;
 }
 
 interface Result {
@@ -48,12 +55,28 @@ export function addBuildCommand(group: Command, host: BuildHost): void {
         "language, if a directory has project files of several",
       ).choices(LANGUAGES),
     )
+    .option(
+      "--output-dir <dir>",
+      "write to <dir> instead of <path>/out; with several functions, to <dir>/<name>",
+    )
     .addHelpText("after", HELP)
-    .action(async (paths: string[], { lang }: { lang?: string }) => {
+    .action(async (args: string[], { lang, outputDir }: BuildOptions) => {
       const cache = createAdapterCache(host.env, host.clock, print);
-      const session = { ...host, cache, lang, print };
       try {
-        process.exitCode = await buildAll(await functionPaths(paths), session);
+        if (outputDir === "")
+          throw new FileError(
+            "file-invalid",
+            '--output-dir: expected a directory, got ""',
+          );
+        const paths = await functionPaths(args);
+        const withOutputDir =
+          outputDir === undefined
+            ? defaultOutputDirs(print)
+            : outputDirsIn(outputDir, paths.length > 1, print);
+        const session = { ...host, cache, lang, print, withOutputDir };
+        const results = await buildAll(paths, session);
+        if (results.length > 1) printSummary(results, outputDir);
+        process.exitCode = exitCodeOf(results);
       } catch (thrown) {
         print(failureText(thrown));
         process.exitCode = 2;
@@ -90,14 +113,17 @@ const print: Print = (line) => {
 async function buildAll(
   paths: readonly string[],
   session: BuildSession,
-): Promise<ExitCode> {
+): Promise<Result[]> {
   const results: Result[] = [];
   for (const [index, path] of paths.entries()) {
     if (paths.length > 1)
       print(`[${index + 1}/${paths.length}] ${shownPath(path)}`);
     results.push(await buildOne(path, session));
   }
-  if (results.length > 1) printSummary(results);
+  return results;
+}
+
+function exitCodeOf(results: readonly Result[]): ExitCode {
   if (results.every(({ status }) => status === "skipped")) return 2;
   return Math.max(...results.map(({ exitCode }) => exitCode)) as ExitCode;
 }
@@ -133,7 +159,10 @@ async function buildOne(path: string, session: BuildSession): Promise<Result> {
 }
 
 /** Repeats each result, with the failures last. */
-function printSummary(results: readonly Result[]): void {
+function printSummary(
+  results: readonly Result[],
+  outputDir: string | undefined,
+): void {
   const withStatus = (wanted: Result["status"]): Result[] =>
     results.filter(({ status }) => status === wanted);
   const built = withStatus("built");
@@ -147,7 +176,8 @@ function printSummary(results: readonly Result[]): void {
     const indented = message.replaceAll("\n", "\n           ");
     process.stderr.write(`  ${status.padEnd(7)}  ${subject}${indented}\n`);
   }
-  if (failed.length === 0) return;
+  // With fewer paths, --output-dir could get another layout.
+  if (failed.length === 0 || outputDir !== undefined) return;
   const paths = failed.map(({ path }) => shownPath(shellWord(path))).join(" ");
   print(`after the fix, run: function-wasm module build ${paths}`);
 }

@@ -1,4 +1,4 @@
-import { mkdir, realpath, rm, writeFile } from "node:fs/promises";
+import { mkdir, realpath, rm } from "node:fs/promises";
 import { join } from "node:path";
 
 import type { Clock } from "../../../common/ports.js";
@@ -11,8 +11,8 @@ import { hasAdapter } from "../init/upgrade.js";
 import { MANIFEST_NAME, shownPath } from "../shared/project-files.js";
 import type { AdapterCache } from "./adapter-cache.js";
 import { planGo } from "./go.js";
-import { withLock } from "./lock.js";
 import { manifestFor } from "./manifest.js";
+import type { WithOutputDir } from "./output-dir.js";
 import { findOwnAdapter } from "./own-adapter.js";
 import { languageOf } from "./paths.js";
 import type { BuildPlan } from "./plan.js";
@@ -27,6 +27,7 @@ export interface BuildSession {
   /** The value of `--lang`. */
   readonly lang: string | undefined;
   readonly print: Print;
+  readonly withOutputDir: WithOutputDir;
 }
 
 const PLANNERS: Readonly<
@@ -39,14 +40,14 @@ const PLANNERS: Readonly<
  */
 export async function buildFunction(
   path: string,
-  { cache, env, lang, print }: BuildSession,
+  { cache, env, lang, print, withOutputDir }: BuildSession,
 ): Promise<string> {
   const folder = await realpath(path);
   const language = await languageOf(folder, lang);
   const own = await findOwnAdapter(folder, language);
   if (own !== null) {
     print(`using ${own.description}`);
-    return await withOutputDir(folder, print, () => own.build(env));
+    return await withOutputDir(folder, own.name, (out) => own.build(env, out));
   }
 
   const plan = await PLANNERS[language]?.(folder);
@@ -55,7 +56,12 @@ export async function buildFunction(
       "file-invalid",
       `${shownPath(path)} lacks the template's build script: run \`function-wasm module init\` there to restore it`,
     );
-  const { name, text: manifest, isGenerated } = await manifestFor(folder, plan);
+  const {
+    name,
+    text: manifest,
+    isGenerated,
+    variables,
+  } = await manifestFor(folder, plan);
   const settings = [...(isGenerated ? [] : [MANIFEST_NAME]), ...plan.settings];
   print(
     `using this CLI's ${language} adapter (version ${adapterOf(language).version}), with ${shownPath(settings.join(", ")) || "no settings files"}`,
@@ -66,32 +72,26 @@ export async function buildFunction(
     );
   for (const note of plan.notes) print(note);
 
-  return await withOutputDir(folder, print, async (out) => {
-    const output = join(out, `${name}.wasm`);
-    const workDir = join(out, ".build");
+  return await withOutputDir(folder, name, async (out) => {
+    const output = join(out.path, `${name}.wasm`);
+    const workDir = join(out.privateDir, ".build");
     await rm(workDir, { recursive: true, force: true });
     await mkdir(workDir);
     try {
-      await plan.run({ cache, env, manifest, output, workDir });
+      await plan.run({
+        cache,
+        env: { ...env, ...variables },
+        manifest,
+        output,
+        workDir,
+      });
     } finally {
       await rm(workDir, { recursive: true, force: true });
     }
-    await writeFileAtomic(join(out, MANIFEST_NAME), manifest, {
+    await writeFileAtomic(join(out.path, MANIFEST_NAME), manifest, {
       mode: 0o666,
       fsync: "none",
     });
     return output;
   });
-}
-
-/** Runs `work` while no other build writes to the function's `out/`. Git ignores a new one. */
-async function withOutputDir(
-  folder: string,
-  print: Print,
-  work: (out: string) => Promise<string>,
-): Promise<string> {
-  const out = join(folder, "out");
-  const isNew = (await mkdir(out, { recursive: true })) !== undefined;
-  if (isNew) await writeFile(join(out, ".gitignore"), "*\n");
-  return await withLock(out, print, () => work(out));
 }

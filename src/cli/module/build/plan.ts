@@ -23,7 +23,7 @@ export interface BuildJob {
   readonly manifest: string;
   /** The .wasm file to write. */
   readonly output: string;
-  /** An empty directory beside that file, which is deleted after the build. */
+  /** An empty directory below that file's directory, which is deleted after the build. */
   readonly workDir: string;
 }
 

@@ -32,7 +32,7 @@ describe("the name of a template's output file", () => {
   it.each(LANGUAGES)("is read in %s as in every language", (language) => {
     expect(namingOf(language)).toBe(namingOf("go"));
     expect(textOf(`sdk/${language}/template/build`)).toContain(
-      '"out/$name.wasm"',
+      '"$out/$name.wasm"',
     );
   });
 
