@@ -25,7 +25,8 @@ import (
 // grpcnotrace omits gRPC's debug pages, which would be a third of the module. wasmfn selects hooks_wasip1.go.
 var moduleTags = []string{"timetzdata", "grpcnotrace", "wasmfn"}
 
-var wasi = []string{"GOOS=wasip1", "GOARCH=wasm"}
+// WASI has no cgo, but Go would record the user's setting in the module.
+var wasi = []string{"GOOS=wasip1", "GOARCH=wasm", "CGO_ENABLED=0"}
 
 type goPackage struct {
 	Dir, ImportPath, Name                  string
@@ -96,7 +97,7 @@ func build(mainPackage, output string, overlays []string) error {
 	if err != nil {
 		return err
 	}
-	if err := loadErrors(packages); err != nil {
+	if err := b.loadErrors(packages); err != nil {
 		return err
 	}
 	if err := checkEmbeddedFiles(packages); err != nil {
@@ -138,7 +139,8 @@ func newBuilder(work, mainPackage string, overlays []string) (*builder, error) {
 		name, value, _ := strings.Cut(strings.TrimLeft(strings.Join(field[1:], ""), "-"), "=")
 		b.flags[name] = value
 	}
-	if err := b.useOverlays(overlays, env.GOFLAGS); err != nil {
+	// Go's version control stamp would change the module with every commit. The user's flags follow, and take precedence.
+	if err := b.useOverlays(overlays, "-buildvcs=false "+env.GOFLAGS); err != nil {
 		return nil, err
 	}
 	text, err := b.readProjectFile("wasmfn.yaml")
@@ -251,7 +253,7 @@ func (b *builder) goBuild(edits overlay, packages []goPackage, output string) (l
 	graph, messages := splitLinkGraph(stderr.String())
 	fmt.Fprint(os.Stderr, messages)
 	if err != nil {
-		return nil, compileError(packages, messages)
+		return nil, b.compileError(packages, messages)
 	}
 	return graph, nil
 }

@@ -7,6 +7,7 @@ package main
 import (
 	"errors"
 	"fmt"
+	"os"
 	"slices"
 	"strings"
 )
@@ -20,9 +21,10 @@ const portingRemedy = `If the function does not need that code, as in a binary w
 Otherwise, upgrade or replace the dependency, or move your import to a file that begins with //go:build !wasip1.`
 
 // loadErrors explains each package that cannot be loaded.
-func loadErrors(packages []goPackage) error {
+func (b *builder) loadErrors(packages []goPackage) error {
 	var failures []error
 	var remedies []string
+	var unported []goModule
 	reported := map[string]bool{}
 	for _, pkg := range packages {
 		if pkg.Error == nil || reported[pkg.Error.Err] {
@@ -33,6 +35,7 @@ func loadErrors(packages []goPackage) error {
 		switch {
 		case strings.Contains(reason, "build constraints exclude"):
 			remedy = portingRemedy
+			unported = append(unported, pkg.Module)
 		case strings.Contains(reason, "replacement directory"):
 			remedy = "If it holds generated models, generate them first, for example with `crossplane project build`."
 		case strings.Contains(reason, "NUL"):
@@ -49,11 +52,12 @@ func loadErrors(packages []goPackage) error {
 	if len(failures) == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w\n%s", errors.Join(failures...), strings.Join(remedies, "\n"))
+	return fmt.Errorf("%s%w\n%s", b.upgradeRemedy(unported), errors.Join(failures...), strings.Join(remedies, "\n"))
 }
 
 // compileError explains the dependencies that failed in the compiler's output.
-func compileError(packages []goPackage, output string) error {
+func (b *builder) compileError(packages []goPackage, output string) error {
+	var unported []goModule
 	var failures []error
 	for _, pkg := range packages {
 		if pkg.Module.Main || !strings.Contains(output, "# "+pkg.ImportPath+"\n") {
@@ -63,11 +67,46 @@ func compileError(packages []goPackage, output string) error {
 			return fmt.Errorf("%s: package %s does not compile with the adapter's hooks", unsupportedGo, pkg.ImportPath)
 		}
 		failures = append(failures, refusal(packages, pkg, pkg.ImportPath+" does not compile for WASI"))
+		unported = append(unported, pkg.Module)
 	}
 	if len(failures) == 0 {
 		return errors.New("go build failed")
 	}
-	return fmt.Errorf("%w\n%s", errors.Join(failures...), portingRemedy)
+	return fmt.Errorf("%s%w\n%s", b.upgradeRemedy(unported), errors.Join(failures...), portingRemedy)
+}
+
+// upgradeRemedy returns a line with the command that upgrades these dependencies, or "" if none has a later version.
+func (b *builder) upgradeRemedy(modules []goModule) string {
+	var upgrades []string
+	seen := map[string]bool{}
+	for _, module := range modules {
+		if module.Version == "" || module.Replace != nil || seen[module.Path] {
+			continue
+		}
+		seen[module.Path] = true
+		if version := b.upgradeVersion(module); version != module.Version {
+			upgrades = append(upgrades, module.Path+"@"+version)
+		}
+	}
+	if len(upgrades) == 0 {
+		return ""
+	}
+	command := "go get " + strings.Join(upgrades, " ")
+	if _, err := os.Stat("vendor/modules.txt"); err == nil {
+		command += " && go mod vendor"
+	}
+	return "A later version may compile for WASI, so try this first: " + command + "\n"
+}
+
+// upgradeVersion returns a module's latest version, or "latest" if the module proxy is unavailable.
+func (b *builder) upgradeVersion(module goModule) string {
+	query := b.command(nil, "list", "-m", "-mod=readonly", "-f={{.Version}}", module.Path+"@upgrade")
+	query.Stderr = nil
+	version, err := query.Output()
+	if err != nil {
+		return "latest"
+	}
+	return strings.TrimSpace(string(version))
 }
 
 // refusal describes a failed package, with the shortest import chain from the main package.

@@ -71,8 +71,11 @@ var variableReads = []*regexp.Regexp{
 // noteUnrequestedVariables lists the environment variables that the function's code reads by a literal name, and that the
 // manifest does not request.
 func noteUnrequestedVariables(packages []goPackage, manifest manifest) {
-	// Only a native server needs certificates.
-	known := map[string]bool{"TLS_SERVER_CERTS_DIR": true}
+	known := map[string]bool{}
+	for _, variable := range podVariables {
+		name, _, _ := strings.Cut(variable, "=")
+		known[name] = true
+	}
 	for _, name := range manifest.requestedNames() {
 		known[name] = true
 	}

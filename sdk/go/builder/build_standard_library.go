@@ -4,6 +4,8 @@
 
 package main
 
+import "fmt"
+
 const unsupportedGo = "this Go version is not supported (the adapter supports Go 1.24 to 1.27)"
 
 // standardAdditions has one new file for each import path.
@@ -15,7 +17,20 @@ var standardAdditions = map[string]string{
 	"time":     timeAddition,
 }
 
-const syscallAddition = `package syscall
+// podVariables are set in every function pod, by Crossplane or by the container runtime.
+var podVariables = []string{
+	"HOME=/home/nonroot",
+	"PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+	"TLS_SERVER_CERTS_DIR=/tls/server",
+}
+
+var syscallAddition = `package syscall
+
+// This precedes every init function. Go uses the first entry for a name, so the step's variables take precedence.
+var _ = func() bool {
+	envs = append(envs, ` + fmt.Sprintf("%#v", podVariables) + `...)
+	return true
+}()
 
 var (
 	wasmfnObserver func(event, subject string)

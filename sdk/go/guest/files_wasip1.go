@@ -47,9 +47,17 @@ func checkWrite(file string) {
 		}
 	case isWithin(file, os.TempDir()):
 		deny("files", "TMPDIR is outside /tmp, where a module cannot write: remove the variable")
+	case isInDefaultHome(file) && !isInMainModule(callerPosition()):
+		// Libraries try to create caches there. That normally fails in a pod too, which Crossplane runs as another user.
 	default:
 		deny("files", "a module cannot write outside /tmp: write there, and set requires.filesystem.privateTmp in wasmfn.yaml")
 	}
+}
+
+// isInDefaultHome includes the parent of HOME, which os.MkdirAll creates first.
+func isInDefaultHome(file string) bool {
+	const home = "/home/nonroot"
+	return (isWithin(file, home) || file == path.Dir(home)) && os.Getenv("HOME") == home
 }
 
 // variableNaming returns a variable that the function has read, and whose value is the file or one of its directories.

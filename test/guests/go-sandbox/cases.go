@@ -50,6 +50,7 @@ var cases = map[string]func(argument string) any{
 	"unset":   func(name string) any { return os.Unsetenv(name) },
 	"environ": func(string) any { return os.Environ() },
 	"early":   func(string) any { return early.Token },
+	"home":    func(string) any { return early.Home },
 	"zone":    func(string) any { return time.Date(2027, 1, 10, 3, 0, 0, 0, time.Local).UTC().Format("Mon:15:04") },
 	"get":     func(string) any { return get(http.DefaultTransport) },
 	"tls":     func(string) any { return get(&http.Transport{TLSClientConfig: &tls.Config{ServerName: "other"}}) },

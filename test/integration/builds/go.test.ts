@@ -1,7 +1,9 @@
+import { join } from "node:path";
+
 import { describe, expect, it } from "vitest";
 
 import { textOf } from "../../repo/committed-files.js";
-import { goProject, local } from "../../support/go-project.js";
+import { goProject, local, requireFromModuleCache } from "../../support/go-project.js";
 import { utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 
@@ -159,6 +161,45 @@ func main() {}`,
     expect(await run("bash build", 1)).toMatch(
       /import chain: example.com\/fn -> example.com\/lib -> example.com\/lib\/watch\n.*its own main package:.*upgrade or replace/su,
     );
+  });
+
+  it("leads with `go get` if a dependency that does not compile may have a later version", async () => {
+    const name = "example.com/terminal";
+    const { dir, run, write } = goProject({
+      "main.go": mainImporting(name),
+      "lib/go.mod": `module ${name}`,
+      "lib/lib.go": "package terminal\nvar _ = isTerminal",
+    });
+    await requireFromModuleCache(name, join(dir, "lib"), dir);
+    const versions = `lib/.git/proxy/${name}/@v`;
+    const build = (proxy = "file://$PWD/lib/.git/proxy") =>
+      run(`GOPROXY=${proxy} GOSUMDB=off bash build`, 1);
+
+    await run(`go list -m -f '{{.Version}}' ${name} >${versions}/list`);
+    expect(await build()).not.toContain("go get");
+
+    write({
+      [`${versions}/list`]: "v1.1.0\n",
+      [`${versions}/v1.1.0.info`]: { Version: "v1.1.0" },
+      [`${versions}/v1.1.0.mod`]: `module ${name}`,
+    });
+    expect(await build()).toContain(`go get ${name}@v1.1.0\n${name} does not compile`);
+    expect(await build("off")).toContain(`go get ${name}@latest\n`);
+  });
+
+  it("builds the same module in another directory and commit, unless GOFLAGS requests the stamp", async () => {
+    const files = { "main.go": mainImporting("os") };
+    const [first, second] = [goProject(files), goProject(files)];
+    const digest = "bash build >/dev/null && git hash-object out/greeter.wasm";
+    await second.run(
+      "git init --quiet && git -c user.name=a -c user.email=a@example.com commit --allow-empty -m a",
+    );
+
+    // The variable replaces a -buildvcs=false in `go env`.
+    const want = await first.run(`GOFLAGS=-trimpath ${digest}`);
+
+    expect(await second.run(`GOFLAGS=-trimpath CGO_ENABLED=1 ${digest}`)).toBe(want);
+    expect(await second.run(`GOFLAGS='-trimpath -buildvcs' ${digest}`)).not.toBe(want);
   });
 
   it("says that missing models must be generated", async () => {

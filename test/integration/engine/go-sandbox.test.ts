@@ -82,6 +82,7 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     ["tempdir", /^files: .*no \/tmp/u],
     ["write cache.json", /^files: .*outside \/tmp/u],
     ["mkdir /cache/a", /^files: .*outside \/tmp/u],
+    ["mkdir /home/nonroot/a", /^files: .*outside \/tmp/u],
     ["chown /tmp/a", /^files: .*owner/u],
     ["read /dev/urandom", /^files: .*devices/u],
     [
@@ -146,6 +147,18 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
   );
 
   it.each([
+    ["home", {}, "/home/nonroot"],
+    ["home", { HOME: "/app" }, "/app"],
+    ["home", { STARTUP: "early cache" }, "/home/nonroot"],
+    ["getenv TLS_SERVER_CERTS_DIR", {}, "/tls/server"],
+    ["getenv TLS_SERVER_CERTS_DIR", { TLS_SERVER_CERTS_DIR: "" }, ""],
+    ["environ", { PATH: "/bin" }, "[PATH=/bin HOME=/home/nonroot TLS_SERVER_CERTS_DIR=/tls/server]"],
+    ["probe", {}, "<nil>"],
+  ])("runs `%s` with the default variables and %j", async (request, env, result) => {
+    expect(await callTwice(request, env)).toMatchObject({ result, denied: "", usedSnapshot: true });
+  });
+
+  it.each([
     [":/usr/share/zoneinfo/Asia/Tokyo", "Sat:18:00"],
     [":/etc/localtime", "Sun:03:00"],
     ["Nowhere/Unknown", "Sun:03:00"],
@@ -186,7 +199,7 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
 
     it.each([
       [{ STARTUP: "getenv TOKEN" }, "kept", "hunter2"],
-      [{ STARTUP: "environ" }, "kept", "[STARTUP=environ TOKEN=hunter2]"],
+      [{ STARTUP: "environ" }, "kept", expect.stringContaining("TOKEN=hunter2")],
       [{ STARTUP: "unset TOKEN" }, "getenv TOKEN", ""],
       [{ STARTUP: "exists tmp" }, "kept", "true"],
       [{ STARTUP: "temp" }, "kept", "<nil>"],

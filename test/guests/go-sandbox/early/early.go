@@ -6,10 +6,16 @@ import "os"
 // Token is read at startup.
 var Token = os.Getenv("EARLY")
 
+// Home is read at startup.
+var Home, _ = os.UserHomeDir()
+
 // A library may test whether it runs in a cluster, which is not a denial.
 var _ = os.Getenv("KUBERNETES_SERVICE_HOST")
 
 func init() {
+	if os.Getenv("STARTUP") == "early cache" {
+		_ = os.MkdirAll(Home+"/.cache/early", 0o700)
+	}
 	if os.Getenv("STARTUP") == "early write" {
 		_ = os.Mkdir("/cache", 0o700)
 	}
