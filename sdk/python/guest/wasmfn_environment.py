@@ -1,7 +1,7 @@
 """Records the environment variables that top-level code reads.
 
-That code runs at build time, when no variable is set. The build reports the project's
-reads, and no run silently uses a stale value.
+That code runs at build time, without the step's variables. The build reports the
+project's reads, and no run silently uses a stale value.
 """
 
 import contextlib
@@ -21,6 +21,7 @@ import wasmfn_frames
 import wasmfn_import_check
 import wasmfn_variables
 from wasmfn_denials import Denial
+from wasmfn_variables import POD_VARIABLES
 
 # Stands for all variables, when code lists or copies them.
 _ALL = "*"
@@ -53,12 +54,16 @@ def recording() -> Iterator[None]:
     """Records the reads of os.environ and os.environb, which os.getenv uses."""
     kind: Any = type(os.environ)
     get, iterate, put = kind.__getitem__, kind.__iter__, kind.__setitem__
-    interpreter_variables = set(os.environ)
-    assigned: set[str] = set()
+    interpreter_variables = set(os.environ) - POD_VARIABLES.keys()
+    assigned = set(POD_VARIABLES)
 
     def get_item(self: Any, key: Any) -> Any:
         if (name := os.fsdecode(key)) not in interpreter_variables:
             _record(name, is_set=name in assigned)
+            # `setdefault` assigns nothing to a variable that is already set.
+            is_setdefault = sys._getframe(1).f_code is kind.setdefault.__code__
+            if is_setdefault and name in POD_VARIABLES and name in _reads:
+                _accept_default(_reads[name])
         return get(self, key)
 
     def iterate_keys(self: Any) -> Any:
@@ -87,10 +92,10 @@ def warnings() -> Iterator[str]:
         if name == _ALL:
             yield (
                 f"{read.location}: top-level code reads all environment variables at "
-                "build time, when none is set. Read them in RunFunction; until then, "
+                "build time, without the step's. Read them in RunFunction; until then, "
                 "a step that sets one fails."
             )
-        elif read.is_own:
+        elif read.is_own and name not in POD_VARIABLES:
             yield (
                 f"{read.location}: top-level code reads {name} at build time, when it "
                 "is not set. Read it in RunFunction; until then, a step that sets it "
@@ -117,8 +122,9 @@ def _why_unseen(name: str) -> str | None:
     """Returns which code has missed a variable. Raises if it is the project's own."""
     read = _find(name)
     if read and not read.is_default:
+        state = "had its default value" if name in POD_VARIABLES else "was not set"
         cause = (
-            f"top-level code read {name} at build time, when it was not set "
+            f"top-level code read {name} at build time, when it {state} "
             f"({read.location})"
         )
         if read.is_own:

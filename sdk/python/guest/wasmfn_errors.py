@@ -33,7 +33,6 @@ _THREADS = Denial(
 _INTEGERS = Denial(
     "apis", "a length or an index exceeds sys.maxsize, which has 32 bits in a module"
 )
-_HOME = Denial("files", "a module has no home directory: use data files or /tmp")
 _SOURCE = Denial("files", "only top-level code can read source files")
 _SYSTEM_CALL = Denial("apis", "WASI does not support this system call")
 
@@ -84,8 +83,6 @@ def _in_project(error: BaseException) -> Denial | None:
             return wasmfn_missing_files.in_project(error)
         case OverflowError() if _C_INTEGER.search(message):
             return _INTEGERS
-        case RuntimeError() if message == "Could not determine home directory.":
-            return _HOME
         case ValueError() if message.startswith("unsupported hash type "):
             if (name := message.split()[-1].lower()) in wasmfn_build.NATIVE_HASHES:
                 return Denial("apis", f"hashlib lacks {name}: a module has no OpenSSL")

@@ -109,7 +109,9 @@ def _is_named(path: str, frames: list[FrameType]) -> bool:
     variables = os.environ.items() if wasmfn_log.is_connected() else ()
     if names := [name for name, value in variables if value == path]:
         return not all(map(wasmfn_variables.is_harmless, names))
-    wanted = {path, os.path.dirname(path)} - {"/"}
+    # Libraries search these folders by themselves.
+    searched = {"/", wasmfn_variables.POD_VARIABLES["HOME"]}
+    wanted = {path, os.path.dirname(path)} - searched
     return not path.endswith(".py") and any(
         os.path.abspath(value) in wanted
         for frame in filter(wasmfn_frames.is_own, frames)

@@ -7,6 +7,12 @@ import time
 import wasmfn_denials
 from wasmfn_denials import Denial
 
+# Every function pod has these, from Crossplane or from the container runtime.
+POD_VARIABLES = {
+    "HOME": "/home/nonroot",
+    "PATH": "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+    "TLS_SERVER_CERTS_DIR": "/tls/server",
+}
 # The runtime makes the connection, so HTTP clients ignore these.
 CA_VARIABLES = ("CURL_CA_BUNDLE", "REQUESTS_CA_BUNDLE", "SSL_CERT_DIR", "SSL_CERT_FILE")
 
@@ -22,12 +28,13 @@ _ACCEPTED_VALUES = {
 # A library that misses one of these at build time returns the same results.
 _HARMLESS = re.compile(
     r"(?i:(?:https?|all|no)_proxy)|PYTHON\w+|PROTOCOL_BUFFERS_\w+|GRPC_\w+|LC_\w+"
-    r"|(?:NO|FORCE)_COLOR|COLUMNS|HOME|LANG(?:UAGE)?|LINES|PATH|TERM|TMPDIR|TZ"
+    r"|(?:NO|FORCE)_COLOR|COLUMNS|LANG(?:UAGE)?|LINES|TERM|TMPDIR|TZ"
 )
 
 
 def install() -> None:
-    """Adds `time.tzset`, which accepts only UTC."""
+    """Sets a pod's variables, and adds `time.tzset`, which accepts only UTC."""
+    os.environ.update(POD_VARIABLES)
     time.tzset = lambda: check("TZ")
 
 
@@ -48,4 +55,4 @@ def check(name: str) -> None:
 
 def is_harmless(name: str) -> bool:
     """Whether it does not matter that a library has not seen the variable."""
-    return name in CA_VARIABLES or bool(_HARMLESS.fullmatch(name))
+    return name in (*CA_VARIABLES, *POD_VARIABLES) or bool(_HARMLESS.fullmatch(name))

@@ -25,7 +25,7 @@ export const DENIED_CASES = [
   ["templates outside the package", "files", "crossplane/other.j2"],
   ["a new file in the package", "files", "cannot write function/cache"],
   ["a temporary file", "files", "privateTmp"],
-  ["the home directory", "files", "home directory"],
+  ["a file in the home directory", "files", "/home/nonroot/a"],
   ["package metadata", "files", "package metadata"],
   ["pbkdf2_hmac", "apis", "hashlib.pbkdf2_hmac"],
   ["a check for scrypt", "apis", "hashlib.scrypt"],
@@ -46,6 +46,9 @@ export const DENIED_CASES = [
 /** The name, and the result or error that both a pod and a module give. */
 export const ORDINARY_CASES = [
   ["deeply nested JSON", "1"],
+  ["the home directory", "/home/nonroot"],
+  ["a library that probes the home directory", "/home/nonroot"],
+  ["the certificate directory", "/tls/server"],
   ["endless recursion", "RecursionError"],
   ["a package that is not installed", "ModuleNotFoundError"],
   ["a Windows module", "ModuleNotFoundError"],

@@ -62,6 +62,8 @@ const FILES = {
     'dotenv.load_dotenv(pathlib.Path(__file__).parents[1] / ".env")',
     "with contextlib.suppress(ImportError):",
     "    from .local_settings import TOKEN",
+    'CERTS = os.environ["TLS_SERVER_CERTS_DIR"]',
+    'os.environ.setdefault("HOME", "/tmp")',
   ],
   "fn/requirements.txt": [
     "crossplane-function-sdk-python",
@@ -89,7 +91,7 @@ const FILES = {
     "    async def RunFunction(self, req, _):",
     '        if req.input.fields: raise KeyError("no such bucket")',
     "        rsp = response.to(req)",
-    `        response.normal(rsp, f'{os.getenv("LATE")} {os.getenv("TIER")} {TEAM} {os.getenv("MODE")}')`,
+    `        response.normal(rsp, f'{os.getenv("LATE")} {os.getenv("TIER")} {TEAM} {os.getenv("MODE")} {os.getenv("HOME")}')`,
     "        return rsp",
   ],
   "fn/function/config.py": [
@@ -197,7 +199,7 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
     const { message, denials } = await runWith();
 
     expect(wasm.includes("hunter2")).toBe(false);
-    expect(message).toBe("None free None strict");
+    expect(message).toBe("None free None strict /home/nonroot");
     expect(denials).toEqual([]);
   });
 
@@ -209,9 +211,9 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
   });
 
   it("gives RunFunction the run's variables, which replace top-level defaults but not assignments", async () => {
-    const { message } = await runWith("LATE", "TIER", "MODE");
+    const { message } = await runWith("LATE", "TIER", "MODE", "HOME", "PATH");
 
-    expect(message).toBe("set set None strict");
+    expect(message).toBe("set set None strict set");
   });
 
   it.each([
@@ -221,6 +223,12 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
   ])("fails a run that sets %s", async (name, location) => {
     await expect(runWith(name)).rejects.toThrow(
       `top-level code read ${name} at build time, when it was not set (${location})`,
+    );
+  });
+
+  it("fails a run that changes a default variable which top-level code read", async () => {
+    await expect(runWith("TLS_SERVER_CERTS_DIR")).rejects.toThrow(
+      "when it had its default value (function/__init__.py:10)",
     );
   });
 

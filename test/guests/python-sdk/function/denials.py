@@ -89,7 +89,7 @@ CASES = {
     "a new file in the package": lambda: (HERE / "cache").write_text(""),
     "a temporary file": temporary_file,
     "a large temporary file": lambda: temporary_file(65),
-    "the home directory": lambda: pathlib.Path.home(),
+    "a file in the home directory": lambda: (pathlib.Path.home() / "a").read_text(),
     "package metadata": lambda: importlib.metadata.version("requests"),
     "pbkdf2_hmac": lambda: hashlib.pbkdf2_hmac("sha256", b"a", b"b", 1),
     "a check for scrypt": lambda: hasattr(hashlib, "scrypt"),
@@ -107,6 +107,11 @@ CASES = {
     "a time zone": set_zone,
     # The sandbox has no effect on these.
     "deeply nested JSON": lambda: len(json.loads("[" * 500 + "]" * 500)),
+    "the home directory": pathlib.Path.home,
+    "a library that probes the home directory": lambda home=os.environ["HOME"]: (
+        requests.utils.get_netrc_auth("https://api.example.com/") or home
+    ),
+    "the certificate directory": lambda: os.environ["TLS_SERVER_CERTS_DIR"],
     "endless recursion": recurse,
     "a package that is not installed": lambda: import_module("not_installed"),
     "a Windows module": lambda: import_module("winreg"),
