@@ -8,7 +8,7 @@ from pathlib import Path
 from urllib.parse import unquote
 
 from .errors import BuildError
-from .files import read_table, read_text, source_files
+from .files import is_readable_file, read_table, read_text, source_files
 
 REQUIREMENTS = Path("requirements.txt")
 PYPROJECT = Path("pyproject.toml")
@@ -62,7 +62,7 @@ class Dependencies:
             (str(file), file.stat().st_mtime_ns)
             for path in paths
             for file in [path, *source_files(path)]
-            if file.is_file()
+            if is_readable_file(file)
         )
 
 

@@ -18,6 +18,10 @@ def is_utf16(data: bytes) -> bool:
     return data.startswith((codecs.BOM_UTF16_LE, codecs.BOM_UTF16_BE))
 
 
+def is_readable_file(path: Path) -> bool:
+    return os.path.isfile(path) and os.access(path, os.R_OK)
+
+
 def has_generated_header(file: Path) -> bool:
     """Whether a comment in the first lines says that a tool wrote the file."""
     with open(file, "rb") as stream:
@@ -52,6 +56,6 @@ def source_files(root: Path) -> Iterator[Path]:
             if not name.startswith((".", "__pycache__"))
             and not name.endswith(".egg-info")
             and not (name in _GENERATED and Path(folder) == root)
-            and not Path(folder, name, "pyvenv.cfg").exists()
+            and not os.path.exists(Path(folder, name, "pyvenv.cfg"))
         ]
         yield from (Path(folder, name) for name in names)

@@ -10,7 +10,7 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from .files import has_generated_header, read_text, source_files
+from .files import has_generated_header, is_readable_file, read_text, source_files
 
 _STARTS_SERVER = re.compile(r"\b(?:serve|add_FunctionRunner\w+_to_server)\(")
 # The SDK's `cli.run` also starts it, under whichever name a file imports that.
@@ -85,7 +85,7 @@ def _sources(local_packages: list[Path]) -> dict[Path, str]:
         name: read_text(file)
         for name, file in files.items()
         if file.suffix == ".py"
-        and file.is_file()
+        and is_readable_file(file)
         and not _SKIPPED.search(str(name))
         # Generated models take seconds to parse.
         and (file.name == "main.py" or not has_generated_header(file))

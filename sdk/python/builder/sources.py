@@ -1,6 +1,7 @@
 """Copies the project to the folder from which the module imports it."""
 
 import filecmp
+import os
 import re
 import shutil
 from collections.abc import Iterator
@@ -8,7 +9,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from .errors import GENERATE_MODELS
-from .files import is_utf16, source_files
+from .files import is_readable_file, is_utf16, source_files
 from .local_files import Selection
 
 # What `module init` and the build add to the project.
@@ -66,8 +67,11 @@ def hints(failure: str) -> Iterator[str]:
             yield f"{name} is in the function's package: import it as .{name}"
     names = {name.rpartition(".")[2] for name in missing}
     for file in source_files(Path()):
-        if not file.exists():
+        if os.path.islink(file) and not os.path.exists(file):
             yield f"{file} links to the missing {file.readlink()}: {GENERATE_MODELS}"
+        elif not is_readable_file(file):
+            if file.stem in names:
+                yield f"{file} is not readable"
         elif file.name in names and file.read_bytes().startswith(b"../"):
             yield (
                 f"{file} is a symbolic link that Git checked out as a file: "

@@ -47,7 +47,7 @@ export function addBuildCommand(group: Command, host: BuildHost): void {
     )
     .argument(
       "[path...]",
-      "directory of a function, a Go main package or a Crossplane project (default: .)",
+      "directory of a function or a Crossplane project, or Go packages such as ./cmd/... (default: .)",
     )
     .addOption(
       new Option(
@@ -68,7 +68,7 @@ export function addBuildCommand(group: Command, host: BuildHost): void {
             "file-invalid",
             '--output-dir: expected a directory, got ""',
           );
-        const paths = await functionPaths(args);
+        const paths = await functionPaths(args, host.env);
         const withOutputDir =
           outputDir === undefined
             ? defaultOutputDirs(print)

@@ -3,7 +3,11 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { textOf } from "../../repo/committed-files.js";
-import { goProject, local, requireFromModuleCache } from "../../support/go-project.js";
+import {
+  goProject,
+  local,
+  requireFromModuleCache,
+} from "../../support/go-project.js";
 import { utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 
@@ -183,7 +187,9 @@ func main() {}`,
       [`${versions}/v1.1.0.info`]: { Version: "v1.1.0" },
       [`${versions}/v1.1.0.mod`]: `module ${name}`,
     });
-    expect(await build()).toContain(`go get ${name}@v1.1.0\n${name} does not compile`);
+    expect(await build()).toContain(
+      `go get ${name}@v1.1.0\n${name} does not compile`,
+    );
     expect(await build("off")).toContain(`go get ${name}@latest\n`);
   });
 
@@ -198,8 +204,12 @@ func main() {}`,
     // The variable replaces a -buildvcs=false in `go env`.
     const want = await first.run(`GOFLAGS=-trimpath ${digest}`);
 
-    expect(await second.run(`GOFLAGS=-trimpath CGO_ENABLED=1 ${digest}`)).toBe(want);
-    expect(await second.run(`GOFLAGS='-trimpath -buildvcs' ${digest}`)).not.toBe(want);
+    expect(await second.run(`GOFLAGS=-trimpath CGO_ENABLED=1 ${digest}`)).toBe(
+      want,
+    );
+    expect(
+      await second.run(`GOFLAGS='-trimpath -buildvcs' ${digest}`),
+    ).not.toBe(want);
   });
 
   it("says that missing models must be generated", async () => {

@@ -90,6 +90,19 @@ describe.skipIf(missingTool("go"))("module build: Go", () => {
     );
   });
 
+  it("expands Go's patterns and import paths to main packages", async () => {
+    const { run } = project({
+      "go.mod": "module example.com/fn\n\ngo 1.24\n",
+      "cmd/a/main.go": "package main",
+      "cmd/library/library.go": "package library",
+      "b/main.go": "package main",
+    });
+
+    const output = await run(`${BUILD} ./cmd/... example.com/fn/b ./...`, 2);
+
+    expect(output.match(/\[\d.*/gu)).toEqual(["[1/2] cmd/a", "[2/2] b"]);
+  });
+
   it("keeps a minimal project tidy when it has a module.go", async () => {
     const { run, write } = project({});
     await run(`${CLI} module init greeter --lang go --minimal`);

@@ -152,11 +152,22 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     ["home", { STARTUP: "early cache" }, "/home/nonroot"],
     ["getenv TLS_SERVER_CERTS_DIR", {}, "/tls/server"],
     ["getenv TLS_SERVER_CERTS_DIR", { TLS_SERVER_CERTS_DIR: "" }, ""],
-    ["environ", { PATH: "/bin" }, "[PATH=/bin HOME=/home/nonroot TLS_SERVER_CERTS_DIR=/tls/server]"],
+    [
+      "environ",
+      { PATH: "/bin" },
+      "[PATH=/bin HOME=/home/nonroot TLS_SERVER_CERTS_DIR=/tls/server]",
+    ],
     ["probe", {}, "<nil>"],
-  ])("runs `%s` with the default variables and %j", async (request, env, result) => {
-    expect(await callTwice(request, env)).toMatchObject({ result, denied: "", usedSnapshot: true });
-  });
+  ])(
+    "runs `%s` with the default variables and %j",
+    async (request, env, result) => {
+      expect(await callTwice(request, env)).toMatchObject({
+        result,
+        denied: "",
+        usedSnapshot: true,
+      });
+    },
+  );
 
   it.each([
     [":/usr/share/zoneinfo/Asia/Tokyo", "Sat:18:00"],
@@ -199,7 +210,11 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
 
     it.each([
       [{ STARTUP: "getenv TOKEN" }, "kept", "hunter2"],
-      [{ STARTUP: "environ" }, "kept", expect.stringContaining("TOKEN=hunter2")],
+      [
+        { STARTUP: "environ" },
+        "kept",
+        expect.stringContaining("TOKEN=hunter2"),
+      ],
       [{ STARTUP: "unset TOKEN" }, "getenv TOKEN", ""],
       [{ STARTUP: "exists tmp" }, "kept", "true"],
       [{ STARTUP: "temp" }, "kept", "<nil>"],

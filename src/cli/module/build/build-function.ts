@@ -1,4 +1,4 @@
-import { mkdir, realpath, rm } from "node:fs/promises";
+import { mkdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 
 import type { Clock } from "../../../common/ports.js";
@@ -11,6 +11,7 @@ import { hasAdapter } from "../init/upgrade.js";
 import { MANIFEST_NAME, shownPath } from "../shared/project-files.js";
 import type { AdapterCache } from "./adapter-cache.js";
 import { planGo } from "./go.js";
+import { functionFolder } from "./go-paths.js";
 import { manifestFor } from "./manifest.js";
 import type { WithOutputDir } from "./output-dir.js";
 import { findOwnAdapter } from "./own-adapter.js";
@@ -42,7 +43,7 @@ export async function buildFunction(
   path: string,
   { cache, env, lang, print, withOutputDir }: BuildSession,
 ): Promise<string> {
-  const folder = await realpath(path);
+  const folder = await functionFolder(path, env);
   const language = await languageOf(folder, lang);
   const own = await findOwnAdapter(folder, language);
   if (own !== null) {

@@ -1,6 +1,6 @@
 /** Compiles the Go adapter's builder, and runs it with an overlay. */
 import { readdir, readFile, writeFile } from "node:fs/promises";
-import { basename, join } from "node:path";
+import { basename, dirname, join } from "node:path";
 
 import { writeFileAtomic } from "../../../util/atomic-file.js";
 import { adapterOf, isAdapterSource } from "../init/adapter.js";
@@ -35,7 +35,13 @@ export async function runGoBuilder(
       await compileBuilder(directory, name, workDir, options);
   });
 
-  const code = [...added.values(), ...sources.values()];
+  // Another function in this Go module must not change this one's digest.
+  const code = [...added, ...sources]
+    .filter(
+      ([path, text]) =>
+        dirname(path) === mainPackage || !/^package main\b/mu.test(text),
+    )
+    .map(([, text]) => text);
   const replacements = await adapterOverlay(adapter, code);
   for (const [path, text] of new Map(added).set(MANIFEST_NAME, manifest)) {
     const file = join(workDir, basename(path));

@@ -1,4 +1,5 @@
 /** Plans a Go build. An overlay gives the builder the files that `module init` would have added. */
+import { access, constants, readdir } from "node:fs/promises";
 import { join, posix, relative } from "node:path";
 
 import { errorText } from "../../../common/errors.js";
@@ -6,6 +7,8 @@ import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
 import { MODULE_FILE, WARM_UP_FILE } from "../init/go-entry.js";
 import { goModuleName, readGoModule } from "../init/go-function.js";
+import { GO_SOURCE, readGoSources } from "../init/go-main.js";
+import { readSourceText } from "../init/source-text.js";
 import {
   exists,
   findUpwards,
@@ -13,7 +16,13 @@ import {
   shownPath,
 } from "../shared/project-files.js";
 import { runGoBuilder } from "./go-builder.js";
-import { findGoEntry, noGoFunction, warmUpSource } from "./go-entry.js";
+import {
+  findGoEntry,
+  type GoEntry,
+  type GoProject,
+  noGoFunction,
+  warmUpSource,
+} from "./go-entry.js";
 import type { BuildPlan } from "./plan.js";
 
 /** The runtime's limit. */
@@ -25,7 +34,11 @@ export async function planGo(folder: string): Promise<BuildPlan> {
   const { goModule, sources } = await readGoModule(root);
   const project = { root, goModule, sources };
   const below = relative(root, folder) || ".";
-  const entry = findGoEntry(project, below);
+  // Like `./...`, the search from the root skips links and directories such as _tools.
+  if (below !== ".")
+    for (const [path, text] of await readGoSources(root, below))
+      sources.set(path, text);
+  const entry = await requireEntry(project, below);
   const mainPackage = posix.dirname(entry.path);
   const mainDir = join(root, mainPackage);
 
@@ -66,6 +79,22 @@ export async function planGo(folder: string): Promise<BuildPlan> {
   };
 }
 
+/** Reports an unreadable file in a directory that seems to have no function, so that it is not skipped. */
+async function requireEntry(
+  project: GoProject,
+  below: string,
+): Promise<GoEntry> {
+  try {
+    return findGoEntry(project, below);
+  } catch (thrown) {
+    const folder = join(project.root, below);
+    for (const name of await readdir(folder))
+      if (GO_SOURCE.test(name))
+        await access(join(folder, name), constants.R_OK);
+    throw thrown;
+  }
+}
+
 /** The settings files in these directories that are not used, and that no used file replaces. */
 async function misplacedSettings(
   directories: readonly string[],
@@ -76,7 +105,10 @@ async function misplacedSettings(
     const files = await existing(directories, name);
     if (files.some((file) => used.includes(file))) continue;
     for (const file of files)
-      if (name !== MODULE_FILE || (await readFileText(file)).includes("wasmfn"))
+      if (
+        name !== MODULE_FILE ||
+        (await readSourceText(file))?.includes("wasmfn")
+      )
         misplaced.push(file);
   }
   return misplaced;

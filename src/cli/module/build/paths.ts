@@ -1,14 +1,16 @@
 /** Turns the arguments of `module build` into functions, and finds their languages. */
 import { existsSync } from "node:fs";
-import { stat } from "node:fs/promises";
+import { lstat, stat } from "node:fs/promises";
 import { join, resolve } from "node:path";
 
 import { escaped } from "../../../common/errors.js";
+import type { Environment } from "../../../config/config.js";
 import { FileError } from "../../files/error.js";
 import { readFileText, unreadableError } from "../../files/text.js";
 import { NoFunctionError } from "../init/conversion.js";
 import { entriesOf, languagesIn, MARKERS } from "../init/convert.js";
-import { exists, findUpwards, shownPath } from "../shared/project-files.js";
+import { findUpwards, shownPath } from "../shared/project-files.js";
+import { goMainPackages } from "./go-paths.js";
 
 /** The root of a project of the Crossplane CLI, or of Upbound's. */
 const PROJECT_FILES = ["crossplane-project.yaml", "upbound.yaml"];
@@ -32,19 +34,29 @@ export function mustHaveFunction(path: string): boolean {
 }
 
 /**
- * Replaces each Crossplane project with its functions, and removes duplicates.
+ * Replaces each Crossplane project and Go package pattern with its functions, and removes duplicates.
  * @throws FileError if a path does not exist
  */
 export async function functionPaths(
   args: readonly string[],
+  env: Environment,
 ): Promise<string[]> {
   const paths: string[] = [];
   for (const path of args.length === 0 ? ["."] : args) {
-    const stats = await stat(path).catch((cause: unknown) => {
-      throw unreadableError(path, cause);
-    });
-    const embedded = stats.isDirectory() ? await embeddedFunctions(path) : [];
-    paths.push(...(embedded.length > 0 ? embedded : [path]));
+    const found = [
+      ...(await goMainPackages(path, env)),
+      ...(await embeddedFunctions(path)),
+    ];
+    if (found.length === 0 && path.endsWith("..."))
+      throw new FileError(
+        "file-invalid",
+        `${shownPath(path)} matches no main package of the current Go module`,
+      );
+    if (found.length === 0)
+      await lstat(path).catch((cause: unknown) => {
+        throw unreadableError(path, cause);
+      });
+    paths.push(...(found.length > 0 ? found : [path]));
   }
   return [...new Map(paths.map((path) => [resolve(path), path])).values()];
 }
@@ -52,7 +64,7 @@ export async function functionPaths(
 async function embeddedFunctions(project: string): Promise<string[]> {
   for (const name of PROJECT_FILES) {
     const file = join(project, name);
-    if (!(await exists(file))) continue;
+    if (!existsSync(file)) continue;
     const folder = join(project, await functionsFolder(file));
     return (await entriesOf(folder))
       .filter((entry) => !entry.startsWith("."))

@@ -1,5 +1,5 @@
 import { writeFile } from "node:fs/promises";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
 import { packageRoot } from "../../../util/package-root.js";
@@ -32,7 +32,8 @@ export async function planPython(folder: string): Promise<BuildPlan> {
     );
 
   async function run({ cache, env, output, workDir }: BuildJob): Promise<void> {
-    const args = ["module", output, "--venv", "out/.venv-module"];
+    const venv = join(dirname(workDir), ".venv-module");
+    const args = ["module", output, "--venv", venv];
     if (isEmbedded) args.push("--package", "function");
     if (entry !== null) {
       await writeFile(join(workDir, ENTRY), entry);

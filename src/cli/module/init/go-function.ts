@@ -7,6 +7,7 @@ import { exists, findUpwards } from "../shared/project-files.js";
 import type { Additions } from "./conversion.js";
 import { entryPoint, WARM_UP_FILE } from "./go-entry.js";
 import { GO_SDK, type GoModule, readGoSources } from "./go-main.js";
+import { readSourceText } from "./source-text.js";
 import { readTemplate } from "./template.js";
 
 /** The template's files that a conversion adds, besides the adapter's sources. */
@@ -107,9 +108,8 @@ function shellWord(folder: string): string {
  */
 async function packageName(folder: string): Promise<string | undefined> {
   const file = join(folder, "package/crossplane.yaml");
-  if (!(await exists(file))) return undefined;
   const name = /^ {2}name: *["']?([a-z][\w-]*)["']?\s*$/mu.exec(
-    await readFileText(file),
+    (await readSourceText(file)) ?? "",
   )?.[1];
   return name === "function-template-go" ? undefined : name;
 }

@@ -7,10 +7,11 @@ import { join, posix } from "node:path";
 
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { readFileText } from "../../files/text.js";
 import { withoutLiterals } from "./go-fields.js";
+import { readSourceText } from "./source-text.js";
 
 export const GO_SDK = "github.com/crossplane/function-sdk-go";
+export const GO_SOURCE = /^[^._].*(?<!_test)\.go$/u;
 
 /** Folders to skip: those that Go ignores, dependency folders and the `wasmfn` adapter. */
 const SKIPPED_FOLDER = /^[._]|^(?:testdata|vendor|node_modules|wasmfn)$/u;
@@ -27,13 +28,15 @@ export interface GoModule {
   readonly requiresSdk: boolean;
 }
 
-/** The sources of a Go module by their relative paths, without tests and nested modules. */
+/** The sources of a Go module by their relative paths, without tests, nested modules and unreadable files. */
 export async function readGoSources(
   root: string,
   folder = ".",
 ): Promise<Map<string, string>> {
   const sources = new Map<string, string>();
-  const entries = await readdir(join(root, folder), { withFileTypes: true });
+  const entries = await readdir(join(root, folder), {
+    withFileTypes: true,
+  }).catch(() => []);
   if (folder !== "." && entries.some(({ name }) => name === "go.mod"))
     return sources;
   for (const entry of entries.sort((a, b) => (a.name < b.name ? -1 : 1))) {
@@ -41,8 +44,10 @@ export async function readGoSources(
     if (entry.isDirectory() && !SKIPPED_FOLDER.test(entry.name))
       for (const [file, text] of await readGoSources(root, path))
         sources.set(file, text);
-    else if (/^[^._].*(?<!_test)\.go$/u.test(entry.name))
-      sources.set(path, await readFileText(join(root, path)));
+    else if (GO_SOURCE.test(entry.name)) {
+      const text = await readSourceText(join(root, path));
+      if (text !== null) sources.set(path, text);
+    }
   }
   return sources;
 }
@@ -87,6 +92,10 @@ export function findMainPackages(
   );
 }
 
+export function isInMainPackage(text: string): boolean {
+  return /^package main\b/mu.test(text) && !IGNORED_FILE.test(text);
+}
+
 export function startsOwnServer(text: string): boolean {
   return text.includes("RegisterFunctionRunnerServiceServer");
 }
@@ -96,8 +105,7 @@ export function findOwnServerPackages(
   sources: ReadonlyMap<string, string>,
 ): string[] {
   const folders = [...sources]
-    .filter(([, text]) => /^package main\b/mu.test(text))
-    .filter(([, text]) => SERVICE.test(text) && !IGNORED_FILE.test(text))
+    .filter(([, text]) => isInMainPackage(text) && SERVICE.test(text))
     .map(([path]) => posix.dirname(path));
   return [...new Set(folders)];
 }

@@ -9,6 +9,7 @@ import {
   type Conversion,
   NoFunctionError,
 } from "./conversion.js";
+import { readSourceText } from "./source-text.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 /** The template's files that turn a function into a module, besides the adapter's sources. */
@@ -170,15 +171,16 @@ runner = ${name}()
 `;
 }
 
-/** @throws FileError file-unreadable; file-invalid if no class has a RunFunction method */
+/** @throws FileError file-invalid if no class has a RunFunction method */
 async function findRunner(
   folder: string,
   notes: string[],
+  followsLinks = false,
 ): Promise<{ runner: Runner; runnerFiles: string[] }> {
   const runners: Runner[] = [];
   const sources = new Map<string, string>();
-  for (const file of await sourceFiles(folder, "", MAX_DEPTH)) {
-    const text = await readFileText(join(folder, file));
+  for (const file of await sourceFiles(folder, "", MAX_DEPTH, followsLinks)) {
+    const text = (await readSourceText(join(folder, file))) ?? "";
     sources.set(file, text);
     for (const block of text.split(/^(?=class |def |async def )/mu)) {
       const name = /^class (?<name>\w+)/u.exec(block)?.groups?.["name"];
@@ -189,6 +191,9 @@ async function findRunner(
   const conventional = runners.filter(({ name }) => name === "FunctionRunner");
   const likely = conventional.length > 0 ? conventional : runners;
   const [runner] = likely;
+  // Links are searched last, because one may lead to another function.
+  if (runner === undefined && !followsLinks)
+    return await findRunner(folder, notes, true);
   if (runner === undefined)
     throw new NoFunctionError(
       `${folder} has a Python project and no function: expected a class with a RunFunction method, as in Crossplane's Python SDK, or main.py with compose(req, rsp); otherwise, define runner in module.py (see docs/python.md)`,
@@ -225,17 +230,29 @@ async function sourceFiles(
   folder: string,
   prefix: string,
   depth: number,
+  followsLinks: boolean,
 ): Promise<string[]> {
   const files: string[] = [];
-  const entries = await readdir(join(folder, prefix), { withFileTypes: true });
+  const entries = await readdir(join(folder, prefix), {
+    withFileTypes: true,
+  }).catch(() => []);
   for (const entry of entries) {
     const { name } = entry;
-    if (entry.isFile() && SOURCE.test(name)) files.push(prefix + name);
+    const isLink = followsLinks && entry.isSymbolicLink();
+    if ((entry.isFile() || isLink) && SOURCE.test(name))
+      files.push(prefix + name);
     const isPackage =
-      entry.isDirectory() && IDENTIFIER.test(name) && !SKIPPED.test(name);
+      (entry.isDirectory() || isLink) &&
+      IDENTIFIER.test(name) &&
+      !SKIPPED.test(name);
     if (isPackage && depth > 0)
       files.push(
-        ...(await sourceFiles(folder, `${prefix}${name}/`, depth - 1)),
+        ...(await sourceFiles(
+          folder,
+          `${prefix}${name}/`,
+          depth - 1,
+          followsLinks,
+        )),
       );
   }
   return files.sort();

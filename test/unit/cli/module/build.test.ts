@@ -28,7 +28,10 @@ func main() { fn.RegisterFunctionRunnerServiceServer(nil, &Function{region: "eu"
 
 /** Runs the command without any toolchain, so that it ends after planning. */
 async function plan(files: Record<string, unknown>, ...paths: string[]) {
-  const { dir } = project(files);
+  return await planIn(project(files).dir, ...paths);
+}
+
+async function planIn(dir: string, ...paths: string[]) {
   const env = { PATH: dir, XDG_CACHE_HOME: project({}).dir };
   const args = paths.map((path) =>
     path.startsWith("--") ? path : join(dir, path),
@@ -44,7 +47,13 @@ describe("cli/module/build", () => {
       paths: [".", "typo"],
       want: /cannot read ".*typo"/u,
     },
-    { name: "a file", files: FUNCTION, paths: ["main.go"], want: "got a file" },
+    { name: "a file", files: FUNCTION, paths: ["go.mod"], want: "got a file" },
+    {
+      name: "a pattern without a match",
+      files: {},
+      paths: ["..."],
+      want: "matches no main package",
+    },
     {
       name: "a directory without a project",
       files: {},
@@ -126,6 +135,44 @@ describe("cli/module/build", () => {
       expect(existsSync(join(dir, "out"))).toBe(false);
     },
   );
+
+  it.each([
+    ["go", "go/cmd/a/"],
+    ["go", "go/cmd/a/main.go"],
+    ["go", "go/_tools/b"],
+    ["go", "go/cmd/linked"],
+    ["python", "python"],
+  ])(
+    "finds the %s function in %s among links and unreadable files",
+    async (language, path) => {
+      const { dir, run } = project({
+        "go/go.mod": GO["go.mod"],
+        "go/cmd/a/main.go": MAIN,
+        "go/cmd/a/package": "",
+        "go/_tools/b/main.go": MAIN,
+        "go/web/large.go": Buffer.alloc(17_000_000, "a"),
+        "outside/main.go": MAIN,
+        "outside/fn.py": RUNNER,
+        "python/requirements.txt": "",
+        "python/latin1.py": Buffer.from("# é", "latin1"),
+      });
+      await run(`mkdir -m 0 go/data python/data && mkfifo go/web/pipe.go &&
+      ln -s missing go/web/dangling.go && ln -s ../../outside go/cmd/linked &&
+      ln -s ../outside python/function`);
+
+      const { stderr } = await planIn(dir, path);
+      await run("rmdir go/data python/data");
+
+      expect(stderr).toContain(`using this CLI's ${language} adapter`);
+    },
+  );
+
+  it("names an unreadable Go file if it finds no function", async () => {
+    const { dir, run } = project(GO);
+    await run("ln -s missing main.go");
+
+    expect((await planIn(dir, ".")).stderr).toMatch(/ENOENT.*main\.go/u);
+  });
 
   it("names the missing toolchain of --lang, and leaves no lock or work files", async () => {
     const files = { ...FUNCTION, "package.json": {} };
