@@ -6,7 +6,7 @@ import { statusErrorAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
 import { HTML_PAGE, sniffContent } from "../transport/content-sniffing.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
-import { refuse, withDetail, withRedirect } from "../error.js";
+import { isRefusal, refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
 import type { Credential } from "./credentials/credential.js";
 import {
@@ -40,13 +40,6 @@ export interface DeliveredManifest {
   readonly redirectedTo: string | null;
 }
 
-/** The result of a HEAD request. */
-export interface CheckResult {
-  readonly usedCredential: boolean;
-  /** The `Docker-Content-Digest` header; null if the registry sent none. */
-  readonly claimedDigest: string | null;
-}
-
 /** A streaming blob download. */
 export interface DeliveredBlob {
   readonly chunks: AsyncIterable<Uint8Array>;
@@ -77,16 +70,16 @@ export interface Registry {
     scope: RequestScope,
   ): Promise<DeliveredManifest>;
   /**
-   * Checks with one HEAD request that a manifest or blob exists and that the caller may access it.
-   * A redirect to blob storage is treated as success.
+   * Returns the `Docker-Content-Digest` of a manifest or blob, with one HEAD request. Null is not a
+   * denial, so the caller must fall back to GET: some registries refuse every HEAD request.
    * @param reference a digest, or for a manifest also a tag
    */
-  check(
+  headDigest(
     kind: "manifests" | "blobs",
     reference: string,
     puller: Puller,
     scope: RequestScope,
-  ): Promise<CheckResult>;
+  ): Promise<string | null>;
   /**
    * Fetches one page of a manifest's referrers, at most 1 MiB. Ignores a next-page link to another
    * server or repository.
@@ -136,7 +129,7 @@ export function createRegistry(
     const { response, usedCredential } = result;
     const redirectedTo =
       response.url.origin === url.origin ? null : escaped(response.url.host);
-    if (isSuccess(response, method))
+    if (isExpected(response, method))
       return { response, usedCredential, redirectedTo };
     // A 5xx normally means an outage, but 501 here means that the registry lacks the referrers API.
     if (response.status === 501 && path.startsWith("referrers/")) {
@@ -169,22 +162,18 @@ export function createRegistry(
       };
     },
 
-    async check(kind, reference, puller, scope) {
-      const path = `${kind}/${reference}`;
-      const { response, usedCredential } = await request(
-        "HEAD",
-        path,
-        puller,
-        scope,
-      );
-      await response.discard();
-      return {
-        usedCredential,
-        claimedDigest:
-          response.status === 200
-            ? lastHeader(response, "docker-content-digest")
-            : null,
-      };
+    async headDigest(kind, reference, puller, scope) {
+      try {
+        const path = `${kind}/${reference}`;
+        const { response } = await request("HEAD", path, puller, scope);
+        await response.discard();
+        return response.status === 200
+          ? lastHeader(response, "docker-content-digest")
+          : null;
+      } catch (thrown) {
+        if (isRefusal(thrown)) return null;
+        throw thrown;
+      }
     },
 
     async referrers(digest, next, puller, scope) {
@@ -270,11 +259,14 @@ async function readManifestBytes(
 }
 
 /**
- * For HEAD, a redirect counts as success. It is not followed, because storage may reject HEAD on a
- * URL signed for GET.
+ * For HEAD, 501 means that the server lacks the method, not that it is down. A redirect is not an
+ * error either. It is not followed, because storage may reject HEAD on a URL signed for GET.
  */
-function isSuccess({ status }: HttpResponse, method: "GET" | "HEAD"): boolean {
-  return status === 200 || (method === "HEAD" && status >= 300 && status < 400);
+function isExpected({ status }: HttpResponse, method: "GET" | "HEAD"): boolean {
+  const isRedirect = status >= 300 && status < 400;
+  return (
+    status === 200 || (method === "HEAD" && (isRedirect || status === 501))
+  );
 }
 
 function lastHeader(response: HttpResponse, name: string): string | null {

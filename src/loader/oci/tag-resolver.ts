@@ -1,7 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
-import { isRefusal, type LoaderError } from "../error.js";
+import type { LoaderError } from "../error.js";
 import type { PointerStore } from "../store/pointer-store.js";
 import { entryLimit } from "../../util/lru.js";
 import type { Image } from "./images/image.js";
@@ -155,15 +155,9 @@ export function createTagResolver({
     puller: Puller,
     scope: RequestScope,
   ): Promise<Digest | null> {
-    try {
-      const result = await registry.check("manifests", tag, puller, scope);
-      const digest = parseDigest(result.claimedDigest ?? "");
-      return digest.kind === "ok" ? digest.value : null;
-    } catch (thrown) {
-      // Fall back to GET: only its response has error text, and some servers do not support HEAD.
-      if (isRefusal(thrown)) return null;
-      throw thrown;
-    }
+    const header = await registry.headDigest("manifests", tag, puller, scope);
+    const digest = parseDigest(header ?? "");
+    return digest.kind === "ok" ? digest.value : null;
   }
 
   return {

@@ -242,7 +242,7 @@ export function createImages(parts: ImagesDependencies): Images {
       refuseModuleAsManifest(fetched.bytes, digest);
       return await keep(fetched, puller);
     }
-    const { claimedDigest } = await registry.check(
+    const claimedDigest = await registry.headDigest(
       "manifests",
       digest,
       puller,

@@ -78,15 +78,14 @@ export function createLayerAccess(
       accessKey(access),
       async (sharedScope) => {
         if (await proofs.wasProved(access)) return undefined;
-        const result = await registry.check(
+        const claimedDigest = await registry.headDigest(
           "blobs",
           layer.digest,
           puller,
           sharedScope,
         );
         // Require the digest header, because a maintenance page may respond with 200 to everything.
-        if (result.claimedDigest === layer.digest)
-          await proofs.prove(access, false);
+        if (claimedDigest === layer.digest) await proofs.prove(access, false);
         return undefined;
       },
       scope,

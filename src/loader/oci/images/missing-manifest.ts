@@ -40,10 +40,7 @@ export async function explainMissing(
       ? thrown
       : refuse(thrown.code, [thrown.message, ...hints].join("; "), thrown);
   const headDigest = async (kind: "manifests" | "blobs", reference: string) =>
-    await registry.check(kind, reference, puller, scope).then(
-      ({ claimedDigest }) => claimedDigest,
-      () => null,
-    );
+    await registry.headDigest(kind, reference, puller, scope).catch(() => null);
   // Check the tag only if the reference pinned this digest. For a missing index entry, the tag is
   // already resolved.
   const tag = puller.at.digest === digest ? puller.at.tag : null;

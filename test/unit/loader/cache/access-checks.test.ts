@@ -452,6 +452,26 @@ describe("loader/cache/access-checks, through the loader", () => {
     },
   );
 
+  it.each([400, 401, 403, 404, 405, 501])(
+    "verifies access with GET if the registry responds to HEAD with %i",
+    async (status) => {
+      registry.requireBasic(OWNER);
+      registry.intercept(({ method }) =>
+        method === "HEAD" ? { status } : "pass",
+      );
+      const source = publish("a/b");
+      const test = open();
+      await load(test, source, OWNER);
+
+      test.advance(RECHECK_MS);
+      await load(test, source, OWNER);
+      expect(requestLines().at(-1)).toMatch("GET /v2/a/b/manifests/");
+      // The layers are cached, but another repository needs its own access check.
+      await load(test, publish("a/c"), OWNER);
+      expect(requestLines().at(-1)).toMatch("GET /v2/a/c/blobs/");
+    },
+  );
+
   it("does not fall back to a cached tag during an outage for a credential that the registry refused", async () => {
     registry.requireBasic(OWNER);
     publish("a/b", "v1");
@@ -642,6 +662,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       expect(requestLines().slice(before)).toEqual([
         `GET /v2/evil/x/manifests/${forged}`,
         `HEAD /v2/evil/x/blobs/${layer}`,
+        `GET /v2/evil/x/blobs/${layer}`,
       ]);
     });
 
