@@ -137,7 +137,8 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           tools: node helm
-      - run: npm ci
+      # This job can sign and publish, so it runs no dependency's install script.
+      - run: npm ci --ignore-scripts
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           merge-multiple: true
