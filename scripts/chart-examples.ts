@@ -10,7 +10,12 @@ const outputDir = process.argv[2] ?? join(root, "examples/package");
 const HEADER =
   "# Generated from charts/function-wasm by `npm run examples`. See docs/install.md.\n";
 
-for (const name of ["deployment-runtime-config", "function", "pod-monitor"]) {
+for (const name of [
+  "deployment-runtime-config",
+  "function",
+  "peer-service",
+  "pod-monitor",
+]) {
   const rendered = execFileSync(
     "helm",
     [

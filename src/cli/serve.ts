@@ -189,6 +189,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
     isReady = true;
     server.setServing();
     logger.info({}, "ready");
+    peers?.checkNames();
     // Start cache eviction only after the warm-up, so that preloaded modules are marked as recently
     // used.
     const { cacheDir, maxCacheBytes: maxBytes } = config;

@@ -24,7 +24,12 @@ export {
 } from "./metrics/index.js";
 export { findConfig } from "./config.js";
 export { RequestShare } from "./request-share.js";
-export { copyFromPeers, peerKey, startPeerServer } from "./peers/index.js";
+export {
+  copyFromPeers,
+  peerKey,
+  reportUnresolvedPeers,
+  startPeerServer,
+} from "./peers/index.js";
 export { type ChosenModule, prepareModule } from "./prepare-module.js";
 export { createRecorder } from "./recording/recorder.js";
 export { redactSecrets } from "./recording/redact.js";

@@ -107,6 +107,13 @@ server-side apply rejects a repeated name.
 {{- if and .peers.enabled (not .cache.persistence) }}9444{{ end }}
 {{- end }}
 
+{{/* The name of the replicas' headless Service, which must be a DNS label. */}}
+{{- define "function-wasm.peerService" -}}
+{{- $name := replace "." "-" .name }}
+{{- if gt (len $name) 57 }}{{ $name = print (trunc 48 $name) "-" (sha256sum .name | trunc 8) }}{{ end }}
+{{- $name }}-peers
+{{- end }}
+
 {{/* The files in /keys, as YAML. The runtime reloads them, so they need no checksum annotation. */}}
 {{- define "function-wasm.keys" -}}
 {{- $files := dict }}

@@ -143,8 +143,7 @@ spec:
                 {{- end }}
                 {{- if $peerPort }}
                 - --peer-address=:{{ $peerPort }}
-                # Crossplane's headless Service, which resolves to the ready pods of the active revision.
-                - --peers={{ $v.name }}.{{ $v.namespace }}.svc:{{ $peerPort }}
+                - --peers={{ include "function-wasm.peerService" $v }}.{{ $v.namespace }}.svc:{{ $peerPort }}
                 {{- end }}
                 {{- range $v.ownRepositories }}
                 - {{ print "--own-repository=" . | quote }}

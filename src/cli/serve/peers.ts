@@ -3,6 +3,7 @@ import { ConfigError, type Environment } from "../../config/config.js";
 import {
   copyFromPeers,
   peerKey,
+  reportUnresolvedPeers,
   startPeerServer,
 } from "../../function/index.js";
 import { openDownloadCache } from "../../loader/index.js";
@@ -16,6 +17,8 @@ export interface Peers {
   readonly address: string | undefined;
   /** Copies the cache of the replicas in `--peers`, if that flag is set. Never rejects. */
   copy(): Promise<void>;
+  /** Starts the check that the names in `--peers` resolve. Call it when the server is ready. */
+  checkNames(): void;
   /** Aborts the cache transfer from peers and stops listening. Never rejects. */
   close(): Promise<void>;
 }
@@ -51,12 +54,14 @@ export async function startPeers(
   const server =
     peerAddress &&
     (await startPeerServer(
-      // Default to the gRPC listen host, because replicas discover each other through the gRPC
-      // Service's addresses.
+      // Default to the gRPC listen host, because replicas discover each other by their pods'
+      // addresses.
       { ...peerAddress, host: peerAddress.host ?? config.address.host },
       { ...parts, usesSince: (atMs) => runtime.loader().usesSince(atMs) },
     ));
   const closing = new AbortController();
+  const { signal } = closing;
+  const discovery = { ...parts, peers, signal, metrics, lookup: systemLookup };
   let copying: Promise<void> | undefined;
   return {
     address: server?.address,
@@ -69,17 +74,11 @@ export async function startPeers(
         );
         return;
       }
-      const { signal } = closing;
-      copying = copyFromPeers({
-        ...parts,
-        peers,
-        timeoutMs,
-        signal,
-        quota,
-        metrics,
-        lookup: systemLookup,
-      });
+      copying = copyFromPeers({ ...discovery, timeoutMs, quota });
       await copying;
+    },
+    checkNames() {
+      reportUnresolvedPeers(discovery);
     },
     async close() {
       closing.abort();

@@ -153,7 +153,7 @@ function addOwnMetrics(
   });
   const unreachablePeers = make.counter({
     name: "function_wasm_peers_unreachable_total",
-    help: "Peers that could not be resolved or contacted at startup.",
+    help: "Peers that could not be contacted at startup, and names in --peers that do not resolve.",
     labels: [],
   });
   const loads = make.counter({

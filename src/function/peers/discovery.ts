@@ -19,6 +19,8 @@ const MAX_PEERS = 8;
 /** A new pod may have no connectivity until its NetworkPolicy is applied or its sidecar starts. */
 const RETRY_WINDOW_MS = 10_000;
 const RETRY_DELAY_MS = 500;
+/** Covers a readiness probe, and the 30 s for which CoreDNS caches a missing name. */
+const DNS_PROPAGATION_MS = 45_000;
 const RETRYABLE_ERRNOS = new Set([
   "EAI_AGAIN",
   "ECONNREFUSED",
@@ -75,6 +77,25 @@ export async function findPeers(options: DiscoveryOptions): Promise<Peer[]> {
     }
     return peers;
   }
+}
+
+/**
+ * Reports the names that have no address although this replica is ready. At startup, a wrong name
+ * looks like a first installation. Later, a Service must resolve at least to this pod.
+ */
+export function reportUnresolvedPeers(options: DiscoveryOptions): void {
+  const { logger, metrics, peers, signal } = options;
+  async function check(name: PeerAddress): Promise<void> {
+    const found = await resolve(name, options);
+    if (found.length > 0 || signal.aborted) return;
+    logger.warn(
+      { peer: name.host, expected: "a headless Service that selects this pod" },
+      "a name in --peers does not resolve",
+    );
+    metrics.peerUnreachable();
+  }
+  for (const name of peers)
+    setTimeout(() => void check(name), DNS_PROPAGATION_MS).unref();
 }
 
 function isRetryable({ thrown }: Unreachable): boolean {

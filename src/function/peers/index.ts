@@ -5,5 +5,6 @@
  * Never: decides whether a module may run. Copied files are used like any other cached files.
  */
 export { copyFromPeers } from "./copy.js";
+export { reportUnresolvedPeers } from "./discovery.js";
 export { peerKey } from "./protocol.js";
 export { startPeerServer } from "./server.js";

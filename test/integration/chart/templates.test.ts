@@ -227,7 +227,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     ]);
   });
 
-  it("finds peers through the Function's Service, and opens their port to replicas only", () => {
+  it("finds peers through its own headless Service, and opens their port to replicas only", () => {
     const { find, pod } = render({
       name: "wasm",
       networkPolicy: { enabled: true },
@@ -236,14 +236,27 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     expect(pod.containers[0].args).toEqual(
       expect.arrayContaining([
         "--peer-address=:9444",
-        "--peers=wasm.crossplane-system.svc:9444",
+        "--peers=wasm-peers.crossplane-system.svc:9444",
       ]),
     );
+    expect(find("Service")).toMatchObject({
+      metadata: { name: "wasm-peers", namespace: "crossplane-system" },
+      spec: { clusterIP: "None", selector: SELECTOR.matchLabels },
+    });
     const { egress, ingress } = find("NetworkPolicy").spec;
     const [replicas, ports] = [[{ podSelector: SELECTOR }], [{ port: 9444 }]];
     expect(ingress).toContainEqual({ from: replicas, ports });
     expect(egress).toContainEqual({ to: replicas, ports });
   });
+
+  it.each(["a.b", "a".repeat(63)])(
+    "gives the Service of %s a valid name",
+    (name) => {
+      expect(render({ name }).find("Service").metadata.name).toMatch(
+        /^[a-z0-9-]{1,57}-peers$/u,
+      );
+    },
+  );
 
   it.each([
     [{ peers: { enabled: false } }, "peers.enabled is false"],

@@ -1,8 +1,9 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { inCopyOrder } from "../../../../src/function/peers/copy-order.js";
 import { copyFromPeers } from "../../../../src/function/peers/copy.js";
+import { reportUnresolvedPeers } from "../../../../src/function/peers/discovery.js";
 import {
   parseIndex,
   parseRecords,
@@ -78,6 +79,28 @@ describe("peers: DNS", () => {
 
     expect(lookups).toBe(1);
     expect(lines).toMatchObject([{ level: "info", fields: { peers: 0 } }]);
+  });
+
+  it("reports a name that never resolves, but not that of the first pod's Service", async () => {
+    vi.useFakeTimers();
+    onTestFinished(() => void vi.useRealTimers());
+    const { lines, logger } = recordingLogger();
+    const metrics = { peerUnreachable: vi.fn() };
+    const publishedAtMs = Date.now() + 35_000;
+
+    reportUnresolvedPeers({
+      ...{ logger, metrics, signal: new AbortController().signal },
+      peers: ["right", "wrong"].map((host) => ({ host, port: 9444 })),
+      async lookup(host) {
+        if (host === "right" && Date.now() > publishedAtMs)
+          return [{ address: "127.0.0.1" }];
+        throw Object.assign(new Error("not found"), { code: "ENOTFOUND" });
+      },
+    });
+    await vi.runAllTimersAsync();
+
+    expect(lines).toMatchObject([{ level: "warn", fields: { peer: "wrong" } }]);
+    expect(metrics.peerUnreachable).toHaveBeenCalledOnce();
   });
 
   it("retries a temporary DNS failure for 10 s, and warns once", async () => {
