@@ -1,4 +1,10 @@
 #!/usr/bin/env node
+
+// Without a listener, SIGUSR1 opens Node's debugger, through which any process in the pod can run code.
+const nodeFlags = [...process.execArgv, process.env["NODE_OPTIONS"] ?? ""];
+if (!nodeFlags.some((flag) => flag.includes("--inspect")))
+  process.on("SIGUSR1", () => undefined);
+
 /**
  * Loads the program. Prints a one-line error if the process runs out of file descriptors while
  * loading.
