@@ -72,7 +72,7 @@ function flagsPage(
     ].join("\n"),
     "## Flags of other systems",
     "These flags belong to other WebAssembly runtimes for Crossplane: `--network` to a Go implementation, the " +
-      "rest to [guestfn](comparison.md#guestfn). They are never silently ignored. Setting a flag " +
+      "rest to [guestfn](comparison.md#guestfn). The server never ignores them. Setting a flag " +
       "or its environment variable stops startup, unless it has the accepted value.",
     [
       "| Flag | Environment variable | Accepted value | Reason |",

@@ -57,7 +57,7 @@ import {
 } from "./policy/layer.js";
 import { addedKinds } from "./policy/added-kinds.js";
 import { permittedUnsafeKinds } from "./policy/unsafe-kinds.js";
-import { policyWarnings } from "./policy/warnings.js";
+import { createPolicyWarningLog, policyWarnings } from "./policy/warnings.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
 import {
   signatureRequirementFor,
@@ -161,6 +161,8 @@ export interface Admission {
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   policyWarnings(input: AdmittedInput): Promise<readonly string[]>;
+  /** Returns warnings about the rules of the operator policy, one line each. */
+  operatorRuleWarnings(): readonly string[];
   /**
    * Lists the exposures (namespaces, required resources, conditions, context) of an XR-chosen
    * module that neither policy layer restricts. Empty for a step without `module.from` or with the
@@ -223,6 +225,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     engine,
     signatureFlags = NO_SIGNATURE_FLAGS,
   } = options;
+  const logPolicyWarnings = createPolicyWarningLog();
   const manifests = createManifestCache();
   const readInput = (input: JsonObject, replacesFrom?: boolean) =>
     admitInput(input, ceilings, parsers, replacesFrom);
@@ -318,6 +321,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
       const text = compositionPolicy ?? (profile ? DENY_ALL : null);
       const policy =
         text === null ? null : await compileComposition(text, context);
+      if (policy !== null && compositionPolicy !== null)
+        logPolicyWarnings(policy, profile !== undefined, logger);
       const chosen =
         module.kind === "static"
           ? { kind: "source" as const, source: module.source }
@@ -343,12 +348,18 @@ export function createAdmission(options: AdmissionOptions): Admission {
     signatureRequirement: (source, logger) =>
       signatureRequirementOf(source, { engine, logger, scope: null }),
 
-    async policyWarnings({ compositionPolicy: text }) {
+    async policyWarnings({ compositionPolicy: text, profile }) {
       if (text === null) return [];
       return policyWarnings(
         await compileComposition(text, { engine, scope: null }),
         "composition",
+        profile !== undefined,
       );
+    },
+
+    operatorRuleWarnings() {
+      const policy = options.operatorPolicy();
+      return policy?.ruleCount ? policyWarnings(policy, "operator") : [];
     },
 
     async unrestrictedExposures({ module, compositionPolicy: text, profile }) {

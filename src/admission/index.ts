@@ -106,6 +106,10 @@ export {
   parseQuantity,
   type QuantityResult,
 } from "../util/formats/quantity.js";
-export { guestfnConfigWarning, guestfnHint } from "./guestfn-input.js";
+export {
+  guestfnConfigWarning,
+  guestfnEgressWarning,
+  guestfnHint,
+} from "./guestfn-input.js";
 export { ANY_CREDENTIAL } from "./manifest/manifest.js";
 export { checkStepEnv, readStepEnv } from "./step-env.js";

@@ -170,6 +170,7 @@ async function validate(
           takeAudited: () => audited.splice(0),
         },
         report,
+        flagWarnings: runtime.flagWarnings(),
         exclude: options.exclude ?? [],
         functionName: options.functionName ?? null,
         recordings,

@@ -21,6 +21,8 @@ export interface UnsupportedFlag {
 export const unsupportedFlags: readonly UnsupportedFlag[] = [
   { name: "cosign-trust-instance", env: "COSIGN_TRUST_INSTANCE", off: null, why: "the runtime does not download a trusted root: pass a file with --cosign-trusted-root" },
   { name: "cosign-tuf-refresh", env: "COSIGN_TUF_REFRESH", off: null, why: "the runtime does not download a trusted root: pass a file with --cosign-trusted-root, which is reloaded on change" },
+  { name: "module-compile-timeout", env: "MODULE_COMPILE_TIMEOUT", off: null, why: "a compile's CPU time limit is derived from the module's size, which --max-module-size limits" },
+  { name: "module-size-limit", env: "MODULE_SIZE_LIMIT", off: null, why: "use --max-module-size (MAX_MODULE_SIZE)" },
   { name: "network", env: null, off: "tcp", why: "gRPC is served over TCP only: omit the flag or use --network=tcp, and set the listen address with --address" },
   { name: "profile-guests", env: null, off: null, why: "modules are not profiled" },
 ];

@@ -8,6 +8,15 @@ import type { Settings } from "./settings.js";
 const SUFFIX = "/a/a";
 /** A reference without a registry means Docker Hub, where a third party may own the intended name. */
 const REGISTRY = /^(?:[^/]*[.:]|localhost(?:\/|$))/iu;
+/** Registries on which anyone can create a repository. The hosts are canonical. */
+const PUBLIC_REGISTRIES = [
+  /^(?:index\.docker|ghcr|quay)\.io$/u,
+  /^xpkg\.(?:crossplane|upbound)\.io$/u,
+  /^(?:[a-z]+\.)?gcr\.io$/u,
+  /^[a-z0-9-]+-docker\.pkg\.dev$/u,
+  /^registry\.(?:gitlab|digitalocean|hub\.docker)\.com$/u,
+  /^(?:public\.ecr\.aws|codeberg\.org|ttl\.sh)$/u,
+];
 
 /**
  * Returns the entries of `--own-repository`, in the canonical form of a module's repository.
@@ -53,4 +62,14 @@ export function readOwnRepositories(
     }
     return own;
   });
+}
+
+/** Warns about each canonical entry that is a whole public registry. */
+export function ownRepositoryWarnings(entries: readonly string[]): string[] {
+  return entries
+    .filter((entry) => PUBLIC_REGISTRIES.some((host) => host.test(entry)))
+    .map(
+      (host) =>
+        `${quoted(host)} is a public registry, so anyone's module there is compiled with the less safe Winch: add your own path, such as ${host}/example-org`,
+    );
 }

@@ -7,7 +7,7 @@ import {
 import { type Principal } from "../../src/admission/cedar/policy.js";
 import { policySchema } from "../../src/admission/cedar/schema.js";
 import { createTestPolicyEngine } from "../support/policy-engine.js";
-import { textOf } from "./committed-files.js";
+import { committedFiles, textOf } from "./committed-files.js";
 
 const DOC = textOf("docs/cedar-policy.md");
 
@@ -34,6 +34,19 @@ describe("docs/cedar-policy.md", () => {
     if (result.kind === "error") throw new Error(result.message);
     return result.policy;
   }
+
+  it("has no policy with a warning, nor do the other pages and the examples", async () => {
+    const policies = committedFiles()
+      .filter((file) => /^(?!test).*\.(?:md|cedar|yaml)$/u.test(file))
+      .flatMap(policiesIn);
+
+    expect(policies.length).toBeGreaterThan(30);
+    for (const policy of policies)
+      expect(await compiled(policy), policy).toMatchObject({
+        warnings: [],
+        defaultAllowWarnings: [],
+      });
+  });
 
   it("lists every attribute of the principal", () => {
     const listed = DOC.matchAll(/^\| `principal\.(\w+)` /gm);
@@ -101,6 +114,17 @@ describe("docs/cedar-policy.md", () => {
     ]);
   });
 });
+
+/** Finds whole policies: Cedar files, Cedar code blocks and `compositionPolicy` values. */
+function policiesIn(file: string): string[] {
+  const text = textOf(file);
+  if (file.endsWith(".cedar")) return [text];
+  const blocks = text.matchAll(/```cedar.*\n(?!when)([^]*?)```/gu);
+  const values = text.matchAll(
+    /^( *)compositionPolicy: \|-?\n((?:\1 .*\n|\n)+)/gmu,
+  );
+  return [...blocks, ...values].map((match) => match.at(-1) ?? "");
+}
 
 /** Parses the sections under "Examples by action". */
 function examples(): Example[] {

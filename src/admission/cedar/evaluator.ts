@@ -5,6 +5,7 @@ import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
 import { compileDialAddress } from "./dial-address.js";
 import { foldedProblem } from "./folded.js";
+import { ruleWarnings, skippedForbidWarnings } from "./lint/index.js";
 import { literalProblem } from "./literals.js";
 import type { JobReply, PolicyJob, Verdict } from "./worker/messages.js";
 import {
@@ -22,11 +23,7 @@ import {
   signatureProblem,
   signatureRules,
 } from "./signature-rules.js";
-import {
-  type PolicyRule,
-  isForEveryAction,
-  readStructure,
-} from "./structure.js";
+import { type PolicyRule, readStructure } from "./structure.js";
 import { validatePolicy } from "./validation.js";
 
 /**
@@ -59,13 +56,20 @@ export function createEvaluator(cedar: Cedar): Evaluator {
       decideBy(idFor(hash, text, request), samplePrincipal, request);
     const warnings = [
       ...validated.value.warnings,
-      ...generalPermitWarnings(rules, structure.rules),
+      ...ruleWarnings(rules, structure),
     ];
+    const responseRules = readResponseRules(rules);
     const report = {
       ...structure,
       warnings,
+      defaultAllowWarnings: skippedForbidWarnings(
+        cedar,
+        validated.value,
+        structure,
+        responseRules,
+      ),
       dialAddress: dialAddress.value,
-      responseRules: readResponseRules(rules),
+      responseRules,
     };
     return { kind: "compiled", report };
   }
@@ -145,23 +149,6 @@ function problemIn(
       return `rule "${named[position]?.id ?? ""}": ${problem}`;
   }
   return null;
-}
-
-/**
- * Warns about each `permit` for every action, which lifts more restrictions than most authors
- * intend.
- */
-function generalPermitWarnings(
-  rules: readonly PolicyJson[],
-  named: readonly PolicyRule[],
-): string[] {
-  return rules.flatMap((rule, position) =>
-    rule.effect === "permit" && isForEveryAction(rule)
-      ? [
-          `rule "${named[position]?.id ?? ""}" permits every action, pullModule and spendCredential included`,
-        ]
-      : [],
-  );
 }
 
 function evaluate(cedar: Cedar, id: string, request: CedarRequest): Verdict {

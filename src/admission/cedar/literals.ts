@@ -22,7 +22,7 @@ export function literalProblem(policy: PolicyJson): string | null {
   return null;
 }
 
-interface Entity {
+export interface Entity {
   readonly type: string;
   readonly id: string;
 }
@@ -90,7 +90,7 @@ function repositoryProblem(id: string): string | null {
   return rest === rest.toLowerCase() ? null : "a repository must be lower case";
 }
 
-function hostProblem(id: string): string | null {
+export function hostProblem(id: string): string | null {
   const name = id.startsWith("*.") ? id.slice(2) : id;
   if (name.includes("*"))
     return 'expected a host, or "*." and a domain, with no other "*"';

@@ -26,6 +26,8 @@ export interface CompiledPolicy {
   readonly ruleCount: number;
   /** Warnings about rules that never apply or that apply to everything, one line each. */
   readonly warnings: readonly string[];
+  /** Further warnings, which do not apply under the restricted profile. */
+  readonly defaultAllowWarnings: readonly string[];
   /** Actions that at least one rule names as `action ==` or `action in`. */
   readonly scopedActions: ReadonlySet<ActionName>;
   readonly responseRules: ResponseRules;

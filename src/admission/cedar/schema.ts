@@ -1,4 +1,9 @@
-import { actionNamed, actionNames, type VaryingContext } from "./actions.js";
+import {
+  actionNamed,
+  type ActionName,
+  actionNames,
+  type VaryingContext,
+} from "./actions.js";
 
 /**
  * Returns the Cedar schema that policies of both layers are validated against.
@@ -33,10 +38,16 @@ export function policySchemaWithoutRepository(
   return schemaWith("", selectorLabels, true);
 }
 
+/** The schema variant in which no request has another action than `composeResource`. */
+export function composeResourceSchema(): string {
+  return schemaWith("", [], true, ["composeResource"]);
+}
+
 function schemaWith(
   repository: string,
   selectorLabels: readonly string[],
   hasIdentity: boolean,
+  applicable: readonly ActionName[] = actionNames,
 ): string {
   const labels = selectorLabels.map((key) => `"${key}"?: String`).join(", ");
   return `
@@ -51,12 +62,16 @@ entity Condition { "type": String };
 entity ContextKey { key: String };
 entity Module { namespace: String, xrKind: String, claimKind: String, composition: String };
 
-${actionDeclarations({ repository, labels, hasIdentity })}
+${actionDeclarations({ repository, labels, hasIdentity }, applicable)}
 `;
 }
 
-function actionDeclarations(varying: VaryingContext): string {
+function actionDeclarations(
+  varying: VaryingContext,
+  applicable: readonly ActionName[],
+): string {
   const declarations = actionNames.map((name) => {
+    if (!applicable.includes(name)) return `action ${name};`;
     const { principal, resource, context } = actionNamed(name);
     const attributes = typeof context === "string" ? context : context(varying);
     return `action ${name} appliesTo {

@@ -14,11 +14,12 @@ import { inTextOrder } from "./structure.js";
  */
 const maxRules = 10_000;
 
-const maxWarnings = 32;
+export const maxWarnings = 32;
 
 export interface ValidPolicy {
   /** In text order. */
   readonly rules: readonly PolicyJson[];
+  readonly ruleTexts: readonly string[];
   /** Warnings about rules that never apply, one line each. */
   readonly warnings: readonly string[];
 }
@@ -55,9 +56,10 @@ export function validatePolicy(
     const errors = validationErrors.map(({ error }) => error);
     return parseError(cedarMessage(errors, text));
   }
-  const rules = inTextOrder(parts.policies).map((rule) => jsonOf(cedar, rule));
+  const ruleTexts = inTextOrder(parts.policies);
+  const rules = ruleTexts.map((rule) => jsonOf(cedar, rule));
   const warnings = inertRules(cedar, text, selectorLabels, validationWarnings);
-  return { kind: "ok", value: { rules, warnings } };
+  return { kind: "ok", value: { rules, ruleTexts, warnings } };
 }
 
 /**
@@ -145,7 +147,7 @@ function inertRules(
   return [...new Set(lines)].slice(0, maxWarnings);
 }
 
-function isImpossibleRuleWarning({ error }: ValidationError): boolean {
+export function isImpossibleRuleWarning({ error }: ValidationError): boolean {
   return /policy is impossible|unable to find an applicable action/u.test(
     error.message,
   );

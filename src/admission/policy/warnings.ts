@@ -1,3 +1,5 @@
+import type { Logger } from "../../common/ports.js";
+import { createLogOnce } from "../../util/log-once.js";
 import {
   actionNamed,
   actionNames,
@@ -8,12 +10,15 @@ import { NO_SIGNATURE_FLAGS, type SignatureFlags } from "./signature.js";
 
 /**
  * Returns warnings about rules that probably do not do what their author intended, one line each.
+ * @param isDefaultDeny whether every action needs a `permit`, as in the restricted profile
  */
 export function policyWarnings(
   policy: CompiledPolicy,
   layer: PolicyLayer,
+  isDefaultDeny = false,
 ): string[] {
   const warnings = [...policy.warnings];
+  if (!isDefaultDeny) warnings.push(...policy.defaultAllowWarnings);
   if (policy.ruleCount === 0)
     warnings.push("it has no rule: it permits nothing");
   for (const action of actionNames) {
@@ -49,4 +54,20 @@ export function operatorPolicyWarnings(
       "it has a rule for trustSigner, but the runtime has no --cosign-trusted-root: no keyless signature can be verified",
     );
   return warnings;
+}
+
+/** Creates a function that logs the warnings of each compositionPolicy once. */
+export function createPolicyWarningLog(): (
+  policy: CompiledPolicy,
+  isDefaultDeny: boolean,
+  logger: Logger,
+) => void {
+  const restricted = createLogOnce();
+  const others = createLogOnce();
+  return (policy, isDefaultDeny, logger) => {
+    const logged = isDefaultDeny ? restricted : others;
+    if (!logged.shouldLog(policy.hash)) return;
+    for (const remark of policyWarnings(policy, "composition", isDefaultDeny))
+      logger.warn({ remark }, "composition policy warning");
+  };
 }

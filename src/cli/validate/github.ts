@@ -45,6 +45,7 @@ export function githubReport(workspace: string | undefined): Report {
     },
     // The runner treats `##[` anywhere in a line as the start of a command.
     notice: (text) => textReport.notice(text.replaceAll("##[", "##\\u005b")),
+    warning: (text) => command("warning", `validate: ${text}`, {}),
   };
 }
 

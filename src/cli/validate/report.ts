@@ -20,6 +20,8 @@ export interface Report {
   failure(text: string, file: string | null): string;
   /** Formats a stderr line about something that was skipped. */
   notice(text: string): string;
+  /** Formats a stderr line with a warning that belongs to no Input. */
+  warning(text: string): string;
 }
 
 /** The totals for the summary. */
@@ -34,6 +36,7 @@ export interface Count {
 }
 
 const errorLine = (text: string) => `validate: ${text}\n`;
+const warningLine = (text: string) => errorLine(`warning: ${text}`);
 
 /**
  * The human-readable report: one line per admitted Input or validation error, then its warnings and
@@ -63,6 +66,7 @@ export const textReport: Report = {
   },
   failure: errorLine,
   notice: errorLine,
+  warning: warningLine,
 };
 
 /**
@@ -108,6 +112,7 @@ export const jsonReport: Report = {
   summary: () => "",
   failure: errorLine,
   notice: errorLine,
+  warning: warningLine,
 };
 
 const MAX_PATH_CHARS = 4096;

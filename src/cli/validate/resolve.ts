@@ -5,6 +5,7 @@ import {
   type AdmittedInput,
   checkRuntimeAndConfig,
   type CompositeResource,
+  guestfnEgressWarning,
   type JsonValue,
   type ModuleManifest,
   responseRefusalCodes,
@@ -264,5 +265,8 @@ function checkCompatibility(
         message:
           "the module requires egress (requires.egress.http), and its signature is not verified",
       });
+    const httpsOnly = guestfnEgressWarning(manifest);
+    if (httpsOnly !== null)
+      warnings.push({ code: "egress-https-only", message: httpsOnly });
   }
 }

@@ -30,6 +30,7 @@ import type { Warning } from "./warning.js";
 export interface ValidateFilesOptions {
   readonly parts: CheckParts;
   readonly report: Report;
+  readonly flagWarnings: readonly string[];
   /** Checks only the steps that call this function. Null selects steps by their Input. */
   readonly functionName: string | null;
   /** The requests to check each Input with. Without files, the requests' own Inputs are checked. */
@@ -52,13 +53,14 @@ export async function validateFiles(
   locations: readonly string[],
   options: ValidateFilesOptions,
 ): Promise<ExitCode> {
-  const { parts, report } = options;
+  const { flagWarnings, parts, report } = options;
+  for (const text of flagWarnings) process.stderr.write(report.warning(text));
   const count = {
     admitted: 0,
     notLoaded: 0,
     refused: 0,
     errors: 0,
-    warnings: 0,
+    warnings: flagWarnings.length,
     failures: 0,
   };
   const skipped = createSkipCounter();

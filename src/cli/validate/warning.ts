@@ -34,6 +34,7 @@ export type WarningCode =
   | "credential-withheld"
   | "declared-refused"
   | "deprecated-version"
+  | "egress-https-only"
   | "egress-unsigned"
   | "left-out"
   | "limit-at-ceiling"

@@ -868,6 +868,40 @@ ${NOT_LOADED}
       );
     });
 
+    it("warns once about the operator policy and a public --own-repository", async () => {
+      const root = await filesOf({
+        "p.cedar": "forbid (principal, action, resource);",
+      });
+      const input = ociInput({ ref: pinned });
+
+      const { code, stderr, stdout } = await validateFile(
+        [input, input],
+        ["--own-repository=docker.io", `--sandbox-policy-file=${root}/p.cedar`],
+      );
+
+      expect(code).toBe(0);
+      expect(stdout).toContain("2 admitted, 0 refused, 2 warnings");
+      expect(stderr).toMatch(/warning: --own-repository: .* public registry/u);
+      expect(stderr).toMatch(
+        /warning: --sandbox-policy-file: .* add a permit/u,
+      );
+    });
+
+    it("names the replacement for guestfn's config.allowEmpty", async () => {
+      const config = { from: "spec.config", allowEmpty: true };
+
+      const { warnings } = await warningsOf([
+        step(ociInput({ ref: pinned }, { config })),
+      ]);
+
+      expect(warnings).toMatchObject([
+        {
+          code: "config-from",
+          message: expect.stringContaining("default: {}"),
+        },
+      ]);
+    });
+
     it("warns about manifestPath combined with module.from", async () => {
       const module = { type: "Path", from: "spec.m", manifestPath: "m.yaml" };
 
@@ -1469,6 +1503,22 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       );
       expect(code).toBe(0);
     });
+
+    it.each([
+      ["contract: wasm@1.0", "", true],
+      ["contract: wasm@1.0", "scheme: http", false],
+      ["abi: 1", "", false],
+    ])(
+      "warns only if a guestfn egress rule is limited to HTTPS (%s, %s)",
+      async (abi, scheme, warns) => {
+        const { stdout } = await resolve([withManifest], {
+          "m.yaml": `${abi}\nrequires: {egress: {http: [{host: a.example, methods: [GET], ${scheme}}]}}`,
+        });
+
+        expect(stdout).toContain("the module requires egress");
+        expect(stdout.includes('"a.example" only with https')).toBe(warns);
+      },
+    );
 
     it("warns that a module.from step is not resolved without --xr", async () => {
       const { code, stdout } = await resolve([fromInput()], {});
@@ -2443,6 +2493,14 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       {
         flag: "--cosign-tuf-refresh=1h",
         want: "--cosign-tuf-refresh: not supported: ",
+      },
+      {
+        flag: "--module-size-limit=128",
+        want: "--module-size-limit: not supported: use --max-module-size",
+      },
+      {
+        flag: "--module-compile-timeout=60s",
+        want: "--module-compile-timeout: not supported: ",
       },
       {
         flag: "--cosign-key=/gone.pub",

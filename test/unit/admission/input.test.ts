@@ -856,7 +856,7 @@ describe("admission/input", () => {
         name: "an Input written for guestfn",
         object: input({ apiVersion: "guestfn.crossplane.io/v1" }),
         code: "input-version",
-        want: `apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "guestfn.crossplane.io/v1"; to migrate guestfn's Input, write apiVersion: wasm.fn.crossplane.io/v1, and configFrom: <path> in place of config: {from: <path>}`,
+        want: `apiVersion: expected wasm.fn.crossplane.io/v1 or wasm.fn.crossplane.io/v1beta1, got "guestfn.crossplane.io/v1"; to migrate guestfn's Input, write apiVersion: wasm.fn.crossplane.io/v1, and configFrom: <path> in place of config: {from: <path>}; in place of config.allowEmpty, give that field default: {} in the XRD`,
       },
       {
         name: "a manifestURL over plain HTTP",

@@ -1,7 +1,10 @@
 import { describe, expect, it } from "vitest";
 
 import { createSourceParsers } from "../../../src/loader/reference/index.js";
-import { readOwnRepositories } from "../../../src/runtime/own-repositories.js";
+import {
+  ownRepositoryWarnings,
+  readOwnRepositories,
+} from "../../../src/runtime/own-repositories.js";
 
 const read = (entry, ...mirrors) =>
   readOwnRepositories(
@@ -48,6 +51,18 @@ describe("runtime/own-repositories", () => {
     expect(() => withMirror("quay")).toThrow(
       "also serves the modules of quay.io",
     );
+  });
+
+  it.each([
+    ["GHCR.io:443/", 1],
+    ["docker.io", 1],
+    ["registry-1.docker.io", 1],
+    ["xpkg.upbound.io", 1],
+    ["europe-west1-docker.pkg.dev", 1],
+    ["ghcr.io/acme", 0],
+    ["acme.azurecr.io", 0],
+  ])("warns only about a whole public registry: %s", (entry, count) => {
+    expect(ownRepositoryWarnings(read(entry))).toHaveLength(count);
   });
 
   it("does not print a password", () => {

@@ -13,6 +13,7 @@ export interface PolicyReport {
   readonly scopedActions: readonly ActionName[];
   /** See {@link CompiledPolicy.warnings}. */
   readonly warnings: readonly string[];
+  readonly defaultAllowWarnings: readonly string[];
   readonly dialAddress: CompiledPolicy["dialAddress"];
   readonly responseRules: CompiledPolicy["responseRules"];
 }

@@ -290,7 +290,14 @@ function failureTtlMs(outcome: JobOutcome, layer: PolicyLayer): number {
 function compiledPolicy(
   text: string,
   hash: string,
-  { rules, scopedActions, warnings, dialAddress, responseRules }: PolicyReport,
+  {
+    rules,
+    scopedActions,
+    warnings,
+    defaultAllowWarnings,
+    dialAddress,
+    responseRules,
+  }: PolicyReport,
 ): CompiledPolicy {
   const { permit, forbid } = dialAddress;
   for (const prefix of [permit, forbid, ...permit, ...forbid])
@@ -300,6 +307,7 @@ function compiledPolicy(
     hash,
     ruleCount: rules.length,
     warnings: Object.freeze(warnings),
+    defaultAllowWarnings: Object.freeze(defaultAllowWarnings),
     scopedActions: new Set(scopedActions),
     responseRules,
     dialAddress: Object.freeze({ permit, forbid }),

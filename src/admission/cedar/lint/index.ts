@@ -1,0 +1,77 @@
+/** Warnings about rules that load, but do not do what they say. They never change a decision. */
+import type { PolicyJson } from "@cedar-policy/cedar-wasm";
+
+import type { Cedar } from "../cedar.js";
+import type { ResponseRules } from "../response-rules.js";
+import { composeResourceSchema } from "../schema.js";
+import { isForEveryAction, type PolicyStructure } from "../structure.js";
+import {
+  isImpossibleRuleWarning,
+  maxWarnings,
+  type ValidPolicy,
+} from "../validation.js";
+import { unmatchableLiterals } from "./unmatchable.js";
+
+/** Warns about literals that never match, and about each `permit` for every action. */
+export function ruleWarnings(
+  rules: readonly PolicyJson[],
+  structure: PolicyStructure,
+): string[] {
+  const warnings = new Set<string>();
+  for (const [position, rule] of rules.entries()) {
+    const name = nameOf(position, structure);
+    if (rule.effect === "permit" && isForEveryAction(rule))
+      warnings.add(
+        `${name} permits every action, pullModule and spendCredential included`,
+      );
+    for (const warning of unmatchableLiterals(rule))
+      warnings.add(`${name}: ${warning}`);
+  }
+  return [...warnings].slice(0, maxWarnings);
+}
+
+/**
+ * Warns about each `forbid` for every action that Cedar would apply to `composeResource`, but that
+ * the runtime skips while that action is allowed by default.
+ */
+export function skippedForbidWarnings(
+  cedar: Cedar,
+  { rules, ruleTexts }: ValidPolicy,
+  structure: PolicyStructure,
+  { denyLists }: ResponseRules,
+): string[] {
+  if (structure.scopedActions.includes("composeResource")) return [];
+  const applied = new Set(denyLists.composeResource);
+  const skipped = rules.flatMap((rule, position) =>
+    rule.effect === "forbid" && isForEveryAction(rule) && !applied.has(position)
+      ? [position]
+      : [],
+  );
+  if (skipped.length === 0) return [];
+
+  // Cedar's type checker finds the rules that are only for other actions or resources.
+  const texts = skipped.map((at) => [at, ruleTexts[at] ?? ""] as const);
+  const checked = cedar.validate({
+    schema: composeResourceSchema(),
+    policies: { staticPolicies: Object.fromEntries(texts) },
+    validationSettings: { mode: "strict" },
+  });
+  if (checked.type === "failure") return [];
+  const unrelated = new Set(
+    [
+      ...checked.validationErrors,
+      ...checked.validationWarnings.filter(isImpossibleRuleWarning),
+    ].map(({ policyId }) => Number(policyId)),
+  );
+  return skipped
+    .filter((position) => !unrelated.has(position))
+    .slice(0, maxWarnings)
+    .map(
+      (position) =>
+        `${nameOf(position, structure)} is a forbid for every action, but does not restrict what a module composes, because no rule names that action: add a permit with action == Action::"composeResource" for what modules may compose`,
+    );
+}
+
+function nameOf(position: number, { rules }: PolicyStructure): string {
+  return `rule "${rules[position]?.id ?? ""}"`;
+}

@@ -1,0 +1,172 @@
+/**
+ * Finds literals that no request can have. Unlike those of `../literals.ts`, they are warnings,
+ * because released versions loaded such policies.
+ */
+import type { PolicyJson } from "@cedar-policy/cedar-wasm";
+
+import { escaped, quoted } from "../../../common/errors.js";
+import { egressMethods } from "../../manifest/manifest.js";
+import { type Entity, entitiesIn, hostProblem } from "../literals.js";
+import { objectsIn } from "../rule-parts.js";
+import { groupRemedy, kindRemedy } from "./kinds.js";
+
+/** The parts of an expression in Cedar's JSON format that the checks read. */
+interface Expression {
+  readonly Var?: string;
+  readonly Value?: unknown;
+  readonly Set?: readonly Expression[];
+  readonly "."?: { readonly left: Expression; readonly attr: string };
+  readonly like?: {
+    readonly left: Expression;
+    readonly pattern: readonly ("Wildcard" | { readonly Literal: string })[];
+  };
+}
+
+type Operands = Readonly<Record<"left" | "right", Expression>>;
+
+/** Returns the remedy for a value that an attribute cannot have; otherwise null. */
+type Check = (value: string) => string | null;
+
+const EXACT_OPERATORS = ["==", "!=", "contains", "containsAll", "containsAny"];
+const NO_WILDCARD = '"*" is not a wildcard here';
+
+const WILDCARD_REMEDIES: Readonly<Partial<Record<string, string>>> = {
+  Credential: "list the credentials, or write resource is Credential",
+  Condition: "match resource.type with the like operator",
+  ContextKey: "match resource.key with the like operator",
+};
+
+const checkNamespace = matching(
+  /^[a-z0-9-]*$/u,
+  'a namespace has only lower-case letters, digits and "-"',
+);
+const checkKind = matching(
+  /^(?:[A-Z][A-Za-z0-9-]*)?$/u,
+  'expected a kind as in an object\'s "kind" field, without a group',
+);
+
+const ATTRIBUTE_CHECKS = new Map<string, Check>([
+  ["principal.namespace", checkNamespace],
+  ["principal.xrKind", checkKind],
+  ["principal.claimKind", checkKind],
+  [
+    "principal.composition",
+    matching(/^$/u, "it is always empty, so use principal.xrKind"),
+  ],
+  ["resource.host", hostProblem],
+  ["context.namespace", checkNamespace],
+  ["context.objectNamespace", checkNamespace],
+  ["context.method", oneOf(egressMethods)],
+  ["context.scheme", oneOf(["https", "http"])],
+  ["context.path", matching(/^(?:$|\/)/u, 'a path starts with "/"')],
+  ["context.change", oneOf(["add", "modify", "remove"])],
+  ["context.status", oneOf(["True", "False", "Unknown"])],
+  ["context.target", oneOf(["composed", "composite", "compositeAndClaim"])],
+]);
+
+/** Yields a warning, with its remedy, for each literal of a rule that cannot match as intended. */
+export function* unmatchableLiterals(rule: PolicyJson): Generator<string> {
+  for (const entity of entitiesIn(rule)) {
+    const remedy = entityRemedy(entity, rule);
+    if (remedy !== null)
+      yield `${entity.type}::${quoted(entity.id)} never matches: ${remedy}`;
+  }
+  for (const entity of entitiesComparedExactly(rule))
+    if (isAncestor(entity, rule))
+      yield `== ${entity.type}::${quoted(entity.id)} matches nothing below it: write in instead of ==`;
+  for (const part of objectsIn(rule.conditions)) {
+    yield* comparisonWarnings(part);
+    yield* patternWarnings(part);
+  }
+}
+
+function entityRemedy({ type, id }: Entity, rule: PolicyJson): string | null {
+  if (type === "Kind") return kindRemedy(id, rule.effect === "forbid");
+  if (type === "Group") return groupRemedy(id);
+  const remedy = WILDCARD_REMEDIES[type];
+  return remedy && id.includes("*") ? `${NO_WILDCARD}: ${remedy}` : null;
+}
+
+function entitiesComparedExactly(rule: PolicyJson): Entity[] {
+  const conditions = [...objectsIn(rule.conditions)]
+    .flatMap(exactOperands)
+    .flatMap(({ left, right }) => [...valuesOf(left), ...valuesOf(right)])
+    .flatMap((value) => (value as { __entity?: Entity }).__entity ?? []);
+  if (rule.resource.op !== "==") return conditions;
+  return [...entitiesIn({ ...rule, conditions: [] }), ...conditions];
+}
+
+/** A `permit` may be for exactly the host pattern that a module manifest requests. */
+function isAncestor({ type, id }: Entity, { effect }: PolicyJson): boolean {
+  if (type === "HostPattern") return effect === "forbid" && id.startsWith("*");
+  if (type !== "Repository") return false;
+  return !id.replace("://", "").includes("/") || id.endsWith("/");
+}
+
+function* comparisonWarnings(part: object): Generator<string> {
+  for (const { left, right } of exactOperands(part)) {
+    const attribute = attributeOf(left) ?? attributeOf(right);
+    if (attribute === null) continue;
+    for (const value of [...valuesOf(left), ...valuesOf(right)]) {
+      if (typeof value !== "string") continue;
+      const remedy = valueRemedy(attribute, value);
+      if (remedy !== null)
+        yield `${quoted(value)} never matches ${escaped(attribute)}: ${remedy}`;
+    }
+  }
+}
+
+function valueRemedy(attribute: string, value: string): string | null {
+  if (!value.includes("*") || attribute === "resource.host")
+    return ATTRIBUTE_CHECKS.get(attribute)?.(value) ?? null;
+  const isSet = /^context\.\w*keys$/iu.test(attribute);
+  return `${NO_WILDCARD}: ${isSet ? "list the keys" : "use the like operator"}`;
+}
+
+/** Finds a regular expression, such as `team-.*`, in a pattern for a namespace. */
+function* patternWarnings({ like }: Expression): Generator<string> {
+  // A record may have a field with the name of an operator.
+  if (like?.left === undefined || !Array.isArray(like.pattern)) return;
+  const attribute = attributeOf(like.left) ?? "";
+  const check = ATTRIBUTE_CHECKS.get(attribute);
+  const pattern = patternText(like);
+  const checksEachCharacter =
+    check === checkNamespace || attribute === "principal.composition";
+  if (pattern.includes("*") && !checksEachCharacter) return;
+  const remedy = check?.(pattern.replaceAll("*", ""));
+  if (remedy) yield `${quoted(pattern)} never matches ${attribute}: ${remedy}`;
+}
+
+function patternText({ pattern }: NonNullable<Expression["like"]>): string {
+  return pattern
+    .map((part) => (part === "Wildcard" ? "*" : part.Literal))
+    .join("");
+}
+
+function exactOperands(part: object): Operands[] {
+  const byOperator = part as Partial<Record<string, Operands | Expression>>;
+  return EXACT_OPERATORS.flatMap((name) => byOperator[name] ?? []).filter(
+    (operands) => "right" in operands,
+  );
+}
+
+/** The values of a literal, or of a set of literals. */
+function valuesOf(expression: Expression): unknown[] {
+  return (expression.Set ?? [expression]).flatMap(({ Value }) => Value ?? []);
+}
+
+/** Returns the attribute that an expression reads, such as `context.labels.team`; otherwise null. */
+function attributeOf({ ".": access }: Expression): string | null {
+  if (access === undefined) return null;
+  const owner = access.left.Var ?? attributeOf(access.left);
+  return owner === null ? null : `${owner}.${access.attr}`;
+}
+
+function matching(pattern: RegExp, remedy: string): Check {
+  return (value) => (pattern.test(value) ? null : remedy);
+}
+
+function oneOf(values: readonly string[]): Check {
+  return (value) =>
+    values.includes(value) ? null : `expected one of ${values.join(", ")}`;
+}
