@@ -27,6 +27,8 @@ const toolchains = [
   "test/integration/{example,go-,rust-,typescript-}*.test.ts",
   "test/integration/{cookbook,database-example,module-init,tutorial}.test.ts",
   "test/integration/package/npm.test.ts",
+  // Only Node 20 has the bug under test, and the server stage has the image's Node.js.
+  "test/integration/admission/many-decisions.test.ts",
 ];
 
 const integration = { testTimeout: 300_000, hookTimeout: 600_000 };

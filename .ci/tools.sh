@@ -114,6 +114,7 @@ build_python_extensions() {
 
 # Puts the image's version of Node on the PATH. npm has the official binaries.
 use_image_node() {
+  [[ $(node --version) != "v$IMAGE_NODE_VERSION".* ]] || return 0
   local package
   package=node-linux-$(node --print process.arch)
   retry npm install --no-save --prefix "$TOOLS_DIR/node" "$package@$IMAGE_NODE_VERSION"
