@@ -34,6 +34,7 @@ export interface FunctionOptions {
   readonly cacheDir: string;
   /** Additional flags for `serve`. `--insecure` is added unless they include `--tls-certs-dir`. */
   readonly flags?: readonly string[];
+  readonly nodeFlags?: readonly string[];
 }
 
 const START_TIMEOUT_MS = 30_000;
@@ -45,6 +46,7 @@ export function startFunction(
 ): Promise<ServerProcess> {
   const flags = options.flags ?? [];
   return startServer([
+    ...(options.nodeFlags ?? []),
     join(import.meta.dirname, "../dist/main.js"),
     "serve",
     ...(flags.includes("--tls-certs-dir") ? [] : ["--insecure"]),

@@ -5,6 +5,7 @@
 import type { Case } from "../bench.js";
 import { admission } from "./admission.js";
 import { besideSpinners } from "./beside-spinners.js";
+import { cedarTiering } from "./cedar-tiering.js";
 import { deadline } from "./deadline.js";
 import { editLoop } from "./edit-loop.js";
 import { egress } from "./egress.js";
@@ -57,6 +58,7 @@ export const cases: readonly Case[] = [
   perMegabyte,
   admission,
   tenants,
+  cedarTiering,
   responsePolicy,
   restricted,
   loader,

@@ -26,7 +26,8 @@ export function startPolicyThread(
   program: string | URL,
   options: WorkerOptions = {},
 ): PolicyWorker {
-  for (const flag of wasmFlags(process.versions.v8)) setFlagsFromString(flag);
+  for (const flag of wasmFlags(process.versions.v8, process.execArgv))
+    setFlagsFromString(flag);
   return new Worker(program, {
     name: "policy",
     resourceLimits: { maxOldGenerationSizeMb: 256, stackSizeMb: 16 },
@@ -42,13 +43,22 @@ const lastV8WithFlags = 14;
 
 /**
  * Returns the V8 flags to set before the Cedar thread starts; none if this V8 version may not
- * recognize them. V8 reads both flags at each compilation, so they take effect before the first
- * job.
+ * recognize them. V8 reads them when it compiles or instantiates Cedar, so they take effect before the
+ * first job. A flag on Node's command line takes precedence.
  */
-export function wasmFlags(v8Version: string): readonly string[] {
-  return Number.parseInt(v8Version) <= lastV8WithFlags
-    ? [noInlinedWasmCalls, oneCompilerThread]
-    : [];
+export function wasmFlags(
+  v8Version: string,
+  nodeFlags: readonly string[],
+): readonly string[] {
+  if (Number.parseInt(v8Version) > lastV8WithFlags) return [];
+  const given = nodeFlags.map(flagName);
+  return [noInlinedWasmCalls, oneCompilerThread, lateOptimization].filter(
+    (flag) => !given.includes(flagName(flag)),
+  );
+}
+
+function flagName(flag: string): string {
+  return flag.replace(/=.*/u, "");
 }
 
 /**
@@ -62,3 +72,9 @@ const noInlinedWasmCalls = "--no-turbo-inline-js-wasm-calls";
  * Cedar's code while it parses the first policy, which doubled the parse time on two cores.
  */
 const oneCompilerThread = "--wasm-num-compilation-tasks=1";
+
+/**
+ * Optimizes a function only after it has run for longer. By default, one small policy makes V8
+ * optimize Cedar's whole parser, which takes more CPU than the rest of the server's start.
+ */
+const lateOptimization = "--wasm-tiering-budget=100000000";
