@@ -82,8 +82,7 @@ spec:
                 - --artifact-key-file=/artifact-key/artifact.key
                 - --sandbox-policy-file=/policy/policy.cedar
                 - --peer-address=:9444
-                # Crossplane's headless Service, which resolves to the ready pods of the active revision.
-                - --peers=function-wasm.crossplane-system.svc:9444
+                - --peers=function-wasm-peers.crossplane-system.svc:9444
               # A pod that is short of CPU may take minutes to start, and must not fail its liveness probe.
               startupProbe:
                 httpGet:
