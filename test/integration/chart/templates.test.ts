@@ -29,6 +29,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
       "ConfigMap",
       "DeploymentRuntimeConfig",
       "Function",
+      "Service",
     ]);
     expect(pod.volumes).toContainEqual({
       name: "artifact-key",
@@ -424,7 +425,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
       { cwd: root },
     );
 
-    expect(readdirSync(dir)).toHaveLength(3);
+    expect(readdirSync(dir)).toHaveLength(4);
     for (const file of readdirSync(dir))
       expect(textOf(`examples/package/${file}`)).toBe(
         readFileSync(join(dir, file), "utf8"),

@@ -203,7 +203,7 @@ describe.skipIf(missingTool("helm"))("chart: values", () => {
       monitoring: { enabled: true, labels: { release: "b" } },
     });
 
-    expect(objects).toHaveLength(12);
+    expect(objects).toHaveLength(13);
     for (const { apiVersion, metadata } of objects) {
       expect(metadata.labels).toMatchObject({
         ...commonLabels,
