@@ -42,6 +42,7 @@ export { isName } from "./fields.js";
 export {
   admitInput,
   type AdmittedInput,
+  INPUT_FIELDS,
   type InputCeilings,
   isTenantStep,
 } from "./input.js";
@@ -50,6 +51,7 @@ export {
   type JsonObject,
   type JsonValue,
 } from "../util/formats/json.js";
+export { nearestName } from "./nearest.js";
 export type { ModuleChoice } from "./module-choice.js";
 export {
   DEFAULT_NAME_PREFIX,

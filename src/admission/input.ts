@@ -71,6 +71,22 @@ export function isTenantStep({
   return module.kind === "from" || replacesFrom === true;
 }
 
+export const INPUT_FIELDS: readonly string[] = [
+  "apiVersion",
+  "kind",
+  "metadata",
+  "module",
+  "compositionPolicy",
+  "limits",
+  "env",
+  "responseCache",
+  "ttl",
+  "config",
+  "configFrom",
+  "profile",
+  "namePrefix",
+];
+
 const CURRENT_API_VERSION = "wasm.fn.crossplane.io/v1";
 const DEPRECATED_API_VERSION = "wasm.fn.crossplane.io/v1beta1";
 
@@ -90,21 +106,7 @@ export function admitInput(
   const apiVersion = readApiVersion(input);
   readKind(ownField(input, "kind"));
   const fields = readFields(input, "", {
-    supported: [
-      "apiVersion",
-      "kind",
-      "metadata",
-      "module",
-      "compositionPolicy",
-      "limits",
-      "env",
-      "responseCache",
-      "ttl",
-      "config",
-      "configFrom",
-      "profile",
-      "namePrefix",
-    ],
+    supported: INPUT_FIELDS,
     removed: {
       policy: "write the restriction as compositionPolicy",
       sandbox: "a module asks for capabilities in its manifest's requires",

@@ -24,6 +24,7 @@ import { readXr } from "./pipeline/read-xr.js";
 import { readDefinition } from "./pipeline/request-files.js";
 import { addXrOptions, type XrOptions } from "./pipeline/request-options.js";
 import { observedXr } from "./crossplane/xr/stored-xr.js";
+import { requireDefinition } from "./crossplane/xr/definition.js";
 import { githubReport } from "./validate/github.js";
 import {
   type ExitCode,
@@ -33,6 +34,7 @@ import {
 import type { ObservedXr } from "./validate/check.js";
 import { jsonReport, type Report, textReport } from "./validate/report.js";
 import { excludeOption } from "./files/input-files.js";
+import type { KubernetesObject } from "./files/kubernetes-object.js";
 import { declare } from "./outline.js";
 
 /** The process dependencies of `validate`. */
@@ -158,12 +160,14 @@ async function validate(
       audit: (refusal) => audited.push(refusal),
     });
     try {
+      const definition = await readDefinition(options);
+      if (definition !== null) requireDefinition(definition);
       return await validateFiles(locations, {
         parts: {
           admission: runtime.admission,
           ceilings: inputCeilings(config),
           moduleDir: config.moduleDir,
-          xr: await readObservedXr(options),
+          xr: await readObservedXr(options, definition),
           unknownXr: compositeFromJson(undefined),
           resolve: resolves ? { runtime, print: printToStderr } : null,
           logger: runtime.logger,
@@ -171,6 +175,7 @@ async function validate(
         },
         report,
         flagWarnings: runtime.flagWarnings(),
+        definition,
         exclude: options.exclude ?? [],
         functionName: options.functionName ?? null,
         recordings,
@@ -185,13 +190,14 @@ async function validate(
 }
 
 /** Reads `--xr` and builds the observed XR that `render` would send. */
-async function readObservedXr(options: Options): Promise<ObservedXr | null> {
-  const { xr: file, xrName, xrd } = options;
+async function readObservedXr(
+  { xr: file, xrName }: Options,
+  definition: KubernetesObject | null,
+): Promise<ObservedXr | null> {
   if (file === undefined) {
-    if ((xrName ?? xrd) === undefined) return null;
-    throw new ConfigError("flag-invalid", "--xr-name and --xrd need --xr");
+    if (xrName === undefined) return null;
+    throw new ConfigError("flag-invalid", "--xr-name needs --xr");
   }
-  const definition = await readDefinition(options);
   const diagnostics = createDiagnostics(printToStderr);
   const found = await withFlagPrefix("--xr", () =>
     readXr(file, xrName, { definition, observed: null, pool: { diagnostics } }),

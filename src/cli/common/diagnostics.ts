@@ -10,6 +10,7 @@ export const WARNING_CODES = [
   "export-version",
   "field-ignored",
   "field-pruned",
+  "field-undeclared",
   "file-empty",
   "integer-rounded",
   "module-source",

@@ -52,6 +52,8 @@ export interface PipelineStep {
   readonly index: number;
   /** Names of the credentials that the step passes to its function. */
   readonly credentials: ReadonlySet<string>;
+  /** The parsed step. */
+  readonly written: JsonObject;
 }
 
 /**
@@ -178,6 +180,7 @@ function stepsOf(
           name: optionalText(member(step, "step")),
           index,
           credentials: credentialsOf(step),
+          written: objectOrEmpty(step.value),
         },
       },
     ];

@@ -5,6 +5,7 @@ import type { Diagnostics } from "../common/diagnostics.js";
 import { exportAdvice } from "../crossplane/observed.js";
 import { candidateOf, mismatchOf } from "../crossplane/selection.js";
 import type { FoundXr } from "../crossplane/xr/own-fields.js";
+import { storedSchema } from "../crossplane/xr/definition.js";
 import { FileError } from "../files/error.js";
 import {
   type Field,
@@ -22,6 +23,8 @@ import {
   type TypeMeta,
 } from "../files/kubernetes-object.js";
 import type { Pipeline } from "../files/pipeline.js";
+import type { XrContext } from "./read-xr.js";
+import { warnAboutSteps } from "../crossplane/warnings/inputs.js";
 
 /** One step of a Composition's pipeline. */
 export interface Step {
@@ -106,13 +109,13 @@ export function serves(composition: KubernetesObject, found: FoundXr): boolean {
 }
 
 /**
- * Checks that a Composition matches the XR, and returns its steps.
+ * Checks that a Composition matches the XR, warns about its steps, and returns them.
  * @throws FileError file-invalid
  */
 export function readPipeline(
   composition: KubernetesObject,
   found: FoundXr,
-  diagnostics: Diagnostics,
+  { definition, pool: { diagnostics } }: XrContext,
 ): Step[] {
   const { root } = composition;
   if (
@@ -125,7 +128,14 @@ export function readPipeline(
     );
   }
   checkSelection(composition, found, diagnostics);
-  return readSteps(path(root, "spec"));
+  const spec = path(root, "spec");
+  const steps = readSteps(spec);
+  warnAboutSteps(
+    spec,
+    definition && storedSchema(found.xr, definition),
+    diagnostics,
+  );
+  return steps;
 }
 
 /**

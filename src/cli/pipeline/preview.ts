@@ -29,6 +29,7 @@ import { warnAboutComposite } from "../crossplane/warnings/composite.js";
 import { warnAboutResources } from "../crossplane/warnings/resources.js";
 import { warnAboutResponses } from "../crossplane/warnings/responses.js";
 import { storedReferences } from "../crossplane/xr/identity.js";
+import { isDeleting } from "../crossplane/xr/deletion.js";
 import { FileError } from "../files/error.js";
 import type { KindOptions, KnownKinds } from "./known-kinds.js";
 import {
@@ -92,6 +93,11 @@ export function reportPreview(
   kinds.reportUnchecked(diagnostics);
   // An Operation deletes nothing.
   if (reconcile.isOperation) return;
+
+  if (isDeleting(reconcile.xr.object) && sent.size > 0)
+    diagnostics.note(
+      `the XR is being deleted with deletionPolicy: Pipeline, and remains until the pipeline stops returning ${listed([...sent.keys()].map((name) => quoted(name)))}`,
+    );
 
   const { observed } = reconcile;
   const existing = new Map(

@@ -5,15 +5,17 @@ import { objectOrEmpty, without } from "../files/fields.js";
 import { withExactIntegers } from "../files/rounded.js";
 import {
   condition,
+  DELETING,
   functionConditions,
-  withFixedTimes,
   RECONCILED,
   storedConditions,
   withConditions,
+  withFixedTimes,
 } from "../crossplane/xr/conditions.js";
 import { referencesTo } from "../crossplane/xr/identity.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { withOwnFields } from "../crossplane/xr/own-fields.js";
+import { isDeleting } from "../crossplane/xr/deletion.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import { compare } from "../common/compare-strings.js";
 
@@ -39,7 +41,7 @@ export function compositeResource(
     spec: withOwnFields(written["spec"], isLegacy, {
       resourceRefs: referencesTo(composed, xr),
     }),
-    status: newStatus(outcome, storedConditions(xr.object), isLegacy),
+    status: newStatus(outcome, xr.object, isLegacy),
   };
 }
 
@@ -49,7 +51,7 @@ export function compositeResource(
  */
 function newStatus(
   { desired, conditions }: PipelineOutcome,
-  before: readonly JsonObject[],
+  xr: JsonObject,
   isLegacy: boolean,
 ): JsonObject {
   const status = objectOrEmpty(desired.composite?.resource?.["status"]);
@@ -65,10 +67,10 @@ function newStatus(
       forClaim.length > 0 && { claimConditionTypes: [...new Set(forClaim)] }),
     conditions: withFixedTimes(
       withConditions(status["conditions"], [
-        ...before,
+        ...storedConditions(xr),
         ...returned,
         RECONCILED,
-        readyCondition(desired),
+        isDeleting(xr) ? DELETING : readyCondition(desired),
       ]),
     ),
   };

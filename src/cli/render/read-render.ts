@@ -78,7 +78,7 @@ export async function readRender(
   let inputs: RenderInputs;
   if (pipeline?.isOperation) {
     const steps = readOperation(pipeline, watched);
-    warnAboutSteps(pipeline.spec, diagnostics);
+    warnAboutSteps(pipeline.spec, null, diagnostics);
     inputs = {
       ...inputsOf(found, { composition: null, steps }, files),
       isOperation,
@@ -94,10 +94,9 @@ export async function readRender(
     );
   } else {
     const composition = chooseComposition(objects, second, found);
-    const steps = readPipeline(composition, found, diagnostics);
+    const steps = readPipeline(composition, found, files);
     inputs = inputsOf(found, { composition, steps }, files);
     warnAboutXr(xr, diagnostics);
-    warnAboutSteps(path(composition.root, "spec"), diagnostics);
   }
   const { partialNotice, steps } = selectSteps(inputs.steps, options);
   inputs = { ...inputs, steps };

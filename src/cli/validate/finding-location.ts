@@ -20,10 +20,12 @@ export interface FindingLocation {
 /** Locates an error or warning in the Input's file. A null finding locates the Input itself. */
 export function locateFinding(
   finding: ValidationError | Warning | null,
-  { input, written }: FoundInput,
+  { input, step, written }: FoundInput,
   lines: LineIndex,
 ): FindingLocation {
   const names = finding?.field ?? fieldOfCode(finding?.code, input);
+  if (finding?.code === "step-invalid" && step !== null)
+    return { field: null, line: lines.lineOf(step.written, names) };
   // Truncate the path at the first key that is not a plain field name, because it may be a secret
   // pasted as a key.
   const firstInvalid = names.findIndex((name) => !isName(name));

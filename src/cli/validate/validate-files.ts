@@ -10,7 +10,7 @@ import { inputFilesAt, readUnlessUnrelated } from "../files/input-files.js";
 import { packageName } from "../files/package-name.js";
 import type { Recordings } from "../files/recorded-requests.js";
 import { readFileText, readStreamText } from "../files/text.js";
-import { createLineIndex, type LineIndex } from "../files/line-index.js";
+import { createLineIndex } from "../files/line-index.js";
 import { readYaml } from "../files/yaml.js";
 import { failureText } from "../common/error-text.js";
 import { type CheckParts, checkInput } from "./check.js";
@@ -25,12 +25,17 @@ import {
   type StepSelector,
   type FoundInput,
 } from "../files/steps.js";
-import type { Warning } from "./warning.js";
+import type { Field } from "../files/fields.js";
+import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { stepWarnings, type Warning } from "./warning.js";
+import { definitionWarnings, findDefinitions } from "./definitions.js";
 
 export interface ValidateFilesOptions {
   readonly parts: CheckParts;
   readonly report: Report;
   readonly flagWarnings: readonly string[];
+  /** The XRD of `--xrd`. */
+  readonly definition: KubernetesObject | null;
   /** Checks only the steps that call this function. Null selects steps by their Input. */
   readonly functionName: string | null;
   /** The requests to check each Input with. Without files, the requests' own Inputs are checked. */
@@ -80,6 +85,16 @@ export async function validateFiles(
     }
   };
   const containers: InputContainer[] = [];
+  const definitions: Field[] = [];
+  const readContainers = async (file: string): Promise<InputContainer[]> => {
+    const name = nameOfFile(file);
+    const text = await (file === "-"
+      ? readStreamText(options.stdin(), name)
+      : readFileText(file));
+    const documents = readYaml(text, name, lines.onObject);
+    definitions.push(...findDefinitions(documents));
+    return findContainers(name, documents, skipped);
+  };
   for (const location of locations) {
     const list = () =>
       location === "-"
@@ -88,7 +103,7 @@ export async function validateFiles(
     for (const file of await reportErrors(location, list)) {
       const read = () =>
         readUnlessUnrelated(file, location, skipped, () =>
-          readContainers(file, skipped, lines, options),
+          readContainers(file),
         );
       for (const container of await reportErrors(nameOfFile(file), read))
         containers.push(container);
@@ -108,7 +123,12 @@ export async function validateFiles(
       try {
         const verdict = await checkInput(target, parts);
         const { errors } = verdict;
-        const warnings = [...verdict.warnings, ...more].filter(isNew);
+        const warnings = [
+          ...verdict.warnings,
+          ...stepWarnings(target),
+          ...definitionWarnings(target, options.definition, definitions),
+          ...more,
+        ].filter(isNew);
         for (const { message } of warnings) printed.add(message);
         count[errors.length === 0 ? "admitted" : "refused"] += 1;
         if (errors.length === 0 && isNotLoaded(verdict)) count.notLoaded += 1;
@@ -205,20 +225,6 @@ function noInputError(
     "file-invalid",
     `nothing to check: found ${step}, and no Input${others}${hint}`,
   );
-}
-
-async function readContainers(
-  file: string,
-  skipped: SkipCounter,
-  lines: LineIndex,
-  { stdin }: ValidateFilesOptions,
-): Promise<InputContainer[]> {
-  const name = nameOfFile(file);
-  const text = await (file === "-"
-    ? readStreamText(stdin(), name)
-    : readFileText(file));
-  const documents = readYaml(text, name, lines.onObject);
-  return findContainers(name, documents, skipped);
 }
 
 function stepSelector(

@@ -17,6 +17,7 @@ import type { ModuleSource } from "../../common/ports.js";
 import type { Warning as CodedWarning } from "../common/diagnostics.js";
 import { objectOrEmpty } from "../files/fields.js";
 import type { FoundInput } from "../files/steps.js";
+import { misplacedFields } from "../crossplane/warnings/inputs.js";
 
 /** A setting that is admitted but may be unintended. A warning never changes the exit code. */
 export interface Warning extends CodedWarning<WarningCode> {
@@ -36,6 +37,7 @@ export type WarningCode =
   | "deprecated-version"
   | "egress-https-only"
   | "egress-unsigned"
+  | "field-undeclared"
   | "left-out"
   | "limit-at-ceiling"
   | "no-profile"
@@ -46,12 +48,22 @@ export type WarningCode =
   | "path-missing"
   | "path-source"
   | "policy-remark"
+  | "step-invalid"
   | "tag-not-answered"
   | "unrestricted"
   | "unsafe-kind"
   | "xr-mismatch"
   /** --signed-manifests=audit admits the step, but enforce would refuse it. */
   | "not-enforced";
+
+/** Warns about the fields of an Input that are beside the step's `input`. */
+export function stepWarnings({ step }: FoundInput): Warning[] {
+  return misplacedFields(step?.written ?? {}).map((name) => ({
+    code: "step-invalid",
+    message: `a pipeline step has no field ${name}, so a cluster rejects or drops it: move it into input`,
+    field: [name],
+  }));
+}
 
 /** Returns the warnings that depend only on the Input. */
 export function inputWarnings(

@@ -115,9 +115,8 @@ export function check(
     schema: JsonObject,
     parent: Position,
   ): JsonValue {
-    const { items } = schema;
-    if (!isJsonObject(items)) return list;
-    const own = schema[PRESERVE] ? { ...items, [PRESERVE]: true } : items;
+    const own = itemSchema(schema);
+    if (own === null) return list;
     const acceptedItem = correlate(list, parent.accepted, schema);
     const at = `${parent.at}[]`;
     return list.map((item) =>
@@ -172,7 +171,7 @@ export function uncheckedNote(
 }
 
 const PRESERVE = "x-kubernetes-preserve-unknown-fields";
-const RESOURCE_FIELDS = ["apiVersion", "kind", "metadata"];
+export const RESOURCE_FIELDS = ["apiVersion", "kind", "metadata"];
 
 /** Returns a function that finds an item's stored form. An atomic list is compared as a whole. */
 function correlate(
@@ -267,6 +266,13 @@ export function fieldSchema(
   return isJsonObject(others) ? others : null;
 }
 
-function keepsUnknownFields(schema: JsonObject): boolean {
+/** Returns the schema of a list's items, or null if the schema declares none. */
+export function itemSchema(schema: JsonObject): JsonObject | null {
+  const { items } = schema;
+  if (!isJsonObject(items)) return null;
+  return schema[PRESERVE] ? { ...items, [PRESERVE]: true } : items;
+}
+
+export function keepsUnknownFields(schema: JsonObject): boolean {
   return schema[PRESERVE] === true || schema["additionalProperties"] === true;
 }

@@ -1,4 +1,7 @@
 /** Warns about an XR or a pipeline that renders, but that a cluster would reject or not use. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { INPUT_FIELDS } from "../../../admission/index.js";
 import { escaped } from "../../../common/errors.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
 import {
@@ -10,12 +13,14 @@ import {
   path,
 } from "../../files/fields.js";
 import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { isWasmInput } from "../../files/steps.js";
 import {
   DNS_SUBDOMAIN,
   metadataErrors,
   nameErrors,
 } from "../api-server/metadata.js";
 import { MAX_XR_NAME_CHARS } from "../xr/definition.js";
+import { xrPathWarnings } from "./xr-paths.js";
 
 const STEP_FIELDS = [
   "step",
@@ -43,8 +48,20 @@ export function warnAboutXr(xr: KubernetesObject, { warn }: Diagnostics): void {
     });
 }
 
-/** @param spec has the `pipeline` of a Composition or Operation */
-export function warnAboutSteps(spec: Field, { warn }: Diagnostics): void {
+/** The fields of an Input that a step has beside `input`, usually through wrong indentation. */
+export function misplacedFields(step: JsonObject): string[] {
+  return INPUT_FIELDS.filter((name) => Object.hasOwn(step, name));
+}
+
+/**
+ * @param spec has the `pipeline` of a Composition or Operation
+ * @param xrSchema null if it is unknown
+ */
+export function warnAboutSteps(
+  spec: Field,
+  xrSchema: JsonObject | null,
+  { warn }: Diagnostics,
+): void {
   const rejects = ({ where }: Field, reason: string): void => {
     warn({
       code: "step-invalid",
@@ -52,11 +69,19 @@ export function warnAboutSteps(spec: Field, { warn }: Diagnostics): void {
     });
   };
   for (const step of list(member(spec, "pipeline"))) {
-    for (const name of Object.keys(objectOrEmpty(step.value)))
-      if (!STEP_FIELDS.includes(name))
+    const written = objectOrEmpty(step.value);
+    const misplaced = misplacedFields(written);
+    for (const name of Object.keys(written)) {
+      if (misplaced.includes(name))
+        rejects(member(step, name), "this unknown field: move it into input");
+      else if (!STEP_FIELDS.includes(name))
         rejects(member(step, name), "this unknown field");
+    }
     const input = member(step, "input");
     const fields = optionalObject(input);
+    if (fields !== null && xrSchema !== null && isWasmInput(fields))
+      for (const { code, message } of xrPathWarnings(fields, [xrSchema]))
+        warn({ code, message: `${input.where}.${message}` });
     if (fields !== null && !(fields["apiVersion"] && fields["kind"]))
       rejects(input, "an input without apiVersion and kind");
     for (const selector of list(

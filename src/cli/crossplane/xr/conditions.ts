@@ -23,6 +23,7 @@ export const SYSTEM_CONDITIONS: readonly string[] = [
 const CLOSED_CIRCUIT = condition("Responsive", "True", "WatchCircuitClosed");
 /** Reports a successful reconcile. */
 export const RECONCILED = condition("Synced", "True", "ReconcileSuccess");
+export const DELETING = condition("Ready", "False", "Deleting");
 
 /** Creates an XR condition. */
 export function condition(

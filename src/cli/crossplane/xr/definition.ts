@@ -18,6 +18,7 @@ import {
 } from "../../files/fields.js";
 import {
   type KubernetesObject,
+  type TypeMeta,
   withNamespace,
   withObject,
 } from "../../files/kubernetes-object.js";
@@ -113,12 +114,32 @@ export function checkStatus(
   xr: KubernetesObject,
   definition: KubernetesObject,
 ): Checked {
-  const own = isLegacyDefinition(definition)
-    ? ["conditions", "connectionDetails", "claimConditionTypes"]
-    : ["conditions"];
+  const own = ownStatusFields(definition);
   const schema = schemasOf(versionOf(xr, definition), definition).status;
   const before = { value: stored, isAccepted: storedUid(xr.object) !== "" };
   return checkApplied(own.reduce(without, status), before, schema, "status");
+}
+
+function ownStatusFields(definition: KubernetesObject): string[] {
+  return isLegacyDefinition(definition)
+    ? ["conditions", "connectionDetails", "claimConditionTypes"]
+    : ["conditions"];
+}
+
+/** The schema of a stored XR's spec and status. Null if the XRD does not define the type. */
+export function storedSchema(
+  type: TypeMeta,
+  definition: KubernetesObject,
+): JsonObject | null {
+  const version = findVersion(type, definition);
+  if (version === undefined) return null;
+  const { spec, status } = schemasOf(version, definition);
+  const properties = {
+    ...objectOrEmpty(status["properties"]),
+    // Crossplane 2.5 adds status.crossplane.
+    ...open([...ownStatusFields(definition), "crossplane"]),
+  };
+  return { properties: { spec, status: { ...status, properties } } };
 }
 
 /** The schema of the CRD that Crossplane generates for one version of an XRD. */
@@ -211,8 +232,6 @@ function schemasOf(
       "properties",
       ...keywords,
     ]);
-  const open = (names: readonly string[]) =>
-    Object.fromEntries(names.map((name) => [name, OPEN]));
   const keywords = ["required", "oneOf", "x-kubernetes-validations"];
   const spec = kept("spec", [...keywords, ...Object.keys(OPEN)]);
   const properties = {
@@ -232,8 +251,17 @@ function schemasOf(
   };
 }
 
-function versionOf(xr: KubernetesObject, definition: KubernetesObject) {
-  const { apiVersion, kind, root } = definition;
+/** Declares fields that may have any content. */
+function open(names: readonly string[]): JsonObject {
+  return Object.fromEntries(names.map((name) => [name, OPEN]));
+}
+
+/** @throws FileError file-invalid if the object is not an XRD */
+export function requireDefinition({
+  apiVersion,
+  kind,
+  root,
+}: KubernetesObject): void {
   if (
     !/^apiextensions\.crossplane\.io\/v[12]$/u.test(apiVersion) ||
     kind !== "CompositeResourceDefinition"
@@ -242,7 +270,23 @@ function versionOf(xr: KubernetesObject, definition: KubernetesObject) {
       "file-invalid",
       `${root.where}: expected an apiextensions.crossplane.io CompositeResourceDefinition, got ${apiVersion} ${kind}`,
     );
+}
+
+function findVersion(
+  { apiVersion, kind }: TypeMeta,
+  { root }: KubernetesObject,
+): Field | undefined {
   const spec = member(root, "spec");
+  if (text(path(spec, "names", "kind")) !== kind) return undefined;
+  const group = text(member(spec, "group"));
+  return list(member(spec, "versions")).find(
+    (field) => `${group}/${text(member(field, "name"))}` === apiVersion,
+  );
+}
+
+function versionOf(xr: KubernetesObject, definition: KubernetesObject): Field {
+  requireDefinition(definition);
+  const spec = member(definition.root, "spec");
   const group = text(member(spec, "group"));
   const wantedKind = text(path(spec, "names", "kind"));
   if (
@@ -250,10 +294,8 @@ function versionOf(xr: KubernetesObject, definition: KubernetesObject) {
     xr.apiVersion.startsWith(`${group}/`)
   )
     throw claimRefusal(xr, wantedKind);
-  const version = list(member(spec, "versions")).find(
-    (field) => `${group}/${text(member(field, "name"))}` === xr.apiVersion,
-  );
-  if (version !== undefined && wantedKind === xr.kind) return version;
+  const version = findVersion(xr, definition);
+  if (version !== undefined) return version;
   throw new FileError(
     "file-invalid",
     `${spec.where}: expected the definition of the composite resource, ${xr.apiVersion} ${xr.kind}, got ${wantedKind} of ${group}`,

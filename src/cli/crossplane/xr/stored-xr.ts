@@ -10,10 +10,11 @@ import type { KubernetesObject } from "../../files/kubernetes-object.js";
 import { withExactIntegers } from "../../files/rounded.js";
 import {
   condition,
-  withFixedTimes,
+  DELETING,
   RECONCILED,
   storedConditions,
   withConditions,
+  withFixedTimes,
 } from "./conditions.js";
 import { COMPOSITE_LABEL } from "../../../function/index.js";
 import {
@@ -26,8 +27,11 @@ import {
   DEFAULT_UPDATE_POLICY,
   type FoundXr,
   ownFieldsOf,
+  styleOf,
   withOwnFields,
+  type XrStyle,
 } from "./own-fields.js";
+import { hasPipelineDeletion, isDeleting } from "./deletion.js";
 
 const FINALIZER = "composite.apiextensions.crossplane.io";
 const PAUSED_ANNOTATION = "crossplane.io/paused";
@@ -40,10 +44,16 @@ export interface XrInputs extends FoundXr {
 }
 
 /** Returns why Crossplane skips an XR's pipeline, or null if it runs the pipeline. */
-export function idleState(xr: JsonObject): "paused" | "deleting" | null {
-  const { annotations, deletionTimestamp } = objectOrEmpty(xr["metadata"]);
+export function idleState(
+  xr: JsonObject,
+  composition: KubernetesObject | null,
+  style: XrStyle = styleOf(xr),
+): "paused" | "deleting" | null {
+  const { annotations } = objectOrEmpty(xr["metadata"]);
   if (objectOrEmpty(annotations)[PAUSED_ANNOTATION] === "true") return "paused";
-  return (deletionTimestamp ?? null) === null ? null : "deleting";
+  return isDeleting(xr) && !hasPipelineDeletion(xr, composition, style)
+    ? "deleting"
+    : null;
 }
 
 /**
@@ -112,7 +122,7 @@ export interface IdleXr {
  */
 export function idleXr(inputs: XrInputs): IdleXr | null {
   const { xr } = inputs;
-  const state = idleState(xr.object);
+  const state = idleState(xr.object, inputs.composition, inputs);
   if (state === null) return null;
   const written = { ...xr, object: withExactIntegers(xr) };
   const stored = storedXr({ ...inputs, xr: written });
@@ -142,7 +152,7 @@ export function idleXr(inputs: XrInputs): IdleXr | null {
     ]);
   }
   return reconciled("is being deleted (metadata.deletionTimestamp is set)", [
-    condition("Ready", "False", "Deleting"),
+    DELETING,
     RECONCILED,
   ]);
 }

@@ -1,7 +1,6 @@
 /** Checks for equal responses that prove nothing, because both versions lack what the pod has. */
 import type { Feature } from "../../../common/denials.js";
 import { listed, quoted } from "../../../common/errors.js";
-import { objectOrEmpty } from "../../files/fields.js";
 import {
   type Finding,
   hasFailure,
@@ -13,6 +12,7 @@ import {
 import type { Round } from "./rounds.js";
 import type { Sample } from "./samples.js";
 import { SIDES } from "./sides.js";
+import { isDeleting } from "../../crossplane/xr/deletion.js";
 
 /** What a pod may have, and a server on this machine may lack just as the module does. */
 const POD_FEATURES: readonly Feature[] = [
@@ -92,15 +92,15 @@ export async function checkExistingResources(
 function omittedResources(round: Round): string[] {
   const isWaiting = SIDES.some((side) => round[side].unmet.length > 0);
   if (isWaiting || hasFailure(round)) return [];
+  // The pipeline of a deleted XR is meant to omit its resources.
+  if (isDeleting(round.observed?.composite?.resource ?? {})) return [];
   const isReturned = (name: string) =>
     SIDES.some((side) =>
       Object.hasOwn(round[side].response.desired?.resources ?? {}, name),
     );
   return Object.entries(round.observed?.resources ?? {})
     .filter(
-      ([, { resource }]) =>
-        resource !== undefined &&
-        !objectOrEmpty(resource["metadata"])["deletionTimestamp"],
+      ([, { resource }]) => resource !== undefined && !isDeleting(resource),
     )
     .map(([name]) => name)
     .filter((name) => !isReturned(name))

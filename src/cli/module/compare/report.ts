@@ -12,6 +12,7 @@ import {
 import { type Finding, isOnlyUnstable } from "./finding.js";
 import type { Unaffected } from "./unaffected.js";
 import { isServer, serverOf, type Version, type Versions } from "./versions.js";
+import { isFatalResult } from "./responses.js";
 
 interface Comparison {
   readonly versions: Versions;
@@ -294,14 +295,16 @@ function verdictText(finding: Finding, quote = (text: string) => text): string {
     case "unknown":
       return `${isOnlyUnstable(finding) ? "inconclusive" : "could not be compared"}: ${why}`;
     case "changed": {
-      if (reason !== null) return "fails for another reason than before";
+      if (differences.some(isFatalResult))
+        return "fails for another reason than before";
       const { size } = new Set(differences.flatMap(({ name }) => name ?? []));
       const composed = `${size} of ${resources} ${resources === 1 ? "resource" : "resources"}`;
       const labels = new Map([
         ["resource", composed],
         ["unknown", "unknown fields"],
       ]);
-      return `changes ${listed(differences.map(({ part }) => labels.get(part) ?? part))}`;
+      const changes = `changes ${listed(differences.map(({ part }) => labels.get(part) ?? part))}`;
+      return reason === null ? changes : `${changes}, both fail: ${why}`;
     }
   }
 }

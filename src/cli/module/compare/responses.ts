@@ -178,6 +178,13 @@ function restOf(response: ComparedResponse) {
   };
 }
 
+export function isFatalResult({ new: next, old, part }: Difference): boolean {
+  return (
+    part === "results" &&
+    [old, next].some((one) => textOrEmpty(one).startsWith("fatal"))
+  );
+}
+
 /** Compares the bytes of the fields that a newer protocol has added. They may hold secrets. */
 function compareUnknownFields(
   responses: Observations<ComparedResponse>,

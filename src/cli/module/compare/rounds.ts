@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
 import {
+  type Result,
   ResultSchema,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
@@ -61,7 +62,7 @@ export interface Run extends Pick<
   ReplayResult,
   "calls" | "denials" | "egressFailures"
 > {
-  /** For a failed run, only the fatal result, because Crossplane applies nothing else. */
+  /** For a failed run, only the parts that Crossplane applies. */
   readonly response: ComparedResponse;
   /** The fatal message; null = the pipeline continues. */
   readonly failure: string | null;
@@ -286,17 +287,35 @@ async function complete(
     response = await callUntilStable(call, request, pool);
   const failure = fatalMessage(response);
   if (failure !== null)
-    return { failure, response: failureOf(failure), unmet: [] };
+    return {
+      failure,
+      response: appliedOnFailure(response, failure),
+      unmet: [],
+    };
   const unmet = unmetRequirements(given, response, request);
   return pool?.isComplete
     ? { failure, response, unmet: [], assumedAbsent: unmet }
     : { failure, response, unmet };
 }
 
+/** Crossplane applies a fatal response's conditions, its earlier results and the fatal message. */
+function appliedOnFailure(
+  { conditions, results }: RunFunctionResponse,
+  message: string,
+): ComparedResponse {
+  const fatalAt = results.findIndex(
+    ({ severity }) => severity === Severity.FATAL,
+  );
+  return {
+    conditions,
+    results: [...results.slice(0, fatalAt), fatalResult(message)],
+  };
+}
+
 function failureOf(message: string | null): ComparedResponse {
-  return message === null
-    ? {}
-    : {
-        results: [create(ResultSchema, { severity: Severity.FATAL, message })],
-      };
+  return message === null ? {} : { results: [fatalResult(message)] };
+}
+
+function fatalResult(message: string): Result {
+  return create(ResultSchema, { severity: Severity.FATAL, message });
 }

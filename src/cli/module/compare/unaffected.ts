@@ -26,7 +26,7 @@ export function whyUnaffected(
   composition: KubernetesObject | null,
   style?: XrStyle,
 ): string | null {
-  const state = idleState(xr);
+  const state = idleState(xr, composition, style);
   if (state !== null) return state === "paused" ? "paused" : "being deleted";
   if (!isChosenByRevision(input)) return null;
   const fields = ownFieldsOf(xr, style);

@@ -29,7 +29,7 @@ export function reportModulePreview(
   options: PreviewOptions,
   print: Print,
 ): void {
-  if (idleState(reconcile.xr.object) !== null) return;
+  if (idleState(reconcile.xr.object, null, reconcile) !== null) return;
   const diagnostics = isPlaceholder
     ? withoutScopeWarnings(pool.diagnostics)
     : pool.diagnostics;

@@ -23,6 +23,7 @@ import type { RequestOptions } from "../../pipeline/request-options.js";
 import type { Pool } from "../../pipeline/requirements.js";
 import { credentialsByName } from "../../pipeline/secrets.js";
 import { idleXr } from "../../crossplane/xr/stored-xr.js";
+import { isDeleting } from "../../crossplane/xr/deletion.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
 import { envFields } from "../../common/env-option.js";
 import type { Pair } from "../../common/options.js";
@@ -159,6 +160,10 @@ async function buildRequest(
   if (idle !== null)
     pool.diagnostics.note(
       `${idle.reason}: Crossplane would not run the module for it`,
+    );
+  if (idle !== null && isDeleting(inputs.xr.object) && !inputs.isLegacy)
+    pool.diagnostics.note(
+      "to preview deletionPolicy: Pipeline, use render, or set status.crossplane.deletionPolicy in the XR",
     );
   return { request: firstRequest(inputs, step), reconcile: inputs };
 }

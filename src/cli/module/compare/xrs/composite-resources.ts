@@ -216,7 +216,7 @@ async function samplesOf(
   if (apiVersion !== xr.apiVersion)
     return [{ kind: "unusable", reason: versionGap(xr, apiVersion).message }];
 
-  const written = readPipeline(composition, found, files.pool.diagnostics);
+  const written = readPipeline(composition, found, files);
   const routes = routesOf(written, shared);
   const convertedOf = (one: Step) =>
     moduleOf(routes.get(one.functionName), modules);
@@ -309,7 +309,7 @@ function editedPipeline(
   const [copy] = copies;
   if (copy === undefined || copies.length > 1)
     return `expected one ${namesOf([original])}, got ${namesOf(newCompositions)}`;
-  const edited = readPipeline(copy, found, files.pool.diagnostics);
+  const edited = readPipeline(copy, found, files);
   const problem = editProblem(
     { old: written, new: edited },
     compared.map(({ name }) => name),

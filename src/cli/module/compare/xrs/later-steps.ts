@@ -11,8 +11,9 @@ import { canRun, type Routing, runAround } from "./other-steps.js";
 
 /** Well-known functions that add no resource, as a name, a package or an input's API group. */
 const NEVER_COMPOSES =
-  /auto-?ready|ready$|readiness|automatically-detect-ready|cel-filter|environment-?configs|extra-resources|sequencer|status-transformer|tag-manager/u;
+  /auto-?ready|ready$|readiness|automatically-detect-ready|cel-filter|environment-?configs|extra-resources|status-transformer|tag-manager/u;
 const PATCH_AND_TRANSFORM = "pt.fn.crossplane.io/";
+const SEQUENCER = "sequencer";
 const NOT_COMPOSED =
   "no later step does, so Crossplane would delete it: check that both versions get the pod's input, variables and files";
 
@@ -36,7 +37,7 @@ export function createLaterStepsCheck(
       (name) => !Object.hasOwn(desired.resources, name),
     );
     const unknown = missing.filter((name) =>
-      others.some((one) => mayCompose(one, name, functions)),
+      others.some((one) => mayCompose(one, name, inputs, functions)),
     );
     return {
       unknown,
@@ -52,21 +53,30 @@ export function createLaterStepsCheck(
 function mayCompose(
   step: Step,
   resourceName: string,
+  { isLegacy, xr }: RenderInputs,
   functions: FunctionsFile | null,
 ): boolean {
-  const { apiVersion, resources } = step.input ?? {};
-  if (textOrEmpty(apiVersion).startsWith(PATCH_AND_TRANSFORM))
+  const { apiVersion, enableDeletionSequencing, resources } = step.input ?? {};
+  if (textOrEmpty(apiVersion).startsWith(PATCH_AND_TRANSFORM)) {
+    // Only a legacy XR has connection details. For any other, the function puts them in a Secret.
+    if (!isLegacy && resourceName === `${xr.name}-connection-secret`)
+      return true;
     return (
       Array.isArray(resources) &&
       resources
         .map((one) => objectOrEmpty(one))
         .some(({ base, name }) => name === resourceName && base !== undefined)
     );
+  }
   const packages = findFunctions(
     functions?.manifests ?? [],
     step.functionName,
   ).map(({ object }) => objectOrEmpty(object["spec"])["package"]);
   // A step with an input may be a template, whatever its name is.
-  const names = [step.functionName, apiVersion ?? step.name, ...packages];
-  return !names.some((one) => NEVER_COMPOSES.test(textOrEmpty(one)));
+  const names = [step.functionName, apiVersion ?? step.name, ...packages].map(
+    textOrEmpty,
+  );
+  if (names.some((one) => one.includes(SEQUENCER)))
+    return enableDeletionSequencing === true && resourceName.endsWith("-usage");
+  return !names.some((one) => NEVER_COMPOSES.test(one));
 }
