@@ -31,11 +31,11 @@ const commands: Readonly<Record<string, AddCommand>> = {
   },
   async validate(program, start) {
     const { addValidateCommand } = await import("./validate.js");
-    addValidateCommand(program, { ...(await loadHost(start)), stdin });
+    addValidateCommand(program, await loadHost(start));
   },
   async pin(program, { clock, env }) {
     const { addPinCommand } = await import("./pin.js");
-    addPinCommand(program, { clock, env, stdin });
+    addPinCommand(program, { clock, env });
   },
   async module(program, start, [, subcommand]) {
     // These subcommands do not need the runtime.
@@ -50,11 +50,11 @@ const commands: Readonly<Record<string, AddCommand>> = {
       return;
     }
     const { addModuleCommand } = await import("./module.js");
-    addModuleCommand(program, { ...(await loadHost(start)), stdin });
+    addModuleCommand(program, await loadHost(start));
   },
   async manifest(program, { env }) {
     const { addManifestCommand } = await import("./manifest.js");
-    addManifestCommand(program, { env, stdin });
+    addManifestCommand(program, { env });
   },
 };
 
@@ -97,8 +97,6 @@ function commandsToLoad([word = "--"]: readonly string[]): string[] {
   // Flags without a command belong to `serve`.
   return word.startsWith("-") ? ["serve"] : Object.keys(commands);
 }
-
-const stdin = () => process.stdin;
 
 async function loadHost(start: ProcessContext) {
   const { createHost } = await import("./process.js");

@@ -37,7 +37,6 @@ export function addManifestCommand(
   program: Command,
   host: HostCommandsHost,
 ): void {
-  const { stdin } = host;
   const group = declare(program, "manifest").addHelpText("after", GROUP_HELP);
   const add = (name: keyof typeof HELP) => {
     const { summary, description, examples } = HELP[name];
@@ -63,19 +62,18 @@ export function addManifestCommand(
         "validate",
         locations,
         options.output,
-        stdin,
         options.frontend === true ? validateFrontend : validateManifest,
       );
     });
   add("canonical")
     .argument("<file>", file)
     .action(async (location: string) => {
-      await printDerived("canonical", location, host, canonicalBytes);
+      await printDerived("canonical", location, canonicalBytes);
     });
   add("digest")
     .argument("<file>", file)
     .action(async (location: string) => {
-      await printDerived("digest", location, host, (manifest) =>
+      await printDerived("digest", location, (manifest) =>
         Buffer.from(`${digestOf(canonicalBytes(manifest))}\n`),
       );
     });
@@ -90,9 +88,9 @@ export function addManifestCommand(
       "ID of the key in the servers' --signed-manifest-keys file",
     )
     .action(async (location: string, options: SignOptions) => {
-      await printDerived("sign", location, host, async (manifest) => {
+      await printDerived("sign", location, async (manifest) => {
         const id = checkKeyId(options.keyId);
-        const key = await readPrivateKey(options.key, host);
+        const key = await readPrivateKey(options.key);
         return Buffer.from(`${signManifest(manifest, key, id)}\n`);
       });
     });
@@ -133,11 +131,10 @@ function validateFrontend(bytes: Uint8Array) {
 async function printDerived(
   command: string,
   location: string,
-  { stdin }: HostCommandsHost,
   make: (manifest: SignedManifest) => Promise<Uint8Array> | Uint8Array,
 ): Promise<void> {
   try {
-    const manifest = readSignedManifest(await readBytes(location, stdin));
+    const manifest = readSignedManifest(await readBytes(location));
     process.stdout.write(await make(manifest));
     process.exitCode = 0;
   } catch (thrown) {
@@ -145,16 +142,13 @@ async function printDerived(
   }
 }
 
-async function readPrivateKey(
-  location: string,
-  { stdin }: HostCommandsHost,
-): Promise<KeyObject> {
+async function readPrivateKey(location: string): Promise<KeyObject> {
   const invalid = (found: string) =>
     new FileError(
       "file-invalid",
       `--key: expected an Ed25519 or P-256 private key in PEM, without a passphrase, got ${found}`,
     );
-  const pem = await readBytes(location, stdin);
+  const pem = await readBytes(location);
   let key: KeyObject;
   try {
     key = createPrivateKey(pem);

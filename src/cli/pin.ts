@@ -9,7 +9,7 @@ import type { ExitCode } from "./common/exit-code.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
 import { excludeOption } from "./files/input-files.js";
-import { refuseSecondStdin } from "./files/text.js";
+import { refuseSecondStdin } from "./files/stdin.js";
 import { openPublisher } from "./common/open-publisher.js";
 import { declare } from "./outline.js";
 import {
@@ -34,7 +34,6 @@ import { readSettings, schemeOptions } from "../runtime/settings.js";
 export interface PinHost {
   readonly env: Environment;
   readonly clock: Clock;
-  readonly stdin?: () => AsyncIterable<Uint8Array>;
 }
 
 /**
@@ -113,7 +112,6 @@ async function pin(
     const found = await readCompositions(
       locations,
       parsers,
-      host.stdin,
       exclude,
       printWarning,
     );

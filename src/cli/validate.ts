@@ -13,7 +13,6 @@ import { openRuntime } from "./common/open-runtime.js";
 import { append, outputOption } from "./common/options.js";
 import { withFlagPrefix } from "./files/flag-prefix.js";
 import { readRecordings } from "./files/recorded-requests.js";
-import { refuseSecondStdin } from "./files/text.js";
 import {
   inputCeilings,
   readSettings,
@@ -33,20 +32,21 @@ import {
 } from "./validate/validate-files.js";
 import type { ObservedXr } from "./validate/check.js";
 import { jsonReport, type Report, textReport } from "./validate/report.js";
-import { excludeOption } from "./files/input-files.js";
+import {
+  excludeOption,
+  noteSkipped,
+  type Search,
+} from "./files/input-files.js";
 import type { KubernetesObject } from "./files/kubernetes-object.js";
+import { REQUESTS } from "./files/wanted.js";
+import { refuseSecondStdin } from "./files/stdin.js";
 import { declare } from "./outline.js";
-
-/** The process dependencies of `validate`. */
-export interface ValidateHost extends RuntimeHost {
-  readonly stdin: () => AsyncIterable<Uint8Array>;
-}
 
 /**
  * Adds `validate`, which checks Inputs as the server would, without a cluster. Exit codes: 0 all
  * are admitted, 1 an Input is refused, 2 the command failed or found no Input.
  */
-export function addValidateCommand(program: Command, host: ValidateHost): void {
+export function addValidateCommand(program: Command, host: RuntimeHost): void {
   const command = declare(program, "validate")
     .argument(
       "[files...]",
@@ -142,32 +142,46 @@ async function validate(
   locations: readonly string[],
   options: Options,
   command: Command,
-  host: ValidateHost,
+  host: RuntimeHost,
 ): Promise<ExitCode> {
   const report = reportFor(options, host);
   try {
-    refuseSecondStdin(locations);
+    const others = [
+      locations,
+      options.xr,
+      options.xrd,
+      options.requests,
+    ].flatMap((paths) => paths ?? []);
+    refuseSecondStdin(others);
+    const search = {
+      exclude: options.exclude ?? [],
+      others,
+      note: printToStderr,
+    };
     refuseUnsupportedFlags(command, {});
     const config = readSettings(command, host.env);
     const { requests, resolve: resolves = requests !== undefined } = options;
     if (resolves) requireModuleDir(config);
     const recordings = requests
-      ? await withFlagPrefix("--requests", () => readRecordings(requests))
+      ? await withFlagPrefix("--requests", () =>
+          readRecordings(requests, search),
+        )
       : null;
+    await noteSkipped(requests ?? [], REQUESTS, search);
     const audited: AdmissionError[] = [];
     const runtime = await openRuntime(config, host, {
       cache: resolves ? "user" : "none",
       audit: (refusal) => audited.push(refusal),
     });
     try {
-      const definition = await readDefinition(options);
+      const definition = await readDefinition(options, search);
       if (definition !== null) requireDefinition(definition);
       return await validateFiles(locations, {
         parts: {
           admission: runtime.admission,
           ceilings: inputCeilings(config),
           moduleDir: config.moduleDir,
-          xr: await readObservedXr(options, definition),
+          xr: await readObservedXr(options, definition, search),
           unknownXr: compositeFromJson(undefined),
           resolve: resolves ? { runtime, print: printToStderr } : null,
           logger: runtime.logger,
@@ -176,10 +190,9 @@ async function validate(
         report,
         flagWarnings: runtime.flagWarnings(),
         definition,
-        exclude: options.exclude ?? [],
+        search,
         functionName: options.functionName ?? null,
         recordings,
-        stdin: host.stdin,
       });
     } finally {
       await runtime.close();
@@ -193,6 +206,7 @@ async function validate(
 async function readObservedXr(
   { xr: file, xrName }: Options,
   definition: KubernetesObject | null,
+  search: Search,
 ): Promise<ObservedXr | null> {
   if (file === undefined) {
     if (xrName === undefined) return null;
@@ -200,7 +214,12 @@ async function readObservedXr(
   }
   const diagnostics = createDiagnostics(printToStderr);
   const found = await withFlagPrefix("--xr", () =>
-    readXr(file, xrName, { definition, observed: null, pool: { diagnostics } }),
+    readXr(file, xrName, {
+      definition,
+      observed: null,
+      pool: { diagnostics },
+      search,
+    }),
   );
   const { apiVersion, kind } = found.xr;
   const object = observedXr({
@@ -211,7 +230,7 @@ async function readObservedXr(
   return { type: { apiVersion, kind }, resource: compositeFromJson(object) };
 }
 
-function reportFor({ output }: Options, { env }: ValidateHost): Report {
+function reportFor({ output }: Options, { env }: RuntimeHost): Report {
   switch (output) {
     case "text":
       return textReport;

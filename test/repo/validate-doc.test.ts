@@ -60,7 +60,6 @@ describe("docs/validate.md", () => {
       clock: { nowMs: () => 0, monotonicMs: () => 0 },
       createEngine,
       createPolicyEngine: createTestPolicyEngine,
-      stdin: () => process.stdin,
     });
     const flags = (program.commands[0]?.options ?? [])
       .filter(({ hidden }) => !hidden)

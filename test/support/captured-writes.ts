@@ -1,3 +1,5 @@
+import { Readable } from "node:stream";
+
 import { vi } from "vitest";
 
 import { recordOutput } from "./suite-output.js";
@@ -9,8 +11,8 @@ export interface CapturedWrites {
   readonly restore: () => void;
 }
 
-/** Captures this process's stdout and stderr. */
-export function captureWrites(): CapturedWrites {
+/** Captures this process's stdout and stderr, and replaces its stdin. */
+export function captureWrites(stdin = ""): CapturedWrites {
   const written = { stdout: "", stderr: "" };
   const spies = (["stdout", "stderr"] as const).map((name) =>
     vi.spyOn(process[name], "write").mockImplementation((chunk) => {
@@ -18,10 +20,13 @@ export function captureWrites(): CapturedWrites {
       return true;
     }),
   );
+  const input = vi
+    .spyOn(process, "stdin", "get")
+    .mockReturnValue(Readable.from([Buffer.from(stdin)]) as never);
   return {
     written,
     restore() {
-      for (const spy of spies) spy.mockRestore();
+      for (const spy of [...spies, input]) spy.mockRestore();
       for (const text of Object.values(written)) recordOutput("command", text);
     },
   };

@@ -1,8 +1,7 @@
 import type { createModuleChecker } from "../../engine/index.js";
 import type { RuntimeHost } from "../../runtime/create.js";
 
-/** Injectable dependencies of the `module` commands, such as stdin. */
+/** Injectable dependencies of the `module` commands. */
 export interface ModuleHost extends RuntimeHost {
   readonly createModuleChecker: typeof createModuleChecker;
-  readonly stdin?: () => AsyncIterable<Uint8Array>;
 }

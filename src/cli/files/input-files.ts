@@ -1,29 +1,31 @@
-/** Selects the files of a repository in which `pin`, `validate` and `module compile` look for Inputs. */
-import { createReadStream, readFileSync } from "node:fs";
+/** The rules by which every command reads the files of a directory. */
 import { relative, resolve } from "node:path";
 
 import { Option } from "commander";
 import ignore from "ignore";
 
 import { append } from "../common/options.js";
+import type { Print } from "../common/exit-code.js";
 import { FileError } from "./error.js";
-import type { SkipCounter } from "./skipped.js";
-import { maxFileBytes, regularFileSize, yamlFilesBelow } from "./text.js";
+import { createSkipCounter, type SkipCounter } from "./skipped.js";
+import { type IsExcluded, listFiles } from "./list-files.js";
+import { fileLabel } from "./stdin.js";
+import { findUnreadFiles } from "./unread-files.js";
+import { isRequestOrSchema, type Wanted } from "./wanted.js";
 
-/** Markers of an Input, or of a pipeline into which a template could insert one. */
-const INPUT_MARKERS =
-  /wasm\.fn\.crossplane\.io\\?\/v\d|functionRef|\bkind\W{1,9}(?:Composition(?:Revision)?|(?:Cron|Watch)?Operation)\b/u;
-/** Also a marker, except beside CRDs: providers define kinds named Input. */
-const INPUT_KIND = /\bkind\W{1,9}Input\b/u;
-const CRD_KIND = /\bkind\W{1,9}CustomResourceDefinition\b/u;
-/** Any Input that `isWasmInput` accepts, even one without a valid version. */
-const INPUT_GROUP = /wasm\.fn\.crossplane\.io/u;
-/** A smaller file without CRDs is parsed anyway, so that the summary lists the kinds in it. */
-const BULK_BYTES = 256 * 1024;
-const MAX_SIGN_CHARS = 64;
-
-/** Whether a path is excluded. A directory's path ends with a slash. */
-export type IsExcluded = (path: string) => boolean;
+/** How a command searches directories. */
+export interface Search {
+  /** The patterns of `--exclude`. */
+  readonly exclude?: readonly string[];
+  /** The paths that the command's other arguments name. */
+  readonly others?: readonly string[];
+  /** Receives the list of skipped files. */
+  readonly note?: Print;
+  /** Receives each file that may hold a wanted object, and gave none. By default, it is listed as skipped. */
+  readonly onUnread?: (file: string, reason: string) => void;
+  /** Paths that belong to another option, and need no mention. */
+  readonly isReserved?: IsExcluded;
+}
 
 export function excludeOption(): Option {
   return new Option(
@@ -46,70 +48,131 @@ export function excluder(dir: string, patterns: readonly string[]): IsExcluded {
 }
 
 /**
- * Returns the path itself, or the YAML files below a directory that `--exclude` does not match.
+ * Reads files, and the files below directories, one at a time. Reports those that it skips.
+ * @param read gets whether the file was found in a directory
  * @throws FileError
  */
-export function inputFilesAt(
-  location: string,
-  exclude: readonly string[],
-  skipped: SkipCounter,
-): Promise<string[]> {
-  const matches = excluder(location, exclude);
-  return yamlFilesBelow(location, (path) => {
-    const isExcluded = matches(path);
-    if (isExcluded) skipped.path("paths that --exclude matches");
-    return isExcluded;
-  });
+export async function readInputs<T>(
+  locations: readonly string[],
+  wanted: Wanted,
+  search: Search,
+  read: (file: string, isInDirectory: boolean) => Promise<T[]>,
+): Promise<T[]> {
+  const skipped = createSkipCounter();
+  const contents: T[][] = [];
+  try {
+    for (const location of locations)
+      for (const file of await inputFilesAt(location, wanted, search, skipped))
+        contents.push(
+          await readUnlessUnrelated(file, location, wanted, skipped, () =>
+            read(file, file !== location),
+          ),
+        );
+    await reportUnread(locations, wanted, search, skipped);
+    return contents.flat();
+  } finally {
+    if (skipped.text() !== "") search.note?.(`skipped: ${skipped.text()}`);
+  }
 }
 
 /**
- * Reads a file of {@link inputFilesAt}. A file in a directory that cannot hold an Input is skipped
- * if it is invalid, such as a Helm template, or slow to parse, such as a provider's CRDs. A file
+ * Returns the path itself, or the files below a directory that `--exclude` does not match.
+ * @throws FileError, also if a directory has no such file
+ */
+export async function inputFilesAt(
+  location: string,
+  { extensions }: Wanted,
+  { exclude = [], isReserved }: Search,
+  skipped: SkipCounter,
+): Promise<string[]> {
+  const matches = excluder(location, exclude);
+  const files = await listFiles(location, extensions, (path) => {
+    if (isReserved?.(path)) return true;
+    const isExcluded = matches(path);
+    if (isExcluded) skipped.path("paths that --exclude matches", path);
+    return isExcluded;
+  });
+  if (files.length > 0) return files;
+  throw new FileError(
+    "file-invalid",
+    `${fileLabel(location)}: expected ${extensions.join(" or ")} files in this directory, got none`,
+  );
+}
+
+/**
+ * Reads a file of {@link inputFilesAt}. A file in a directory that cannot hold a wanted object is
+ * skipped if it is invalid, such as a template, or slow to parse, such as a provider's CRDs. A file
  * that the user named is never skipped.
  * @throws FileError
  */
 export async function readUnlessUnrelated<T>(
   file: string,
   location: string,
+  wanted: Wanted,
   skipped: SkipCounter,
   read: () => Promise<T[]>,
 ): Promise<T[]> {
   if (file === location) return await read();
-  // `read` reports a file that cannot be read.
-  const content = await classify(file).catch(() => "may-hold-input" as const);
   try {
-    if (content !== "unrelated-bulk") return await read();
+    if (!(await wanted.isBulk?.(file).catch(() => false))) return await read();
   } catch (thrown) {
     const isInvalid =
       thrown instanceof FileError && thrown.code === "file-invalid";
-    if (!isInvalid || content === "may-hold-input") throw thrown;
+    if (!isInvalid || (await wanted.mayHold(file))) throw thrown;
   }
-  skipped.path("files that cannot hold an Input");
+  skipped.path(`files that cannot hold ${wanted.label}`, file);
   return [];
 }
 
-/** Searches a file of any size and encoding. Removing NUL bytes makes UTF-16 searchable. */
-async function classify(
-  file: string,
-): Promise<"may-hold-input" | "unrelated" | "unrelated-bulk"> {
-  const size = regularFileSize(file);
-  if (size === null) return "may-hold-input";
-  let hasCrd = false;
-  let hasInputKind = false;
-  let hasInputGroup = false;
-  let text = "";
-  const chunks =
-    size > maxFileBytes
-      ? createReadStream(file, "latin1")
-      : [readFileSync(file, "latin1")];
-  for await (const chunk of chunks) {
-    text = text.slice(-MAX_SIGN_CHARS) + (chunk as string).replaceAll("\0", "");
-    if (INPUT_MARKERS.test(text)) return "may-hold-input";
-    hasCrd ||= CRD_KIND.test(text);
-    hasInputKind ||= INPUT_KIND.test(text);
-    hasInputGroup ||= INPUT_GROUP.test(text);
-  }
-  if (hasInputKind && !hasCrd) return "may-hold-input";
-  const isBulk = hasCrd || size > BULK_BYTES;
-  return isBulk && !hasInputGroup ? "unrelated-bulk" : "unrelated";
+/** Reports the files that may hold a wanted object, but have another extension or are in a linked directory. */
+export async function reportUnread(
+  locations: readonly string[],
+  wanted: Wanted,
+  { exclude = [], isReserved, onUnread, others = [] }: Search,
+  skipped: SkipCounter,
+): Promise<void> {
+  const { extensions } = wanted;
+  const excluderOf = (location: string): IsExcluded => {
+    const matches = excluder(location, exclude);
+    return (path) => isReserved?.(path) === true || matches(path);
+  };
+  const listings = await Promise.all(
+    locations.map((location) =>
+      // The reader reports a path that cannot be listed.
+      listFiles(location, extensions, excluderOf(location)).catch(() => []),
+    ),
+  );
+  const read = [...others, ...listings.flat()];
+  const rule = `only ${extensions.join(" and ")} files outside linked directories are read`;
+  for (const location of locations)
+    for (const file of await findUnreadFiles(
+      location,
+      read,
+      excluderOf(location),
+    )) {
+      if (!(await isWorthNaming(file, wanted).catch(() => true))) continue;
+      if (onUnread)
+        onUnread(file, `was not read: ${rule}, so pass its own path`);
+      else skipped.path(`files to pass by name, because ${rule}`, file);
+    }
+}
+
+/** Reports the skipped files of the directories that {@link readInputs} does not read. */
+export async function noteSkipped(
+  locations: readonly string[],
+  wanted: Wanted,
+  search: Search,
+): Promise<void> {
+  const skipped = createSkipCounter();
+  // The reader reports errors, and may accept an empty directory.
+  for (const location of locations)
+    await inputFilesAt(location, wanted, search, skipped).catch(() => []);
+  await reportUnread(locations, wanted, search, skipped);
+  if (skipped.text() !== "") search.note?.(`skipped: ${skipped.text()}`);
+}
+
+async function isWorthNaming(file: string, wanted: Wanted): Promise<boolean> {
+  const wantsManifests = wanted.extensions.includes(".yaml");
+  if (wantsManifests && isRequestOrSchema(file)) return false;
+  return await wanted.mayHold(file);
 }

@@ -10,13 +10,17 @@ import {
   optionalText,
   path,
   text,
+  textOrEmpty,
   texts,
   without,
 } from "./fields.js";
 import { unpackLists } from "./lists.js";
 import { openExport } from "./read-export.js";
-import { readExportText, yamlFiles } from "./text.js";
+import { readExportText } from "./text.js";
 import { UNRENDERED } from "./yaml.js";
+import { readInputs, type Search } from "./input-files.js";
+import type { Wanted } from "./wanted.js";
+import { fileLabel, nameOfFile } from "./stdin.js";
 
 /** One version of a kind. */
 export interface TypeMeta {
@@ -40,46 +44,53 @@ export interface KubernetesObject extends TypeMeta {
 }
 
 /**
- * Reads the objects in a YAML file, or in a directory's `.yaml` and `.yml` files in name order.
- * Subdirectories are skipped, and Lists are replaced by their items.
+ * Reads the objects in a file, in stdin or below a directory.
+ * @throws FileError file-unreadable, file-invalid
+ */
+export async function findObjects(
+  location: string,
+  wanted: Wanted,
+  search: Search,
+): Promise<KubernetesObject[]> {
+  return await readInputs([location], wanted, search, (file, isInDirectory) =>
+    readObjects(file, isInDirectory ? wanted.kind : undefined),
+  );
+}
+
+/**
+ * Reads the objects in a YAML file. Lists are replaced by their items.
+ * @param kind if set, other documents are ignored
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readObjects(
-  location: string,
+  file: string,
+  kind?: string,
 ): Promise<KubernetesObject[]> {
-  const files = await yamlFiles(location);
-  return (await readFiles(files)).flat();
+  return parseObjects(await readExportText(file), file, kind);
 }
 
-/**
- * Reads the objects of each YAML file. Files are read one at a time, so the first error is stable
- * and only one file is open.
- * @throws FileError file-unreadable, file-invalid
- */
-export async function readFiles(
-  files: readonly string[],
-): Promise<KubernetesObject[][]> {
-  const contents: KubernetesObject[][] = [];
-  for (const file of files) {
-    const { documents, rounded } = openExport(
-      await readExportText(file),
-      file,
-    ).read();
-    contents.push(
-      documents.flatMap((document) =>
-        [...unpackLists(document)].map((root) => parseManifest(root, rounded)),
-      ),
-    );
-  }
-  return contents;
+/** Like {@link readObjects}, for a file that has been read. */
+export function parseObjects(
+  yaml: string,
+  file: string,
+  kind?: string,
+): KubernetesObject[] {
+  const { documents, rounded } = openExport(yaml, nameOfFile(file)).read();
+  return documents
+    .flatMap((document) => [...unpackLists(document)])
+    .filter((root) => kind === undefined || mayBeOfKind(root, kind))
+    .map((root) => parseManifest(root, rounded));
 }
 
-/**
- * Reads a YAML file that must contain exactly one object.
- * @throws FileError file-unreadable, file-invalid
- */
-export async function readObject(location: string): Promise<KubernetesObject> {
-  return onlyOne(await readObjects(location), location);
+/** A document that is not clearly something else is kept, so that it causes an error. */
+function mayBeOfKind({ value }: Field, wanted: string): boolean {
+  if (Array.isArray(value))
+    return value.some((item) => objectOrEmpty(item)["kind"] === wanted);
+  const { apiVersion, kind } = objectOrEmpty(value);
+  // The kind of a package's crossplane.yaml is Function too.
+  if (textOrEmpty(apiVersion).startsWith("meta.pkg.crossplane.io/"))
+    return false;
+  return typeof kind !== "string" || kind === wanted;
 }
 
 /**
@@ -95,7 +106,7 @@ export function onlyOne(
   const names = only === undefined ? "" : ` (${namesOf(objects)})`;
   throw new FileError(
     "file-invalid",
-    `${escaped(location, 4096)}: expected one YAML document, got ${objects.length}${names}`,
+    `${fileLabel(location)}: expected one YAML document, got ${objects.length}${names}`,
   );
 }
 

@@ -29,7 +29,11 @@ import { FileError } from "./error.js";
 import { fieldList, objectOrEmpty } from "./fields.js";
 import { byNameAndAge, type Gap, gapText, nameOf } from "./current-requests.js";
 import { packageName } from "./package-name.js";
-import { readRecordingBytes, recordingFilesBelow } from "./text.js";
+import { readRecordingBytes } from "./text.js";
+import { listFiles } from "./list-files.js";
+import { REQUESTS } from "./wanted.js";
+import { fileLabel, nameOfFile, STDIN } from "./stdin.js";
+import { excluder, type Search } from "./input-files.js";
 
 /**
  * One entry of a recording file: a recorded request, a gap (a marker for an unrecorded request) or
@@ -44,6 +48,10 @@ export interface FoundRecording {
   readonly value?: JsonValue | undefined;
 }
 
+interface ReadOptions extends Pick<Search, "exclude"> {
+  readonly readBytes?: (file: string) => Promise<Buffer>;
+}
+
 /**
  * Yields the recorded requests in a file written by the server or by `module recorded`. For a
  * directory, reads its `.json` and `.jsonl` files, if any, recursively in path order. Files are
@@ -52,21 +60,26 @@ export interface FoundRecording {
  */
 export async function* readRecordedRequests(
   location: string,
+  { exclude = [], readBytes = readRecordingBytes }: ReadOptions = {},
 ): AsyncGenerator<FoundRecording> {
   const read = new Set<string>();
   // List the directory repeatedly: a running server replaces files, and writes new files for
   // requests that were unrecorded.
   for (let pass = 0; pass < MAX_PASSES; pass += 1) {
-    const files = await recordingFilesBelow(location);
+    const files = await listFiles(
+      location,
+      REQUESTS.extensions,
+      excluder(location, exclude),
+    );
     for (const file of files.filter((one) => !read.has(one))) {
       try {
-        yield* readFile(file);
+        yield* entriesOf(file, await readBytes(file));
       } catch (thrown) {
         if (file === location) throw thrown;
         if (await isGone(file, thrown)) continue;
         if (!(thrown instanceof FileError)) throw thrown;
         const recorded = { kind: "error", message: thrown.message } as const;
-        yield { file, where: escaped(file, 4096), recorded };
+        yield { file, where: fileLabel(file), recorded };
       }
       read.add(file);
     }
@@ -75,16 +88,27 @@ export async function* readRecordedRequests(
 
 const MAX_PASSES = 3;
 
-async function* readFile(file: string): AsyncGenerator<FoundRecording> {
-  const name = escaped(file, 4096);
-  const bytes = await readRecordingBytes(file);
+async function* entriesOf(
+  file: string,
+  bytes: Buffer,
+): AsyncGenerator<FoundRecording> {
+  const name = fileLabel(file);
   if (bytes.length === 0 && GAP_FILE.test(basename(file))) {
     const time = (await stat(file)).mtime.toISOString();
     const value = gapOf({ time, resource: null, module: null }, "error");
     yield { file, where: name, recorded: { kind: "ok", value } };
   }
+  if (bytes.length === 0 && file === STDIN)
+    throw new FileError(
+      "file-invalid",
+      `${name}: expected requests in JSON, got nothing`,
+    );
   for (const { line, text } of valuesIn(bytes))
-    yield { file, where: `${name}, line ${line}`, ...parse(text) };
+    yield {
+      file: nameOfFile(file),
+      where: `${name}, line ${line}`,
+      ...parse(text),
+    };
 }
 
 /** Whether the file was deleted after the directory was listed. False for a dangling symlink. */
@@ -131,16 +155,18 @@ export interface PlainEntry {
  */
 export async function readRecordings(
   locations: readonly string[],
+  options?: ReadOptions,
 ): Promise<Recordings> {
-  const { recordings } = await readEntries(locations);
+  const { recordings } = await readEntries(locations, options);
   return requireRequests(recordings, locations);
 }
 
 /** Like {@link readRecordings}, but also accepts files of plain requests, which have no `kind`. */
 export async function readRecordingsOrPlain(
   locations: readonly string[],
+  options: ReadOptions,
 ): Promise<Recordings | PlainEntry[]> {
-  const { plain, recordings } = await readEntries(locations);
+  const { plain, recordings } = await readEntries(locations, options);
   const isPlain =
     recordings.requests.length + recordings.gaps.length === 0 &&
     plain.some(({ json }) => json.kind === "ok" && !("kind" in json.value));
@@ -149,6 +175,7 @@ export async function readRecordingsOrPlain(
 
 async function readEntries(
   locations: readonly string[],
+  options?: ReadOptions,
 ): Promise<{ recordings: Recordings; plain: PlainEntry[] }> {
   const newest = new Map<string, Recording>();
   const gaps: Gap[] = [];
@@ -157,6 +184,7 @@ async function readEntries(
   for (const location of locations)
     for await (const { recorded, value, ...source } of readRecordedRequests(
       location,
+      options,
     )) {
       if (recorded.kind === "error") {
         const { where } = source;
@@ -198,7 +226,7 @@ function requireRequests(
   throw new FileError(
     "file-invalid",
     first === undefined
-      ? `no request is recorded in ${listed(locations.map((one) => escaped(one, 4096)))}: ${expected}`
+      ? `no request is recorded in ${listed(locations.map(fileLabel))}: ${expected}`
       : `${first.where}: ${first.reason}`,
   );
 }

@@ -21,6 +21,7 @@ import { withFlagPrefix } from "./flag-prefix.js";
 import { requestOf } from "./recorded-requests.js";
 import { readFileText } from "./text.js";
 import { readYaml } from "./yaml.js";
+import { fileLabel, nameOfFile } from "./stdin.js";
 
 const INSPECTOR_MARKER = "**REDACTED**";
 /** The placeholders for secrets, each with its base64 form. */
@@ -45,7 +46,7 @@ export async function readRequestFile(
 ): Promise<GivenRequest> {
   const text = await withFlagPrefix("--request", () => readFileText(file));
   const value = requestIn(text, file);
-  const where = escaped(file, 1_000);
+  const where = fileLabel(file);
   if (!isRecordedRequest(value)) {
     const request = plainRequest(value, where, diagnostics);
     return { request, isFromCluster: isInspectorLine(value) };
@@ -146,7 +147,7 @@ export function requestIn(text: string, file: string): JsonObject {
   if (lines.length > 1 && text.startsWith("{"))
     throw new FileError(
       "file-invalid",
-      `${escaped(file, 1_000)}: expected one request, got ${lines.length} lines of JSON: copy one line into a file`,
+      `${fileLabel(file)}: expected one request, got ${lines.length} lines of JSON: copy one line into a file`,
     );
   return onlyObject(text, file);
 }
@@ -167,11 +168,11 @@ function asJson(text: string): JsonObject | null {
 
 /** @throws FileError file-invalid */
 export function onlyObject(yaml: string, source: string): JsonObject {
-  const documents = readYaml(yaml, source);
+  const documents = readYaml(yaml, nameOfFile(source));
   const [only] = documents;
   if (documents.length === 1 && isJsonObject(only?.value)) return only.value;
   throw new FileError(
     "file-invalid",
-    `${escaped(source, 1_000)}: expected one YAML object`,
+    `${fileLabel(source)}: expected one YAML object`,
   );
 }

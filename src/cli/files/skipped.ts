@@ -1,7 +1,7 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
 import { guestfnHint } from "../../admission/index.js";
-import { escaped, quoted } from "../../common/errors.js";
+import { escaped, listed, quoted } from "../../common/errors.js";
 
 /** An object's apiVersion and kind. Each is "" if unset. */
 interface ObjectType {
@@ -11,8 +11,8 @@ interface ObjectType {
 
 /** Counts skipped documents and steps, so that the report cannot suggest that they were checked. */
 export interface SkipCounter {
-  /** Counts a file or directory that was not read. */
-  path(label: string): void;
+  /** Counts and names a file or directory that was not read. */
+  path(label: string, name: string): void;
   document(type: ObjectType): void;
   /** Counts a skipped Composition or Operation whose mode is not Pipeline. */
   mode(kind: string, mode: JsonValue): void;
@@ -31,7 +31,7 @@ export interface SkipCounter {
 const MAX_SHOWN = 10;
 
 export function createSkipCounter(): SkipCounter {
-  const paths = new Map<string, number>();
+  const paths = new Map<string, Set<string>>();
   const documents = new Map<string, number>();
   const steps = new Map<string, number>();
   const countIn = (counts: Map<string, number>) => (label: string) => {
@@ -41,7 +41,10 @@ export function createSkipCounter(): SkipCounter {
   const countStep = countIn(steps);
   let hint: string | null = null;
   return {
-    path: countIn(paths),
+    path(label, name) {
+      const names = paths.get(label) ?? new Set();
+      paths.set(label, names.add(escaped(name, 4096)));
+    },
     document(type) {
       const text = typeText(type);
       hint ??= guestfnHint({ apiVersion: type.apiVersion });
@@ -77,8 +80,12 @@ export function createSkipCounter(): SkipCounter {
     },
     hasSteps: () => steps.size > 0,
     text() {
+      const named = [...paths].map(
+        ([label, names]) =>
+          [label, `${names.size} (${listed(names)})`] as const,
+      );
       // List documents last, so that a step with a misspelled input type is not cut off.
-      const counts = [...paths, ...steps, ...documents];
+      const counts = [...named, ...steps, ...documents];
       const shown = counts.slice(0, MAX_SHOWN);
       const others = counts.length - shown.length;
       const items = shown.map(([label, times]) => `${label}: ${times}`);

@@ -1,10 +1,9 @@
-import { createReadStream, readFileSync, statSync } from "node:fs";
-import { readdir, stat } from "node:fs/promises";
-import { extname, join } from "node:path";
+import { readFileSync, statSync } from "node:fs";
 
 import { errnoOf, errorText, escaped, quoted } from "../../common/errors.js";
 import { asUtf8, whyNotUtf8 } from "../../util/formats/utf8.js";
 import { FileError } from "./error.js";
+import { fileLabel, nameOfFile, openInput, STDIN } from "./stdin.js";
 
 /** Maximum size of an input file: ten times the size limit of a Kubernetes object. */
 export const maxFileBytes = 16 * 1024 * 1024;
@@ -34,78 +33,16 @@ const EXPORT_LIMIT: SizeLimit = {
 const maxRecordingBytes = 1024 * 1024 * 1024;
 
 /**
- * Returns the path itself, or a directory's `.yaml` and `.yml` files in name order. Subdirectories
- * are skipped.
- * @throws FileError file-unreadable, file-invalid if a directory has no such file
- */
-export async function yamlFiles(location: string): Promise<string[]> {
-  return await filesAt(location, YAML, false);
-}
-
-const YAML = [".yaml", ".yml"];
-
-async function filesAt(
-  location: string,
-  extensions: readonly string[],
-  isRecursive: boolean,
-  isExcluded?: (path: string) => boolean,
-): Promise<string[]> {
-  const files = await listAt(location, extensions, isRecursive, isExcluded);
-  if (files.length > 0) return files;
-  throw new FileError(
-    "file-invalid",
-    `${escaped(location, 4096)}: expected ${extensions.join(" or ")} files in this directory, got none`,
-  );
-}
-
-async function listAt(
-  location: string,
-  extensions: readonly string[],
-  isRecursive: boolean,
-  isExcluded?: (path: string) => boolean,
-): Promise<string[]> {
-  const read = async () =>
-    (await stat(location)).isDirectory()
-      ? (await filesIn(location, extensions, isRecursive, isExcluded)).sort()
-      : [location];
-  return await read().catch((thrown: unknown) => {
-    throw unreadableError(location, thrown);
-  });
-}
-
-/**
- * Like {@link yamlFiles}, but recursive and in path order. Skips `node_modules`, and hidden and
- * symlinked directories, which usually duplicate other files.
- * @throws FileError file-unreadable, file-invalid if there is no such file
- */
-export async function yamlFilesBelow(
-  location: string,
-  isExcluded?: (path: string) => boolean,
-): Promise<string[]> {
-  return await filesAt(location, YAML, true, isExcluded);
-}
-
-/** Like {@link yamlFilesBelow}, for `.json` files. */
-export async function jsonFilesBelow(location: string): Promise<string[]> {
-  return await filesAt(location, [".json"], true);
-}
-
-/** Like {@link yamlFilesBelow}, for `.json` and `.jsonl` recordings. The result may be empty. */
-export async function recordingFilesBelow(location: string): Promise<string[]> {
-  return await listAt(location, [".json", ".jsonl"], true);
-}
-
-/**
  * Reads a recording file as UTF-8 bytes. Its size limit is higher than that of other files.
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRecordingBytes(location: string): Promise<Buffer> {
-  const stream = createReadStream(location);
+  const stream = openInput(location);
   const bytes = await readStreamBytes(stream, maxRecordingBytes, location);
   if (bytes.length <= maxRecordingBytes) return asUtf8(bytes);
   throw new FileError(
     "file-invalid",
-    `${escaped(location, 4096)}: expected at most ${maxRecordingBytes} bytes (1 GiB), got more: write a file for each pod`,
+    `${fileLabel(location)}: expected at most ${maxRecordingBytes} bytes (1 GiB), got more: write a file for each pod`,
   );
 }
 
@@ -123,7 +60,7 @@ export async function readFileText(location: string): Promise<string> {
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readStreamText(
-  stream: AsyncIterable<Uint8Array>,
+  stream: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   name: string,
   limit = FILE_LIMIT,
 ): Promise<string> {
@@ -150,7 +87,11 @@ export function rereadExportText(location: string): string {
 async function readText(location: string, limit: SizeLimit): Promise<string> {
   const size = regularFileSize(location);
   if (size === null)
-    return await readStreamText(createReadStream(location), location, limit);
+    return await readStreamText(
+      openInput(location),
+      nameOfFile(location),
+      limit,
+    );
   requireSize(size, location, limit);
   // For thousands of small files, asynchronous calls take several times as long.
   return readRegularFile(location, limit);
@@ -158,6 +99,7 @@ async function readText(location: string, limit: SizeLimit): Promise<string> {
 
 /** Returns null for a pipe, which can be read only once, and for a file that cannot be found. */
 export function regularFileSize(location: string): number | null {
+  if (location === STDIN) return null;
   try {
     const stats = statSync(location);
     return stats.isFile() ? stats.size : null;
@@ -209,7 +151,7 @@ function decodeText(bytes: Buffer, name: string, limit: SizeLimit): string {
  * @throws FileError file-unreadable
  */
 export async function readStreamBytes(
-  stream: AsyncIterable<Uint8Array>,
+  stream: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   maxBytes: number,
   name: string,
 ): Promise<Buffer> {
@@ -225,41 +167,6 @@ export async function readStreamBytes(
     throw unreadableError(name, thrown);
   }
   return Buffer.concat(chunks);
-}
-
-/**
- * Refuses a second `-` argument, because stdin can be read only once.
- * @throws FileError file-invalid
- */
-export function refuseSecondStdin(locations: readonly string[]): void {
-  if (locations.filter((location) => location === "-").length < 2) return;
-  throw new FileError("file-invalid", "stdin (-) can be read only once");
-}
-
-async function filesIn(
-  dir: string,
-  extensions: readonly string[],
-  isRecursive: boolean,
-  isExcluded?: (path: string) => boolean,
-): Promise<string[]> {
-  const files: string[] = [];
-  for (const entry of await readdir(dir, { withFileTypes: true })) {
-    const { name } = entry;
-    const path = join(dir, name);
-    if (!entry.isDirectory()) {
-      if (extensions.includes(extname(name)) && !isExcluded?.(path))
-        files.push(path);
-    } else if (
-      isRecursive &&
-      !name.startsWith(".") &&
-      name !== "node_modules" &&
-      !isExcluded?.(`${path}/`)
-    ) {
-      const below = await filesIn(path, extensions, isRecursive, isExcluded);
-      for (const file of below) files.push(file);
-    }
-  }
-  return files;
 }
 
 export function unreadableError(location: string, thrown: unknown): FileError {

@@ -2,23 +2,24 @@
 import { readdir, realpath, stat } from "node:fs/promises";
 import { join } from "node:path";
 
+import { type IsExcluded, isIgnoredName } from "./list-files.js";
+
 const DATA_FILE =
   /\.(?:ya?ml|json|jsonl|ndjson|pb|binpb|txtpb|textproto)(?:\.(?:gz|txt))?$/iu;
 
 /**
- * Returns the data files below the directories in `locations` that are not in `read`. Hidden files
+ * Returns the data files below the directory `location` that are not in `read`. Hidden files
  * and `node_modules` do not count.
  */
 export async function findUnreadFiles(
-  locations: readonly string[],
+  location: string,
   read: readonly string[],
+  isExcluded: IsExcluded,
 ): Promise<string[]> {
   const listed = new Set(read);
-  const visited = new Set<string>();
   const others: string[] = [];
-  for (const location of locations)
-    for await (const file of dataFilesBelow(location, visited))
-      if (!listed.has(file)) others.push(file);
+  for await (const file of dataFilesBelow(location, new Set(), isExcluded))
+    if (!listed.has(file)) others.push(file);
   if (others.length === 0) return [];
 
   const realPaths = new Set(await Promise.all(read.map(resolveLinks)));
@@ -32,6 +33,7 @@ export async function findUnreadFiles(
 async function* dataFilesBelow(
   directory: string,
   visited: Set<string>,
+  isExcluded: IsExcluded,
 ): AsyncGenerator<string> {
   const stats = await stat(directory).catch(() => null);
   const realPath = await resolveLinks(directory);
@@ -44,10 +46,11 @@ async function* dataFilesBelow(
   if (entries === null) yield directory;
   for (const entry of entries ?? []) {
     const { name } = entry;
-    if (name.startsWith(".") || name === "node_modules") continue;
+    if (isIgnoredName(name)) continue;
     const path = join(directory, name);
+    if (isExcluded(entry.isFile() ? path : `${path}/`)) continue;
     if (!entry.isDirectory() && DATA_FILE.test(name)) yield path;
-    else if (!entry.isFile()) yield* dataFilesBelow(path, visited);
+    else if (!entry.isFile()) yield* dataFilesBelow(path, visited, isExcluded);
   }
 }
 

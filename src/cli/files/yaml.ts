@@ -85,12 +85,12 @@ const NON_YAML_CONTENT = [
   },
 ] as const;
 
-/** Matches a line with an unquoted Helm template action. */
+/** Matches a line with an unquoted template action. */
 const TEMPLATE = /^[^"'#]*\{\{/u;
 
-/** The error text for a Helm template that was passed instead of its rendered output. */
+/** The error text for a template that was passed instead of its rendered output. */
 export const UNRENDERED =
-  "a Helm chart template ({{ … }}), expected the output of `helm template`";
+  "a template ({{ … }}), expected YAML: render it first";
 
 /** @throws FileError file-invalid if the text is clearly not YAML */
 export function requireYaml(text: string, fileName: string): void {

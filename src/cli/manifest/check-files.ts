@@ -1,7 +1,7 @@
 import { PresenceError } from "../../admission/signed-manifests/index.js";
 import { errorText, escaped, WasmFunctionError } from "../../common/errors.js";
-import { refuseSecondStdin } from "../files/text.js";
-import { nameOf, readBytes } from "./files.js";
+import { nameOfFile, refuseSecondStdin } from "../files/stdin.js";
+import { readBytes } from "./files.js";
 import { type FileVerdict, type Format, verdictLine } from "./report.js";
 
 /** 0 = success, 1 = a manifest is refused, 2 = any other error. */
@@ -27,7 +27,6 @@ export async function checkFiles(
   command: string,
   locations: readonly string[],
   format: Format,
-  stdin: () => AsyncIterable<Uint8Array>,
   check: (bytes: Uint8Array) => CheckResult | Promise<CheckResult>,
 ): Promise<ExitCode> {
   try {
@@ -37,9 +36,9 @@ export async function checkFiles(
   }
   let worst: ExitCode = 0;
   for (const location of locations) {
-    const file = nameOf(location);
+    const file = nameOfFile(location);
     try {
-      const result = await check(await readBytes(location, stdin));
+      const result = await check(await readBytes(location));
       const verdict = { file, code: null, message: null, ...result };
       process.stdout.write(verdictLine(verdict, format));
     } catch (thrown) {

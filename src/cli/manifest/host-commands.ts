@@ -28,7 +28,6 @@ import type { Format } from "./report.js";
 /** The process dependencies of the `manifest` commands. */
 export interface HostCommandsHost {
   readonly env: Environment;
-  readonly stdin: () => AsyncIterable<Uint8Array>;
 }
 
 interface Options {
@@ -36,7 +35,7 @@ interface Options {
 }
 
 /** Adds `verify`, which checks the signatures of signed manifests. Sets `process.exitCode`. */
-export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
+export function addVerify(command: Command, { env }: HostCommandsHost) {
   const names = ["signed-manifest-keys"] as const;
   addFlags(command, { names }).action(
     async (locations: string[], { output }: Options) => {
@@ -47,7 +46,6 @@ export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
           "verify",
           locations,
           output,
-          stdin,
           (bytes) => {
             const { digest, keyId, manifest } = verifyCarrier(bytes, keys);
             const { binding, generation } = manifest;
@@ -65,7 +63,7 @@ export function addVerify(command: Command, { env, stdin }: HostCommandsHost) {
  * Adds `admit`, which accepts or refuses signed manifests as a server would. Sets
  * `process.exitCode`.
  */
-export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
+export function addAdmit(command: Command, { env }: HostCommandsHost) {
   const names = [
     "signed-manifest-keys",
     "host-coordinate",
@@ -91,7 +89,6 @@ export function addAdmit(command: Command, { env, stdin }: HostCommandsHost) {
           "admit",
           locations,
           output,
-          stdin,
           async (bytes) => {
             const candidate = verifyCarrier(bytes, keys);
             const { digest, keyId, manifest } = candidate;

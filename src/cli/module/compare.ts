@@ -21,10 +21,7 @@ import {
 } from "./compare/compare-sample.js";
 import { type Finding, notCompared } from "./compare/finding.js";
 import { checkFailures } from "./compare/blind-spots.js";
-import {
-  findUnreadInputs,
-  trackReplacedPaths,
-} from "./compare/unread-inputs.js";
+import { trackReplacedPaths, unusableFile } from "./compare/unread-inputs.js";
 import { exitCodeOf, REPORTS } from "./compare/report.js";
 import type { CompareContext } from "./compare/rounds.js";
 import {
@@ -64,6 +61,7 @@ import {
   type RequestOptions,
 } from "../pipeline/request-options.js";
 import { credentialsByName } from "../pipeline/secrets.js";
+import type { Search } from "../files/input-files.js";
 
 /** Adds `module compare`, which reports how a new module version would change each XR. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {
@@ -196,6 +194,7 @@ A module has no network access, unless --allow-egress is given.
 With --requests, each Secret in --function-credentials becomes the credential of the same name.
 Without --sandbox-policy-file, every capability that they request is granted.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
+Directories are searched recursively, and one input file may be - for stdin.
 The signature flags apply to references, not files.
 
 A server must be started with --insecure. It has real network access and side effects, and gets
@@ -255,7 +254,25 @@ async function compare(
       "flag-invalid",
       "--allow-egress: expected --sandbox-policy-file, whose rules grant the requests",
     );
-  const files = await readRequestFiles(options, createDiagnostics(print));
+  const files = await readRequestFiles(
+    options,
+    createDiagnostics(print),
+    [
+      options.requests,
+      options.liveXrs,
+      options.xrs,
+      options.composition,
+      options.newComposition,
+      options.functions,
+      options.oldManifest,
+      options.newManifest,
+    ].flat(),
+  );
+  const unread = [...options.replacedPaths];
+  const search: Search = {
+    ...files.search,
+    onUnread: (file, reason) => unread.push(unusableFile(file, reason)),
+  };
   const isComplete = options.allowUnmatched === true;
   const pool =
     hasRequired(options) || isComplete
@@ -300,13 +317,9 @@ async function compare(
     };
     const { notes, samples, unaffected, unusable } = await withProgress(
       print,
-      readSamples(compareContext, files, settings),
+      readSamples(compareContext, { ...files, search }, settings),
     );
     await withProgress(print, compileVersions(compareContext.versions, parts));
-    const unread = [
-      ...options.replacedPaths,
-      ...(await findUnreadInputs(options)),
-    ];
     const compared = await compareAll(samples, compareContext, options, print);
     const findings = [
       ...checkFailures(compared, samples),
@@ -350,11 +363,12 @@ function chooseSampleReader(
 ) => Promise<Samples> {
   const { composition, functionModule = [], requests, xrs } = options;
   if (requests !== undefined)
-    return async (compareContext, { credentials, gaps, pool }) => {
+    return async (compareContext, { credentials, gaps, pool, search }) => {
       const found = await recordedSamples(
         { ...options, requests, credentials: credentialsByName(credentials) },
         compareContext,
         pool.diagnostics,
+        search,
       );
       const unread = gaps.map(({ message }) => ({
         name: "(other files)",

@@ -114,13 +114,7 @@ async function compileAll(
   print: Print,
 ): Promise<ExitCode> {
   const config = readSettings(command, host.env);
-  const targets = await readTargets(
-    args,
-    config,
-    host.stdin,
-    print,
-    options.exclude,
-  );
+  const targets = await readTargets(args, config, print, options.exclude);
   // A module may be pulled from a mirror, but its precompiled code is always pushed to the upstream
   // registry.
   const direct = { ...config, registryMirrors: new Map<string, string>() };

@@ -16,7 +16,7 @@ import {
   type Recording,
   requestOf,
 } from "../files/recorded-requests.js";
-import { readFileText } from "../files/text.js";
+import { readRecordingBytes, readStreamText } from "../files/text.js";
 import { jsonLine } from "../common/json-line.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import type { RuntimeHost } from "../../runtime/create.js";
@@ -33,6 +33,9 @@ import {
 } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";
 import { plainRequest, requestIn } from "../files/request-file.js";
+import { noteSkipped } from "../files/input-files.js";
+import { REQUESTS } from "../files/wanted.js";
+import { fileLabel } from "../files/stdin.js";
 
 /** Adds `module explain`, which prints the trace of one request through the runtime. */
 export function addExplainCommand(group: Command, host: RuntimeHost): void {
@@ -135,11 +138,19 @@ async function explain(
 }
 
 async function findRequest(location: string, options: Options, print: Print) {
-  const where = escaped(location, 4096);
-  const found = await readRecordings([location]).catch(
+  const where = fileLabel(location);
+  // Keep the file's content, because a pipe cannot be read again.
+  let content: Buffer = Buffer.alloc(0);
+  const readBytes = async (file: string): Promise<Buffer> => {
+    const bytes = await readRecordingBytes(file);
+    if (file === location) content = bytes;
+    return bytes;
+  };
+  await noteSkipped([location], REQUESTS, { note: print });
+  const found = await readRecordings([location], { readBytes }).catch(
     async (thrown: unknown) => {
       // The file may hold a hand-written request instead of a recording.
-      const bare = await readFileText(location)
+      const bare = await readStreamText([content], location)
         .then((text) => requestIn(text, location))
         .catch(() => null);
       if (bare === null || isRecordedRequest(bare)) throw thrown;

@@ -22,6 +22,7 @@ import {
   requestFiles,
 } from "../pipeline/request-options.js";
 import type { OutputFile } from "../files/output-file.js";
+import { refuseStdin } from "../files/stdin.js";
 import { envOption } from "../common/env-option.js";
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
@@ -190,6 +191,7 @@ async function runCommand(
       if (mismatch !== null) print(`warning: ${mismatch.message}`);
     }
     const inputs = inputFiles(wasmFile, options);
+    if (options.watch) refuseStdin("--watch", inputs);
     const saved =
       options.saveRequest === undefined
         ? null
@@ -333,6 +335,7 @@ async function findFiles(
   wasmFile: string,
   option: ManifestOption,
 ): Promise<{ manifest: string | null; moduleDir: string; module: JsonObject }> {
+  if (typeof option === "string") refuseStdin("--manifest", [option]);
   const module = resolve(wasmFile);
   const beside = join(dirname(module), MANIFEST_NAME);
   const manifest =

@@ -4,9 +4,15 @@ import { createInterface } from "node:readline";
 
 import type { Digest, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
-import { inputFilesAt, readUnlessUnrelated } from "../files/input-files.js";
+import {
+  inputFilesAt,
+  readUnlessUnrelated,
+  reportUnread,
+} from "../files/input-files.js";
 import { createSkipCounter } from "../files/skipped.js";
 import { selectByInput, type StepSelector } from "../files/steps.js";
+import { INPUTS } from "../files/wanted.js";
+import { STDIN } from "../files/stdin.js";
 import { applyEdits, digestEdits } from "./digest-edits.js";
 import { excludeFlag } from "./findings.js";
 import {
@@ -49,13 +55,11 @@ export interface CompositionFile {
 /**
  * Reads files and the YAML files in directories, as `validate` does. File errors are returned in
  * `problems`, not thrown.
- * @param stdin read for the location `-`
  * @param warn if set, an invalid file in a directory is only a warning, unless it has an Input
  */
 export async function readCompositions(
   locations: readonly string[],
   parsers: Parsers,
-  stdin?: () => AsyncIterable<Uint8Array>,
   exclude: readonly string[] = [],
   warn?: (text: string) => void,
 ): Promise<Compositions> {
@@ -88,29 +92,27 @@ export async function readCompositions(
   const read: { file: TextFile; content: ParsedFile }[] = [];
   const seen = new Set<string>();
   for (const location of locations) {
-    const stream = location === "-" ? stdin?.() : undefined;
-    for (const name of stream
-      ? [location]
-      : await collectErrors(location, () =>
-          inputFilesAt(location, exclude, skipped),
-        )) {
+    for (const name of await collectErrors(location, () =>
+      inputFilesAt(location, INPUTS, { exclude }, skipped),
+    )) {
       if (!locations.includes(name)) filesInDirectories.add(name);
       const path = await realPathOf(name);
       // Read a file only once, even if several arguments name it.
       if (seen.has(path)) continue;
       seen.add(path);
       const parse = async () => {
-        const file = await (stream ? readStdin(stream) : readTextFile(name));
+        const file = await (name === STDIN ? readStdin() : readTextFile(name));
         const content = readCompositionText(file.name, file.text, skipped);
         return [{ file, content }];
       };
       read.push(
         ...(await collectErrors(name, () =>
-          readUnlessUnrelated(name, location, skipped, parse),
+          readUnlessUnrelated(name, location, INPUTS, skipped, parse),
         )),
       );
     }
   }
+  await reportUnread(locations, INPUTS, { exclude }, skipped);
   const selector = selectByInput(
     read.flatMap(({ content }) => content.containers),
   );

@@ -6,7 +6,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { RE2JS } from "re2js";
 
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { IsExcluded } from "../files/input-files.js";
+import type { IsExcluded } from "../files/list-files.js";
 import type { CompositionFile } from "./compositions.js";
 import { excludeFlag, type Finding, pathText } from "./findings.js";
 import type { Build, Edit, ImageEdit, Patch } from "./kustomizations.js";

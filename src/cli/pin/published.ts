@@ -5,6 +5,7 @@ import type {
   SourceParsers,
 } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
+import { refuseStdin } from "../files/stdin.js";
 import {
   type Compositions,
   readCompositions,
@@ -86,13 +87,8 @@ async function readAll(
   exclude: readonly string[],
   warn: (text: string) => void,
 ): Promise<Compositions> {
-  const found = await readCompositions(
-    locations,
-    parsers,
-    undefined,
-    exclude,
-    warn,
-  );
+  refuseStdin(FLAG, locations);
+  const found = await readCompositions(locations, parsers, exclude, warn);
   const [problem] = found.problems;
   if (problem === undefined) return found;
   const { cause, code, message } = problem;

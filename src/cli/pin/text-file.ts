@@ -5,6 +5,7 @@ import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import {
   maxFileBytes,
+  readFileText,
   readStreamBytes,
   readStreamText,
 } from "../files/text.js";
@@ -13,6 +14,7 @@ import {
   requireWritable,
   writeOutputFiles,
 } from "../files/output-file.js";
+import { nameOfFile, STDIN } from "../files/stdin.js";
 
 /** A text file that `pin` may rewrite. */
 export interface TextFile {
@@ -30,17 +32,15 @@ export interface TextFile {
 export async function readTextFile(name: string): Promise<TextFile> {
   const bytes = await readBytes(name);
   // `readBytes` reads past the size limit, so this call detects an oversized file.
-  const text = await readStreamText(chunksOf(bytes), name);
+  const text = await readStreamText([bytes], name);
   return { name, path: await realPathOf(name), bytes, text, isStdin: false };
 }
 
 /** @throws FileError file-unreadable, file-invalid */
-export async function readStdin(
-  stdin: AsyncIterable<Uint8Array>,
-): Promise<TextFile> {
-  const name = "<stdin>";
-  const text = await readStreamText(stdin, name);
-  return { name, path: "-", bytes: Buffer.from(text), text, isStdin: true };
+export async function readStdin(): Promise<TextFile> {
+  const name = nameOfFile(STDIN);
+  const text = await readFileText(STDIN);
+  return { name, path: STDIN, bytes: Buffer.from(text), text, isStdin: true };
 }
 
 /** Resolves symlinks. Returns the name unchanged if it has no real path, as for a pipe. */
@@ -113,10 +113,6 @@ function encodedLike(bytes: Buffer, text: string): Buffer {
 
 async function readBytes(name: string): Promise<Buffer> {
   return await readStreamBytes(createReadStream(name), maxFileBytes, name);
-}
-
-async function* chunksOf(bytes: Buffer): AsyncGenerator<Uint8Array> {
-  yield await Promise.resolve(bytes);
 }
 
 function outputFile(path: string, flag: string): OutputFile {

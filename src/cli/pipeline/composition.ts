@@ -23,6 +23,7 @@ import {
   type TypeMeta,
 } from "../files/kubernetes-object.js";
 import type { Pipeline } from "../files/pipeline.js";
+import { fileLabel } from "../files/stdin.js";
 import type { XrContext } from "./read-xr.js";
 import { warnAboutSteps } from "../crossplane/warnings/inputs.js";
 
@@ -86,7 +87,7 @@ export function chooseComposition(
     const got = only === undefined ? "nothing" : namesOf(objects);
     throw new FileError(
       "file-invalid",
-      `${escaped(location, 4096)}: expected a Composition, got ${got}`,
+      `${fileLabel(location)}: expected a Composition, got ${got}`,
     );
   }
   const serving = compositions.filter((each) => serves(each, found));
@@ -99,7 +100,7 @@ export function chooseComposition(
   const listed = matching.length === 0 ? compositions : matching;
   throw new FileError(
     "file-invalid",
-    `${escaped(location, 4096)}: ${matching.length === 0 ? "no" : "more than one"} Composition matches ${escaped(`${xr.kind} ${xr.name}`)}, of ${namesOf(listed)}: choose one by compositionRef.name in its spec.crossplane, or leave one in the file`,
+    `${fileLabel(location)}: ${matching.length === 0 ? "no" : "more than one"} Composition matches ${escaped(`${xr.kind} ${xr.name}`)}, of ${namesOf(listed)}: choose one by compositionRef.name in its spec.crossplane, or leave one in the file`,
   );
 }
 

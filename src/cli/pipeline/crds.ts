@@ -1,7 +1,6 @@
 /** Finds the definition of a kind among CRDs and XRDs. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { escaped } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import {
   type Field,
@@ -22,9 +21,11 @@ import {
   readExportText,
   regularFileSize,
   rereadExportText,
-  yamlFilesBelow,
 } from "../files/text.js";
 import type { YamlDocument } from "../files/yaml.js";
+import { readInputs, type Search } from "../files/input-files.js";
+import { CRDS } from "../files/wanted.js";
+import { fileLabel, nameOfFile } from "../files/stdin.js";
 import {
   type FindKind,
   groupOf,
@@ -46,19 +47,21 @@ type SearchFile = (group: string, kind: string) => readonly YamlDocument[];
  */
 export async function readCrds(
   locations: readonly string[],
+  search: Search = {},
 ): Promise<FindKind> {
   const files: SearchFile[] = [];
   for (const location of locations) {
-    const before = files.length;
-    for (const path of await yamlFilesBelow(location)) {
+    const found = await readInputs([location], CRDS, search, async (path) => {
       const text = await readExportText(path);
-      if (text.includes(CRD) || text.includes(XRD))
-        files.push(indexFile(path, text));
-    }
-    if (files.length === before)
+      return text.includes(CRD) || text.includes(XRD)
+        ? [indexFile(path, text)]
+        : [];
+    });
+    for (const file of found) files.push(file);
+    if (found.length === 0)
       throw new FileError(
         "file-invalid",
-        `${escaped(location, 4096)}: expected a ${CRD} or a ${XRD}, got none`,
+        `${fileLabel(location)}: expected a ${CRD} or a ${XRD}, got none`,
       );
   }
   const candidates = new Map<string, readonly KubernetesObject[]>();
@@ -69,14 +72,16 @@ export async function readCrds(
     const key = `${group}/${selector.kind}`;
     const definitions =
       candidates.get(key) ??
-      definitionsIn(files.flatMap((search) => search(group, selector.kind)));
+      definitionsIn(
+        files.flatMap((searchFile) => searchFile(group, selector.kind)),
+      );
     candidates.set(key, definitions);
     return findDefinition(definitions, selector);
   };
 }
 
 function indexFile(path: string, text: string): SearchFile {
-  const file = openExport(text, path);
+  const file = openExport(text, nameOfFile(path));
   // A pipe cannot be read again, and a file of many CRDs would be read again for most kinds.
   return file.objects.length === 1 && regularFileSize(path) !== null
     ? searchOnDisk(path, mentionsOf(text, text))

@@ -30,9 +30,11 @@ export interface KnownKinds extends Kinds {
 /** @throws FileError file-unreadable, file-invalid */
 export async function readKinds(
   { crds, requiredSchemas }: KindOptions,
-  { findOpenApiKind, pool }: RequestFiles,
+  { findOpenApiKind, pool, search }: RequestFiles,
 ): Promise<KnownKinds> {
-  const findCrd = await withFlagPrefix("--crds", () => readCrds(crds ?? []));
+  const findCrd = await withFlagPrefix("--crds", () =>
+    readCrds(crds ?? [], search),
+  );
   const stored = pool.resources.filter(({ object }) => isDefinition(object));
   const definitions = new Map<string, KindDefinition | null>();
   const lookUp = (selector: TypeMeta): KindDefinition | null => {

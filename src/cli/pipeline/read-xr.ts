@@ -8,11 +8,14 @@ import { type FoundXr, styleOf } from "../crossplane/xr/own-fields.js";
 import { isSameKind } from "../crossplane/kinds.js";
 import { FileError } from "../files/error.js";
 import {
+  findObjects,
   type KubernetesObject,
   namesOf,
   onlyOne,
-  readObjects,
 } from "../files/kubernetes-object.js";
+import { OBJECTS } from "../files/wanted.js";
+import type { Search } from "../files/input-files.js";
+import { fileLabel } from "../files/stdin.js";
 
 /** An XR as a cluster stores it, or an Operation. */
 export interface ExportedXr extends FoundXr {
@@ -30,17 +33,15 @@ export interface XrContext {
 /**
  * Reads one XR or Operation.
  * @param xrName selects an object in the file by `name` or `namespace/name`
- * @param compositions used to recognize the XR among other objects
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readXr(
   location: string,
   xrName: string | undefined,
-  context: XrContext,
-  compositions: readonly KubernetesObject[] = [],
+  context: XrContext & { readonly search: Search },
 ): Promise<ExportedXr> {
-  const objects = await readObjects(location);
-  const xr = chooseXr(objects, location, xrName ?? null, compositions);
+  const objects = await findObjects(location, OBJECTS, context.search);
+  const xr = chooseXr(objects, location, xrName ?? null, []);
   return exportedXr(xr, context);
 }
 
@@ -84,7 +85,7 @@ export function withDefinition(
 }
 
 /** Selects the object with the given name, or the only object that matches a Composition's type. */
-function chooseXr(
+export function chooseXr(
   objects: readonly KubernetesObject[],
   location: string,
   name: string | null,
@@ -94,7 +95,7 @@ function chooseXr(
   if (named.length === 0 && objects.length > 0) {
     throw new FileError(
       "file-invalid",
-      `--xr-name: nothing in ${escaped(location, 4096)} is named ${escaped(name ?? "")}: it has ${namesOf(objects)}`,
+      `--xr-name: nothing in ${fileLabel(location)} is named ${escaped(name ?? "")}: it has ${namesOf(objects)}`,
     );
   }
   const types = compositions.map((one) => candidateOf(one).type);
@@ -105,7 +106,7 @@ function chooseXr(
   if (found.length > 1) {
     throw new FileError(
       "file-invalid",
-      `${escaped(location, 4096)}: expected one composite resource, got ${found.length} (${namesOf(found)}): choose one with --xr-name`,
+      `${fileLabel(location)}: expected one composite resource, got ${found.length} (${namesOf(found)}): choose one with --xr-name`,
     );
   }
   const xr = onlyOne(found, location);

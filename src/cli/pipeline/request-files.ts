@@ -1,17 +1,23 @@
+import { dirname, resolve } from "node:path";
+
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, listed } from "../../common/errors.js";
+import { listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import {
+  findObjects,
   type KubernetesObject,
-  readFiles,
-  readObject,
+  onlyOne,
+  readObjects,
 } from "../files/kubernetes-object.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
-import { readFileText, yamlFiles } from "../files/text.js";
-import { findUnreadFiles } from "../files/unread-files.js";
+import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
+import { readInputs, type Search } from "../files/input-files.js";
+import { OBJECTS, XRDS } from "../files/wanted.js";
+import { fileLabel, nameOfFile, refuseSecondStdin } from "../files/stdin.js";
+import type { IsExcluded } from "../files/list-files.js";
 import type { FindKind } from "../crossplane/kinds.js";
 import type { Gap } from "../crossplane/observed.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
@@ -42,20 +48,39 @@ export interface RequestFiles {
   readonly secrets: ReadonlyMap<string, KubernetesObject>;
   /** About the files in the directories of resources that were not read. */
   readonly gaps: readonly Gap[];
+  /** For the command's other files. */
+  readonly search: Search;
 }
 
 /**
  * Reads the files that the options name. Each is read only once, because it may be a pipe.
  * @param diagnostics receives warnings, including later ones while a function runs
+ * @param otherPaths the other files that the command reads
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequestFiles(
   options: RequestOptions,
   diagnostics: Diagnostics,
+  otherPaths: readonly (string | undefined)[],
 ): Promise<RequestFiles> {
+  const named = requestFiles(options);
+  const others = [...named, ...otherPaths.filter((one) => one !== undefined)];
+  refuseSecondStdin(others);
+  const search = {
+    exclude: options.exclude ?? [],
+    others,
+    note: diagnostics.note,
+  };
+  const unread = new Map<string, string>();
   const read = (flag: string, locations: readonly string[] = []) =>
-    withFlagPrefix(flag, () => readAll(flag, locations, diagnostics));
-  const definition = await readDefinition(options);
+    withFlagPrefix(flag, () =>
+      readAll(flag, locations, diagnostics, {
+        ...search,
+        isReserved: isNamedBelow(locations, named),
+        onUnread: (file, reason) => unread.set(fileLabel(file), reason),
+      }),
+    );
+  const definition = await readDefinition(options, search);
   const observed = withoutDuplicates(
     [
       ...(await read("--observed-resources", options.observedResources)),
@@ -69,6 +94,7 @@ export async function readRequestFiles(
   ];
   const { findKind, findSchema } = await readSchemas(
     options.requiredSchemas ?? null,
+    search,
   );
   const context = await readContext(options, diagnostics);
   const credentials = requireSecrets(
@@ -87,54 +113,60 @@ export async function readRequestFiles(
     findOpenApiKind: findKind,
     pool: { resources, findSchema, diagnostics },
     secrets: secretsByName(resources),
-    gaps: await unreadFileGaps(options),
+    gaps: unreadFileGaps(unread),
+    search,
   };
 }
 
-async function unreadFileGaps(options: RequestOptions): Promise<Gap[]> {
-  const locations = [
-    options.observedResources,
-    options.observed,
-    options.requiredResources,
-    options.extraResources,
-    options.functionCredentials,
-  ].flatMap((paths) => paths ?? []);
-  const read = (await Promise.all(locations.map(yamlFiles))).flat();
-  const unread = await findUnreadFiles(locations, [
-    ...read,
-    ...requestFiles(options),
-  ]);
-  if (unread.length === 0) return [];
-  const names = unread.map((file) => escaped(file, 4096));
-  const message = `${listed(names, 3)} was not read: only the .yaml and .yml files directly in a directory are, so pass each other path too`;
+/** With `-o dir -e dir/required`, the subdirectory belongs only to the option that names it. */
+function isNamedBelow(
+  locations: readonly string[],
+  named: readonly string[],
+): IsExcluded {
+  const roots = new Set(locations.map((one) => resolve(one)));
+  const paths = new Set(named.map((one) => resolve(one)));
+  return (path) =>
+    paths.has(resolve(path)) &&
+    (path.endsWith("/") || !roots.has(resolve(dirname(path))));
+}
+
+/** @param unread the reason for each file */
+function unreadFileGaps(unread: ReadonlyMap<string, string>): Gap[] {
+  const [reason] = unread.values();
+  if (reason === undefined) return [];
+  const message = `${listed(unread.keys(), 3)} ${reason}`;
   return [{ code: "export-incomplete", altersRequest: true, message }];
 }
 
 /** @throws FileError file-unreadable, file-invalid */
-export async function readDefinition({
-  xrd,
-}: XrOptions): Promise<KubernetesObject | null> {
+export async function readDefinition(
+  { xrd }: XrOptions,
+  search: Search,
+): Promise<KubernetesObject | null> {
   if (xrd === undefined) return null;
-  return await withFlagPrefix("--xrd", () => readObject(xrd));
+  return await withFlagPrefix("--xrd", async () =>
+    onlyOne(await findObjects(xrd, XRDS, search), xrd),
+  );
 }
 
 async function readAll(
   flag: string,
   locations: readonly string[],
   diagnostics: Diagnostics,
+  search: Search,
 ): Promise<KubernetesObject[]> {
-  const files = (await Promise.all(locations.map(yamlFiles))).flat();
-  const contents = await readFiles(files);
-  for (const [index, file] of files.entries())
-    if (contents[index]?.length === 0) warnEmpty(flag, file, diagnostics);
-  return contents.flat().map(asStored);
+  return await readInputs(locations, OBJECTS, search, async (file) => {
+    const objects = await readObjects(file);
+    if (objects.length === 0) warnEmpty(flag, file, diagnostics);
+    return objects.map(asStored);
+  });
 }
 
 /** An empty file usually means that an export failed. */
 function warnEmpty(flag: string, file: string, diagnostics: Diagnostics): void {
   diagnostics.warn({
     code: "file-empty",
-    message: `${flag}: ${escaped(file, 4096)} is empty`,
+    message: `${flag}: ${fileLabel(file)} is empty`,
   });
 }
 
@@ -145,7 +177,7 @@ async function readContext(
 ): Promise<JsonObject> {
   const entries: [string, JsonValue][] = [];
   for (const [key, file] of contextFiles) {
-    const value = onlyValue(await readFileText(file), file);
+    const value = onlyValue(await readFileText(file), nameOfFile(file));
     if (value === null) warnEmpty("--context-files", file, diagnostics);
     entries.push([key, value]);
   }

@@ -2,6 +2,7 @@
 import { type Command, Option } from "commander";
 
 import { append, appendPair, type Pair } from "../common/options.js";
+import { excludeOption } from "../files/input-files.js";
 
 export interface XrOptions {
   readonly xrName?: string;
@@ -9,6 +10,7 @@ export interface XrOptions {
 }
 
 export interface RequestOptions extends XrOptions {
+  readonly exclude?: readonly string[];
   readonly observedResources?: readonly string[];
   readonly observed?: readonly string[];
   readonly requiredResources?: readonly string[];
@@ -102,7 +104,8 @@ export function addRequestOptions(command: Command): Command {
       "--function-credentials <path>",
       "YAML file or directory of the Secrets for step credentials; repeatable",
       append,
-    );
+    )
+    .addOption(excludeOption());
 }
 
 export function functionModuleOption(): Option {

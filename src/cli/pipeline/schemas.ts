@@ -1,10 +1,13 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, quoted } from "../../common/errors.js";
+import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
 import type { TypeMeta } from "../files/kubernetes-object.js";
-import { jsonFilesBelow, readFileText } from "../files/text.js";
+import { readFileText } from "../files/text.js";
+import { readInputs, type Search } from "../files/input-files.js";
+import { SCHEMAS } from "../files/wanted.js";
+import { fileLabel } from "../files/stdin.js";
 import { isJsonObject } from "../../util/formats/json.js";
 import type { FindKind, KindDefinition } from "../crossplane/kinds.js";
 
@@ -23,10 +26,16 @@ export interface Schemas {
  * @param location null for no schemas
  * @throws FileError file-unreadable, file-invalid
  */
-export async function readSchemas(location: string | null): Promise<Schemas> {
-  const documents: JsonObject[] = [];
-  for (const file of location === null ? [] : await jsonFilesBelow(location))
-    documents.push(parse(await readFileText(file), file));
+export async function readSchemas(
+  location: string | null,
+  search: Search,
+): Promise<Schemas> {
+  const documents = await readInputs(
+    location === null ? [] : [location],
+    SCHEMAS,
+    search,
+    async (file) => [parse(await readFileText(file), file)],
+  );
   const find = (selector: TypeMeta) => {
     for (const { components, paths } of documents) {
       const schemas = objectOrEmpty(objectOrEmpty(components)["schemas"]);
@@ -84,7 +93,7 @@ function parse(text: string, file: string): JsonObject {
   if (isJsonObject(value)) return value;
   throw new FileError(
     "file-invalid",
-    `${escaped(file, 4096)}: expected an OpenAPI document in JSON, as kubectl get --raw /openapi/v3/<group-version> writes it`,
+    `${fileLabel(file)}: expected an OpenAPI document in JSON, as kubectl get --raw /openapi/v3/<group-version> writes it`,
   );
 }
 

@@ -5,12 +5,15 @@ import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import { path, text } from "../files/fields.js";
 import {
+  findObjects,
   type KubernetesObject,
-  readObject,
-  readObjects,
+  onlyOne,
 } from "../files/kubernetes-object.js";
 import { findPipeline } from "../files/pipeline.js";
 import { isWasmInput } from "../files/steps.js";
+import { COMPOSITIONS, FUNCTIONS, OBJECTS } from "../files/wanted.js";
+import type { Search } from "../files/input-files.js";
+import { fileLabel } from "../files/stdin.js";
 import {
   chooseComposition,
   readOperation,
@@ -21,7 +24,7 @@ import { isName, NAME_RULE } from "../crossplane/xr/identity.js";
 import { warnAboutSteps, warnAboutXr } from "../crossplane/warnings/inputs.js";
 import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
 import { asStored } from "../pipeline/object-store.js";
-import { readXr } from "../pipeline/read-xr.js";
+import { chooseXr, exportedXr, isNamed } from "../pipeline/read-xr.js";
 import { readRequestFiles } from "../pipeline/request-files.js";
 import { requireCredentials } from "../pipeline/secrets.js";
 import { type PreviewOptions, requireObserved } from "../pipeline/preview.js";
@@ -58,20 +61,29 @@ export async function readRender(
   options: RenderFileOptions,
   diagnostics: Diagnostics,
 ): Promise<RenderFiles> {
-  // Read it only once, because it may be a pipe.
-  const objects = second === undefined ? [] : await readObjects(second);
-  const files = await readRequestFiles(options, diagnostics);
-  const found = await readXr(
+  const { crds = [], watchedResource, xrName = null } = options;
+  const files = await readRequestFiles(options, diagnostics, [
     first,
-    options.xrName,
-    files,
-    objects.filter(({ kind }) => kind === "Composition"),
-  );
+    second,
+    third,
+    watchedResource,
+    ...crds,
+  ]);
+  const { search } = files;
+  const xrs = await findObjects(first, OBJECTS, search);
+  const hasOnlyOperations = xrs
+    .filter((one) => isNamed(one, xrName))
+    .every((one) => findPipeline(one.root, one)?.isOperation);
+  const wanted = hasOnlyOperations ? FUNCTIONS : COMPOSITIONS;
+  const objects =
+    second === undefined ? [] : await findObjects(second, wanted, search);
+  const compositions = objects.filter(({ kind }) => kind === "Composition");
+  const found = exportedXr(chooseXr(xrs, first, xrName, compositions), files);
   const { xr } = found;
   requireName(xr);
   const pipeline = third === undefined ? findPipeline(xr.root, xr) : null;
   const isOperation = pipeline?.isOperation ?? false;
-  const watched = await readWatched(options, isOperation);
+  const watched = await readWatched(options, isOperation, search);
   // An Operation deletes nothing.
   if (!isOperation) requireObserved(options);
 
@@ -90,7 +102,7 @@ export async function readRender(
   } else if (second === undefined) {
     throw new FileError(
       "file-invalid",
-      `missing argument 'composition': ${escaped(first, 4096)} has a ${escaped(xr.kind)}, and only an Operation needs no Composition`,
+      `missing argument 'composition': ${fileLabel(first)} has a ${escaped(xr.kind)}, and only an Operation needs no Composition`,
     );
   } else {
     const composition = chooseComposition(objects, second, found);
@@ -114,7 +126,9 @@ export async function readRender(
   const location = isOperation ? second : third;
   if (location === undefined)
     return { inputs, functions: null, kinds, partialNotice };
-  const manifests = isOperation ? objects : await readObjects(location);
+  const manifests = isOperation
+    ? objects
+    : await findObjects(location, FUNCTIONS, search);
   const { functionAnnotations } = options;
   const functions = functionsFile(manifests, location, functionAnnotations);
   return { inputs, functions, kinds, partialNotice };
@@ -136,6 +150,7 @@ function requireName(xr: KubernetesObject): void {
 async function readWatched(
   { observed, observedResources, watchedResource }: RenderFileOptions,
   isOperation: boolean,
+  search: Search,
 ): Promise<KubernetesObject | null> {
   const [stray, flag, subject] = isOperation
     ? [observedResources ?? observed, "--observed-resources", "an Operation"]
@@ -148,5 +163,8 @@ async function readWatched(
   }
   return watchedResource === undefined
     ? null
-    : await readObject(watchedResource);
+    : onlyOne(
+        await findObjects(watchedResource, OBJECTS, search),
+        watchedResource,
+      );
 }

@@ -39,16 +39,19 @@ export function definitionWarnings(
   const schema = given && storedSchema(type, given);
   if (schema !== null) return xrPathWarnings(input, [schema]);
 
-  const schemas = found.flatMap((root) => {
+  const schemas = found.map((root) => {
     try {
-      return storedSchema(type, parseManifest(root)) ?? [];
+      return storedSchema(type, parseManifest(root));
     } catch (thrown) {
       // An incomplete XRD, such as a Kustomize patch, is not what `validate` checks.
-      if (thrown instanceof FileError) return [];
+      if (thrown instanceof FileError) return null;
       throw thrown;
     }
   });
-  return xrPathWarnings(input, schemas);
+  return xrPathWarnings(
+    input,
+    schemas.filter((one) => one !== null),
+  );
 }
 
 function definedType(definition: KubernetesObject): TypeMeta {

@@ -6,10 +6,15 @@ import {
   isGap,
 } from "../files/current-requests.js";
 import { FileError } from "../files/error.js";
-import { inputFilesAt, readUnlessUnrelated } from "../files/input-files.js";
+import {
+  inputFilesAt,
+  readUnlessUnrelated,
+  reportUnread,
+  type Search,
+} from "../files/input-files.js";
 import { packageName } from "../files/package-name.js";
 import type { Recordings } from "../files/recorded-requests.js";
-import { readFileText, readStreamText } from "../files/text.js";
+import { readFileText } from "../files/text.js";
 import { createLineIndex } from "../files/line-index.js";
 import { readYaml } from "../files/yaml.js";
 import { failureText } from "../common/error-text.js";
@@ -27,6 +32,8 @@ import {
 } from "../files/steps.js";
 import type { Field } from "../files/fields.js";
 import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { INPUTS } from "../files/wanted.js";
+import { nameOfFile } from "../files/stdin.js";
 import { stepWarnings, type Warning } from "./warning.js";
 import { definitionWarnings, findDefinitions } from "./definitions.js";
 
@@ -40,8 +47,7 @@ export interface ValidateFilesOptions {
   readonly functionName: string | null;
   /** The requests to check each Input with. Without files, the requests' own Inputs are checked. */
   readonly recordings: Recordings | null;
-  readonly exclude: readonly string[];
-  readonly stdin: () => AsyncIterable<Uint8Array>;
+  readonly search: Search;
 }
 
 /** 0 = all Inputs are admitted, 1 = an Input is refused, 2 = any other error. */
@@ -88,27 +94,23 @@ export async function validateFiles(
   const definitions: Field[] = [];
   const readContainers = async (file: string): Promise<InputContainer[]> => {
     const name = nameOfFile(file);
-    const text = await (file === "-"
-      ? readStreamText(options.stdin(), name)
-      : readFileText(file));
+    const text = await readFileText(file);
     const documents = readYaml(text, name, lines.onObject);
     definitions.push(...findDefinitions(documents));
     return findContainers(name, documents, skipped);
   };
   for (const location of locations) {
-    const list = () =>
-      location === "-"
-        ? [location]
-        : inputFilesAt(location, options.exclude, skipped);
+    const list = () => inputFilesAt(location, INPUTS, options.search, skipped);
     for (const file of await reportErrors(location, list)) {
       const read = () =>
-        readUnlessUnrelated(file, location, skipped, () =>
+        readUnlessUnrelated(file, location, INPUTS, skipped, () =>
           readContainers(file),
         );
       for (const container of await reportErrors(nameOfFile(file), read))
         containers.push(container);
     }
   }
+  await reportUnread(locations, INPUTS, options.search, skipped);
   // Read all files first, because step selection depends on all of them.
   const selector = stepSelector(containers, options);
   const checkAll = async (
@@ -234,9 +236,4 @@ function stepSelector(
   if (functionName === null) return selectByInput(containers);
   const functionNames = new Set([packageName(functionName)]);
   return { functionNames, byInput: false };
-}
-
-/** A file's name in messages and reports. */
-function nameOfFile(file: string): string {
-  return file === "-" ? "<stdin>" : file;
 }

@@ -1,6 +1,6 @@
 /** `module compare` must not pass what it did not evaluate. */
 import { once } from "node:events";
-import { symlinkSync } from "node:fs";
+import { readFileSync, rmSync, symlinkSync } from "node:fs";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 
@@ -9,9 +9,16 @@ import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { Severity } from "../../../src/gen/run_function_pb.js";
 import { cannedModule } from "../../support/canned-module.js";
 import { assembleText } from "../../support/guests.js";
+import { xrdJson } from "../../unit/cli/render-fixtures.js";
 import { serve } from "./compared-server.js";
 import { useInProcessWorkspace } from "./in-process.js";
-import { composition, inputOf, REDACTED_BASE64, xr } from "./workspace.js";
+import {
+  composition,
+  inputOf,
+  REDACTED_BASE64,
+  TIME,
+  xr,
+} from "./workspace.js";
 
 const BUCKET = { apiVersion: "storage.example.org/v1", kind: "Bucket" };
 const INPUT = {
@@ -180,6 +187,33 @@ describe("an existing resource that neither version returns", () => {
       );
   });
 
+  const sequencing = (enableDeletionSequencing) =>
+    stepOf("next", "function-order", {
+      apiVersion: "sequencer.fn.crossplane.io/v1beta1",
+      kind: "Input",
+      enableDeletionSequencing,
+    });
+
+  it.each([
+    ["files-db-usage", 0, sequencing(true)],
+    ["files-db-usage", 2, sequencing(false)],
+    ["backup", 2, sequencing(true)],
+    ["shop-connection-secret", 0, patching("other")],
+    ["blog-connection-secret", 2, patching("other")],
+  ])(
+    "named %s exits with %i before a well-known function",
+    async (name, code, later) => {
+      writePipeline("original.yaml", moduleStep("shop", "shop.wasm"), later);
+      write("later.yaml", existing(name));
+
+      expectReport(
+        await compare(`shop.wasm shop.wasm ${XRS} -o later.yaml`),
+        code,
+        code === 0 ? "which another step must compose" : "no later step does",
+      );
+    },
+  );
+
   it("is ignored while it is being deleted", async () => {
     writePipeline("original.yaml", moduleStep("shop", "shop.wasm"));
     write(
@@ -342,6 +376,133 @@ describe("a failure of both versions", () => {
   });
 });
 
+describe("a fatal response", () => {
+  const warning = { severity: Severity.WARNING, message: "low quota" };
+
+  it.each([
+    [
+      "a condition",
+      condition("Database", 3),
+      1,
+      "changes conditions, both fail",
+    ],
+    [
+      "an earlier result",
+      { results: [warning, ...FATAL.results] },
+      1,
+      "changes results, both fail",
+    ],
+    [
+      "a later result",
+      { results: [...FATAL.results, warning] },
+      2,
+      "both fail for every",
+    ],
+    ["a resource", buckets("files"), 2, "both fail for every"],
+  ])("that adds %s", async (_name, fields, code, text) => {
+    const { url } = await serve(() => ({ ...FATAL, ...fields }));
+
+    expectReport(
+      await compare(`signed.wasm ${url} --requests request.json`),
+      code,
+      text,
+    );
+  });
+});
+
+describe("an XR that is being deleted", () => {
+  it.each([
+    { policy: "Pipeline", runs: true },
+    { policy: "Pipeline", recorded: "Pipeline", runs: true },
+    { policy: "Pipeline", recorded: "Background", runs: false },
+    { policy: "Foreground", runs: false },
+    { recorded: "Pipeline", runs: false },
+    { policy: "Pipeline", finalizers: ["foregroundDeletion"], runs: false },
+    { policy: "Pipeline", finalizers: ["orphan"], runs: false },
+    { policy: "Pipeline", spec: { resourceRefs: [] }, runs: false },
+  ])(
+    "follows its deletionPolicy: %j",
+    async ({ finalizers, policy, recorded, runs, spec }) => {
+      const original = composition({
+        shop: { module: { type: "Path", path: "files.wasm" } },
+      });
+      write("original.yaml", {
+        ...original,
+        spec: { ...original.spec, deletionPolicy: policy },
+      });
+      write("gone.yaml", {
+        ...xr("a/shop", spec, { deletionTimestamp: TIME, finalizers }),
+        status: { crossplane: { deletionPolicy: recorded } },
+      });
+      const held = 'until the pipeline stops returning "files"';
+
+      const rendered = await run(
+        "render gone.yaml original.yaml --module-dir .",
+      );
+      expectReport(rendered, 0, runs ? held : "runs no pipeline");
+      expect(rendered.stdout).toContain("reason: Deleting");
+      expectReport(
+        await compare(
+          "files.wasm files.wasm --xrs gone.yaml --composition original.yaml -o observed.yaml",
+        ),
+        runs ? 0 : 2,
+        runs ? "1 of 1 the same" : "being deleted",
+      );
+      expectReport(
+        await run("module run files.wasm --xr gone.yaml"),
+        0,
+        recorded === "Pipeline" ? held : "would not run",
+      );
+    },
+  );
+});
+
+describe("a setting without effect", () => {
+  const module = { type: "Path", from: "spec.a.b", allowEmpty: true };
+  const hook = { ...moduleStep("hook", "", { module }), env: [] };
+  const MISPLACED = /\benv\b.*move it into input/u;
+
+  beforeAll(() => {
+    writePipeline("api/hook.yaml", moduleStep("shop", "files.wasm"), hook);
+    write(
+      "api/xrd.yaml",
+      xrdJson(
+        { spec: { properties: { region: {}, "a.b": {} } } },
+        { names: { kind: "XBucket" } },
+      ),
+    );
+    write("operation.yaml", {
+      apiVersion: "ops.crossplane.io/v1alpha1",
+      kind: "Operation",
+      metadata: { name: "once" },
+      spec: { pipeline: [{ ...SWITCHED, env: [] }] },
+    });
+  });
+
+  it.each([
+    "validate api",
+    "validate api/hook.yaml --xrd api/xrd.yaml",
+    "render xr.yaml api --xrd api",
+    "module compare files.wasm files.wasm --xrs xr.yaml --composition api --xrd api",
+  ])("gets a warning from %s", async (command) => {
+    const result = await run(`${command} --module-dir .`);
+
+    expectReport(result, 0, 'write spec["a.b"]');
+    expect(result.stdout + result.stderr).toMatch(MISPLACED);
+  });
+
+  it.each(["validate", "render"])(
+    "in an Operation gets a warning from %s",
+    async (command) => {
+      const { stderr, stdout } = await run(
+        `${command} operation.yaml --module-dir .`,
+      );
+
+      expect(stdout + stderr).toMatch(MISPLACED);
+    },
+  );
+});
+
 describe("a connection Secret that the export lacks", () => {
   const [one, both] = [buckets("files"), buckets("files", "backup")];
 
@@ -422,7 +583,14 @@ describe("input files", () => {
     write("requests/other.yaml", {});
     write("empty.json", "");
     write("objects/a.yaml", secret("a"));
-    write("objects/more/b.yaml", secret("b"));
+    write("objects/more/b.json", secret("b"));
+    write("nested/deep/backup.yaml", existing("backup"));
+    write("nested/files.yaml", existing("files"));
+    write("repo/xr.yaml", xr("a/shop"));
+    writePipeline("repo/api/shop.yaml", moduleStep("shop", "files.wasm"));
+    write("repo/fragment.yaml", "{{- if $name }}\nkind: Bucket\n{{- end }}");
+    write("repo/package.json", { name: "shop" });
+    record("repo/recorded.jsonl", { module: "files.wasm" });
   });
 
   it.each([
@@ -430,19 +598,91 @@ describe("input files", () => {
     ["--xrs linked --composition apis", 2, "linked/more/shop.yaml"],
     ["--xrs xr.yaml empty.json --composition apis", 2, "the file is empty"],
     [`${XRS} --composition apis`, 2, "--composition takes one path"],
-    [`${XRS} -e objects`, 2, "objects/more/b.yaml was not read"],
+    [`${XRS} -e objects`, 2, "objects/more/b.json was not read"],
     [
       "--requests request.json -e objects",
       2,
-      "objects/more/b.yaml was not read",
+      "objects/more/b.json was not read",
     ],
     ["--requests request.json --requests requests", 2, "requests/other.yaml"],
     ["--requests request.json --requests empty.json", 2, "the file is empty"],
     ["--xrs plain --composition apis", 0, "1 of 1 the same"],
     ["--xrs json json/blog.json --composition apis", 0, "2 of 2 the same"],
-    [`${XRS} -e objects -e objects/more`, 0, "1 of 1 the same"],
+    [`${XRS} -e objects -e objects/more/b.json`, 0, "1 of 1 the same"],
+    [`${XRS} -e objects --exclude more`, 0, "matches: 1 (objects/more/)"],
+    [`${XRS} -o nested`, 2, 'existing resource "backup"'],
+    [`${XRS} -o nested -e nested/deep`, 0, "1 of 1 the same"],
+    ["--xrs xr.yaml - --composition apis", 2, "the file is empty"],
+    ["--requests request.json --requests -", 2, "<stdin>: expected requests"],
   ])("%s exits with %i", async (args, code, text) => {
     expectReport(await compare(`files.wasm files.wasm ${args}`), code, text);
+  });
+
+  const COMPARE = "module compare files.wasm files.wasm";
+
+  it.each([
+    ["validate repo", 0],
+    ["render xr.yaml repo", 0],
+    [`${COMPARE} --xrs repo --composition repo`, 2],
+  ])(
+    "%s names the files that it skips, and no others",
+    async (command, codeWithJson) => {
+      const result = await run(`${command} --module-dir .`);
+      expectReport(result, 0, ": 1 (repo/fragment.yaml)");
+      expect(result.stdout + result.stderr).not.toContain(".json");
+
+      writePipeline("repo/other.json", SWITCHED);
+      onTestFinished(() => rmSync(at("repo/other.json")));
+      expectReport(
+        await run(`${command} --module-dir .`),
+        codeWithJson,
+        "repo/other.json",
+      );
+    },
+  );
+
+  it.each([
+    ["--xrs xr.yaml --composition", "kind: Composition\nspec: ["],
+    ["--xrs xr.yaml --composition", "version https://git-lfs.example.org"],
+    ["--composition apis --xrs", "{{- if $a }}\nkind: XBucket"],
+    ["--composition apis --xrs", "{{- if $a }}\nkind: {{ $kind }}"],
+    ["--composition apis --xrs", "apiVersion: v1\nitems:\n- api"],
+    ["--composition apis --xrs", "error: You must be logged in"],
+  ])("%s refuses a directory with %j", async (flags, text) => {
+    write("repo/broken.yaml", text);
+    onTestFinished(() => rmSync(at("repo/broken.yaml")));
+
+    expectReport(await run(`${COMPARE} ${flags} repo`), 2, "broken.yaml, line");
+  });
+
+  it.each([
+    ["render xr.yaml - --module-dir .", "original.yaml", 0, "kind: Bucket"],
+    ["render xr.yaml - --module-dir .", "xr.yaml", 2, "<stdin>, line 1"],
+    [`${COMPARE} --xrs - --composition apis`, "xr.yaml", 0, "1 of 1"],
+    [`${COMPARE} --requests -`, "request.json", 0, "1 of 1"],
+    ["module run files.wasm -o - --xr xr.yaml", "observed.yaml", 0, "delete 1"],
+    ["module explain - --module-dir .", "repo/recorded.jsonl", 0, "files.wasm"],
+    ["module explain -", "request.json", 2, "an object without input"],
+    ["render - -", "xr.yaml", 2, "only once"],
+    ["validate - --xr -", "xr.yaml", 2, "only once"],
+    [
+      "module run files.wasm --composition-policy - --xr -",
+      "xr.yaml",
+      2,
+      "only once",
+    ],
+    [
+      "module run files.wasm --xr - --watch",
+      "xr.yaml",
+      2,
+      "--watch: expected a file",
+    ],
+  ])("%s with %s on stdin exits with %i", async (command, file, code, text) => {
+    expectReport(
+      await run(command, {}, readFileSync(at(file), "utf8")),
+      code,
+      text,
+    );
   });
 });
 

@@ -26,8 +26,10 @@ const policies = {
  */
 export function useInProcessWorkspace() {
   const workspace = useWorkspace();
-  const run = (args: string, env: NodeJS.ProcessEnv = {}) =>
-    oneAtATime(() => runCommand(splitArguments(args), workspace.at, env));
+  const run = (args: string, env: NodeJS.ProcessEnv = {}, stdin = "") =>
+    oneAtATime(() =>
+      runCommand(splitArguments(args), workspace.at, env, stdin),
+    );
 
   /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
   async function compare(args: string) {
@@ -51,6 +53,7 @@ async function runCommand(
   argv: string[],
   at: (name: string) => string,
   env: NodeJS.ProcessEnv,
+  stdin: string,
 ) {
   const program = createProgram({
     PATH: process.env["PATH"],
@@ -59,7 +62,7 @@ async function runCommand(
     ...env,
   });
   const cwd = process.cwd();
-  const { written, restore } = captureWrites();
+  const { written, restore } = captureWrites(stdin);
   try {
     process.chdir(at("."));
     await program.parseAsync(argv, { from: "user" });

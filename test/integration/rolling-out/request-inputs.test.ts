@@ -244,9 +244,9 @@ describe("render, module run and module compare", () => {
       (await validate("--xr xrs.yaml --xr-name one --xrd module-xrd.yaml"))
         .code,
     ).toBe(0);
-    expect(await validate("--xrd module-xrd.yaml")).toMatchObject({
+    expect(await validate("--xr-name one")).toMatchObject({
       code: 2,
-      stderr: expect.stringContaining("need --xr"),
+      stderr: expect.stringContaining("needs --xr"),
     });
   });
 

@@ -1,7 +1,6 @@
 import { generateKeyPairSync } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { Readable } from "node:stream";
 
 import { Command } from "commander";
 import { describe, expect, it } from "vitest";
@@ -32,10 +31,9 @@ const endpoint = {
 
 /** Runs `manifest` in-process and captures its output and exit code. */
 async function run(argv: readonly string[], stdin = "", env = {}) {
-  const { written, restore } = captureWrites();
+  const { written, restore } = captureWrites(stdin);
   const program = new Command().exitOverride();
-  const input = () => Readable.from([Buffer.from(stdin)]);
-  addManifestCommand(program, { env, stdin: input });
+  addManifestCommand(program, { env });
   process.exitCode = undefined;
   try {
     await program.parseAsync(["manifest", ...argv], { from: "user" });

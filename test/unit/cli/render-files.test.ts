@@ -201,7 +201,7 @@ describe("cli/render files", () => {
 
         expect(code).toBe(2);
         expect(stderr).toContain(
-          `xr.yaml, line ${line}: a Helm chart template ({{ … }}), expected the output of \`helm template\`\n`,
+          `xr.yaml, line ${line}: a template ({{ … }}), expected YAML: render it first\n`,
         );
       },
     );

@@ -1854,7 +1854,7 @@ metadata:
         expect.stringContaining(`render: ${broken}, line 2: `),
         `render: ${typed}, line 1: apiVersion: expected text, got nothing\n`,
         "render: /dev/null: expected one YAML document, got 0\n",
-        expect.stringContaining(`render: ${broken}, line 2: `),
+        expect.stringContaining(`cannot hold a Function: 3 (${broken}, `),
         `render: ${others}, line 1: apiVersion: expected text, got nothing\n`,
         expect.stringContaining(
           `"fn", and "${functions}" holds none of that name, but Function other: add it; or skip it with --skip-function`,

@@ -44,7 +44,7 @@ export async function validate(
   argv: readonly string[],
   overrides: HostOverrides = {},
 ): Promise<Outcome> {
-  const { written, restore } = captureWrites();
+  const { written, restore } = captureWrites(overrides.stdin);
   const program = new Command().exitOverride();
   addValidateCommand(program, {
     env: overrides.env ?? {},
@@ -65,9 +65,6 @@ export async function validate(
       overrides.onEngine?.(options);
       const running = () => Promise.reject(new Error("nothing is run"));
       return { ...fakeEngine(running), ...overrides.engine };
-    },
-    stdin: async function* () {
-      yield Buffer.from(overrides.stdin ?? "");
     },
   });
   process.exitCode = undefined;

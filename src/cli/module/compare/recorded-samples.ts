@@ -22,6 +22,8 @@ import {
   type Recording,
   type Recordings,
 } from "../../files/recorded-requests.js";
+import { OBJECTS } from "../../files/wanted.js";
+import type { Search } from "../../files/input-files.js";
 import { restoreCredentials } from "./credentials.js";
 import { sourceOf } from "./xrs/find-step.js";
 import { type PlainOptions, plainSamples } from "./plain-samples.js";
@@ -29,6 +31,7 @@ import type { CompareContext } from "./rounds.js";
 import type { Sample, Samples, Unusable } from "./samples.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import { modulesOf, type Versions } from "./versions.js";
+import { reportUnreadRequests } from "./unread-inputs.js";
 import { type NamedXr, readXrs } from "./xrs/xr-files.js";
 
 export interface RecordingOptions extends PlainOptions {
@@ -46,16 +49,20 @@ export async function recordedSamples(
   options: RecordingOptions,
   compareContext: CompareContext,
   diagnostics: Diagnostics,
+  search: Search,
 ): Promise<Samples> {
   const { liveXrs = [], only = [] } = options;
   const recordings = await withFlagPrefix("--requests", () =>
-    readRecordingsOrPlain(options.requests),
+    readRecordingsOrPlain(options.requests, search),
   );
+  await reportUnreadRequests(options.requests, liveXrs, search);
   if (Array.isArray(recordings)) {
     const nowMs = compareContext.parts.clock.nowMs();
     return plainSamples(recordings, options, diagnostics, nowMs);
   }
-  const live = await withFlagPrefix("--live-xrs", () => readLiveXrs(liveXrs));
+  const live = await withFlagPrefix("--live-xrs", () =>
+    readLiveXrs(liveXrs, search),
+  );
   const chosen = choose(recordings, compareContext.versions, options.module);
   const stepCounts = new Map<string, number>();
   for (const { name } of chosen)
@@ -143,8 +150,9 @@ function choose(
 
 async function readLiveXrs(
   locations: readonly string[],
+  search: Search,
 ): Promise<ReadonlyMap<string, NamedXr>> {
-  const xrs = await readXrs(locations);
+  const xrs = await readXrs(locations, OBJECTS, search);
   if (xrs.length === 0 && locations.length > 0)
     throw new FileError(
       "file-invalid",

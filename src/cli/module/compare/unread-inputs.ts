@@ -3,27 +3,13 @@ import { basename } from "node:path";
 
 import type { Command } from "commander";
 
-import { escaped } from "../../../common/errors.js";
 import { GAP_FILE } from "../../../function/recording/index.js";
-import {
-  readFileText,
-  recordingFilesBelow,
-  regularFileSize,
-  yamlFilesBelow,
-} from "../../files/text.js";
-import { findUnreadFiles } from "../../files/unread-files.js";
-import {
-  requestFiles,
-  type RequestOptions,
-} from "../../pipeline/request-options.js";
+import { regularFileSize } from "../../files/text.js";
+import { excluder, noteSkipped, type Search } from "../../files/input-files.js";
+import { OBJECTS, REQUESTS, type Wanted } from "../../files/wanted.js";
+import { listFiles } from "../../files/list-files.js";
+import { fileLabel } from "../../files/stdin.js";
 import type { Unusable } from "./samples.js";
-
-interface InputOptions extends RequestOptions {
-  readonly requests?: readonly string[];
-  readonly xrs?: readonly string[];
-  readonly liveXrs?: readonly string[];
-  readonly composition?: string;
-}
 
 const SINGLE_PATH_OPTIONS = [
   "composition",
@@ -32,11 +18,8 @@ const SINGLE_PATH_OPTIONS = [
   "xrd",
   "required-schemas",
 ];
-const YAML_ONLY =
-  "only the .yaml and .yml files of a directory are read, without linked directories; pass its own path";
-const JSON_ONLY =
-  "expected JSON in a .json or .jsonl file, outside linked directories";
-const COMPOSITION_KIND = /\bkind["']?\s*:\s*["']?Composition\b/u;
+
+export const EMPTY_EXPORT = "is empty: export it again, or remove it";
 
 /** Returns a list that receives each path that a repeated option replaces while `command` is parsed. */
 export function trackReplacedPaths(command: Command): readonly Unusable[] {
@@ -46,9 +29,9 @@ export function trackReplacedPaths(command: Command): readonly Unusable[] {
     command.on(`option:${name}`, (path: string) => {
       if (previous !== undefined && previous !== path)
         replaced.push(
-          notRead(
+          unusableFile(
             previous,
-            `--${name} takes one path, and a later one replaced it`,
+            `was not read: --${name} takes one path, and a later one replaced it`,
           ),
         );
       previous = path;
@@ -57,48 +40,38 @@ export function trackReplacedPaths(command: Command): readonly Unusable[] {
   return replaced;
 }
 
-export async function findUnreadInputs(
-  options: InputOptions,
-): Promise<Unusable[]> {
-  const { composition, liveXrs = [], requests = [], xrs = [] } = options;
-  const xrPaths = [...xrs, ...liveXrs];
-  const compositionPaths = composition === undefined ? [] : [composition];
-  const samples = [
-    ...(await filesOf(xrPaths, yamlFilesBelow)),
-    ...(await filesOf(requests, recordingFilesBelow)),
-  ];
-  const read = [
-    ...samples,
-    ...(await filesOf(compositionPaths, yamlFilesBelow)),
-    ...requestFiles(options),
-  ];
-
-  const unread = samples.filter(isEmptyExport).map((file) => ({
-    name: escaped(file, 4096),
-    reason: "the file is empty: export it again, or remove it",
-  }));
-  for (const file of await findUnreadFiles(requests, read))
-    unread.push(notRead(file, JSON_ONLY));
-  for (const file of await findUnreadFiles(xrPaths, read))
-    unread.push(notRead(file, YAML_ONLY));
-  // A directory of Compositions is often a source tree, with many other data files.
-  for (const file of await findUnreadFiles(compositionPaths, read))
-    if (COMPOSITION_KIND.test(await readFileText(file).catch(() => "")))
-      unread.push(notRead(file, YAML_ONLY));
-  return unread;
+/** @param xrPaths the paths of `--live-xrs`, which may share a directory with the requests */
+export async function reportUnreadRequests(
+  requests: readonly string[],
+  xrPaths: readonly string[],
+  search: Search,
+): Promise<void> {
+  for (const file of await filesOf(requests, REQUESTS, search))
+    if (isEmptyExport(file)) search.onUnread?.(file, EMPTY_EXPORT);
+  // The reader of `--live-xrs` reports its errors.
+  const xrFiles = await filesOf(xrPaths, OBJECTS, search).catch(() => []);
+  await noteSkipped(requests, REQUESTS, {
+    ...search,
+    others: [...(search.others ?? []), ...xrFiles],
+  });
 }
 
 async function filesOf(
   paths: readonly string[],
-  list: (path: string) => Promise<string[]>,
+  { extensions }: Wanted,
+  { exclude = [] }: Search,
 ): Promise<string[]> {
-  return (await Promise.all(paths.map((path) => list(path)))).flat();
+  return (
+    await Promise.all(
+      paths.map((path) => listFiles(path, extensions, excluder(path, exclude))),
+    )
+  ).flat();
 }
 
 function isEmptyExport(file: string): boolean {
   return regularFileSize(file) === 0 && !GAP_FILE.test(basename(file));
 }
 
-function notRead(file: string, why: string): Unusable {
-  return { name: escaped(file, 4096), reason: `the file was not read: ${why}` };
+export function unusableFile(file: string, why: string): Unusable {
+  return { name: fileLabel(file), reason: `the file ${why}` };
 }

@@ -7,7 +7,7 @@ import { failureText } from "../../common/error-text.js";
 import type { Print } from "../../common/exit-code.js";
 import { pinnedText, readFullReference } from "../../common/references.js";
 import { FileError } from "../../files/error.js";
-import { refuseSecondStdin } from "../../files/text.js";
+import { refuseSecondStdin } from "../../files/stdin.js";
 import { readCompositions } from "../../pin/compositions.js";
 import { type NamedModule, locationText } from "../../pin/named-modules.js";
 
@@ -30,7 +30,6 @@ export interface Target {
 export async function readTargets(
   args: readonly string[],
   config: Settings,
-  stdin: (() => AsyncIterable<Uint8Array>) | undefined,
   print: Print,
   exclude: readonly string[] = [],
 ): Promise<readonly Target[]> {
@@ -41,7 +40,7 @@ export async function readTargets(
     .filter((arg) => !locations.includes(arg))
     .map((arg) => ({ ref: readFullReference(arg, scheme), usedAt: null }));
   refuseSecondStdin(locations);
-  const found = await readCompositions(locations, parsers, stdin, exclude);
+  const found = await readCompositions(locations, parsers, exclude);
   for (const problem of found.problems.slice(0, -1))
     print(failureText(problem));
   const lastProblem = found.problems.at(-1);

@@ -80,7 +80,12 @@ export async function readRequest(
   options: RunRequestOptions,
   diagnostics: Diagnostics,
 ): Promise<ModuleRequest> {
-  const files = await readRequestFiles(options, diagnostics);
+  const files = await readRequestFiles(options, diagnostics, [
+    options.xr,
+    options.config,
+    options.request,
+    ...(options.crds ?? []),
+  ]);
   const { compositionPolicy: policyFile, env, namePrefix, profile } = options;
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",

@@ -9,8 +9,10 @@ import {
   maxFileBytes,
   readFileText,
   readStreamText,
-  yamlFiles,
 } from "../../../../src/cli/files/text.js";
+import { inputFilesAt } from "../../../../src/cli/files/input-files.js";
+import { OBJECTS } from "../../../../src/cli/files/wanted.js";
+import { createSkipCounter } from "../../../../src/cli/files/skipped.js";
 
 let dir: string;
 beforeEach(async () => {
@@ -29,6 +31,9 @@ async function write(name: string, content: string | Uint8Array) {
 async function* streamOf(...chunks: Uint8Array[]) {
   yield* await Promise.resolve(chunks);
 }
+
+const yamlFiles = (location: string) =>
+  inputFilesAt(location, OBJECTS, {}, createSkipCounter());
 
 describe("cli/files/text", () => {
   it("decodes UTF-8 across chunk boundaries and drops the leading byte order mark", async () => {

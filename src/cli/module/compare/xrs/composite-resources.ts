@@ -7,16 +7,17 @@ import { storedReferences } from "../../../crossplane/xr/identity.js";
 import { FileError } from "../../../files/error.js";
 import { list, path } from "../../../files/fields.js";
 import {
+  findObjects,
   type KubernetesObject,
   namesOf,
-  readFiles,
-  readObjects,
   type TypeMeta,
 } from "../../../files/kubernetes-object.js";
 import { withFlagPrefix } from "../../../files/flag-prefix.js";
 import { filterByXr } from "../../../files/recorded-requests.js";
 import { isWasmInput } from "../../../files/steps.js";
-import { yamlFilesBelow } from "../../../files/text.js";
+import { COMPOSITIONS, FUNCTIONS, xrsOfKinds } from "../../../files/wanted.js";
+import type { Search } from "../../../files/input-files.js";
+import { fileLabel } from "../../../files/stdin.js";
 import {
   chooseComposition,
   readPipeline,
@@ -97,21 +98,22 @@ export async function compositionSamples(
   modules: FunctionModules,
   compareContext: CompareContext,
 ): Promise<Samples> {
+  const { search } = files;
   const compositions = await withFlagPrefix("--composition", () =>
-    readCompositions(options.composition),
+    readCompositions(options.composition, search),
   );
   const { newComposition } = options;
   const newCompositions =
     newComposition === undefined
       ? null
       : await withFlagPrefix("--new-composition", () =>
-          readCompositions(newComposition),
+          readCompositions(newComposition, search),
         );
   if (options.functionModule !== undefined)
     checkFunctionModules(compositions.flatMap(stepsOf), options.functionModule);
   const notes = new Set<string>();
   const note = (line: string): void => void notes.add(line);
-  const functions = await readFunctions(options.functions);
+  const functions = await readFunctions(options.functions, search);
   const types = compositions.map((one) => candidateOf(one).type);
   const { versions } = compareContext;
   const serverFunction =
@@ -136,7 +138,9 @@ export async function compositionSamples(
     compareContext,
     note,
   };
-  const all = await withFlagPrefix("--xrs", () => readXrs(options.xrs));
+  const all = await withFlagPrefix("--xrs", () =>
+    readXrs(options.xrs, xrsOfKinds(types.map(({ kind }) => kind)), search),
+  );
   const exported = await withFlagPrefix("--observed", () =>
     Promise.resolve(withObjects(all, types, files, note)),
   );
@@ -383,13 +387,16 @@ function skippedNote(names: readonly string[], why: string): string[] {
     : [`skipped because ${why}: ${listed(names, 3)}`];
 }
 
-async function readCompositions(location: string): Promise<KubernetesObject[]> {
-  const objects = (await readFiles(await yamlFilesBelow(location))).flat();
+async function readCompositions(
+  location: string,
+  search: Search,
+): Promise<KubernetesObject[]> {
+  const objects = await findObjects(location, COMPOSITIONS, search);
   const found = objects.filter(({ kind }) => kind === "Composition");
   if (found.length > 0) return found;
   throw new FileError(
     "file-invalid",
-    `${escaped(location, 4096)}: expected a Composition, got ${namesOf(objects) || "nothing"}`,
+    `${fileLabel(location)}: expected a Composition, got ${namesOf(objects) || "nothing"}`,
   );
 }
 
@@ -401,9 +408,10 @@ function stepsOf({ root }: KubernetesObject): Step[] {
 
 async function readFunctions(
   location: string | undefined,
+  search: Search,
 ): Promise<FunctionsFile | null> {
   if (location === undefined) return null;
   return await withFlagPrefix("--functions", async () =>
-    functionsFile(await readObjects(location), location),
+    functionsFile(await findObjects(location, FUNCTIONS, search), location),
   );
 }

@@ -15,12 +15,15 @@ import { styleOf } from "../../../crossplane/xr/own-fields.js";
 import { FileError } from "../../../files/error.js";
 import {
   type KubernetesObject,
-  readObjects,
+  parseObjects,
   type TypeMeta,
 } from "../../../files/kubernetes-object.js";
-import { yamlFilesBelow } from "../../../files/text.js";
+import { readExportText } from "../../../files/text.js";
+import { readInputs, type Search } from "../../../files/input-files.js";
+import type { Wanted } from "../../../files/wanted.js";
 import type { ExportedXr } from "../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../pipeline/request-files.js";
+import { EMPTY_EXPORT } from "../unread-inputs.js";
 
 export interface NamedXr {
   /** The XR's name in the format that recordings use. */
@@ -31,14 +34,19 @@ export interface NamedXr {
 /** Returns the XRs sorted by name. If a name occurs twice, the later XR takes precedence. */
 export async function readXrs(
   locations: readonly string[],
+  wanted: Wanted,
+  search: Search,
 ): Promise<NamedXr[]> {
+  const xrs = await readInputs(locations, wanted, search, async (file) => {
+    const text = await readExportText(file);
+    if (text === "") search.onUnread?.(file, EMPTY_EXPORT);
+    return parseObjects(text, file);
+  });
   const found = new Map<string, NamedXr>();
-  for (const location of locations)
-    for (const file of await yamlFilesBelow(location))
-      for (const xr of await readObjects(file)) {
-        const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
-        found.set(`${xr.apiVersion} ${name}`, { name, xr });
-      }
+  for (const xr of xrs) {
+    const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
+    found.set(`${xr.apiVersion} ${name}`, { name, xr });
+  }
   return [...found.values()].sort((a, b) => compare(a.name, b.name));
 }
 
