@@ -20,6 +20,8 @@ import { filesBelow } from "./content.mjs";
 
 /** The examples that are templates. Rust's is in sdk/, because it cannot compile without its adapter. */
 const EXAMPLES = ["database", "go", "python", "typescript"];
+/** Each of these adapters gets the files in sdk/shared/. */
+const LANGUAGES = ["go", "python", "rust", "typescript"];
 const SOURCE_FOLDERS = [...EXAMPLES.map((name) => `examples/${name}`), "sdk"];
 
 /** The folders that builds and tests create. */
@@ -125,6 +127,8 @@ export function initFiles(root) {
 function copiesOf(source, text) {
   const [top, project = "", ...rest] = source.split("/");
   const file = rest.join("/");
+  if (top === "sdk" && project === "shared")
+    return LANGUAGES.flatMap((language) => sdkCopiesOf(language, file, text));
   if (top === "sdk") return sdkCopiesOf(project, file, text);
 
   let standalone = text;

@@ -82,7 +82,9 @@ describe("integration/module init", () => {
       const sources = committedBelow(`sdk/${lang}/`).filter(
         (file) => !/^(?:template|test)\//u.test(file),
       );
-      expect(adapter).toHaveLength(sources.length);
+      expect(adapter).toHaveLength(
+        sources.length + committedBelow("sdk/shared/").length,
+      );
       expect(adapter.join()).not.toContain("test");
       for (const file of adapter.filter((path) =>
         /\.(?:go|js|py|rs)$/u.test(path),

@@ -1,6 +1,6 @@
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { root, textOf } from "../repo/committed-files.js";
 import { moduleRun } from "../support/module-run.js";
+import { project } from "../support/project.js";
 import { missingTool } from "../support/tools.js";
 
 const exec = promisify(execFile);
@@ -84,6 +85,38 @@ mod more_tests {
     expect(code, stderr).toBe(0);
   });
 
+  it("removes this machine's paths from panic messages", async () => {
+    await build(TEMPLATE);
+
+    const module = await readFile(at("out/greeter.wasm"), "latin1");
+    const prefixes = module.match(
+      /\/cargo\/registry\/|\/registry\/src\/|rustlib\/src|rust denials/gu,
+    );
+    expect([...new Set(prefixes)]).toEqual(["/cargo/registry/"]);
+  });
+
+  it.each([
+    { config: '[build]\nrustflags = "--cfg mine"', env: {} },
+    {
+      config: '[target.wasm32-wasip1]\nrustflags = ["--cfg", "mine"]',
+      env: {},
+    },
+    { config: "", env: { RUSTFLAGS: "--cfg mine" } },
+  ])("keeps the user's rustflags in %j", async ({ config, env }) => {
+    const { run } = project(
+      {
+        ".cargo/config.toml": config,
+        "Cargo.toml": '[package]\nname = "a"\nedition = "2021"',
+        "src/lib.rs": "",
+      },
+      { RUSTFLAGS: undefined, ...env },
+    );
+
+    expect(
+      await run(`bash "${at("src/wasmfn/rustflags.sh")}" /target`),
+    ).toContain("\x1f--cfg\x1fmine\n");
+  });
+
   it("refuses to embed a .env file", async () => {
     await writeFile(at(".env"), "TOKEN=hunter2");
 
@@ -92,7 +125,7 @@ mod more_tests {
     );
 
     expect(code).toBe(1);
-    expect(stderr).toMatch(/would contain \S*\.env/u);
+    expect(stderr).toMatch(/would contain the local file .*\.env/u);
   });
 
   describe("a function that ignores errors", () => {

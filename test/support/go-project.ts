@@ -18,7 +18,7 @@ import { templateDir } from "./templates.js";
 
 const TEMPLATE = templateDir("go");
 const BUILD_FILES = readdirSync(join(TEMPLATE, "wasmfn"))
-  .filter((name) => name.startsWith("build") || name === "VERSION")
+  .filter((name) => /^(?:build|VERSION|manifest\.sh)/u.test(name))
   .map((name) => `wasmfn/${name}`);
 
 /** Without its directory in the cache key, Go compiles and links the builder once for all projects. */

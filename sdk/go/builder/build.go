@@ -100,7 +100,7 @@ func build(mainPackage, output string, overlays []string) error {
 	if err := b.loadErrors(packages); err != nil {
 		return err
 	}
-	if err := checkEmbeddedFiles(packages); err != nil {
+	if err := b.checkLocalFiles(packages); err != nil {
 		return err
 	}
 	if err := b.compile(packages, output); err != nil {
@@ -119,7 +119,7 @@ func build(mainPackage, output string, overlays []string) error {
 		return err
 	}
 	noteUnrequestedVariables(packages, b.manifest)
-	return os.WriteFile(filepath.Join(filepath.Dir(output), "wasmfn.yaml"), []byte(b.manifest), 0o666)
+	return os.WriteFile(filepath.Join(filepath.Dir(output), "wasmfn.yaml"), b.manifest.text, 0o666)
 }
 
 func newBuilder(work, mainPackage string, overlays []string) (*builder, error) {
@@ -143,11 +143,9 @@ func newBuilder(work, mainPackage string, overlays []string) (*builder, error) {
 	if err := b.useOverlays(overlays, "-buildvcs=false "+env.GOFLAGS); err != nil {
 		return nil, err
 	}
-	text, err := b.readProjectFile("wasmfn.yaml")
-	if err != nil {
+	if b.manifest, err = b.readManifest(); err != nil {
 		return nil, err
 	}
-	b.manifest = manifest(text)
 	tags := strings.Fields(strings.ReplaceAll(b.flags["tags"], ",", " "))
 	b.tags = strings.Join(append(tags, moduleTags...), ",")
 	if mode := b.flags["buildmode"]; mode != "" && mode != "c-shared" {

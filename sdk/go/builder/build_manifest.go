@@ -1,44 +1,51 @@
 //go:build ignore
 
-// The build reads two lists from wasmfn.yaml. It has no YAML library, and the runtime validates the file.
+// The build uses two lists of wasmfn.yaml, which the CLI or else manifest.sh has read.
 
 package main
 
 import (
-	"regexp"
+	"errors"
+	"os"
+	"os/exec"
 	"slices"
 	"strings"
 )
 
-// A manifest is the text of wasmfn.yaml.
-type manifest string
-
-var (
-	yamlComment = regexp.MustCompile(`(?m)(?:^|[ \t])#.*`)
-	nameField   = regexp.MustCompile(`\bname["']?\s*:\s*["']?(\w+)`)
-	word        = regexp.MustCompile(`\w+`)
-)
-
-// field returns the text of a top-level field's value, without comments.
-func (m manifest) field(name string) string {
-	text := yamlComment.ReplaceAllString(strings.TrimPrefix(string(m), "\ufeff"), "")
-	// The value continues on lines that are empty, are indented or begin a list item.
-	match := regexp.MustCompile(`(?m)^["']?` + name + `["']? *:(.*(?:\n+[ \t\r-].*)*)`).FindStringSubmatch(text)
-	if match == nil {
-		return ""
-	}
-	return match[1]
+type manifest struct {
+	text      []byte
+	fallbacks []string
+	// The names of the variables in requires.env.
+	variables []string
 }
 
 func (m manifest) hasFallback(feature string) bool {
-	return slices.Contains(word.FindAllString(m.field("fallbacks"), -1), feature)
+	return slices.Contains(m.fallbacks, feature)
 }
 
-// requestedNames returns the names of the requested variables, and those of their credentials.
-func (m manifest) requestedNames() []string {
-	var names []string
-	for _, match := range nameField.FindAllStringSubmatch(m.field("requires"), -1) {
-		names = append(names, match[1])
+func (b *builder) readManifest() (m manifest, err error) {
+	if m.text, err = b.readProjectFile("wasmfn.yaml"); err != nil {
+		return m, err
 	}
-	return names
+	if m.fallbacks, err = manifestField("FALLBACKS"); err != nil {
+		return m, err
+	}
+	m.variables, err = manifestField("ENV")
+	return m, err
+}
+
+func manifestField(field string) ([]string, error) {
+	if values, isSet := os.LookupEnv("WASMFN_MANIFEST_" + field); isSet {
+		return strings.Fields(values), nil
+	}
+	script, err := os.ReadFile("wasmfn/manifest.sh")
+	if err != nil {
+		return nil, err
+	}
+	values, err := exec.Command("bash", "-c", strings.ReplaceAll(string(script), "\r", ""), "manifest.sh", field).Output()
+	var failure *exec.ExitError
+	if errors.As(err, &failure) {
+		return nil, errors.New(strings.TrimSpace(string(failure.Stderr)))
+	}
+	return strings.Fields(string(values)), err
 }

@@ -76,7 +76,7 @@ func noteUnrequestedVariables(packages []goPackage, manifest manifest) {
 		name, _, _ := strings.Cut(variable, "=")
 		known[name] = true
 	}
-	for _, name := range manifest.requestedNames() {
+	for _, name := range manifest.variables {
 		known[name] = true
 	}
 	for _, path := range functionSources(packages) {

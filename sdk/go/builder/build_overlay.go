@@ -142,7 +142,7 @@ func (b *builder) finishStartup(o overlay, packages []goPackage) error {
 		return nil
 	}
 	source := fmt.Sprintf("package main\n\nimport wasmfnOverlay %q\n\nfunc init() { wasmfnOverlay.FinishStartup(%#v...) }\n",
-		packages[adapter].ImportPath, b.manifest.requestedNames())
+		packages[adapter].ImportPath, b.manifest.variables)
 	return b.replace(o, filepath.Join(packages[len(packages)-1].Dir, name), []byte(source))
 }
 

@@ -1,25 +1,25 @@
 """Reads `fallbacks` of wasmfn.yaml, and fails the build for all other denials."""
 
-import re
+import os
+import subprocess
 from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from .errors import BuildError
 from .files import read_text
 
-_COMMENT = re.compile(r"(?:^|(?<=\s))#.*", re.MULTILINE)
-# A top-level key, with a flow list or the lines of a block list.
-_LIST = re.compile(
-    r"""^["']?fallbacks["']?[ \t]*:(\s*\[[^\]]*\]|(?:\s*\n[ \t]*-\s+\S+)+)""",
-    re.MULTILINE,
-)
+_READER = Path(__file__).parent.parent / "manifest.sh"
 
 
-def read(manifest: Path = Path("wasmfn.yaml")) -> list[str]:
-    """Returns the listed features. The runtime validates them."""
-    text = read_text(manifest) if manifest.is_file() else ""
-    match = _LIST.search(_COMMENT.sub("", text))
-    return re.findall(r"\w[\w-]*", match[1]) if match else []
+def read() -> list[str]:
+    """Returns the listed features, which the CLI or else manifest.sh has read."""
+    if (listed := os.environ.get("WASMFN_MANIFEST_FALLBACKS")) is not None:
+        return listed.split()
+    command = ["bash", "-c", read_text(_READER), _READER.name, "FALLBACKS"]
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    if result.returncode != 0:
+        raise BuildError(result.stderr.strip())
+    return result.stdout.split()
 
 
 def enforce(denials: Iterable[tuple[str, str]], listed: Collection[str]) -> None:

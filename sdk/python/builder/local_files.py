@@ -21,6 +21,8 @@ _GENERATED_NAME = re.compile(r".*_pb2(?:_grpc)?|_*(?:init|version)_*")
 _SETTINGS_FOLDER = re.compile(
     r"(?:^|[._-])(?:conf|config|credential|dev|env|local|private|secret|setting)s?(?:$|[_-])"
 )
+# A source with such a name needs a generator's header, also in an ignored folder.
+_SETTINGS_FILE = re.compile(r"secrets|credentials|local_\w+|\w+_local")
 
 
 class Selection:
@@ -69,6 +71,8 @@ def _is_generated(file: Path, local_folder: Path | None) -> bool:
     if file.suffix != ".py":
         return False
     if local_folder:
+        if _SETTINGS_FILE.fullmatch(file.stem) and not has_generated_header(file):
+            return False
         return not _SETTINGS_FOLDER.search(local_folder.name)
     return bool(_GENERATED_NAME.fullmatch(file.stem)) or has_generated_header(file)
 

@@ -3,6 +3,8 @@
 # Stdin is Cargo's dep-info file, which lists the local files that the module was built from.
 set -euo pipefail
 
+# Build scripts write their generated files below Cargo's target directory.
+target_dir=${1:-$PWD/target}
 status=0
 
 fail() {
@@ -10,11 +12,13 @@ fail() {
   status=1
 }
 
-# Prints a top-level field of wasmfn.yaml without its comments.
-manifest_field() {
-  LC_ALL=C sed -E -e $'s/^\xef\xbb\xbf//' -e 's/(^|[[:space:]])#.*//' wasmfn.yaml |
-    awk -v key="^[\"']?$1[\"']? *:" '/^[^] \t\r-]/ { is_inside = ($0 ~ key) } is_inside'
+# Runs another script of the adapter, which may have CRLF line endings.
+run() {
+  bash <(tr -d '\r' <"src/wasmfn/$1") "${@:2}"
 }
+
+fallbacks=$(run manifest.sh FALLBACKS)
+private_tmp=$(run manifest.sh PRIVATE_TMP)
 
 # Prints the position of a pattern's first match, outside comments, strings and test modules.
 first_use() {
@@ -31,23 +35,22 @@ first_use() {
 deny() {
   local position
   position=$(first_use "$2")
-  if [[ -n $position ]] && ! grep -qw "$1" <<<"$(manifest_field fallbacks)"; then
+  if [[ -n $position ]] && ! grep -qw "$1" <<<"$fallbacks"; then
     fail "$position: $3. If the function handles that, add $1 to fallbacks in wasmfn.yaml"
   fi
 }
 
 sources=()
+project_files=()
 # shellcheck disable=SC2162 # A backslash escapes a space in a path.
 read -a inputs
 for file in "${inputs[@]:1}"; do
-  file=${file#"$PWD/"}
-  case /$file in
-  */.env.example | */.env.sample | */.env.template) ;;
-  */.env | */.env.* | */.envrc) fail "the module would contain $file: set its variables in the step's env" ;;
-  */build.rs) ;;
-  *.rs) sources+=("$file") ;;
-  esac
+  # A build script can also list directories, and files that do not exist.
+  [[ -f $file && -r $file ]] || continue
+  [[ $file == "$target_dir"/* ]] || project_files+=("$file")
+  [[ $file != *.rs || /$file == */build.rs ]] || sources+=("${file#"$PWD/"}")
 done
+run local-files.sh "${project_files[@]}" || status=1
 
 position=$(first_use '(load_)?dotenv!')
 [[ -z $position ]] || fail "$position: the module would contain values from .env: read them with std::env::var"
@@ -57,7 +60,7 @@ deny processes 'process::([{].*)?Command' 'a module cannot start a process'
 deny threads 'thread::([{].*)?Builder' 'a module cannot start a thread'
 
 files='fs::|File::(open|create)|OpenOptions'
-if grep -Eiq 'privateTmp["'\'']? *: *true' <<<"$(manifest_field requires)"; then
+if [[ -n $private_tmp ]]; then
   position=$(first_use "$files")
   [[ -z $position ]] || echo "note: $position uses files, and a module has none outside /tmp" >&2
 else

@@ -6,6 +6,11 @@ import path from "node:path";
 /** The adapter's folder as esbuild names it. `function-wasm module build` keeps it in the user's cache. */
 const ADAPTER = `${path.relative("", import.meta.dirname)}/`;
 
+const ENCODINGS_BY_BOM = new Map([
+  ["fffe", "utf-16le"],
+  ["feff", "utf-16be"],
+]);
+
 /** @type {string[] | undefined} */
 let localPackages;
 
@@ -51,7 +56,10 @@ export function withoutAdapterLocation(text) {
  * @throws {Error} if the file or that field is invalid
  */
 export function hasFallback(feature) {
-  const text = readText("wasmfn.yaml");
+  // The CLI has parsed the file.
+  const listed = process.env["WASMFN_MANIFEST_FALLBACKS"];
+  if (listed !== undefined) return listed.split(" ").includes(feature);
+  const text = readText("wasmfn.yaml").replaceAll(/\r\n?/g, "\n");
   if (!text.includes("fallbacks")) return false;
   /** @type {typeof import("yaml")} Most builds do not need to load it. */
   const yaml = createRequire(import.meta.url)("yaml");
@@ -79,7 +87,9 @@ export function fallbackHint(feature) {
  */
 export function readText(file) {
   try {
-    return readFileSync(file, "utf8").replace(/^\uFEFF/, "");
+    const bytes = readFileSync(file);
+    const encoding = ENCODINGS_BY_BOM.get(bytes.toString("hex", 0, 2));
+    return new TextDecoder(encoding).decode(bytes);
   } catch {
     return "";
   }

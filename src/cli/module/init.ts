@@ -13,8 +13,9 @@ import {
   readContent,
 } from "./init/changes.js";
 import { BUILD_ADVICE } from "./init/conversion.js";
-import { convert, detectLanguage, manifestNameOf } from "./init/convert.js";
+import { convert, detectLanguage } from "./init/convert.js";
 import LANGUAGES from "./init/languages.json" with { type: "json" };
+import { manifestNameOf } from "./init/manifest-name.js";
 import { fixForChecks } from "./init/project-checks.js";
 import { type NewFile, readSchemas, readTemplate } from "./init/template.js";
 import { hasAdapter, planUpgrade } from "./init/upgrade.js";
@@ -171,8 +172,9 @@ async function initExisting(
   const hadAdapter = await hasAdapter(folder, language);
   const additions = await convert(folder, language);
   const { files, name, notes = [] } = additions;
-  const manifestName = await manifestNameOf(additions, folder);
-  const upgrade = await planUpgrade(folder, language, manifestName);
+  const found = await manifestNameOf(additions, folder);
+  const plainName = found?.isPlain ? found.name : null;
+  const upgrade = await planUpgrade(folder, language, plainName);
   const changes = [...files.map(addition), ...upgrade.changes];
   await applyChanges(changes, folder, shownPath(path));
 
@@ -191,7 +193,7 @@ async function initExisting(
   // The project may have a directory of that name.
   const hasScript = (await readContent(folder, BUILD_SCRIPT)) !== null;
   const build = hasScript ? "./build" : MODULE_BUILD;
-  printNextSteps(folder, build, upgrade.name ?? manifestName ?? name);
+  printNextSteps(folder, build, upgrade.name ?? found?.name ?? name);
 }
 
 function verbOf({ before, after }: Change): string {

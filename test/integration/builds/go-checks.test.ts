@@ -2,9 +2,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 
-import fc from "fast-check";
 import { describe, expect, it } from "vitest";
-import { stringify } from "yaml";
 
 import { goProject, local } from "../../support/go-project.js";
 import { missingTool } from "../../support/tools.js";
@@ -88,7 +86,7 @@ func unused() { os.Open("a") }`,
   it("refuses to embed local settings, but embeds samples and generated files", async () => {
     const { run, write } = goProject(
       {
-        ".gitignore": ".token\n*.local.yaml\ngenerated.json\n",
+        ".gitignore": ".token\n*.local.yaml\ngenerated.json\nsecrets.go\n",
         "main.go": 'package main\nimport _ "example.com/lib"\nfunc main() {}',
         "lib/go.mod": "module example.com/lib\ngo 1.24",
         "lib/lib.go":
@@ -111,6 +109,8 @@ func unused() { os.Open("a") }`,
       );
       await run(`rm lib/data/${name}`);
     }
+    write({ "secrets.go": "package main" });
+    expect(await run("bash build", 1)).toContain("secrets.go in the module");
   });
 
   it("names a function of the standard library that it cannot hook", async () => {
@@ -128,59 +128,4 @@ func unused() { os.Open("a") }`,
       /Go version is not supported.*"func Pipe\(\)"/u,
     );
   });
-
-  it("reads fallbacks in any YAML style", async () => {
-    const quoting = fc.constantFrom("PLAIN", "QUOTE_SINGLE", "QUOTE_DOUBLE");
-    const samples = fc.sample(
-      fc.record({
-        fallbacks: fc.shuffledSubarray(["kubernetes", "http", "files"]),
-        before: fc.constantFrom(
-          "",
-          "\ufeff",
-          "# fallbacks: [kubernetes]\n",
-          "config:\n  fallbacks: [kubernetes]\n",
-        ),
-        newline: fc.constantFrom(
-          "\n",
-          "\r\n\r\n",
-          " # kubernetes\n",
-          "\r\n# - kubernetes\r\n",
-        ),
-        key: fc.constantFrom("fallbacks:", '"fallbacks" :'),
-        indent: fc.constantFrom("", "  "),
-        style: fc.record({
-          collectionStyle: fc.constantFrom("block", "flow"),
-          defaultStringType: quoting,
-          lineWidth: fc.constantFrom(20, 80),
-        }),
-      }),
-      { numRuns: 300, seed: 1 },
-    );
-    const { run } = goProject({
-      "manifests.json": samples.map(manifestText),
-      "wasmfn/driver.go": `package main
-import ("encoding/json"; "os")
-func main() {
-	var manifests []manifest
-	json.NewDecoder(os.Stdin).Decode(&manifests)
-	for _, m := range manifests { println(m.hasFallback("kubernetes")) }
-}`,
-    });
-
-    const output = await run(
-      "go run wasmfn/driver.go wasmfn/build_manifest.go <manifests.json",
-    );
-
-    expect(output.trim().split("\n")).toEqual(
-      samples.map(({ fallbacks }) => String(fallbacks.includes("kubernetes"))),
-    );
-  });
 });
-
-function manifestText({ fallbacks, before, newline, key, indent, style }) {
-  const list = stringify(fallbacks, style);
-  const value = list.startsWith("[")
-    ? ` ${list}`
-    : `\n${list.replaceAll("- ", `${indent}- `)}`;
-  return `${before}${key}${value}name: kubernetes\n`.replaceAll("\n", newline);
-}

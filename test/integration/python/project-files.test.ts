@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { project, utf16 } from "../../support/project.js";
+import { project } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 import { templateDir } from "../../support/templates.js";
 
@@ -12,7 +12,7 @@ const open = (files) =>
   });
 /** A command that prints the value of an expression as JSON. */
 const evaluate = (expression) =>
-  `python3 -B -c 'import json; from pathlib import Path; from wasmfn.builder import fallbacks, server_code, server_setup, server_variables, sources; print(json.dumps(${expression}, default=str))'`;
+  `python3 -B -c 'import json; from pathlib import Path; from wasmfn.builder import server_code, server_setup, server_variables, sources; print(json.dumps(${expression}, default=str))'`;
 const empty = (names) => Object.fromEntries(names.map((name) => [name, ""]));
 
 describe.skipIf(missingTool("python3"))("Python build: project files", () => {
@@ -45,6 +45,7 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
             "fn/key.pem",
             "fn/mine.py",
             "local/values.py",
+            "models/secrets.py",
           ]),
           ".gitignore":
             "\ufeff*.pem\r\n# Comment\r\n!public.pem\r\n*_pb2.py\r\nmine.py\r\n/models/\r\nlocal\r\n",
@@ -99,39 +100,6 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
 
       expect(withoutGit).toEqual(await staged(run));
     });
-  });
-
-  it("reads fallbacks in every form of a YAML list", async () => {
-    const form = fc.record({
-      features: fc.subarray(["http", "files", "threads"]),
-      quote: fc.constantFrom("", '"', "'"),
-      end: fc.constantFrom("\n", " # [apis]\n", "\n\n# - env\n"),
-      style: fc.constantFrom("flow", "lines", "- ", "  - "),
-      encode: fc.constantFrom(
-        String,
-        utf16,
-        (text) => `\ufeff${text.replaceAll("\n", "\r\n")}`,
-      ),
-    });
-    const forms = fc.sample(form, { seed: 1, numRuns: 200 });
-    const manifests = forms.map(({ features, quote, end, style, encode }) => {
-      const items = features.map((feature) => quote + feature + quote);
-      const list =
-        {
-          flow: ` [${items.join(", ")}]`,
-          lines: `${end}  [${items.join(`,${end}  `)}]`,
-        }[style] ?? items.map((item) => end + style + item).join("");
-      return encode(
-        `${quote}fallbacks${quote}:${list}${end}config:\n  fallbacks: [env]\n`,
-      );
-    });
-    const { run } = open(Object.fromEntries(manifests.entries()));
-
-    const output = await run(
-      evaluate("[fallbacks.read(Path(str(n))) for n in range(200)]"),
-    );
-
-    expect(JSON.parse(output)).toEqual(forms.map(({ features }) => features));
   });
 
   describe("the server's main", () => {

@@ -12,6 +12,9 @@ const HIDDEN = /(?:^|\/)\.(?!\.\/)/;
 /** Names of source files that hold settings. */
 const SETTINGS =
   /^\.|(?:^|[._-])(?:local|env|secrets?|credentials|config|settings)[._-]/;
+const SETTINGS_FOLDER = /(?:^|\/)\.?(?:local|private|secrets|credentials)\//;
+/** A build step may have copied such a file into a generated folder. */
+const SECRETS = /(?:^|\/)(?:secrets|credentials)\.\w+$|\.(?:env|key|pem)$/;
 /** Projects ignore these folders because tools write them. */
 const GENERATED =
   /(?:^|\/)[._]*(?:gen|generated|schemas|dist|build|lib|up|yarn)_*\//;
@@ -31,8 +34,15 @@ export function refuseLocalFiles(metafile) {
   const notes = new Set();
   for (const { importer, file } of ownImports(metafile)) {
     const reason = whyLocal(file, importer);
+    if (
+      reason === undefined &&
+      SECRETS.test(file) &&
+      !CODE.test(file) &&
+      isIgnored(file)
+    )
+      notes.add(`the module includes ${file}, which is ignored by Git`);
     if (reason === undefined || isTracked(file)) continue;
-    if (CODE.test(file) && !SETTINGS.test(path.basename(file)))
+    if (!mayHoldSettings(file, importer))
       notes.add(`the module includes ${file}, which is ${reason}`);
     else
       problems.add(
@@ -101,7 +111,29 @@ function whyLocal(file, importer) {
     (each) =>
       isListed(file, each) && !peers.some((peer) => isListed(peer, each)),
   );
-  return list && `ignored by ${path.relative("", list)}`;
+  if (list !== undefined) return `ignored by ${path.relative("", list)}`;
+  // Git also reads .git/info/exclude and the user's global list.
+  if (
+    mayHoldSettings(file, importer) &&
+    isIgnored(file) &&
+    !peers.some(isIgnored)
+  )
+    return "ignored by Git";
+  return undefined;
+}
+
+/**
+ * @param {string} file
+ * @param {string} importer
+ * @returns {boolean}
+ */
+function mayHoldSettings(file, importer) {
+  const relative = path.relative(path.dirname(importer), file);
+  return (
+    !CODE.test(file) ||
+    SETTINGS.test(path.basename(file)) ||
+    SETTINGS_FOLDER.test(relative)
+  );
 }
 
 /**
@@ -149,5 +181,14 @@ function readRules(ignoreFile) {
  */
 function isTracked(file) {
   const args = ["ls-files", "--error-unmatch", "--", path.basename(file)];
+  return spawnSync("git", args, { cwd: path.dirname(file) }).status === 0;
+}
+
+/**
+ * @param {string} file
+ * @returns {boolean} false without Git or a repository
+ */
+function isIgnored(file) {
+  const args = ["check-ignore", "--quiet", "--", path.basename(file)];
   return spawnSync("git", args, { cwd: path.dirname(file) }).status === 0;
 }

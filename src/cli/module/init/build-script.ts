@@ -31,16 +31,6 @@ export function isTemplateScript(language: string, script: string): boolean {
   return SIGNATURES[language]?.test(script) ?? false;
 }
 
-/**
- * The name that a build script reads from a module manifest, or null if it would fail. This is not a
- * YAML parser, because it must not accept more than the scripts do.
- */
-export function nameInManifest(manifest: string): string | null {
-  const lines = manifest.match(/(?<=^\uFEFF?name:).*/gmu) ?? [];
-  const value = /^\s*(["']?)(?<name>[\w.-]+)\1(?:[ \t]+(?:#.*)?)?$/u;
-  return value.exec(lines.join("\n"))?.groups?.["name"] ?? null;
-}
-
 /** The name that a script uses instead of the module manifest's, or null. */
 export function nameInScript(script: string): string | null {
   const override = NAME_OVERRIDE.exec(script)?.groups?.["name"];

@@ -4,16 +4,15 @@ import { join } from "node:path";
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
 import { readFileText } from "../../files/text.js";
-import { exists, MANIFEST_NAME } from "../shared/project-files.js";
+import { exists } from "../shared/project-files.js";
 import {
   BUILD_SCRIPT,
-  nameInManifest,
   overrideWarning,
   withNameOverride,
 } from "./build-script.js";
-import { readContent } from "./changes.js";
 import { type Additions, BUILD_ADVICE, type Conversion } from "./conversion.js";
 import { missingInGoFunction } from "./go-function.js";
+import { manifestNameOf } from "./manifest-name.js";
 import { pythonFunction } from "./python-function.js";
 import { rustProject } from "./rust-project.js";
 import { typeScriptConversion } from "./typescript-function.js";
@@ -83,29 +82,16 @@ export async function convert(
   }
 }
 
-/**
- * The name in the project's module manifest, which may be among the files to add. Returns null if a
- * build script would find none.
- * @throws FileError file-unreadable
- */
-export async function manifestNameOf(
-  { files }: Additions,
-  folder: string,
-): Promise<string | null> {
-  const added = files.find(({ path }) => path === MANIFEST_NAME);
-  const existing = await readContent(folder, MANIFEST_NAME);
-  return nameInManifest(added?.text ?? existing?.bytes.toString() ?? "");
-}
-
-/** A manifest needs no name, so a new build script may need the derived one. */
+/** A new build script needs its own name if it cannot read one from the manifest. */
 async function withName(
   additions: Additions,
   folder: string,
 ): Promise<Additions> {
-  const { files, name, notes = [] } = additions;
+  const { files, notes = [] } = additions;
   const script = files.find(({ path }) => path === BUILD_SCRIPT);
-  if (!script || (await manifestNameOf(additions, folder)) !== null)
-    return additions;
+  const found = await manifestNameOf(additions, folder);
+  if (!script || found?.isPlain) return additions;
+  const name = found?.name ?? additions.name;
   const named = { ...script, text: withNameOverride(script.text, name) };
   return {
     name,

@@ -9,11 +9,16 @@ import { project } from "../../../support/project.js";
 import { runModule } from "../../../unit/cli/module/run-module.js";
 
 /** The part of a build script that sets `$name`. The rest needs a toolchain. */
-const NAMING = /^name=.*?^fi\n/msu;
+const NAMING = /^name=.*\n.*\n/mu;
 const PRINT_NAME = `bash -euo pipefail -c '. ./naming; echo "$name"'`;
 
 const namingOf = (language: string) =>
   NAMING.exec(textOf(`sdk/${language}/template/build`))[0];
+
+const SCRIPTS = {
+  naming: namingOf("go"),
+  "wasmfn/manifest.sh": textOf("sdk/shared/manifest.sh"),
+};
 
 /** Converts a function in the folder `derived`, and returns the name that its script uses. */
 async function converted(manifest: string) {
@@ -30,7 +35,7 @@ async function converted(manifest: string) {
 
 describe("the name of a template's output file", () => {
   it.each(LANGUAGES)("is read in %s as in every language", (language) => {
-    expect(namingOf(language)).toBe(namingOf("go"));
+    expect(namingOf(language).replace("src/", "")).toBe(namingOf("go"));
     expect(textOf(`sdk/${language}/template/build`)).toContain(
       '"$out/$name.wasm"',
     );
@@ -51,26 +56,37 @@ describe("the name of a template's output file", () => {
     expect(init.stderr).not.toContain("warning");
   });
 
+  it.each([
+    '{"abi": 2, "name": "net-1"}',
+    "{\nname: net-1\n}",
+    "  name: net-1\n",
+    "name: >-\n  net-1\n",
+  ])("is set in the script, which cannot read it from %j", async (manifest) => {
+    const { init, name } = await converted(manifest);
+    const { run } = project({ ...SCRIPTS, "wasmfn.yaml": manifest });
+
+    expect(name).toBe("net-1\n");
+    expect(init.stderr).toContain("warning: build writes out/net-1.wasm");
+    expect(await run(PRINT_NAME, 1)).toContain("cannot read name");
+  });
+
   describe.each([
     "abi: 2\n",
     "name: ../up\n",
     "name: $(touch ran)\n",
     'name: "a # b"\n',
     "name: a#b\n",
-    "name: >-\n  folded\n",
+    "name: two\n  lines\n",
     "name: one\nname: two\n",
-    '{"abi": 2, "name": "json"}',
   ])("with the manifest %j", (manifest) => {
     it("fails the build with one error", async () => {
       const { run } = project({
-        naming: namingOf("go"),
+        ...SCRIPTS,
         "wasmfn.yaml": manifest,
       });
 
-      expect(await run(PRINT_NAME, 1)).toMatch(
-        /^wasmfn\.yaml: expected .*\n$/u,
-      );
-      expect(await run("ls")).toBe("naming\nwasmfn.yaml\n");
+      expect(await run(PRINT_NAME, 1)).toMatch(/^wasmfn\.yaml: .*name.*\n$/u);
+      expect(await run("ls")).toBe("naming\nwasmfn\nwasmfn.yaml\n");
     });
 
     it("is derived from the project in a conversion", async () => {
@@ -82,8 +98,8 @@ describe("the name of a template's output file", () => {
   });
 
   it("fails the build with one error without a manifest", async () => {
-    const { run } = project({ naming: namingOf("go") });
+    const { run } = project({ ...SCRIPTS });
 
-    expect(await run(PRINT_NAME, 1)).toMatch(/^wasmfn\.yaml: expected .*\n$/u);
+    expect(await run(PRINT_NAME, 1)).toMatch(/^wasmfn\.yaml: .*name.*\n$/u);
   });
 });
