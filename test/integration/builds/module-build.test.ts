@@ -215,6 +215,18 @@ describe("module build: a project's own build script", () => {
     expect(output.match(/^out\/old\.wasm$/gmu)).toHaveLength(2);
   });
 
+  it.skipIf(missingTool("unshare"))(
+    "names --output-dir in a read-only directory",
+    async () => {
+      const { run } = withScript("");
+      const mount = 'mount --bind -o ro "$PWD" "$PWD" && cd "$PWD"';
+
+      expect(
+        await run(`unshare --mount bash -c '${mount} && ${BUILD}'`, 2),
+      ).toMatch(/is read-only; .* --output-dir\n$/u);
+    },
+  );
+
   it("exits with 2 if the script reports a missing toolchain", async () => {
     const { run } = withScript("echo this needs Go >&2; exit 69");
 
