@@ -149,6 +149,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
     hash: "",
     ruleCount: 0,
     warnings: [],
+    defaultAllowWarnings: [],
     scopedActions: new Set(requiresSignature ? ["requireSignature"] : []),
     responseRules: {
       denyLists: {},
