@@ -5,6 +5,7 @@ import {
   readdir,
   readFile,
   rm,
+  symlink,
   writeFile,
 } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -82,11 +83,28 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   });
 
   it("builds the module, with its manifest beside it", async () => {
-    expect(built).toMatchObject({ code: 0 });
+    expect(built).toMatchObject({ code: 0, stderr: "" });
 
     expect(await readdir(join(folder, "out"))).toEqual(
       expect.arrayContaining([`${NAME}.wasm`, "wasmfn.yaml"]),
     );
+  });
+
+  it("builds the same module with the CLI in another directory, despite broken links", async () => {
+    const copy = join(dir, "other user/ü");
+    await copyAs(NAME, copy);
+    for (const file of ["build", "wasmfn"])
+      await rm(join(copy, file), { recursive: true });
+    await linkInstalled(copy, ["wasmfn"]);
+    await symlink("missing", join(copy, "src/dangling.ts"));
+    await symlink(".", join(copy, "src/loop"));
+
+    const args = ["module", "build", copy, "--output-dir", `${copy}-out`];
+    expect(await run(program, ...args)).toMatchObject({ code: 0 });
+
+    expect(
+      await run("cmp", `out/${NAME}.wasm`, `${copy}-out/${NAME}.wasm`),
+    ).toMatchObject({ code: 0 });
   });
 
   it("passes its unit tests and type check without WebAssembly", async () => {
@@ -154,6 +172,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   it("warns about each variable that the project reads at startup, and not about those of libraries", async () => {
     await addFiles({
       "vendor/node_modules/settings/index.cjs": [
+        '"use strict";',
         "const debug = process.env.DEBUG;",
         "exports.get = (name) => process.env.SETTINGS_TRACE ?? process.env[name] ?? debug;",
       ],

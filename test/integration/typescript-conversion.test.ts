@@ -52,6 +52,11 @@ const RUN_FUNCTION =
   "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const SECRET = Buffer.from("hunter2").toString("base64");
 const CREDENTIALS = { api: { credentialData: { data: { token: SECRET } } } };
+const POD_VARIABLES = {
+  HOME: "/home/nonroot",
+  PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+  TLS_SERVER_CERTS_DIR: "/tls/server",
+};
 
 let dir = "";
 
@@ -237,6 +242,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     "codeInText",
     "webMembers",
     "globals",
+    "names",
   ])("returns the same result as Node.js for the probe %s", async (name) => {
     const { desired } = await callNative({ input: { probe: name } });
 
@@ -300,6 +306,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
       probe("env", {}, { env: [{ name, value: "eu" }] });
 
     expect(await withVariable("REGION")).toEqual({
+      ...POD_VARIABLES,
       REGION: "eu",
       MODE: "strict",
     });
@@ -312,18 +319,41 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   });
 
   it("has the step's variables in process.env", async () => {
-    const stepEnv = [{ name: "REGION", value: "eu" }];
+    const stepEnv = [
+      { name: "REGION", value: "eu" },
+      { name: "HOME", value: "/tmp" },
+    ];
 
     expect(await probe("env", {}, { stepEnv })).toEqual({
+      ...POD_VARIABLES,
+      HOME: "/tmp",
       REGION: "eu",
       MODE: "strict",
     });
   });
 
+  it("gives top-level code a pod's variables, and fails if the step changes one that it read", async () => {
+    const withValue = (value: string) =>
+      probe(
+        "certs",
+        {},
+        { stepEnv: [{ name: "TLS_SERVER_CERTS_DIR", value }] },
+      );
+
+    expect(await probe("certs")).toBe("/tls/server");
+    expect(await withValue("/tls/server")).toBe("/tls/server");
+    await expect(withValue("/certs")).rejects.toThrow(
+      "TLS_SERVER_CERTS_DIR during the build, when it was /tls/server",
+    );
+  });
+
   it("prefers a top-level assignment or deletion to the step's value", async () => {
     const stepEnv = ["MODE", "DELETED"].map((name) => ({ name, value: "lax" }));
 
-    expect(await probe("env", {}, { stepEnv })).toEqual({ MODE: "strict" });
+    expect(await probe("env", {}, { stepEnv })).toEqual({
+      ...POD_VARIABLES,
+      MODE: "strict",
+    });
     expect(await probe("topLevel", {}, { stepEnv })).toEqual([null, "strict"]);
   });
 
@@ -331,6 +361,8 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     expect(buildOutput.trim().split("\n")).toEqual(
       [
         /^note: node_modules\/portable\/index\.js:11: portable uses "node:os"/u,
+        /^note: .* strict mode .*portable/u,
+        /^note: .*Resource \(was _Resource\)/u,
         /^note: src\/denials\.ts:\d+: Intl is undefined/u,
         /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
         /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,
@@ -717,6 +749,18 @@ describe("integration/typescript-conversion: finding the function", () => {
       "pass the arguments of new Fn() in module.mjs",
     );
     expect((await init(project)).stderr).toContain("already exist");
+  });
+
+  it("follows links, and skips what it cannot read", async () => {
+    const project = await writeProject({
+      "lib/fn.ts": handler("export class Fn"),
+      "src/chart.js/video.ts": Buffer.from([0xff, 0, 0xc0]),
+    });
+    const links = { lib: "../lib", loop: "..", "dangling.ts": "missing" };
+    for (const [name, target] of Object.entries(links))
+      await symlink(target, join(project, "src", name));
+
+    expect(await init(project)).toMatchObject({ code: 0 });
   });
 
   it("keeps a module.mjs that the author wrote", async () => {

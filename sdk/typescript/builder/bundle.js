@@ -6,23 +6,22 @@ import path from "node:path";
 import * as esbuild from "esbuild";
 
 import { refuseLocalFiles } from "./checks/local-files.js";
+import { noteRestoredNames } from "./checks/names.js";
 import {
   checkOptionalImports,
   unsupportedBuiltin,
 } from "./checks/optional-imports.js";
+import { notePackageDifferences } from "./checks/packages.js";
 import { checkServer } from "./checks/server.js";
 import { noteSilentDifferences } from "./checks/source-notes.js";
+import { warnAboutCompilerOptions } from "./checks/tsconfig.js";
 import { appendLineTable } from "./line-table.js";
-import {
-  isOwnFile,
-  packageOf,
-  readCode,
-  withoutAdapterLocation,
-} from "./project.js";
+import { isOwnFile, packageOf, readCode, shortPath } from "./project.js";
 import { instrumentTryBlocks } from "./try-blocks.js";
 import { addUnicodeProperties } from "./unicode-properties.js";
 
 const MAX_SIMILAR_ERRORS = 5;
+const FILE_LABEL = /(?<=^\/\/ ).+|(?<=^ {2}(?:async )?").+(?="\()/gm;
 const SDK = "@crossplane-org/function-sdk-typescript";
 /** The adapter uses these dependencies of the SDK. With pnpm and Yarn, only the SDK can resolve them. */
 const SDK_DEPENDENCY = /^(@bufbuild\/protobuf|ts-deepmerge)(\/|$)/;
@@ -71,10 +70,13 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
   refuseLocalFiles(metafile);
   const probedImports = checkOptionalImports(metafile);
+  warnAboutCompilerOptions(metafile, outfile);
+  await notePackageDifferences(metafile, optionsFor(source, outfile));
   await addUnicodeProperties(outfile);
   const table = await appendLineTable(outfile);
 
-  const code = withoutAdapterLocation(await readFile(outfile, "utf8"));
+  const code = withShortPaths(await readFile(outfile, "utf8"), metafile);
+  noteRestoredNames(code);
   const ownFiles = table.files.filter(isOwnFile);
   noteSilentDifferences(ownFiles);
   const serverVariables = await checkServer(entry, code, ownFiles);
@@ -85,6 +87,23 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
     `${instrumentTryBlocks(code)}function wasmfnProject() { return ${JSON.stringify(project)}; }\n`,
   );
   return table;
+}
+
+/**
+ * esbuild names each file in a comment, and some in a key. The path of a package may depend on the user and the machine.
+ *
+ * @param {string} code
+ * @param {esbuild.Metafile} metafile
+ * @returns {string}
+ */
+function withShortPaths(code, { inputs }) {
+  return code.replace(FILE_LABEL, (label) => {
+    // A key has escapes for the characters that are not ASCII.
+    const file = label.replace(/\\(?:x(\w{2})|u(\w{4}))/g, (_, byte, unit) =>
+      String.fromCharCode(Number.parseInt(byte ?? unit, 16)),
+    );
+    return Object.hasOwn(inputs, file) ? shortPath(file) : label;
+  });
 }
 
 /**
@@ -126,6 +145,7 @@ function optionsFor(source, outfile) {
     platform: "browser",
     target: "es2023",
     minifySyntax: true,
+    keepNames: true,
     define: {
       "process.env.NODE_ENV": '"production"',
       "import.meta": "wasmfnImportMeta",

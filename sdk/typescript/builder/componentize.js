@@ -9,6 +9,7 @@ import childProcess from "node:child_process";
 import { createHash, randomUUID } from "node:crypto";
 import * as fs from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
+import { userInfo } from "node:os";
 import path from "node:path";
 import { deserialize, serialize } from "node:v8";
 
@@ -17,6 +18,7 @@ import * as componentizeJs from "@bytecodealliance/componentize-js";
 // componentize-js has no options for this, and does not export its splicer. package.json pins its version.
 import { splicer } from "./node_modules/@bytecodealliance/componentize-js/lib/spidermonkey-embedding-splicer.js";
 import { withoutState, withStateOf } from "./sections.js";
+import { takeSnapshot } from "./snapshot.js";
 
 const CACHE = path.join(import.meta.dirname, "node_modules/.cache/wasmfn");
 const WIT = path.join(import.meta.dirname, "wit");
@@ -35,7 +37,7 @@ const TRAP_AFTER_REJECTION =
  * @returns {Promise<Uint8Array>} the component
  */
 export async function componentize(sourcePath, onEvent) {
-  const stopObserving = observeEvents(onEvent);
+  const stopIntercepting = interceptWizer(sourcePath, onEvent);
   const { spliceBindings, stubWasi } = splicer;
   splicer.spliceBindings = (engine, ...options) => {
     const file = cacheFile(engine);
@@ -67,17 +69,19 @@ export async function componentize(sourcePath, onEvent) {
     throw error;
   } finally {
     Object.assign(splicer, { spliceBindings, stubWasi });
-    stopObserving();
+    stopIntercepting();
   }
 }
 
 /**
- * Takes the lines of denials.js out of step 2's stderr, which componentize-js shows only after a failure.
+ * Makes step 2 reproducible, and takes the lines of denials.js out of its stderr, which componentize-js shows only
+ * after a failure.
  *
+ * @param {string} sourcePath
  * @param {(event: import("./denials.js").BuildEvent) => void} onEvent
  * @returns {() => void} undoes it
  */
-function observeEvents(onEvent) {
+function interceptWizer(sourcePath, onEvent) {
   const { spawnSync } = childProcess;
   /** @param {Function} replacement */
   const install = (replacement) => {
@@ -88,9 +92,18 @@ function observeEvents(onEvent) {
     (
       /** @type {string} */ file,
       /** @type {string[]} */ args,
-      options = {},
+      /** @type {childProcess.SpawnSyncOptions} */ options,
     ) => {
-      const result = spawnSync(file, args, { ...options, maxBuffer: Infinity });
+      const result = takeSnapshot(args, sourcePath, (fixedArgs, input) =>
+        spawnSync(file, fixedArgs, {
+          ...options,
+          input,
+          maxBuffer: Infinity,
+          // The snapshot keeps Wizer's variables, so they must not contain a user's path. Only Linux reads this one.
+          env: { ...options.env, XDG_CACHE_HOME: "/proc/self/cwd" },
+          cwd: wizerCache(),
+        }),
+      );
       const stderr = String(result.stderr ?? "").replace(
         /^.*?wasmfn\.event (\{.*\})\n/gm,
         (_, json) => {
@@ -102,6 +115,19 @@ function observeEvents(onEvent) {
     },
   );
   return () => install(spawnSync);
+}
+
+/** @returns {string} the folder in which Wizer keeps the compiled engine */
+function wizerCache() {
+  try {
+    const folder = path.join(userInfo().homedir, ".cache");
+    fs.mkdirSync(folder, { recursive: true });
+    fs.accessSync(folder, fs.constants.W_OK);
+    return folder;
+  } catch {
+    // The user of a container may have no home directory.
+    return CACHE;
+  }
 }
 
 /**

@@ -3,10 +3,11 @@
  * lock file. Exits with 69 if the package manager is missing.
  */
 import { spawnSync } from "node:child_process";
-import { existsSync, readFileSync, rmSync, statSync } from "node:fs";
+import { constants, existsSync, readFileSync, rmSync, statSync } from "node:fs";
 import path from "node:path";
 
 import {
+  canAccess,
   findChangedTarball,
   findLocalPackages,
   trackLocalPackages,
@@ -41,7 +42,7 @@ const manager = findManager();
 // For a member of a workspace, this is the workspace's root, which has the lock file and .npmrc.
 const npmRoot = (mayBeInWorkspace() && outputOf("npm", "prefix")) || project;
 if (manager === "npm") installWithNpm(npmRoot, () => []);
-else installWith(manager);
+else if (mayInstall(project)) installWith(manager);
 installWithNpm(import.meta.dirname, registryFlags);
 
 /**
@@ -96,7 +97,7 @@ function mayBeInWorkspace() {
  */
 function declaredManager(folder) {
   const file = path.join(folder, "package.json");
-  if (!existsSync(file)) return undefined;
+  if (!canAccess(file, constants.R_OK)) return undefined;
   const text = readFileSync(file, "utf8");
   if (text.includes("\0")) fail(1, `${file} is UTF-16: save it as UTF-8`);
   return /"packageManager"\s*:\s*"(npm|pnpm|yarn|bun)@/.exec(text)?.[1];
@@ -115,7 +116,9 @@ function installWithNpm(folder, flags) {
   const lockFile = findLockFile("npm", [folder]);
   if (lockFile !== undefined) {
     installLocked(lockFile, (isStale) => {
-      if (isStale || modifiedAt(installRecord) < modifiedAt(lockFile))
+      const isOutdated =
+        isStale || modifiedAt(installRecord) < modifiedAt(lockFile);
+      if (isOutdated && mayInstall(folder))
         run(folder, "npm", "ci", ...NPM_FLAGS, ...flags());
     });
     return;
@@ -123,6 +126,7 @@ function installWithNpm(folder, flags) {
   const localPackages = () => findLocalPackages(installRecord);
   trackLocalPackages(folder, localPackages, (isStale) => {
     if (!isStale && existsSync(inFolder("node_modules"))) return;
+    if (!mayInstall(folder)) return;
     console.error(
       `note: ${folder} has no lock file, so npm installs the newest allowed versions`,
     );
@@ -133,6 +137,28 @@ function installWithNpm(folder, flags) {
     const args = ["--no-package-lock", ...NPM_FLAGS, ...flags()];
     run(folder, "npm", "install", ...args);
   });
+}
+
+/**
+ * Fails if the folder is read-only and has no installed packages.
+ *
+ * @param {string} folder
+ * @returns {boolean} false if the build must use the packages as they are
+ */
+function mayInstall(folder) {
+  if (canAccess(folder, constants.W_OK)) return true;
+  const installed = [folder, ...(folder === project ? projectAndParents() : [])]
+    .flatMap((each) => [`${each}/node_modules`, `${each}/.pnp.cjs`])
+    .find((file) => existsSync(file));
+  if (installed === undefined)
+    fail(
+      1,
+      `cannot install the dependencies, because ${folder} is read-only: install them before the build`,
+    );
+  console.error(
+    `note: ${folder} is read-only, so the build uses the installed packages, which may be outdated`,
+  );
+  return false;
 }
 
 /**

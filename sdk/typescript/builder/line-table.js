@@ -6,6 +6,9 @@ import path from "node:path";
 import { shortPath } from "./project.js";
 import { ROWS_PER_PAGE } from "./stack.js";
 
+/** These are not files, so they are not relative to the bundle. */
+const VIRTUAL_SOURCE = /^(?:wasmfn:|\(disabled\):|<)/;
+
 /**
  * Appends the function `wasmfnLineTable` to the bundle. It is hoisted, so the code before it can call it.
  *
@@ -37,7 +40,12 @@ export async function appendLineTable(bundleFile) {
     });
   const files = sources.map((source) =>
     shortPath(
-      path.relative("", path.resolve(path.dirname(bundleFile), source)),
+      VIRTUAL_SOURCE.test(source)
+        ? source
+        : path.relative(
+            "",
+            path.resolve(path.dirname(bundleFile), decodeURIComponent(source)),
+          ),
     ),
   );
   const pages = [];

@@ -109,7 +109,7 @@ export function trackLocalPackages(root, list, install) {
   if (!isStale && installTimes(root) === installedAt) return;
   // A package's `prepare` script may have changed its source.
   const after = fingerprint(root, list());
-  if (after !== undefined && fs.existsSync(path.dirname(stamp)))
+  if (after !== undefined && canAccess(path.dirname(stamp), fs.constants.W_OK))
     fs.writeFileSync(stamp, after);
 }
 
@@ -144,12 +144,13 @@ function installTimes(root) {
 }
 
 /**
- * @param {string} source a file or a folder, which may be missing
+ * @param {string} source a file or a folder, which may be missing or unreadable
  * @returns {string[]}
  */
 function filesAt(source) {
-  const stats = fs.statSync(source, { throwIfNoEntry: false });
-  if (!stats?.isDirectory()) return stats?.isFile() ? [source] : [];
+  if (!canAccess(source, fs.constants.R_OK)) return [];
+  const stats = fs.statSync(source);
+  if (!stats.isDirectory()) return stats.isFile() ? [source] : [];
   return fs
     .readdirSync(source, { withFileTypes: true })
     .filter(({ name }) => name !== "node_modules" && name !== ".git")
@@ -158,7 +159,21 @@ function filesAt(source) {
       // A package may contain this project, whose files change with every edit.
       if (entry.isDirectory())
         return file === process.cwd() ? [] : filesAt(file);
-      return entry.isFile() ? [file] : [];
+      return entry.isFile() ? filesAt(file) : [];
     })
     .sort();
+}
+
+/**
+ * @param {string} file
+ * @param {number} mode
+ * @returns {boolean}
+ */
+export function canAccess(file, mode) {
+  try {
+    fs.accessSync(file, mode);
+    return true;
+  } catch {
+    return false;
+  }
 }

@@ -1,5 +1,5 @@
 /** Reads the project's files for the build's checks. */
-import { readFileSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
 
@@ -39,15 +39,39 @@ export function packageOf(file) {
  * @returns {string} as in stack traces, without the folders above a package
  */
 export function shortPath(file) {
-  return withoutAdapterLocation(file).replace(/^.*\/(?=node_modules\/)/, "");
+  return file
+    .replace(ADAPTER, "wasmfn/")
+    .replace(/^.*\/(?=node_modules\/)/, "");
 }
 
 /**
- * @param {string} text
- * @returns {string} with the paths that the adapter's files would have in the project
+ * @param {string} bundle esbuild starts each file with a comment that names it
+ * @param {(file: string) => boolean} isWanted
+ * @returns {string}
  */
-export function withoutAdapterLocation(text) {
-  return text.replaceAll(ADAPTER, "wasmfn/");
+export function codeOfFiles(bundle, isWanted) {
+  return bundle
+    .split(/^\/\/ /m)
+    .slice(1)
+    .filter((part) => isWanted(part.slice(0, part.indexOf("\n"))))
+    .join("");
+}
+
+/**
+ * @param {string} folder
+ * @param {{ recursive?: boolean }} options
+ * @returns {string[]} its files and links, without those in folders that cannot be read
+ */
+export function filesIn(folder, { recursive = false } = {}) {
+  try {
+    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
+      const file = path.join(folder, entry.name);
+      if (entry.isFile() || entry.isSymbolicLink()) return file;
+      return recursive ? filesIn(file, { recursive }) : [];
+    });
+  } catch {
+    return [];
+  }
 }
 
 /**

@@ -5,6 +5,7 @@
 const HEADER_BYTES = 8;
 const CUSTOM = 0;
 const CORE_MODULE = 1;
+const CODE = 10;
 /** The memory, global, data and data count sections: what initialization changes in a core module. */
 const STATE = new Set([5, 6, 11, 12]);
 
@@ -35,6 +36,18 @@ export function withStateOf(component, snapshot) {
     isFirst = false;
     return mapSections(content, (old) => state.get(old.id) ?? old.content);
   });
+}
+
+/**
+ * @param {Uint8Array} module a core module
+ * @param {Uint8Array} original has the same functions
+ * @returns {Uint8Array} the module with the original's function bodies
+ */
+export function withCodeOf(module, original) {
+  const code = readSections(original).find(({ id }) => id === CODE);
+  return mapSections(module, ({ id, content }) =>
+    id === code?.id ? code.content : content,
+  );
 }
 
 /**

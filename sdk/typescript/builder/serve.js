@@ -9,9 +9,11 @@ import path from "node:path";
 import { pathToFileURL } from "node:url";
 
 import "./install.js";
+import { LIKE_NODE } from "./node-options.js";
 
-// A static import would be resolved before install.js has installed the package.
+// A static import would be resolved before install.js has installed the packages.
 const esbuild = await import("esbuild");
+const { warnAboutCompilerOptions } = await import("./checks/tsconfig.js");
 
 const hasMain = process.argv[2]?.startsWith("-") === false;
 const entryPoints = hasMain ? process.argv.splice(2, 1) : ["src/main.ts"];
@@ -19,14 +21,17 @@ const outfile = path.resolve("out/native.mjs");
 if (mkdirSync("out", { recursive: true }) !== undefined)
   writeFileSync("out/.gitignore", "*\n");
 
-await esbuild
+const { metafile } = await esbuild
   .build({
+    ...LIKE_NODE,
     entryPoints,
     outfile,
     // With the packages, so that imports resolve as they do for the module.
     bundle: true,
     format: "esm",
-    platform: "node",
+    // Node.js cannot parse decorators.
+    target: `node${process.versions.node}`,
+    metafile: true,
     // CommonJS packages need `require` for Node.js built-in modules.
     banner: {
       js: 'import { createRequire as wasmfnCreateRequire } from "node:module"; const require = wasmfnCreateRequire(import.meta.url);',
@@ -39,6 +44,7 @@ await esbuild
   // esbuild has printed the errors.
   .catch(() => process.exit(1));
 await esbuild.stop();
+warnAboutCompilerOptions(metafile, outfile);
 
 process.setSourceMapsEnabled(true);
 await import(pathToFileURL(outfile).href);

@@ -1,6 +1,6 @@
 /**
- * Provides `process.env`. Top-level code runs during the build, when no variable is set. This file records what that
- * code reads, so that the build can report it, and so that no run uses a stale value.
+ * Provides `process.env`. Top-level code runs during the build, without the step's variables. This file records what
+ * that code reads, so that the build can report it, and so that no run uses a stale value.
  */
 import { deny, isBuilding, reportToBuild } from "./denials.js";
 import { getEnvironment, log } from "./host.js";
@@ -17,9 +17,14 @@ const CLUSTER_VARIABLES = new Set([
   "KUBERNETES_SERVICE_PORT",
 ]);
 const SERVER_VARIABLES = new Map(project.serverVariables);
+/** @type {Record<string, string>} Crossplane and the base image set these in a function's pod. */
+const DEFAULTS = {
+  HOME: "/home/nonroot",
+  PATH: "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin",
+  TLS_SERVER_CERTS_DIR: "/tls/server",
+};
 
-/** @type {Record<string, string>} */
-const variables = {};
+const variables = { ...DEFAULTS };
 /** @type {Map<string, Error>} The stack of each variable's first read. */
 const reads = new Map();
 /** @type {string[]} The callers of the code that read all variables. */
@@ -50,6 +55,7 @@ export const env = new Proxy(variables, {
 export function loadEnvironment() {
   const names = [];
   for (const [name, value] of getEnvironment()) {
+    if (value === DEFAULTS[name]) continue;
     refuseStaleValue(name, value);
     if (overwritten.has(name)) continue;
     const reason = whyNotApplied(name, value) ?? whyUnread(name);
@@ -69,7 +75,7 @@ function refuseStaleValue(name, value) {
   const read = reads.get(name);
   if (read !== undefined)
     throw new Error(
-      `top-level code read process.env.${name} during the build, when it was not set (${callersOf(read)[0]}). Read it inside the function, or do not set it for this step.`,
+      `top-level code read process.env.${name} during the build, when it was ${DEFAULTS[name] ?? "not set"} (${callersOf(read)[0]}). Read it inside the function, or do not set it for this step.`,
     );
   // bundle.js replaces this variable.
   if (name === "NODE_ENV" && value !== "production")
@@ -130,7 +136,8 @@ function recorded(name) {
   const read = new Error();
   if (name === ALL) copiers.push(...callersOf(read));
   else if (!reads.has(name)) reads.set(name, read);
-  reportToBuild({ kind: "variable", name, stack: read.stack ?? "" });
+  if (!(name in DEFAULTS))
+    reportToBuild({ kind: "variable", name, stack: read.stack ?? "" });
   return variables;
 }
 

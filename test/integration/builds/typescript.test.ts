@@ -57,6 +57,24 @@ describe("TypeScript build: dependencies", () => {
     ).toMatch(/ignoring package-lock\.json.*\nbun install --frozen-lockfile/u);
   });
 
+  it.each(["package-lock.json", "pnpm-lock.yaml"])(
+    "needs installed packages in a read-only project with %s",
+    async (lock) => {
+      const { run } = withTools({ [`fn/${lock}`]: {} });
+      // Root ignores permissions.
+      const node =
+        process.getuid() === 0
+          ? "setpriv --bounding-set=-dac_override node"
+          : "node";
+      const install = `cd fn; chmod a-w .; trap 'chmod u+w .' EXIT; ${node} wasmfn/install.js`;
+
+      expect(await run(install, 1)).toContain("fn is read-only: install them");
+      expect(await run(`mkdir fn/node_modules; ${install}`)).toContain(
+        "uses the installed packages",
+      );
+    },
+  );
+
   it("takes the build tools from the project's registry", async () => {
     const requests = [];
     const authority = await listen(
@@ -151,6 +169,7 @@ describe("TypeScript build: diagnostics", () => {
     expect(output.trim().split("\n")).toEqual(
       [
         /^note: node_modules\/portable\/index\.js:1: portable uses "fs"/u,
+        /^note: .* strict mode .*: portable$/u,
         /^warning: src\/function\.ts:9: .* all of process\.env/u,
         /^note: src\/function\.ts:9: .* time of the build/u,
         /^note: node_modules\/portable\/index\.js:2: .*Math\.random/u,

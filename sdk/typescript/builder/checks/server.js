@@ -1,9 +1,13 @@
 /** Finds what only the function's gRPC server does. The module does not run the file that starts it. */
-import { readdirSync } from "node:fs";
-
 import * as esbuild from "esbuild";
 
-import { isOwnFile, lineAt, readCode } from "../project.js";
+import {
+  codeOfFiles,
+  filesIn,
+  isOwnFile,
+  lineAt,
+  readCode,
+} from "../project.js";
 
 const SOURCE = /(?<!\.(?:test|spec|d))\.[cm]?[jt]s$/;
 const STARTS_SERVER = /\b(?:serve|startServer|newGrpcServer)\(/;
@@ -44,7 +48,10 @@ export async function checkServer(entry, moduleCode, bundled) {
 
   const server = await bundleServer(mains);
   // The bundles have no unused code, such as a helper in the function's file that only the server calls.
-  const inModule = variablesIn(ownCode(moduleCode), POSSIBLE_READS);
+  const inModule = variablesIn(
+    codeOfFiles(moduleCode, isOwnFile),
+    POSSIBLE_READS,
+  );
   const inServer = variablesIn(server.code, POSSIBLE_READS);
   /** @param {string} name */
   const isServerOnly = (name) =>
@@ -64,11 +71,7 @@ export async function checkServer(entry, moduleCode, bundled) {
  * @returns {string[]} the files that start the gRPC server
  */
 function findMains(bundled) {
-  const top = readdirSync(".");
-  const nested = top.includes("src")
-    ? readdirSync("src", { recursive: true, encoding: "utf8" })
-    : [];
-  return [...top, ...nested.map((file) => `src/${file}`)].filter(
+  return [...filesIn("."), ...filesIn("src", { recursive: true })].filter(
     (file) =>
       SOURCE.test(file) &&
       !file.includes("node_modules/") &&
@@ -96,24 +99,14 @@ async function bundleServer(entryPoints) {
     });
     return {
       files: Object.keys(metafile.inputs).filter(isOwnFile),
-      code: outputFiles.map(({ text }) => ownCode(text)).join("\n"),
+      code: outputFiles
+        .map(({ text }) => codeOfFiles(text, isOwnFile))
+        .join("\n"),
     };
   } catch {
     // A module can be built without the server's dependencies.
     return { files: entryPoints, code: entryPoints.map(readCode).join("\n") };
   }
-}
-
-/**
- * @param {string} bundle esbuild starts each file with a comment that names it
- * @returns {string} without libraries and the adapter
- */
-function ownCode(bundle) {
-  return bundle
-    .split(/^\/\/ /m)
-    .slice(1)
-    .filter((part) => isOwnFile(part.slice(0, part.indexOf("\n"))))
-    .join("");
 }
 
 /**

@@ -18,7 +18,7 @@ const DIFFERENCES = [
     'NODE_ENV is always "production" in a module, even if the pod does not set it',
   ],
   [
-    /\benv(?:\??\.|\[["'])(?:HOSTNAME|HOME|PATH|PWD|NODE_VERSION|\w+_SERVICE_(?:HOST|PORT))\b/,
+    /\benv(?:\??\.|\[["'])(?:HOSTNAME|FUNCTION_NAME|REVISION_(?:NAME|UID)|PWD|NODE_VERSION|\w+_SERVICE_(?:HOST|PORT))\b/,
     "env",
     "a pod gets this variable automatically, but a module has it only if the step sets it",
   ],

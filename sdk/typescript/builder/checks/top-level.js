@@ -27,7 +27,7 @@ export function warnAboutVariables(events, table) {
     warned.add(name);
     console.warn(
       name === "*"
-        ? `warning: ${location}: top-level code reads all of process.env during the build, when it is empty. Read it inside the function; until then, a step that sets any variable fails.`
+        ? `warning: ${location}: top-level code reads all of process.env during the build, without the step's variables. Read it inside the function; until then, a step that sets any variable fails.`
         : `warning: ${location}: top-level code reads process.env.${name} during the build, when it is not set. Read it inside the function; until then, a step that sets it fails.`,
     );
   }
@@ -41,7 +41,7 @@ export function noteClockReads(events) {
   const reads = events.filter((event) => event.kind === "clock");
   for (const location of new Set(reads.map((read) => read.location)))
     console.warn(
-      `note: ${location}: top-level code reads the clock, and gets the time of the build`,
+      `note: ${location}: top-level code reads the clock, and gets the time of the build, so each build has a different digest`,
     );
 }
 

@@ -29,6 +29,7 @@ function normalize(value) {
 
 /** @returns {void} */
 function reportClockRead() {
-  const location = callersOf(new Error()).find(isOwn);
+  const callers = callersOf(new Error());
+  const location = callers.find(isOwn) ?? callers[0];
   if (location !== undefined) reportToBuild({ kind: "clock", location });
 }

@@ -1,4 +1,4 @@
-import { readdir } from "node:fs/promises";
+import { readdir, realpath } from "node:fs/promises";
 import { basename, join, posix } from "node:path";
 
 import { FileError } from "../../files/error.js";
@@ -10,6 +10,7 @@ import {
   type Conversion,
   NoFunctionError,
 } from "./conversion.js";
+import { readSourceText } from "./source-text.js";
 import { type NewFile, readTemplate } from "./template.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
@@ -118,7 +119,7 @@ export async function findFunction(folder: string): Promise<Candidate> {
   const found: Candidate[] = [];
   let mayServe = false;
   for (const file of await sourceFiles(folder)) {
-    const text = await readFileText(join(folder, file));
+    const text = (await readSourceText(join(folder, file))) ?? "";
     found.push(...candidatesIn(file, text));
     mayServe ||= /\b(?:serve|newGrpcServer|RunFunction)\(/u.test(text);
   }
@@ -135,16 +136,32 @@ export async function findFunction(folder: string): Promise<Candidate> {
 
 /** The project's top-level sources and those below src/, without tests. */
 async function sourceFiles(folder: string): Promise<string[]> {
-  const src = join(folder, "src");
-  const nested = await readdir(src, { recursive: true }).catch(() => []);
   const files = [
     ...(await readdir(folder)),
-    ...nested.map((file) => posix.join("src", file)),
-  ].filter((file) => SOURCE.test(file) && !file.includes("node_modules/"));
+    ...(await pathsBelow(folder, "src", new Set([await realpath(folder)]))),
+  ].filter((file) => SOURCE.test(file));
   // tsc may have written its output next to the sources.
   const isCompiled = (file: string): boolean =>
     file.endsWith("js") && files.includes(`${file.slice(0, -2)}ts`);
   return files.filter((file) => !isCompiled(file)).sort();
+}
+
+/** Follows links, visits each directory once, and skips those that it cannot read. */
+async function pathsBelow(
+  folder: string,
+  directory: string,
+  visited: Set<string>,
+): Promise<string[]> {
+  const real = await realpath(join(folder, directory)).catch(() => null);
+  if (real === null || visited.has(real)) return [];
+  visited.add(real);
+  const paths: string[] = [];
+  for (const name of await readdir(real).catch(() => [])) {
+    if (name === "node_modules") continue;
+    const path = posix.join(directory, name);
+    paths.push(path, ...(await pathsBelow(folder, path, visited)));
+  }
+  return paths;
 }
 
 function candidatesIn(file: string, text: string): Candidate[] {

@@ -23,8 +23,16 @@ delete process.env.DELETED;
 /** Only the server calls it. */
 export const readTier = () => process.env.TIER ?? "dev";
 
+const certs = process.env.TLS_SERVER_CERTS_DIR;
+
+class Resource {
+  static create = () => new Resource();
+}
+
 export const probes: Record<string, Probe> = {
   ...parity,
+  certs: () => certs,
+  names: () => Resource.create().constructor.name,
   unknownProperty: ({ pattern }) => new RegExp(pattern, "u").test("a"),
   topLevel: () => [topLevel, mode],
   caught: ({ operation, handler = "try" }) =>

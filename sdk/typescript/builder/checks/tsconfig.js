@@ -1,0 +1,126 @@
+/** Warns where esbuild compiles the project's files differently from `tsc`. */
+import { existsSync } from "node:fs";
+import { createRequire } from "node:module";
+import path from "node:path";
+
+import { createFilesMatcher, getTsconfig } from "get-tsconfig";
+
+import {
+  codeOfFiles,
+  filesIn,
+  isOwnFile,
+  packageOf,
+  readText,
+} from "../project.js";
+
+/** @import { TsConfigResult } from "get-tsconfig" */
+
+const TYPESCRIPT = /\.[cm]?tsx?$/;
+/** `tsc --project` may select one of these. */
+const OTHER_CONFIG = /^tsconfig[.-](?!.*(?:base|test|spec|jest|lint)).+\.json$/;
+/** The options that change what the compiled code does. */
+const EMIT_OPTIONS = /** @type {const} */ ([
+  "emitDecoratorMetadata",
+  "experimentalDecorators",
+  "useDefineForClassFields",
+  "verbatimModuleSyntax",
+]);
+const REMEDY =
+  "If the function depends on this, run tsc first, and import its output in module.mjs.";
+
+/** @type {Map<string, any>} */
+const cache = new Map();
+
+/**
+ * @param {import("esbuild").Metafile} metafile
+ * @param {string} outfile the bundle
+ * @returns {void}
+ */
+export function warnAboutCompilerOptions({ inputs }, outfile) {
+  const bundle = readText(outfile);
+  const others = filesIn(".")
+    .filter((name) => OTHER_CONFIG.test(name))
+    .flatMap((name) => findConfig(".", name) ?? []);
+  const files = Object.keys(inputs).filter(
+    (file) => isOwnFile(file) && packageOf(file) === undefined,
+  );
+  const printed = new Set();
+  for (const file of files)
+    for (const text of differencesIn(file, bundle, others)) {
+      if (!printed.has(text)) console.warn(`warning: ${file}: ${text}`);
+      printed.add(text);
+    }
+}
+
+/**
+ * @param {string} file
+ * @param {string} bundle
+ * @param {TsConfigResult[]} others the project's configurations that esbuild does not read
+ * @returns {Generator<string>}
+ */
+function* differencesIn(file, bundle, others) {
+  if (file.endsWith("js") && existsSync(file.replace(/js$/, "ts")))
+    yield "the build uses this file, and not the TypeScript file beside it. Run tsc first, or delete its output.";
+  if (!TYPESCRIPT.test(file)) return;
+
+  const nearest = findConfig(path.dirname(file));
+  const options = nearest?.config.compilerOptions ?? {};
+  if (
+    options.emitDecoratorMetadata &&
+    codeOfFiles(bundle, (each) => each === file).includes("__decorateClass(")
+  )
+    yield `the build ignores emitDecoratorMetadata, so decorators do not see the declared types. ${REMEDY}`;
+  for (const other of [findConfig(".") ?? [], others].flat()) {
+    const ignored = EMIT_OPTIONS.filter(
+      (name) => !other.config.compilerOptions?.[name] !== !options[name],
+    );
+    if (
+      ignored.length > 0 &&
+      createFilesMatcher(other, true)(path.resolve(file))
+    )
+      yield `the build reads only the nearest tsconfig.json, and ignores ${ignored.join(" and ")} in ${path.relative("", other.path)}. ${REMEDY}`;
+  }
+  if (nearest === undefined || options.noEmit) return;
+
+  const target = options.target ?? (typeScriptVersion() < 6 ? "es5" : "");
+  if (/^es[35]$/i.test(target))
+    yield `the build ignores tsc's target ES5, which changes class fields and iteration. Set "target" in tsconfig.json to ES2015 or later.`;
+  if (isCommonJs(file, options.module))
+    yield `tsc compiles this file to CommonJS, but the build bundles it as an ES module: packages resolve with the "import" condition, esModuleInterop is always on, and exports are sorted by name. ${REMEDY}`;
+}
+
+/**
+ * @param {string} folder
+ * @param {string} [name]
+ * @returns {TsConfigResult | undefined} with the options that it inherits or implies
+ */
+function findConfig(folder, name) {
+  try {
+    return getTsconfig(path.resolve(folder), name, cache) ?? undefined;
+  } catch {
+    // esbuild reports a problem in a file that it reads.
+    return undefined;
+  }
+}
+
+/**
+ * @param {string} file
+ * @param {string} module the option in tsconfig.json
+ * @returns {boolean}
+ */
+function isCommonJs(file, module = "") {
+  if (/\.[cm]ts$/.test(file)) return file.endsWith(".cts");
+  if (!/^node/i.test(module)) return /^commonjs$/i.test(module);
+  const manifest = findConfig(path.dirname(file), "package.json")?.config;
+  return Object(manifest).type !== "module";
+}
+
+/** @returns {number} the project's major version, or NaN without TypeScript */
+function typeScriptVersion() {
+  try {
+    const require = createRequire(path.resolve("package.json"));
+    return Number.parseInt(require("typescript/package.json").version);
+  } catch {
+    return NaN;
+  }
+}
