@@ -23,8 +23,6 @@ export interface Search {
   readonly note?: Print;
   /** Receives each file that may hold a wanted object, and gave none. By default, it is listed as skipped. */
   readonly onUnread?: (file: string, reason: string) => void;
-  /** Paths that belong to another option, and need no mention. */
-  readonly isReserved?: IsExcluded;
 }
 
 export function excludeOption(): Option {
@@ -81,16 +79,15 @@ export async function readInputs<T>(
  */
 export async function inputFilesAt(
   location: string,
-  { extensions }: Wanted,
-  { exclude = [], isReserved }: Search,
+  { extensions, isFlat }: Wanted,
+  { exclude = [] }: Search,
   skipped: SkipCounter,
 ): Promise<string[]> {
   const matches = excluder(location, exclude);
   const files = await listFiles(location, extensions, (path) => {
-    if (isReserved?.(path)) return true;
     const isExcluded = matches(path);
     if (isExcluded) skipped.path("paths that --exclude matches", path);
-    return isExcluded;
+    return isExcluded || (isFlat === true && path.endsWith("/"));
   });
   if (files.length > 0) return files;
   throw new FileError(
@@ -128,22 +125,29 @@ export async function readUnlessUnrelated<T>(
 export async function reportUnread(
   locations: readonly string[],
   wanted: Wanted,
-  { exclude = [], isReserved, onUnread, others = [] }: Search,
+  { exclude = [], onUnread, others = [] }: Search,
   skipped: SkipCounter,
 ): Promise<void> {
-  const { extensions } = wanted;
+  const { extensions, isFlat = false } = wanted;
+  // With `-o dir -e dir/required`, the second option reads the subdirectory.
+  const named = new Set(isFlat ? others.map((path) => resolve(path)) : []);
   const excluderOf = (location: string): IsExcluded => {
     const matches = excluder(location, exclude);
-    return (path) => isReserved?.(path) === true || matches(path);
+    return (path) => named.has(resolve(path)) || matches(path);
   };
   const listings = await Promise.all(
     locations.map((location) =>
       // The reader reports a path that cannot be listed.
-      listFiles(location, extensions, excluderOf(location)).catch(() => []),
+      inputFilesAt(location, wanted, { exclude }, createSkipCounter()).catch(
+        () => [],
+      ),
     ),
   );
   const read = [...others, ...listings.flat()];
-  const rule = `only ${extensions.join(" and ")} files outside linked directories are read`;
+  const where = isFlat
+    ? "directly in a directory"
+    : "outside linked directories";
+  const rule = `only ${extensions.join(" and ")} files ${where} are read`;
   for (const location of locations)
     for (const file of await findUnreadFiles(
       location,

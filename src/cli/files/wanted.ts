@@ -7,6 +7,8 @@ export interface Wanted {
   /** For messages, such as `a Composition`. */
   readonly label: string;
   readonly extensions: readonly string[];
+  /** Whether subdirectories are not read. */
+  readonly isFlat?: boolean;
   /** If set, a directory's objects of other kinds are ignored. */
   readonly kind?: string;
   readonly mayHold: (file: string) => boolean | Promise<boolean>;
@@ -93,6 +95,9 @@ export const OBJECTS: Wanted = {
   extensions: YAML,
   mayHold: byText(mayHoldObject),
 };
+
+/** The state of a cluster. As in `crossplane render`, a copy in a subdirectory must not replace an object. */
+export const RESOURCES: Wanted = { ...OBJECTS, isFlat: true };
 
 /** A truncated export may lack the XR's kind, so only a template is ruled out by its kinds. */
 export function xrsOfKinds(kinds: readonly string[]): Wanted {

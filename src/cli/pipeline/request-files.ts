@@ -1,5 +1,3 @@
-import { dirname, resolve } from "node:path";
-
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { listed } from "../../common/errors.js";
@@ -15,9 +13,8 @@ import { withFlagPrefix } from "../files/flag-prefix.js";
 import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml.js";
 import { readInputs, type Search } from "../files/input-files.js";
-import { OBJECTS, XRDS } from "../files/wanted.js";
+import { RESOURCES, XRDS } from "../files/wanted.js";
 import { fileLabel, nameOfFile, refuseSecondStdin } from "../files/stdin.js";
-import type { IsExcluded } from "../files/list-files.js";
 import type { FindKind } from "../crossplane/kinds.js";
 import type { Gap } from "../crossplane/observed.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
@@ -76,7 +73,6 @@ export async function readRequestFiles(
     withFlagPrefix(flag, () =>
       readAll(flag, locations, diagnostics, {
         ...search,
-        isReserved: isNamedBelow(locations, named),
         onUnread: (file, reason) => unread.set(fileLabel(file), reason),
       }),
     );
@@ -118,18 +114,6 @@ export async function readRequestFiles(
   };
 }
 
-/** With `-o dir -e dir/required`, the subdirectory belongs only to the option that names it. */
-function isNamedBelow(
-  locations: readonly string[],
-  named: readonly string[],
-): IsExcluded {
-  const roots = new Set(locations.map((one) => resolve(one)));
-  const paths = new Set(named.map((one) => resolve(one)));
-  return (path) =>
-    paths.has(resolve(path)) &&
-    (path.endsWith("/") || !roots.has(resolve(dirname(path))));
-}
-
 /** @param unread the reason for each file */
 function unreadFileGaps(unread: ReadonlyMap<string, string>): Gap[] {
   const [reason] = unread.values();
@@ -155,7 +139,7 @@ async function readAll(
   diagnostics: Diagnostics,
   search: Search,
 ): Promise<KubernetesObject[]> {
-  return await readInputs(locations, OBJECTS, search, async (file) => {
+  return await readInputs(locations, RESOURCES, search, async (file) => {
     const objects = await readObjects(file);
     if (objects.length === 0) warnEmpty(flag, file, diagnostics);
     return objects.map(asStored);

@@ -610,7 +610,7 @@ describe("input files", () => {
     ["--xrs json json/blog.json --composition apis", 0, "2 of 2 the same"],
     [`${XRS} -e objects -e objects/more/b.json`, 0, "1 of 1 the same"],
     [`${XRS} -e objects --exclude more`, 0, "matches: 1 (objects/more/)"],
-    [`${XRS} -o nested`, 2, 'existing resource "backup"'],
+    [`${XRS} -o nested`, 2, "nested/deep/backup.yaml was not read"],
     [`${XRS} -o nested -e nested/deep`, 0, "1 of 1 the same"],
     ["--xrs xr.yaml - --composition apis", 2, "the file is empty"],
     ["--requests request.json --requests -", 2, "<stdin>: expected requests"],
