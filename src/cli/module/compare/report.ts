@@ -13,13 +13,14 @@ import { type Finding, isOnlyUnstable } from "./finding.js";
 import type { Unaffected } from "./unaffected.js";
 import { isServer, serverOf, type Version, type Versions } from "./versions.js";
 import { isFatalResult } from "./responses.js";
+import { valueLines } from "./value-lines.js";
 
 interface Comparison {
   readonly versions: Versions;
   readonly findings: readonly Finding[];
   readonly unaffected?: readonly Unaffected[];
   readonly notes: readonly string[];
-  /** Whether human-readable reports show every difference and untruncated values. */
+  /** Whether human-readable reports show every difference and every changed part of a value. */
   readonly isInFull: boolean;
 }
 
@@ -41,7 +42,6 @@ export function exitCodeOf(findings: readonly Finding[]): ExitCode {
 }
 
 const MAX_DIFFERENCES = 20;
-const MAX_VALUE_CHARS = 100;
 /** Longer names do not widen the column. */
 const MAX_COLUMN_CHARS = 60;
 /** GitHub limits a pull request comment to 65,536 characters. */
@@ -222,8 +222,11 @@ function markdownReport(comparison: Comparison): string {
   ];
   let text = `### ${summaryOf(comparison)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
   for (const [at, item] of items.entries()) {
-    if (text.length + item.length > MAX_COMMENT_CHARS)
-      return `${text}- and ${items.length - at} more: \`--output text\` shows all\n`;
+    const room = MAX_COMMENT_CHARS - text.length;
+    if (item.length > room) {
+      const wholeLines = item.slice(0, item.lastIndexOf("\n", room) + 1);
+      return `${text}${wholeLines}- and ${items.length - at} more: \`--output text\` shows all\n`;
+    }
     text += item;
   }
   return text;
@@ -324,10 +327,12 @@ function detailsOf(
   const more =
     differences.length - reported.length + unstable.length - varying.length;
   return [
-    ...reported.map((one): Row => [
-      printable(subjectLabel(one), 300),
-      changeText(one, isInFull),
-    ]),
+    ...reported.flatMap((one) =>
+      changeLines(one, isInFull).map((line): Row => [
+        printable(subjectLabel(one), 300),
+        line,
+      ]),
+    ),
     ...varying.map((one): Row => [
       printable(subjectLabel(one), 300),
       unstableText(one),
@@ -352,46 +357,12 @@ function withoutSecrets({ isSecret, ...one }: Difference) {
   return { ...one, needs: undefined, old: hide(one.old), new: hide(one.new) };
 }
 
-function changeText(difference: Difference, isInFull: boolean): string {
+function changeLines(difference: Difference, isInFull: boolean): string[] {
   const { change, field, old, new: next, reason } = withoutSecrets(difference);
-  if (field === "") return reason ?? change;
-  if (reason === undefined)
-    return `${field}: ${valuesText(old, next, isInFull)}`;
-  if (old === undefined) return `${field}: ${reason}`;
-  return `${field}: ${reason}: ${valuesText(old, next, isInFull)}`;
-}
-
-function valuesText(
-  old: JsonValue | undefined,
-  next: JsonValue | undefined,
-  isInFull: boolean,
-): string {
-  const [a, b] = [valueText(old), valueText(next)];
-  // For long values, show the part where they start to differ.
-  let same = 0;
-  while (same < a.length && a[same] === b[same]) same += 1;
-  const from =
-    same < MAX_VALUE_CHARS / 2 ||
-    Math.max(a.length, b.length) <= MAX_VALUE_CHARS
-      ? 0
-      : same - 20;
-  const cut = (text: string) =>
-    isInFull
-      ? text
-      : (from > 0 ? "…" : "") + printable(text.slice(from), MAX_VALUE_CHARS);
-  return `${cut(a)} → ${cut(b)}`;
-}
-
-/**
- * Strings that need quotes: they resemble another type, or have invisible characters or leading or
- * trailing whitespace.
- */
-const AMBIGUOUS =
-  /^(?:true|false|null|\(none\)|[-+\d.e]*)$|^[\s"[{]|\s$|[→\p{C}]/u;
-
-function valueText(value: JsonValue | undefined): string {
-  if (value === undefined) return "(none)";
-  return typeof value === "string" && !AMBIGUOUS.test(value)
-    ? value
-    : JSON.stringify(value);
+  if (field === "") return [reason ?? change];
+  if (reason !== undefined && old === undefined) return [`${field}: ${reason}`];
+  const label = reason === undefined ? field : `${field}: ${reason}`;
+  return valueLines({ old, new: next }, isInFull).map(
+    (line) => `${label}: ${line}`,
+  );
 }

@@ -99,7 +99,9 @@ describe("cli/module/compare/report", () => {
   it.each(["text", "json", "markdown"] as const)(
     "masks secrets in %s output",
     (format) => {
-      const manifests = [{ kind: "Secret", data: { key: "hunter2" } }];
+      const manifests = [
+        { kind: "Secret", data: { key: "hunter2".repeat(50) } },
+      ];
       const connectionDetails = { key: Buffer.from("hunter2") };
 
       const text = report(format, [
@@ -112,6 +114,52 @@ describe("cli/module/compare/report", () => {
       expect(text).not.toMatch(/hunter2|aHVudGVyM/u);
     },
   );
+
+  const policy = (Sid: string, Action: string) => ({
+    Sid,
+    Resource: "arn:aws:s3:::shop/*".repeat(20),
+    Action,
+  });
+
+  it.each([
+    ["text", 0],
+    ["text", 2],
+    ["markdown", 0],
+  ] as const)(
+    "shows each changed part of a long string in %s output, with indent %i",
+    (format, indent) => {
+      const version = (value: object) =>
+        response({ v: JSON.stringify(value, null, indent) });
+
+      const text = report(format, [
+        version(policy("Read", "s3:GetObject")),
+        version(policy("ReadObjects", "s3:*")),
+      ]);
+
+      expect(text).toMatch(/→.*ReadObjects.*\n.*s3:GetObject.*→.*s3:\*/u);
+      expect(text).not.toContain("more");
+    },
+  );
+
+  it.each([
+    [30, "new29"],
+    [5_000, "--output json shows all"],
+  ])("reports that it omits some of %i changed lines", (length, inFull) => {
+    const version = (word: string) =>
+      response({
+        v: Array.from(
+          { length },
+          (_, at) => `${word}${at} is a line of a long embedded file`,
+        ).join("\n"),
+      });
+    const [old, next] = [version("old"), version("new")];
+
+    const text = report("text", [old, next]);
+
+    expect(text).toContain("v: has more changes");
+    expect(text.length).toBeLessThan(5_000);
+    expect(report("text", [old, next], { isInFull: true })).toContain(inFull);
+  });
 
   it("escapes tenant text in Markdown", () => {
     const text = report("markdown", [
