@@ -50,9 +50,11 @@ export async function buildTemplate(
 export async function startNative(
   language: string,
   dir: string,
+  env: NodeJS.ProcessEnv = {},
 ): Promise<NativeServer> {
   const port = await freePort();
   const child = spawn(join(ROOT, "bench/native", language), [dir, `${port}`], {
+    env: { ...process.env, ...env },
     stdio: ["ignore", "ignore", "pipe"],
   });
   await once(child, "spawn");

@@ -82,7 +82,10 @@ describe.skipIf(missingPythonTools())(
       module = await engine.load(
         await readFile(join(project, "out/function-buckets.wasm")),
       );
-      native = await startNative("python", project);
+      native = await startNative("python", project, {
+        HOME: "/home/nonroot",
+        TLS_SERVER_CERTS_DIR: "/tls/server",
+      });
     }, TIMEOUT_MS);
     afterAll(async () => {
       await native.stop();
