@@ -11,6 +11,6 @@ export default defineConfig({
     // The first reconcile with each module waits for it to compile.
     testTimeout: 600_000,
     hookTimeout: 600_000,
-    expect: { poll: { timeout: 60_000, interval: 1000 } },
+    expect: { poll: { timeout: 180_000, interval: 1000 } },
   },
 });
