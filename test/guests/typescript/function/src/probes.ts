@@ -27,6 +27,7 @@ const certs = process.env.TLS_SERVER_CERTS_DIR;
 
 class Resource {
   static create = () => new Resource();
+  readonly kind = "Resource";
 }
 
 export const probes: Record<string, Probe> = {
