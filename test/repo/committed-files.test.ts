@@ -15,7 +15,8 @@ const rules: Rule[] = [
   {
     name: "a machine-specific path",
     reason: "it does not exist on other machines",
-    pattern: /(?<![\w.])\/(?:work|root|Users|home\/\w+)\//,
+    // A module's HOME is that of the user nonroot on every machine.
+    pattern: /(?<![\w.])\/(?:work|root|Users|home\/(?!nonroot\/)\w+)\//,
     example: ["", "home", "me", "src"].join("/"),
   },
   {

@@ -359,8 +359,10 @@ describe("the documented policies", () => {
     expect(await Promise.all(policies.map(refusedKinds))).toEqual([
       ["ConfigMap", "Secret"],
       ["Secret"],
-      [],
+      ["ConfigMap", "Secret"],
     ]);
+    const [withoutPermit] = policies[2].split("permit");
+    expect(await refusedKinds(withoutPermit)).toEqual([]);
   });
 
   it("the example operator policy grants only what its comments list", async () => {

@@ -26,6 +26,7 @@ describe("admission/cedar/evaluator", () => {
     expect(reply).toEqual({
       kind: "compiled",
       report: {
+        defaultAllowWarnings: [],
         rules: [
           { id: "a", effect: "permit" },
           { id: "policy1", effect: "forbid" },

@@ -39,6 +39,7 @@ export function compiledPolicy(
     text,
     hash: `hash of ${text}`,
     ruleCount: text === "" ? 0 : 1,
+    defaultAllowWarnings: [],
     warnings: [],
     scopedActions: new Set(scoped),
     responseRules: {

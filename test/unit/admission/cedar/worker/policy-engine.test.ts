@@ -72,6 +72,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         text,
         hash: expect.stringMatching(/^[0-9a-f]{64}$/) as unknown,
         ruleCount: 2,
+        defaultAllowWarnings: [],
         warnings: [],
         scopedActions: new Set(["pullModule", "dialAddress"]),
         responseRules: {
