@@ -249,6 +249,7 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
     const { output } = await shell(
       `${COMMAND} module run --native '.venv-module/bin/python -m function.main' --config '{a: b}'`,
       project,
+      { TLS_SERVER_CERTS_DIR: "/tls/server" },
     );
 
     expect(output).toMatch(/function\/fn\.py", line 16, in RunFunction/u);

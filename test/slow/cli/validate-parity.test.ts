@@ -68,9 +68,11 @@ put(
   "abi: 1\nrequires: {env: [{name: TOKEN, fromCredential: {name: db, key: token}}]}\n",
 );
 put("credentials.yaml", "abi: 1\nrequires: {credentials: [cmdb, db]}\n");
+const permitGrants =
+  'permit(principal, action in [Action::"grantEgress", Action::"setEnv", Action::"spendCredential", Action::"usePrivateTmp"], resource)';
 put(
   "operator.cedar",
-  'permit(principal, action, resource) unless { resource == Credential::"secret" };\n',
+  `${permitGrants} unless { resource == Credential::"secret" };\n`,
 );
 put("nothing.cedar", "// grants nothing\n");
 put(
@@ -83,7 +85,7 @@ put(
 );
 put(
   "namespace.cedar",
-  'permit(principal, action, resource); forbid(principal, action == Action::"spendCredential", resource) when { principal.namespace == "dev" };\n',
+  `${permitGrants}; forbid(principal, action == Action::"spendCredential", resource) when { principal.namespace == "dev" };\n`,
 );
 
 const registry = await startScriptedRegistry();
