@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { stringify } from "yaml";
 
-import { readObjects } from "../../src/cli/files/kubernetes-object.js";
+import { readObjects } from "../../src/cli/files/objects/kubernetes-object.js";
 import { readCrds } from "../../src/cli/pipeline/crds.js";
 import type { Case } from "../bench.js";
 import { formatUs, ratioRow, type Row } from "../table.js";

@@ -13,7 +13,7 @@ import type {
   PolicyEngine,
   Principal,
 } from "./cedar/policy.js";
-import { type Exposure, exposures } from "./cedar/response-rules.js";
+import { type Exposure, exposures } from "./cedar/rules/response-rules.js";
 import {
   type CompositeResource,
   tenantNamespaceOf,

@@ -16,7 +16,7 @@ export {
 export type { ResourceKind } from "./cedar/actions.js";
 export type { CompiledPolicy, PolicyEngine } from "./cedar/policy.js";
 export { createPolicyEngine } from "./cedar/worker/policy-engine.js";
-export type { Exposure } from "./cedar/response-rules.js";
+export type { Exposure } from "./cedar/rules/response-rules.js";
 export {
   claimOf,
   compositeFromJson,

@@ -8,7 +8,7 @@ import { createRequestScope } from "../common/request-scope.js";
 import type { ExitCode } from "./common/exit-code.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
-import { excludeOption } from "./files/input-files.js";
+import { excludeOption } from "./files/directories/input-files.js";
 import { refuseSecondStdin } from "./files/stdin.js";
 import { openPublisher } from "./common/open-publisher.js";
 import { declare } from "./outline.js";

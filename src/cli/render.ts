@@ -33,7 +33,7 @@ import {
 } from "./render/read-render.js";
 import { createDiagnostics, type Diagnostics } from "./common/diagnostics.js";
 import { sentResources } from "./crossplane/composed-resource.js";
-import { fieldList } from "./files/fields.js";
+import { fieldList } from "./files/objects/fields.js";
 import {
   addPreviewOptions,
   enforceFailOnWarning,

@@ -12,7 +12,7 @@ import type { RuntimeHost } from "../runtime/create.js";
 import { openRuntime } from "./common/open-runtime.js";
 import { append, outputOption } from "./common/options.js";
 import { withFlagPrefix } from "./files/flag-prefix.js";
-import { readRecordings } from "./files/recorded-requests.js";
+import { readRecordings } from "./files/requests/recorded-requests.js";
 import {
   inputCeilings,
   readSettings,
@@ -36,9 +36,9 @@ import {
   excludeOption,
   noteSkipped,
   type Search,
-} from "./files/input-files.js";
-import type { KubernetesObject } from "./files/kubernetes-object.js";
-import { REQUESTS } from "./files/wanted.js";
+} from "./files/directories/input-files.js";
+import type { KubernetesObject } from "./files/objects/kubernetes-object.js";
+import { REQUESTS } from "./files/directories/wanted.js";
 import { refuseSecondStdin } from "./files/stdin.js";
 import { declare } from "./outline.js";
 

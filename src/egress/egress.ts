@@ -3,11 +3,14 @@ import type { SecureContext } from "node:tls";
 
 import type { Clock, DialRules, Metrics, RunEgress } from "../common/ports.js";
 import { createTrustContext } from "../util/trusted-cas.js";
-import { type AddressFilter, createAddressFilter } from "./addresses.js";
-import { createConnectionPool } from "./connections.js";
-import type { OpenSocket } from "./dial.js";
-import { createEgressResolver, type FindAddresses } from "./dns.js";
-import type { EgressProxy } from "./proxy.js";
+import {
+  type AddressFilter,
+  createAddressFilter,
+} from "./connections/addresses.js";
+import { createConnectionPool } from "./connections/connections.js";
+import type { OpenSocket } from "./connections/dial.js";
+import { createEgressResolver, type FindAddresses } from "./connections/dns.js";
+import type { EgressProxy } from "./connections/proxy.js";
 import { createRateLimit } from "./rate-limit.js";
 import { type EgressRun, openRun, type SharedEgress } from "./run.js";
 import { createInFlightRequests } from "./timeouts.js";

@@ -3,7 +3,7 @@ import type { Dispatcher } from "undici";
 import { errnoOf } from "../common/errors.js";
 import type { PhaseTimeouts } from "../common/ports.js";
 import type { Proxy } from "../util/proxies.js";
-import type { Connection } from "./connections.js";
+import type { Connection } from "./connections/connections.js";
 import {
   type EgressFailure,
   failureOf,
@@ -19,7 +19,7 @@ import {
   withoutHeaders,
   withoutHopByHop,
 } from "./headers.js";
-import { proxyRefusal } from "./proxy.js";
+import { proxyRefusal } from "./connections/proxy.js";
 import type { Hop } from "./redirect.js";
 import type { ResponseBody } from "./response-body.js";
 import { aboutHost } from "./target.js";

@@ -15,9 +15,13 @@ import type {
   Metrics,
   RunEgress,
 } from "../common/ports.js";
-import type { AddressFilter } from "./addresses.js";
-import type { Connection, ConnectionPool, PoolKey } from "./connections.js";
-import { dial, type Dialled, type Dialler } from "./dial.js";
+import type { AddressFilter } from "./connections/addresses.js";
+import type {
+  Connection,
+  ConnectionPool,
+  PoolKey,
+} from "./connections/connections.js";
+import { dial, type Dialled, type Dialler } from "./connections/dial.js";
 import { exchange, type HttpResponse } from "./exchange.js";
 import {
   EgressFailure,

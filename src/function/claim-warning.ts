@@ -4,7 +4,7 @@ import {
   isTenantStep,
   responseRefusalCodes,
 } from "../admission/index.js";
-import type { Fatal } from "./fatal.js";
+import type { Fatal } from "./response/fatal.js";
 
 type Code = Fatal["code"];
 

@@ -7,10 +7,10 @@
  * Never: validates an Input (src/admission), resolves a module (src/loader) or runs one
  * (src/engine). run-function.ts calls those packages in that order.
  */
-export { withheldNames } from "./credentials.js";
+export { withheldNames } from "./request/credentials.js";
 export { createExplainLog } from "./explain/explainer.js";
 export type { Explanation, ExplainedDecision } from "./explain/explanation.js";
-export { fatalFrom, withModuleName, type Fatal } from "./fatal.js";
+export { fatalFrom, withModuleName, type Fatal } from "./response/fatal.js";
 export { COMPOSITE_LABEL, generatedName } from "./state/generated-name.js";
 export {
   createLogger,
@@ -22,7 +22,7 @@ export {
   startHealthServer,
   startMetricsServer,
 } from "./metrics/index.js";
-export { findConfig } from "./config.js";
+export { findConfig } from "./request/config.js";
 export { RequestShare } from "./request-share.js";
 export {
   copyFromPeers,
@@ -41,9 +41,9 @@ export {
   readInput,
   scanRequest,
   type ScannedRequest,
-} from "./request.js";
+} from "./request/request.js";
 export { createResponseCache } from "./response-cache/response-cache.js";
-export { maxReceivableBytes } from "./response-size.js";
+export { maxReceivableBytes } from "./response/response-size.js";
 export {
   createRunFunction,
   type CallOutcome,

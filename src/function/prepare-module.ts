@@ -13,9 +13,9 @@ import type { Feature } from "../common/denials.js";
 import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
 import type { Engine, ModuleLease } from "../engine/index.js";
 import type { ResolvedModule } from "../loader/index.js";
-import { credentialNames } from "./credentials.js";
-import { resolveEnv, requireCredentials } from "./env.js";
-import type { ScannedRequest } from "./request.js";
+import { credentialNames } from "./request/credentials.js";
+import { resolveEnv, requireCredentials } from "./request/env.js";
+import type { ScannedRequest } from "./request/request.js";
 
 export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
 

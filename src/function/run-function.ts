@@ -19,17 +19,21 @@ import {
   kindOrEmpty,
   readComposite,
   reportsFailure,
-} from "./composite.js";
+} from "./request/composite.js";
 import type { Explainer } from "./explain/explainer.js";
 import { RequestTrace } from "./explain/explanation.js";
-import { fatalFrom, type Fatal } from "./fatal.js";
-import { type AdmittedStep, createInputCache } from "./input-cache.js";
-import { logTagOf, scanRequest, type ScannedRequest } from "./request.js";
+import { fatalFrom, type Fatal } from "./response/fatal.js";
+import { type AdmittedStep, createInputCache } from "./request/input-cache.js";
+import {
+  logTagOf,
+  scanRequest,
+  type ScannedRequest,
+} from "./request/request.js";
 import {
   fatalResponse,
   skippedResponse,
   withLeadingWarning,
-} from "./response.js";
+} from "./response/response.js";
 import {
   runModule,
   type RunModuleOptions,

@@ -20,14 +20,14 @@ import { errorText } from "../common/errors.js";
 import type { Group } from "../common/group.js";
 import type { Logger, RequestFailure, RequestScope } from "../common/ports.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
-import { describeXr } from "./composite.js";
-import { findConfig, type StepConfig } from "./config.js";
-import { readCredentials, withholdCredentials } from "./credentials.js";
+import { describeXr } from "./request/composite.js";
+import { findConfig, type StepConfig } from "./request/config.js";
+import { readCredentials, withholdCredentials } from "./request/credentials.js";
 import { requireFallbacks } from "./denials.js";
 import { FunctionError } from "./error.js";
 import type { RequestTrace } from "./explain/explanation.js";
-import { withModuleName } from "./fatal.js";
-import type { AdmittedStep } from "./input-cache.js";
+import { withModuleName } from "./response/fatal.js";
+import type { AdmittedStep } from "./request/input-cache.js";
 import {
   type ChosenModule,
   type PreparedModule,
@@ -35,7 +35,7 @@ import {
 } from "./prepare-module.js";
 import type { RecordedOutcome } from "./recording/format.js";
 import type { Recorder } from "./recording/recorder.js";
-import { scanRequest, type ScannedRequest } from "./request.js";
+import { scanRequest, type ScannedRequest } from "./request/request.js";
 import type { RequestShare } from "./request-share.js";
 import type { ResponseCache } from "./response-cache/response-cache.js";
 import { enforceResponsePolicy } from "./response-policy/index.js";
@@ -43,7 +43,7 @@ import {
   findFatalResult,
   finishResponse,
   withLeadingWarning,
-} from "./response.js";
+} from "./response/response.js";
 import { rebuildResponse, restrictRequest } from "./restricted/index.js";
 import {
   containsSecrets,

@@ -7,9 +7,9 @@ import type { Denial } from "../common/denials.js";
 import { escaped } from "../common/errors.js";
 import type { Logger, ModuleFile, ModuleSource } from "../common/ports.js";
 import { createLogOnce } from "../util/log-once.js";
-import { credentialNames, withheldNames } from "./credentials.js";
-import { type AdmittedStep, stepId } from "./input-cache.js";
-import type { ScannedRequest } from "./request.js";
+import { credentialNames, withheldNames } from "./request/credentials.js";
+import { type AdmittedStep, stepId } from "./request/input-cache.js";
+import type { ScannedRequest } from "./request/request.js";
 
 /** One call of a pipeline step. */
 interface Call {

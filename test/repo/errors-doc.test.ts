@@ -11,7 +11,7 @@ import {
   FunctionError,
   type FunctionErrorCode,
 } from "../../src/function/error.js";
-import { fatalFrom } from "../../src/function/fatal.js";
+import { fatalFrom } from "../../src/function/response/fatal.js";
 import { expectedEncoding } from "../../src/function/server/grpc-encoding.js";
 import { expectedTimeout } from "../../src/function/server/grpc-timeout.js";
 import { LoaderError, type LoaderErrorCode } from "../../src/loader/index.js";

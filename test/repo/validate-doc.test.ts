@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 
 import { createTestPolicyEngine } from "../support/policy-engine.js";
 import { addValidateCommand } from "../../src/cli/validate.js";
-import { createLineIndex } from "../../src/cli/files/line-index.js";
+import { createLineIndex } from "../../src/cli/files/objects/line-index.js";
 import { jsonReport } from "../../src/cli/validate/report.js";
 import { createEngine } from "../../src/engine/index.js";
 import { textOf } from "./committed-files.js";

@@ -2,7 +2,7 @@ import { hash as hashOf } from "node:crypto";
 
 import { actionOf, type AuthorizationRequest } from "./actions.js";
 import type { Verdict } from "./worker/messages.js";
-import type { PolicyRule } from "./structure.js";
+import type { PolicyRule } from "./rules/structure.js";
 import type {
   CompiledPolicy,
   Decision,

@@ -3,7 +3,7 @@ import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 import { errorText } from "../../common/errors.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
-import { compileDialAddress } from "./dial-address.js";
+import { compileDialAddress } from "./rules/dial-address.js";
 import { foldedProblem } from "./folded.js";
 import { ruleWarnings, skippedForbidWarnings } from "./lint/index.js";
 import { literalProblem } from "./literals.js";
@@ -17,13 +17,13 @@ import {
 import type { Principal } from "./policy.js";
 import { createPreparsedPolicies } from "./preparsed.js";
 import { cedarRequest, type CedarRequest } from "./request.js";
-import { readResponseRules } from "./response-rules.js";
+import { readResponseRules } from "./rules/response-rules.js";
 import {
   isSignatureAction,
   signatureProblem,
   signatureRules,
-} from "./signature-rules.js";
-import { type PolicyRule, readStructure } from "./structure.js";
+} from "./rules/signature-rules.js";
+import { type PolicyRule, readStructure } from "./rules/structure.js";
 import { validatePolicy } from "./validation.js";
 
 /**

@@ -1,7 +1,7 @@
 import type { EntityUidJson, PolicyJson } from "@cedar-policy/cedar-wasm";
 
 import { quoted } from "../../common/errors.js";
-import { objectsIn } from "./rule-parts.js";
+import { objectsIn } from "./rules/rule-parts.js";
 
 const DOCKER_HUB_NAMES = new Set([
   "docker.io",

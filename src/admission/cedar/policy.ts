@@ -4,7 +4,7 @@ import type {
   PolicyLayer,
   AuthorizationRequest,
 } from "./actions.js";
-import type { ResponseRules } from "./response-rules.js";
+import type { ResponseRules } from "./rules/response-rules.js";
 
 /** The maximum size of a policy, in UTF-8 bytes. */
 export const maxPolicyBytes = 1024 * 1024;

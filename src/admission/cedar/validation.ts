@@ -4,9 +4,9 @@ import type { Parsed } from "../../common/ports.js";
 import { identityAttributes } from "./actions.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
-import { jsonOf, objectsIn } from "./rule-parts.js";
+import { jsonOf, objectsIn } from "./rules/rule-parts.js";
 import { policySchema, policySchemaWithoutRepository } from "./schema.js";
-import { inTextOrder } from "./structure.js";
+import { inTextOrder } from "./rules/structure.js";
 
 /**
  * The maximum number of rules in a policy. Each rule costs Cedar about 1 ms, and 1 MB of typical

@@ -3,7 +3,7 @@ import type {
   RequireResourceRequest,
   ResourceKind,
 } from "../cedar/actions.js";
-import type { ResponseAction } from "../cedar/response-rules.js";
+import type { ResponseAction } from "../cedar/rules/response-rules.js";
 import type { Declarations } from "../manifest/manifest.js";
 import {
   type EvaluatingLayer,

@@ -3,7 +3,7 @@ import type { CompiledPolicy, DecisionMode } from "../cedar/policy.js";
 import {
   type ResponseAction,
   responseActions,
-} from "../cedar/response-rules.js";
+} from "../cedar/rules/response-rules.js";
 import type { Layers } from "./grant.js";
 import { type Layer, modeOf } from "./layer.js";
 import { spellingsOf } from "./resource-kind.js";

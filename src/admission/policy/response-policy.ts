@@ -6,7 +6,7 @@ import {
   type SetContextRequest,
 } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
-import type { ResponseAction } from "../cedar/response-rules.js";
+import type { ResponseAction } from "../cedar/rules/response-rules.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { RestrictedProfile } from "../profile.js";
 import type { DesiredChange, ObjectIdentity } from "./desired-change.js";

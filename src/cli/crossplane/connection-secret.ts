@@ -1,5 +1,5 @@
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
 
 export function isSecret({ apiVersion, kind }: KubernetesObject): boolean {
   return apiVersion === "v1" && kind === "Secret";

@@ -2,8 +2,8 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { TypeMeta } from "../files/kubernetes-object.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
+import type { TypeMeta } from "../files/objects/kubernetes-object.js";
 
 type Scope = "namespaced" | "cluster" | "unknown";
 

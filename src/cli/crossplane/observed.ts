@@ -2,13 +2,13 @@
 import { escaped, listed, quoted } from "../../common/errors.js";
 import type { Diagnostics, Warning } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
-import { objectOrEmpty, path, text } from "../files/fields.js";
+import { objectOrEmpty, path, text } from "../files/objects/fields.js";
 import {
   controllerOf,
   type KubernetesObject,
   namesOf,
   withNamespace,
-} from "../files/kubernetes-object.js";
+} from "../files/objects/kubernetes-object.js";
 import { connectionSecretOf } from "./connection-secret.js";
 import { describeReference, storedUid } from "./kinds.js";
 import { isControllableBy, RESOURCE_NAME_ANNOTATION } from "./ownership.js";

@@ -10,7 +10,7 @@ import { quoted } from "../../common/errors.js";
 import { COMPOSITE_LABEL } from "../../function/index.js";
 import { appendFieldPath } from "../../util/formats/field-path.js";
 import { isJsonObject } from "../../util/formats/json.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import { RESOURCE_NAME_ANNOTATION } from "./ownership.js";
 
 export interface Override {

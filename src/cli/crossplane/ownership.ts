@@ -8,7 +8,7 @@ import {
   controllerOf,
   type KubernetesObject,
   namesOf,
-} from "../files/kubernetes-object.js";
+} from "../files/objects/kubernetes-object.js";
 import { connectionSecretOf, isSecret } from "./connection-secret.js";
 import { identityOf, storedUid } from "./kinds.js";
 import {

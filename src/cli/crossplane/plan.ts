@@ -4,8 +4,8 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { listed, quoted } from "../../common/errors.js";
 import { compare } from "../common/compare-strings.js";
 import type { Warning } from "../common/diagnostics.js";
-import { objectOrEmpty } from "../files/fields.js";
-import { controllerOf } from "../files/kubernetes-object.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
+import { controllerOf } from "../files/objects/kubernetes-object.js";
 import {
   describeReference,
   describeResource,

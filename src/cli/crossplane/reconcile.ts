@@ -9,7 +9,7 @@ import type {
   RunFunctionResponse,
   State,
 } from "../../gen/run_function_pb.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
 import type { Observation } from "./observed.js";
 import type { FoundXr } from "./xr/own-fields.js";
 

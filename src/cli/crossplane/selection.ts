@@ -7,8 +7,11 @@ import {
   optionalText,
   path,
   textOrEmpty,
-} from "../files/fields.js";
-import type { KubernetesObject, TypeMeta } from "../files/kubernetes-object.js";
+} from "../files/objects/fields.js";
+import type {
+  KubernetesObject,
+  TypeMeta,
+} from "../files/objects/kubernetes-object.js";
 import { isSameKind } from "./kinds.js";
 import { ownFieldsOf, type XrStyle } from "./xr/own-fields.js";
 

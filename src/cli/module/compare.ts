@@ -21,15 +21,18 @@ import {
 } from "./compare/compare-sample.js";
 import { type Finding, notCompared } from "./compare/finding.js";
 import { checkFailures } from "./compare/blind-spots.js";
-import { trackReplacedPaths, unusableFile } from "./compare/unread-inputs.js";
-import { exitCodeOf, REPORTS } from "./compare/report.js";
+import {
+  trackReplacedPaths,
+  unusableFile,
+} from "./compare/samples/unread-inputs.js";
+import { exitCodeOf, REPORTS } from "./compare/report/report.js";
 import type { CompareContext } from "./compare/rounds.js";
 import {
   recordedSamples,
   type RecordingOptions,
-} from "./compare/recorded-samples.js";
-import type { Sample, Samples, Unusable } from "./compare/samples.js";
-import { withheldCredentials } from "./compare/placeholders.js";
+} from "./compare/samples/recorded-samples.js";
+import type { Sample, Samples, Unusable } from "./compare/samples/samples.js";
+import { withheldCredentials } from "./compare/samples/placeholders.js";
 import {
   compileVersions,
   newlyRequired,
@@ -61,7 +64,7 @@ import {
   type RequestOptions,
 } from "../pipeline/request-options.js";
 import { credentialsByName } from "../pipeline/secrets.js";
-import type { Search } from "../files/input-files.js";
+import type { Search } from "../files/directories/input-files.js";
 
 /** Adds `module compare`, which reports how a new module version would change each XR. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {

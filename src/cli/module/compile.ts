@@ -40,7 +40,7 @@ import {
   exitCodeOf,
   type Print,
 } from "../common/exit-code.js";
-import { excludeOption } from "../files/input-files.js";
+import { excludeOption } from "../files/directories/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
 interface Options extends CodeOptions {

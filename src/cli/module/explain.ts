@@ -5,7 +5,10 @@ import { addFlags } from "../../config/config.js";
 import { escaped, listed } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import { isRecordedRequest } from "../../function/recording/index.js";
-import { byXrAndModule, currentOf } from "../files/current-requests.js";
+import {
+  byXrAndModule,
+  currentOf,
+} from "../files/requests/current-requests.js";
 import { createDiagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
 import {
@@ -15,7 +18,7 @@ import {
   readRecordings,
   type Recording,
   requestOf,
-} from "../files/recorded-requests.js";
+} from "../files/requests/recorded-requests.js";
 import { readRecordingBytes, readStreamText } from "../files/text.js";
 import { jsonLine } from "../common/json-line.js";
 import { commandFlags } from "../../config/flag-groups.js";
@@ -32,9 +35,9 @@ import {
   type Print,
 } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";
-import { plainRequest, requestIn } from "../files/request-file.js";
-import { noteSkipped } from "../files/input-files.js";
-import { REQUESTS } from "../files/wanted.js";
+import { plainRequest, requestIn } from "../files/requests/request-file.js";
+import { noteSkipped } from "../files/directories/input-files.js";
+import { REQUESTS } from "../files/directories/wanted.js";
 import { fileLabel } from "../files/stdin.js";
 
 /** Adds `module explain`, which prints the trace of one request through the runtime. */

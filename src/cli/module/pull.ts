@@ -11,7 +11,7 @@ import { commandFlags } from "../../config/flag-groups.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { ModuleFile, OciReference } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
-import { writeYaml } from "../files/write-yaml.js";
+import { writeYaml } from "../files/yaml/write-yaml.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import {
   moduleBlock,

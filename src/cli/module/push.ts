@@ -53,7 +53,7 @@ import { progressText } from "./shared/progress-text.js";
 import { findManifestMismatch } from "./shared/stale-manifest.js";
 import { createdDate } from "./push/reproducible-date.js";
 import { FileError } from "../files/error.js";
-import { excludeOption } from "../files/input-files.js";
+import { excludeOption } from "../files/directories/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
 /** Adds `module push`, which validates a module and publishes it. */

@@ -10,12 +10,12 @@ import {
   gapText,
   isGap,
   nameOf,
-} from "../files/current-requests.js";
+} from "../files/requests/current-requests.js";
 import {
   isOfModule,
   unknownModuleError,
   readRecordedRequests,
-} from "../files/recorded-requests.js";
+} from "../files/requests/recorded-requests.js";
 import { jsonLine } from "../common/json-line.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 

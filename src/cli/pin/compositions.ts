@@ -8,10 +8,10 @@ import {
   inputFilesAt,
   readUnlessUnrelated,
   reportUnread,
-} from "../files/input-files.js";
-import { createSkipCounter } from "../files/skipped.js";
-import { selectByInput, type StepSelector } from "../files/steps.js";
-import { INPUTS } from "../files/wanted.js";
+} from "../files/directories/input-files.js";
+import { createSkipCounter } from "../files/directories/skipped.js";
+import { selectByInput, type StepSelector } from "../files/objects/steps.js";
+import { INPUTS } from "../files/directories/wanted.js";
 import { STDIN } from "../files/stdin.js";
 import { applyEdits, digestEdits } from "./digest-edits.js";
 import { excludeFlag } from "./findings.js";

@@ -1,6 +1,6 @@
 /** Checks pins against the Kustomize overlays of a repository, which can change `module.oci.ref`. */
-import { excluder } from "../files/input-files.js";
-import type { IsExcluded } from "../files/list-files.js";
+import { excluder } from "../files/directories/input-files.js";
+import type { IsExcluded } from "../files/directories/list-files.js";
 import type { Compositions } from "./compositions.js";
 import type { Finding } from "./findings.js";
 import { findBuilds, searchRootOf } from "./kustomizations.js";

@@ -1,7 +1,7 @@
 import { isAlias, isScalar } from "yaml";
 
 import type { Digest } from "../../common/ports.js";
-import type { ObjectSource } from "../files/yaml.js";
+import type { ObjectSource } from "../files/yaml/yaml.js";
 
 /** Replaces the text between two offsets. */
 export interface Edit {

@@ -6,9 +6,9 @@ import { dirname, join, resolve } from "node:path";
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { FileError } from "../files/error.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import { readFileText } from "../files/text.js";
-import { readYaml } from "../files/yaml.js";
+import { readYaml } from "../files/yaml/yaml.js";
 import { realPathOf } from "./text-file.js";
 
 interface EditSource {

@@ -4,16 +4,16 @@ import { escaped, quoted } from "../../common/errors.js";
 import type { TaggedReference } from "../../loader/index.js";
 import type { OciReference, SourceParsers } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
-import { objectOrEmpty } from "../files/fields.js";
-import { readYaml, type ObjectSource } from "../files/yaml.js";
-import type { SkipCounter } from "../files/skipped.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
+import { readYaml, type ObjectSource } from "../files/yaml/yaml.js";
+import type { SkipCounter } from "../files/directories/skipped.js";
 import {
   findContainers,
   findInputs,
   type InputContainer,
   type StepSelector,
   type FoundInput,
-} from "../files/steps.js";
+} from "../files/objects/steps.js";
 
 const TEMPLATE_ADVICE =
   "is a template: write tag@digest in its values, without expectedDigest, pipe the rendered output to this command, and skip the template with --exclude";

@@ -5,8 +5,8 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { RE2JS } from "re2js";
 
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { IsExcluded } from "../files/list-files.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
+import type { IsExcluded } from "../files/directories/list-files.js";
 import type { CompositionFile } from "./compositions.js";
 import { excludeFlag, type Finding, pathText } from "./findings.js";
 import type { Build, Edit, ImageEdit, Patch } from "./kustomizations.js";

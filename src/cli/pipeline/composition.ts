@@ -16,13 +16,13 @@ import {
   path,
   text,
   texts,
-} from "../files/fields.js";
+} from "../files/objects/fields.js";
 import {
   type KubernetesObject,
   namesOf,
   type TypeMeta,
-} from "../files/kubernetes-object.js";
-import type { Pipeline } from "../files/pipeline.js";
+} from "../files/objects/kubernetes-object.js";
+import type { Pipeline } from "../files/objects/pipeline.js";
 import { fileLabel } from "../files/stdin.js";
 import type { XrContext } from "./read-xr.js";
 import { warnAboutSteps } from "../crossplane/warnings/inputs.js";

@@ -9,22 +9,22 @@ import {
   objectOrEmpty,
   optionalText,
   path,
-} from "../files/fields.js";
+} from "../files/objects/fields.js";
 import {
   type KubernetesObject,
   parseManifest,
   type TypeMeta,
-} from "../files/kubernetes-object.js";
-import { unpackLists } from "../files/lists.js";
-import { type Export, openExport } from "../files/read-export.js";
+} from "../files/objects/kubernetes-object.js";
+import { unpackLists } from "../files/objects/lists.js";
+import { type Export, openExport } from "../files/objects/read-export.js";
 import {
   readExportText,
   regularFileSize,
   rereadExportText,
 } from "../files/text.js";
-import type { YamlDocument } from "../files/yaml.js";
-import { readInputs, type Search } from "../files/input-files.js";
-import { CRDS } from "../files/wanted.js";
+import type { YamlDocument } from "../files/yaml/yaml.js";
+import { readInputs, type Search } from "../files/directories/input-files.js";
+import { CRDS } from "../files/directories/wanted.js";
 import { fileLabel, nameOfFile } from "../files/stdin.js";
 import {
   type FindKind,

@@ -4,10 +4,13 @@ import { listed, quoted } from "../../common/errors.js";
 import type { Print } from "../common/exit-code.js";
 import type { Pair } from "../common/options.js";
 import { FileError } from "../files/error.js";
-import { optionalText, path } from "../files/fields.js";
-import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
-import { packageName } from "../files/package-name.js";
-import { isWasmInput } from "../files/steps.js";
+import { optionalText, path } from "../files/objects/fields.js";
+import {
+  type KubernetesObject,
+  namesOf,
+} from "../files/objects/kubernetes-object.js";
+import { packageName } from "../files/objects/package-name.js";
+import { isWasmInput } from "../files/objects/steps.js";
 import type { Step } from "./composition.js";
 
 const RUNTIME = "render.crossplane.io/runtime";

@@ -7,7 +7,7 @@ import {
 } from "../crossplane/observed.js";
 import type { Reconcile } from "../crossplane/reconcile.js";
 import { observedXr, type XrInputs } from "../crossplane/xr/stored-xr.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
 import type { ExportedXr } from "./read-xr.js";
 import type { RequestFiles } from "./request-files.js";

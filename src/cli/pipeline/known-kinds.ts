@@ -3,9 +3,9 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped, listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
-import { textOrEmpty } from "../files/fields.js";
+import { textOrEmpty } from "../files/objects/fields.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
-import type { TypeMeta } from "../files/kubernetes-object.js";
+import type { TypeMeta } from "../files/objects/kubernetes-object.js";
 import { findDefinition, isDefinition, readCrds } from "./crds.js";
 import {
   isBuiltInGroup,

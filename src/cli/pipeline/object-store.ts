@@ -3,8 +3,11 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { Diagnostics } from "../common/diagnostics.js";
 import { isSecret } from "../crossplane/connection-secret.js";
-import { objectOrEmpty, without } from "../files/fields.js";
-import { type KubernetesObject, namesOf } from "../files/kubernetes-object.js";
+import { objectOrEmpty, without } from "../files/objects/fields.js";
+import {
+  type KubernetesObject,
+  namesOf,
+} from "../files/objects/kubernetes-object.js";
 
 /**
  * Keeps one copy of each object. A later copy replaces an earlier one, with a warning if they

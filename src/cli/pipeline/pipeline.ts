@@ -14,7 +14,7 @@ import {
   type State,
   StateSchema,
 } from "../../gen/run_function_pb.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
 import type { Step } from "./composition.js";
 import { connectionSecretOf } from "../crossplane/connection-secret.js";
 import type {

@@ -12,9 +12,9 @@ import {
   type KubernetesObject,
   namesOf,
   onlyOne,
-} from "../files/kubernetes-object.js";
-import { OBJECTS } from "../files/wanted.js";
-import type { Search } from "../files/input-files.js";
+} from "../files/objects/kubernetes-object.js";
+import { OBJECTS } from "../files/directories/wanted.js";
+import type { Search } from "../files/directories/input-files.js";
 import { fileLabel } from "../files/stdin.js";
 
 /** An XR as a cluster stores it, or an Operation. */

@@ -8,12 +8,12 @@ import {
   type KubernetesObject,
   onlyOne,
   readObjects,
-} from "../files/kubernetes-object.js";
+} from "../files/objects/kubernetes-object.js";
 import { withFlagPrefix } from "../files/flag-prefix.js";
 import { readFileText } from "../files/text.js";
-import { readYaml } from "../files/yaml.js";
-import { readInputs, type Search } from "../files/input-files.js";
-import { RESOURCES, XRDS } from "../files/wanted.js";
+import { readYaml } from "../files/yaml/yaml.js";
+import { readInputs, type Search } from "../files/directories/input-files.js";
+import { RESOURCES, XRDS } from "../files/directories/wanted.js";
 import { fileLabel, nameOfFile, refuseSecondStdin } from "../files/stdin.js";
 import type { FindKind } from "../crossplane/kinds.js";
 import type { Gap } from "../crossplane/observed.js";

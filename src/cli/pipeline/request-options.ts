@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 
 import { append, appendPair, type Pair } from "../common/options.js";
-import { excludeOption } from "../files/input-files.js";
+import { excludeOption } from "../files/directories/input-files.js";
 
 export interface XrOptions {
   readonly xrName?: string;

@@ -17,8 +17,11 @@ import {
 import { quoted } from "../../common/errors.js";
 import type { Selector } from "./composition.js";
 import { RenderError } from "../crossplane/error.js";
-import type { KubernetesObject, TypeMeta } from "../files/kubernetes-object.js";
-import { withExactIntegers } from "../files/rounded.js";
+import type {
+  KubernetesObject,
+  TypeMeta,
+} from "../files/objects/kubernetes-object.js";
+import { withExactIntegers } from "../files/objects/rounded.js";
 import { compare } from "../common/compare-strings.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { groupBy } from "../common/group-by.js";

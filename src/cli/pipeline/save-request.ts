@@ -11,7 +11,7 @@ import {
 } from "../../gen/run_function_pb.js";
 import type { Print } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
-import { objectOrEmpty } from "../files/fields.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
 import {
   isSameOutputFile,
   type OutputFile,

@@ -2,11 +2,11 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
-import { objectOrEmpty, textOrEmpty } from "../files/fields.js";
-import type { TypeMeta } from "../files/kubernetes-object.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
+import type { TypeMeta } from "../files/objects/kubernetes-object.js";
 import { readFileText } from "../files/text.js";
-import { readInputs, type Search } from "../files/input-files.js";
-import { SCHEMAS } from "../files/wanted.js";
+import { readInputs, type Search } from "../files/directories/input-files.js";
+import { SCHEMAS } from "../files/directories/wanted.js";
 import { fileLabel } from "../files/stdin.js";
 import { isJsonObject } from "../../util/formats/json.js";
 import type { FindKind, KindDefinition } from "../crossplane/kinds.js";

@@ -8,8 +8,8 @@ import {
 } from "../../gen/run_function_pb.js";
 import { isSecret } from "../crossplane/connection-secret.js";
 import { FileError } from "../files/error.js";
-import { member, optionalText, texts } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
+import { member, optionalText, texts } from "../files/objects/fields.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
 import type { Step, StepCredential } from "./composition.js";
 
 /** The decoded data of a Secret. */

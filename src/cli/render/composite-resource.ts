@@ -1,8 +1,8 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { Ready, type State, Target } from "../../gen/run_function_pb.js";
-import { objectOrEmpty, without } from "../files/fields.js";
-import { withExactIntegers } from "../files/rounded.js";
+import { objectOrEmpty, without } from "../files/objects/fields.js";
+import { withExactIntegers } from "../files/objects/rounded.js";
 import {
   condition,
   DELETING,

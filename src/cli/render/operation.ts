@@ -7,10 +7,10 @@ import {
   path,
   textOrEmpty,
   without,
-} from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { findPipeline } from "../files/pipeline.js";
-import { withExactIntegers } from "../files/rounded.js";
+} from "../files/objects/fields.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
+import { findPipeline } from "../files/objects/pipeline.js";
+import { withExactIntegers } from "../files/objects/rounded.js";
 import { condition, RECONCILED } from "../crossplane/xr/conditions.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";

@@ -1,7 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { Severity } from "../../gen/run_function_pb.js";
-import { objectOrEmpty, without } from "../files/fields.js";
+import { objectOrEmpty, without } from "../files/objects/fields.js";
 import { compositeResource } from "./composite-resource.js";
 import { RenderError } from "../crossplane/error.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
@@ -9,7 +9,7 @@ import { RENDER_API } from "../crossplane/ownership.js";
 import { completedOperation } from "./operation.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import type { ResourcesByName, StepResult } from "../crossplane/reconcile.js";
-import { writeYaml } from "../files/write-yaml.js";
+import { writeYaml } from "../files/yaml/write-yaml.js";
 
 /** Flags that print more than the composite and composed resources. */
 export interface OutputOptions {

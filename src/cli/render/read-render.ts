@@ -3,16 +3,20 @@ import { guestfnConfigWarning } from "../../admission/index.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
-import { path, text } from "../files/fields.js";
+import { path, text } from "../files/objects/fields.js";
 import {
   findObjects,
   type KubernetesObject,
   onlyOne,
-} from "../files/kubernetes-object.js";
-import { findPipeline } from "../files/pipeline.js";
-import { isWasmInput } from "../files/steps.js";
-import { COMPOSITIONS, FUNCTIONS, OBJECTS } from "../files/wanted.js";
-import type { Search } from "../files/input-files.js";
+} from "../files/objects/kubernetes-object.js";
+import { findPipeline } from "../files/objects/pipeline.js";
+import { isWasmInput } from "../files/objects/steps.js";
+import {
+  COMPOSITIONS,
+  FUNCTIONS,
+  OBJECTS,
+} from "../files/directories/wanted.js";
+import type { Search } from "../files/directories/input-files.js";
 import { fileLabel } from "../files/stdin.js";
 import {
   chooseComposition,

@@ -21,12 +21,15 @@ import {
 } from "../../function/index.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import type { Logger, ModuleSource } from "../../common/ports.js";
-import { redactedSettings, pathsText } from "../files/recorded-requests.js";
+import {
+  redactedSettings,
+  pathsText,
+} from "../files/requests/recorded-requests.js";
 import type { Findings, ModuleFinding, Verdict } from "./finding.js";
 import { validationErrorsFrom, thrownBy } from "./validation-errors.js";
 import { compositeOf, credentialsOf } from "./recorded.js";
 import { resolveModule, type ResolveParts } from "./resolve.js";
-import type { FoundInput } from "../files/steps.js";
+import type { FoundInput } from "../files/objects/steps.js";
 import {
   admissionPolicyWarnings,
   inputWarnings,
@@ -36,7 +39,7 @@ import {
   unsafeKindWarnings,
   withheldWarnings,
 } from "./warning.js";
-import type { TypeMeta } from "../files/kubernetes-object.js";
+import type { TypeMeta } from "../files/objects/kubernetes-object.js";
 
 /** The dependencies for checking an Input. */
 export interface CheckParts {

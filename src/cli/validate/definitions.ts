@@ -5,14 +5,19 @@ import {
   storedSchema,
 } from "../crossplane/xr/definition.js";
 import { FileError } from "../files/error.js";
-import { type Field, objectOrEmpty, path, text } from "../files/fields.js";
+import {
+  type Field,
+  objectOrEmpty,
+  path,
+  text,
+} from "../files/objects/fields.js";
 import {
   type KubernetesObject,
   parseManifest,
   type TypeMeta,
-} from "../files/kubernetes-object.js";
-import { unpackLists } from "../files/lists.js";
-import type { FoundInput } from "../files/steps.js";
+} from "../files/objects/kubernetes-object.js";
+import { unpackLists } from "../files/objects/lists.js";
+import type { FoundInput } from "../files/objects/steps.js";
 import type { Warning } from "./warning.js";
 
 export function findDefinitions(documents: readonly Field[]): Field[] {

@@ -3,10 +3,10 @@ import {
   type JsonObject,
   type JsonValue,
 } from "../../admission/index.js";
-import { objectOrEmpty } from "../files/fields.js";
-import type { LineIndex } from "../files/line-index.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
+import type { LineIndex } from "../files/objects/line-index.js";
 import type { ValidationError } from "./finding.js";
-import type { FoundInput } from "../files/steps.js";
+import type { FoundInput } from "../files/objects/steps.js";
 import type { Warning } from "./warning.js";
 
 /** The location of an error or warning within an Input. */

@@ -1,6 +1,6 @@
 import type { ProfileName } from "../../admission/index.js";
 import type { ModuleSource, RunLimits } from "../../common/ports.js";
-import type { FoundInput } from "../files/steps.js";
+import type { FoundInput } from "../files/objects/steps.js";
 import type { Warning } from "./warning.js";
 
 /** The result of checking one Input. */

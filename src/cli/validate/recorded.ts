@@ -7,14 +7,21 @@ import {
   type CompositeResource,
 } from "../../admission/index.js";
 import { mismatchOf } from "../crossplane/selection.js";
-import { objectOrEmpty, textOrEmpty, without } from "../files/fields.js";
+import {
+  objectOrEmpty,
+  textOrEmpty,
+  without,
+} from "../files/objects/fields.js";
 import {
   byNameAndAge,
   byXrAndModule,
   currentOf,
-} from "../files/current-requests.js";
-import { isOfModule, type Recording } from "../files/recorded-requests.js";
-import type { PipelineStep, FoundInput } from "../files/steps.js";
+} from "../files/requests/current-requests.js";
+import {
+  isOfModule,
+  type Recording,
+} from "../files/requests/recorded-requests.js";
+import type { PipelineStep, FoundInput } from "../files/objects/steps.js";
 import { isJsonObject } from "../../util/formats/json.js";
 
 /** Returns the Inputs of the recorded requests, using the newest request per XR and step. */

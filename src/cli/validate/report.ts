@@ -1,10 +1,10 @@
 import { appendDetail, escaped } from "../../common/errors.js";
-import type { LineIndex } from "../files/line-index.js";
+import type { LineIndex } from "../files/objects/line-index.js";
 import { jsonLine } from "../common/json-line.js";
 import type { RunLimits } from "../../common/ports.js";
 import type { ValidationError, Verdict } from "./finding.js";
 import { locateFinding } from "./finding-location.js";
-import type { FoundInput } from "../files/steps.js";
+import type { FoundInput } from "../files/objects/steps.js";
 import type { Warning } from "./warning.js";
 
 /** An output format of `validate`. Every returned line ends with a newline. */

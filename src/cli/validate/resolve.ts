@@ -22,7 +22,10 @@ import { LoaderError, type ResolvedModule } from "../../loader/index.js";
 import type { Digest, ModuleSource } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import type { Runtime } from "../../runtime/create.js";
-import { type Recording, requestOf } from "../files/recorded-requests.js";
+import {
+  type Recording,
+  requestOf,
+} from "../files/requests/recorded-requests.js";
 import { reasonText, warningText } from "../common/error-text.js";
 import type { Print } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";

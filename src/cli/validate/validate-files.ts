@@ -4,22 +4,25 @@ import {
   currentOf,
   gapText,
   isGap,
-} from "../files/current-requests.js";
+} from "../files/requests/current-requests.js";
 import { FileError } from "../files/error.js";
 import {
   inputFilesAt,
   readUnlessUnrelated,
   reportUnread,
   type Search,
-} from "../files/input-files.js";
-import { packageName } from "../files/package-name.js";
-import type { Recordings } from "../files/recorded-requests.js";
+} from "../files/directories/input-files.js";
+import { packageName } from "../files/objects/package-name.js";
+import type { Recordings } from "../files/requests/recorded-requests.js";
 import { readFileText } from "../files/text.js";
-import { createLineIndex } from "../files/line-index.js";
-import { readYaml } from "../files/yaml.js";
+import { createLineIndex } from "../files/objects/line-index.js";
+import { readYaml } from "../files/yaml/yaml.js";
 import { failureText } from "../common/error-text.js";
 import { type CheckParts, checkInput } from "./check.js";
-import { createSkipCounter, type SkipCounter } from "../files/skipped.js";
+import {
+  createSkipCounter,
+  type SkipCounter,
+} from "../files/directories/skipped.js";
 import { recordedInputs, withRequests } from "./recorded.js";
 import { isNotLoaded, locationOf, type Report } from "./report.js";
 import {
@@ -29,10 +32,10 @@ import {
   type InputContainer,
   type StepSelector,
   type FoundInput,
-} from "../files/steps.js";
-import type { Field } from "../files/fields.js";
-import type { KubernetesObject } from "../files/kubernetes-object.js";
-import { INPUTS } from "../files/wanted.js";
+} from "../files/objects/steps.js";
+import type { Field } from "../files/objects/fields.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
+import { INPUTS } from "../files/directories/wanted.js";
 import { nameOfFile } from "../files/stdin.js";
 import { stepWarnings, type Warning } from "./warning.js";
 import { definitionWarnings, findDefinitions } from "./definitions.js";

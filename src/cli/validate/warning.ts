@@ -15,8 +15,8 @@ import { escaped, quoted } from "../../common/errors.js";
 import { withheldNames } from "../../function/index.js";
 import type { ModuleSource } from "../../common/ports.js";
 import type { Warning as CodedWarning } from "../common/diagnostics.js";
-import { objectOrEmpty } from "../files/fields.js";
-import type { FoundInput } from "../files/steps.js";
+import { objectOrEmpty } from "../files/objects/fields.js";
+import type { FoundInput } from "../files/objects/steps.js";
 import { misplacedFields } from "../crossplane/warnings/inputs.js";
 
 /** A setting that is admitted but may be unintended. A warning never changes the exit code. */

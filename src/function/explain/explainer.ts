@@ -1,6 +1,6 @@
 import { type CompositeResource, textOf } from "../../admission/index.js";
 import type { LogFields, Logger } from "../../common/ports.js";
-import type { ScannedRequest } from "../request.js";
+import type { ScannedRequest } from "../request/request.js";
 import type { Explanation } from "./explanation.js";
 
 /** Selects the requests to trace, and receives their explanations. Never throws. */

@@ -17,7 +17,7 @@ import type {
   RunLimits,
   RequestObserver,
 } from "../../common/ports.js";
-import type { Fatal } from "../fatal.js";
+import type { Fatal } from "../response/fatal.js";
 import type { CacheOutcome } from "../response-cache/response-cache.js";
 
 /**

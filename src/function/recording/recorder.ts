@@ -11,8 +11,8 @@ import type {
 } from "../../common/ports.js";
 import type { Engine } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
-import type { AdmittedStep } from "../input-cache.js";
-import type { ScannedRequest } from "../request.js";
+import type { AdmittedStep } from "../request/input-cache.js";
+import type { ScannedRequest } from "../request/request.js";
 import { entryLimit } from "../../util/lru.js";
 import { CpuBudget } from "./cpu-budget.js";
 import {

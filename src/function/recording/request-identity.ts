@@ -5,8 +5,8 @@
 import { hash } from "node:crypto";
 
 import type { Engine } from "../../engine/index.js";
-import { compositePieces } from "../composite.js";
-import { type AdmittedStep, stepId } from "../input-cache.js";
+import { compositePieces } from "../request/composite.js";
+import { type AdmittedStep, stepId } from "../request/input-cache.js";
 import { entryKeyNumber, entryValueNumber } from "../protobuf/map-entry.js";
 import { structFieldsNumber } from "../protobuf/struct.js";
 import { contentOf, type ValueContent } from "../protobuf/value-content.js";
@@ -16,7 +16,11 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { logXrOf, requestField, type ScannedRequest } from "../request.js";
+import {
+  logXrOf,
+  requestField,
+  type ScannedRequest,
+} from "../request/request.js";
 import type { RequestHeader } from "./format.js";
 
 export type RequestIdentity = Pick<RequestHeader, "generation" | "resource"> & {

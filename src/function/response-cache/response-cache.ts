@@ -8,8 +8,8 @@ import type {
 } from "../../common/ports.js";
 import type { Engine, ModuleLease, RunRequest } from "../../engine/index.js";
 import { FunctionError } from "../error.js";
-import { readTtlNanos } from "../response-ttl.js";
-import { hasMeta, scanResults, withTag } from "../response.js";
+import { readTtlNanos } from "../response/response-ttl.js";
+import { hasMeta, scanResults, withTag } from "../response/response.js";
 import { type CachedResponse, ResponseStore } from "./response-store.js";
 
 type MissOutcome = "stored" | UncacheableReason;

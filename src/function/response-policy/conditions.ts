@@ -17,7 +17,10 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { maxScannedFields, responseField } from "../response-fields.js";
+import {
+  maxScannedFields,
+  responseField,
+} from "../response/response-fields.js";
 import { bodyOf } from "../state/resource.js";
 import type { Part } from "../protobuf/same-struct.js";
 

@@ -8,9 +8,12 @@
  */
 import type { ResponsePolicy } from "../../admission/index.js";
 import { piecesOf } from "../protobuf/wire.js";
-import type { ScannedRequest } from "../request.js";
-import { maxScannedFields, responseField } from "../response-fields.js";
-import { asMalformedResponse } from "../response.js";
+import type { ScannedRequest } from "../request/request.js";
+import {
+  maxScannedFields,
+  responseField,
+} from "../response/response-fields.js";
+import { asMalformedResponse } from "../response/response.js";
 import { readContext, readState, stateOf, type State } from "../state/state.js";
 import { changesBetween } from "./changes.js";
 import { readConditions, statusConditionChanges } from "./conditions.js";

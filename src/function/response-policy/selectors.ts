@@ -4,9 +4,15 @@ import {
   type Selectors,
 } from "../../admission/index.js";
 import { FunctionError } from "../error.js";
-import { advertisesCapabilities, type ScannedRequest } from "../request.js";
+import {
+  advertisesCapabilities,
+  type ScannedRequest,
+} from "../request/request.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
-import { maxScannedFields, responseField } from "../response-fields.js";
+import {
+  maxScannedFields,
+  responseField,
+} from "../response/response-fields.js";
 import {
   bytesValues,
   decodeText,

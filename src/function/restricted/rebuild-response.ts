@@ -25,12 +25,19 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { type ScannedRequest, scanRequest } from "../request.js";
-import { maxScannedFields, responseField } from "../response-fields.js";
+import { type ScannedRequest, scanRequest } from "../request/request.js";
+import {
+  maxScannedFields,
+  responseField,
+} from "../response/response-fields.js";
 import { readContext, readState, stateOf } from "../state/state.js";
 import { chunksOf, type Part, sizeOf } from "../protobuf/same-struct.js";
-import { readTtlNanos } from "../response-ttl.js";
-import { asMalformedResponse, copyState, encodeMeta } from "../response.js";
+import { readTtlNanos } from "../response/response-ttl.js";
+import {
+  asMalformedResponse,
+  copyState,
+  encodeMeta,
+} from "../response/response.js";
 import { limitAddedData, type LimitedCall, limitResources } from "./limits.js";
 import {
   decodeReturned,

@@ -18,8 +18,8 @@ import {
   wireType,
 } from "../protobuf/wire.js";
 import { isSecretKind } from "../secrets/secret-fields.js";
-import { requestField, type ScannedRequest } from "../request.js";
-import { maxScannedFields } from "../response-fields.js";
+import { requestField, type ScannedRequest } from "../request/request.js";
+import { maxScannedFields } from "../response/response-fields.js";
 import {
   entryBytesOf,
   type State,

@@ -11,8 +11,8 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import { responseField } from "../response-fields.js";
-import { resultField, truncateUtf8 } from "../response.js";
+import { responseField } from "../response/response-fields.js";
+import { resultField, truncateUtf8 } from "../response/response.js";
 
 const MAX_RESULTS = 10;
 /** Maximum combined size of a result's reason and message. */

@@ -6,13 +6,16 @@ import {
   resourceKindOf,
   textOf,
 } from "../../admission/index.js";
-import { readComposite } from "../composite.js";
+import { readComposite } from "../request/composite.js";
 import {
   COMPOSITE_LABEL,
   generatedName,
   isRandomName,
 } from "./generated-name.js";
-import { advertisesCapabilities, type ScannedRequest } from "../request.js";
+import {
+  advertisesCapabilities,
+  type ScannedRequest,
+} from "../request/request.js";
 import { HeaderReader, type ObjectHeader, stringAt } from "./object-header.js";
 import type { Part } from "../protobuf/same-struct.js";
 import { stateOf } from "./state.js";

@@ -10,7 +10,7 @@ import {
   wireType,
   type WireRange,
 } from "../protobuf/wire.js";
-import type { ScannedRequest } from "../request.js";
+import type { ScannedRequest } from "../request/request.js";
 
 /** Field numbers of State. */
 export const stateField = { composite: 1, resources: 2 } as const;

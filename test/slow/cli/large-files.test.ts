@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
-import { readObjects } from "../../../src/cli/files/kubernetes-object.js";
+import { readObjects } from "../../../src/cli/files/objects/kubernetes-object.js";
 import { readCrds } from "../../../src/cli/pipeline/crds.js";
 import { rig, useRig, write } from "../../unit/cli/render-fixtures.js";
 

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { writeYaml } from "../../../src/cli/files/write-yaml.js";
+import { writeYaml } from "../../../src/cli/files/yaml/write-yaml.js";
 import { project } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 

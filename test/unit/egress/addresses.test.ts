@@ -2,7 +2,7 @@ import fc from "fast-check";
 import ipaddr from "ipaddr.js";
 import { describe, expect, it } from "vitest";
 
-import { createAddressFilter } from "../../../src/egress/addresses.js";
+import { createAddressFilter } from "../../../src/egress/connections/addresses.js";
 import type { AddressPrefix, DialRules } from "../../../src/common/ports.js";
 
 const NO_RULES: DialRules = { permit: [], forbid: [] };

@@ -2,8 +2,8 @@ import { Socket } from "node:net";
 
 import { describe, expect, it } from "vitest";
 
-import { createAddressFilter } from "../../../src/egress/addresses.js";
-import { createConnectionPool } from "../../../src/egress/connections.js";
+import { createAddressFilter } from "../../../src/egress/connections/addresses.js";
+import { createConnectionPool } from "../../../src/egress/connections/connections.js";
 import type { Digest } from "../../../src/common/ports.js";
 import { buildRequest, textOf, useRigs } from "./rig.js";
 

@@ -1,7 +1,7 @@
 import type { LookupAddress } from "node:dns";
 import { describe, expect, it, vi } from "vitest";
 
-import { createEgressResolver } from "../../../src/egress/dns.js";
+import { createEgressResolver } from "../../../src/egress/connections/dns.js";
 import { createDnsQueues } from "../../../src/util/dns.js";
 
 /** A resolver whose lookups the test completes manually. */

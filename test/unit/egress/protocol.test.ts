@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { createContinueFilter } from "../../../src/egress/continue-filter.js";
+import { createContinueFilter } from "../../../src/egress/connections/continue-filter.js";
 import { textOf, useRigs } from "./rig.js";
 
 const rigs = useRigs();

@@ -9,8 +9,8 @@ import {
 import {
   maxFieldBytes,
   readComposite,
-} from "../../../src/function/composite.js";
-import { scanRequest } from "../../../src/function/request.js";
+} from "../../../src/function/request/composite.js";
+import { scanRequest } from "../../../src/function/request/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { concat, deepStruct, requestBytes } from "./fixtures.js";
 import { decodePlain, jsonOf } from "./plain-decoder.js";

@@ -5,7 +5,7 @@ import {
   RunFunctionRequestSchema,
   RunFunctionResponseSchema,
 } from "../../../src/gen/run_function_pb.js";
-import { scanRequest } from "../../../src/function/request.js";
+import { scanRequest } from "../../../src/function/request/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import {
   concat,

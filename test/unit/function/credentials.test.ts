@@ -7,9 +7,9 @@ import {
   maxEntryNames,
   readCredentials,
   withholdCredentials,
-} from "../../../src/function/credentials.js";
+} from "../../../src/function/request/credentials.js";
 import { FunctionError } from "../../../src/function/error.js";
-import { scanRequest } from "../../../src/function/request.js";
+import { scanRequest } from "../../../src/function/request/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import { concat, deepStruct, requestBytes } from "./fixtures.js";

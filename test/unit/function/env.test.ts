@@ -1,8 +1,11 @@
 import { describe, expect, it } from "vitest";
 
 import { AdmissionError } from "../../../src/admission/index.js";
-import { resolveEnv, requireCredentials } from "../../../src/function/env.js";
-import { scanRequest } from "../../../src/function/request.js";
+import {
+  resolveEnv,
+  requireCredentials,
+} from "../../../src/function/request/env.js";
+import { scanRequest } from "../../../src/function/request/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { requestBytes } from "./fixtures.js";
 

@@ -3,7 +3,7 @@ import { describe, expect, it } from "vitest";
 import { AdmissionError } from "../../../src/admission/index.js";
 import { EngineError } from "../../../src/engine/index.js";
 import { FunctionError } from "../../../src/function/error.js";
-import { fatalFrom } from "../../../src/function/fatal.js";
+import { fatalFrom } from "../../../src/function/response/fatal.js";
 import { LoaderError } from "../../../src/loader/index.js";
 
 describe("function/fatal", () => {

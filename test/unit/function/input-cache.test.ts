@@ -7,9 +7,12 @@ import {
   type AdmittedInput,
   type JsonObject as InputObject,
 } from "../../../src/admission/index.js";
-import { createInputCache, stepId } from "../../../src/function/input-cache.js";
+import {
+  createInputCache,
+  stepId,
+} from "../../../src/function/request/input-cache.js";
 import { sourceParsers } from "../../support/source-parsers.js";
-import { scanRequest } from "../../../src/function/request.js";
+import { scanRequest } from "../../../src/function/request/request.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { concat, greeterInput, requestBytes } from "./fixtures.js";
 

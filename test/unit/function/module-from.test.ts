@@ -7,7 +7,7 @@ import {
   bytesField,
   varintField,
 } from "../../../src/function/protobuf/wire.js";
-import { readTtlNanos } from "../../../src/function/response-ttl.js";
+import { readTtlNanos } from "../../../src/function/response/response-ttl.js";
 import {
   RunFunctionResponseSchema,
   Severity,

@@ -11,7 +11,7 @@ import {
   readInput,
   scanRequest,
   type ScannedRequest,
-} from "../../../src/function/request.js";
+} from "../../../src/function/request/request.js";
 import { concat, deepStruct, greeterInput, requestBytes } from "./fixtures.js";
 import { decodePlain, jsonOf } from "./plain-decoder.js";
 import {

@@ -1,8 +1,8 @@
 import { describe, expect, it } from "vitest";
 
-import { scanRequest } from "../../../src/function/request.js";
-import { hasUnmetRequirements } from "../../../src/function/response-requirements.js";
-import { finishResponse } from "../../../src/function/response.js";
+import { scanRequest } from "../../../src/function/request/request.js";
+import { hasUnmetRequirements } from "../../../src/function/response/response-requirements.js";
+import { finishResponse } from "../../../src/function/response/response.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { countFieldsRead } from "./fields-read.js";
 import { concat, requestBytes, responseBytes } from "./fixtures.js";

@@ -3,15 +3,15 @@ import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { scanRequest } from "../../../src/function/request.js";
+import { scanRequest } from "../../../src/function/request/request.js";
 import {
   fatalResponse,
   findFatalResult,
   finishResponse,
   skippedResponse,
-} from "../../../src/function/response.js";
+} from "../../../src/function/response/response.js";
 import { bytesField, WireReader } from "../../../src/function/protobuf/wire.js";
-import { maxReceivableBytes } from "../../../src/function/response-size.js";
+import { maxReceivableBytes } from "../../../src/function/response/response-size.js";
 import {
   file_run_function,
   RunFunctionRequestSchema,

@@ -1,7 +1,7 @@
 import dns from "node:dns";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 
-import { createEgressResolver as createModuleResolver } from "../../../src/egress/dns.js";
+import { createEgressResolver as createModuleResolver } from "../../../src/egress/connections/dns.js";
 import { createCachingResolver as createRegistryResolver } from "../../../src/loader/transport/lookup.js";
 import { createDnsQueues } from "../../../src/util/dns.js";
 

@@ -2,9 +2,9 @@
 import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
 import type { Cedar } from "../cedar.js";
-import type { ResponseRules } from "../response-rules.js";
+import type { ResponseRules } from "../rules/response-rules.js";
 import { composeResourceSchema } from "../schema.js";
-import { isForEveryAction, type PolicyStructure } from "../structure.js";
+import { isForEveryAction, type PolicyStructure } from "../rules/structure.js";
 import {
   isImpossibleRuleWarning,
   maxWarnings,

@@ -7,7 +7,7 @@ import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 import { escaped, quoted } from "../../../common/errors.js";
 import { egressMethods } from "../../manifest/manifest.js";
 import { type Entity, entitiesIn, hostProblem } from "../literals.js";
-import { objectsIn } from "../rule-parts.js";
+import { objectsIn } from "../rules/rule-parts.js";
 import { groupRemedy, kindRemedy } from "./kinds.js";
 
 /** The parts of an expression in Cedar's JSON format that the checks read. */

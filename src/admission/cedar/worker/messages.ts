@@ -4,7 +4,7 @@ import type {
   AuthorizationRequest,
 } from "../actions.js";
 import type { CompiledPolicy, Principal } from "../policy.js";
-import type { PolicyRule } from "../structure.js";
+import type { PolicyRule } from "../rules/structure.js";
 
 /** The result of analyzing a compiled policy. */
 export interface PolicyReport {

@@ -21,7 +21,7 @@ import {
   type Work,
 } from "../result-cache.js";
 import type { PolicyReport } from "./messages.js";
-import type { PolicyRule } from "../structure.js";
+import type { PolicyRule } from "../rules/structure.js";
 import { type PolicyLayer, type AuthorizationRequest } from "../actions.js";
 import {
   maxPolicyBytes,

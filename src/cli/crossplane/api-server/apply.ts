@@ -7,7 +7,7 @@ import {
   objectOrEmpty,
   textOrEmpty,
   without,
-} from "../../files/fields.js";
+} from "../../files/objects/fields.js";
 import { isBuiltInGroup, type KindDefinition } from "../kinds.js";
 import { valueAt } from "../overrides.js";
 import {

@@ -5,8 +5,8 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../common/errors.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import type { TypeMeta } from "../../files/kubernetes-object.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import type { TypeMeta } from "../../files/objects/kubernetes-object.js";
 import { groupOf, isBuiltInGroup, type KindDefinition } from "../kinds.js";
 import { pathText, unmetPaths, valueAt } from "../overrides.js";
 import {

@@ -1,7 +1,7 @@
 /** The API server's rules for a manifest in a field that has `x-kubernetes-embedded-resource`. */
 import { quoted } from "../../../common/errors.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import { textOrEmpty } from "../../files/fields.js";
+import { textOrEmpty } from "../../files/objects/fields.js";
 import {
   finalizerErrors,
   metadataErrors,

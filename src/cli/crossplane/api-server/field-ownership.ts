@@ -2,7 +2,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { isJsonObject } from "../../../util/formats/json.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
 import { valueAt } from "../overrides.js";
 import { fieldSchema } from "./structural-schema.js";
 import { itemKeyOf } from "./value-validation.js";

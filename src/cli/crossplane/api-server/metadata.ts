@@ -2,7 +2,11 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { quoted } from "../../../common/errors.js";
-import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import {
+  fieldList,
+  objectOrEmpty,
+  textOrEmpty,
+} from "../../files/objects/fields.js";
 import { isName, NAME_RULE } from "../xr/identity.js";
 import { check, withDefaults } from "./structural-schema.js";
 

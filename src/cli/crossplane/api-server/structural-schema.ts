@@ -5,7 +5,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import { fieldList, objectOrEmpty } from "../../files/fields.js";
+import { fieldList, objectOrEmpty } from "../../files/objects/fields.js";
 import { valueAt } from "../overrides.js";
 import { itemKeyOf, validateValue } from "./value-validation.js";
 

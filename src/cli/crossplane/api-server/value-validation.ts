@@ -8,7 +8,7 @@ import {
   compileConfigSchema,
 } from "../../../admission/index.js";
 import { quoted } from "../../../common/errors.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
 import { valueAt } from "../overrides.js";
 
 type Validation =

@@ -12,7 +12,11 @@ import {
   type Warning,
   withCode,
 } from "../../common/diagnostics.js";
-import { fieldList, objectOrEmpty, without } from "../../files/fields.js";
+import {
+  fieldList,
+  objectOrEmpty,
+  without,
+} from "../../files/objects/fields.js";
 import { allErrors } from "../api-server/embedded-resource.js";
 import { uncheckedNote } from "../api-server/structural-schema.js";
 import { unmetPaths, valueAt } from "../overrides.js";

@@ -11,9 +11,9 @@ import {
   objectOrEmpty,
   optionalObject,
   path,
-} from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { isWasmInput } from "../../files/steps.js";
+} from "../../files/objects/fields.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
+import { isWasmInput } from "../../files/objects/steps.js";
 import {
   DNS_SUBDOMAIN,
   metadataErrors,

@@ -12,11 +12,15 @@ import {
   type Warning,
   withCode,
 } from "../../common/diagnostics.js";
-import { fieldList, objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import {
+  fieldList,
+  objectOrEmpty,
+  textOrEmpty,
+} from "../../files/objects/fields.js";
 import {
   controllerOf,
   type KubernetesObject,
-} from "../../files/kubernetes-object.js";
+} from "../../files/objects/kubernetes-object.js";
 import { type Apply, predictApply } from "../api-server/apply.js";
 import { nonStringKeys } from "../api-server/metadata.js";
 import { uncheckedNote } from "../api-server/structural-schema.js";

@@ -17,7 +17,7 @@ import { type Diagnostics, withCode } from "../../common/diagnostics.js";
 import type { Kinds } from "../kinds.js";
 import type { PipelineOutput, Reconcile } from "../reconcile.js";
 import { SYSTEM_CONDITIONS } from "../xr/conditions.js";
-import type { TypeMeta } from "../../files/kubernetes-object.js";
+import type { TypeMeta } from "../../files/objects/kubernetes-object.js";
 
 /** The event recorder of Kubernetes clients allows a burst of this many events for one object. */
 const MAX_EVENTS = 25;

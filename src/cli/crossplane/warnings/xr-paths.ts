@@ -8,7 +8,7 @@ import {
   type PathSegment,
 } from "../../../admission/index.js";
 import type { Warning } from "../../common/diagnostics.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
 import {
   fieldSchema,
   itemSchema,

@@ -2,11 +2,11 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../../common/errors.js";
 import { FileError } from "../../files/error.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
 import type {
   KubernetesObject,
   TypeMeta,
-} from "../../files/kubernetes-object.js";
+} from "../../files/objects/kubernetes-object.js";
 
 /**
  * Whether an object looks like a claim of an XR type: it is in the same group, and either its

@@ -1,7 +1,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { type Condition, Status } from "../../../gen/run_function_pb.js";
-import { objectOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty } from "../../files/objects/fields.js";
 import { isJsonObject } from "../../../util/formats/json.js";
 
 /**

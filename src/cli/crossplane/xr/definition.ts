@@ -15,13 +15,13 @@ import {
   path,
   text,
   without,
-} from "../../files/fields.js";
+} from "../../files/objects/fields.js";
 import {
   type KubernetesObject,
   type TypeMeta,
   withNamespace,
   withObject,
-} from "../../files/kubernetes-object.js";
+} from "../../files/objects/kubernetes-object.js";
 import { allErrors } from "../api-server/embedded-resource.js";
 import { pick } from "../api-server/value-validation.js";
 import { storedUid } from "../kinds.js";

@@ -1,8 +1,8 @@
 /** Function-controlled deletion, an alpha feature of Crossplane 2.5. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 import type { XrStyle } from "./own-fields.js";
 
 /** With one of these, which `kubectl delete --cascade` adds, Crossplane leaves the deletion to Kubernetes. */

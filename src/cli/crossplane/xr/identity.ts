@@ -12,8 +12,8 @@ import {
   optionalText,
   path,
   textOrEmpty,
-} from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
+} from "../../files/objects/fields.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 import { groupOf, storedUid } from "../kinds.js";
 import type { FoundXr } from "./own-fields.js";
 

@@ -4,8 +4,12 @@
  */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { objectOrEmpty, optionalText, path } from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
+import {
+  objectOrEmpty,
+  optionalText,
+  path,
+} from "../../files/objects/fields.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 
 export const OWN_FIELDS = [
   "compositionRef",

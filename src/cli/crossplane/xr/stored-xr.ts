@@ -5,9 +5,9 @@ import {
   optionalText,
   path,
   without,
-} from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import { withExactIntegers } from "../../files/rounded.js";
+} from "../../files/objects/fields.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
+import { withExactIntegers } from "../../files/objects/rounded.js";
 import {
   condition,
   DELETING,

@@ -10,7 +10,7 @@ import {
   withNotes,
 } from "./finding.js";
 import type { Round } from "./rounds.js";
-import type { Sample } from "./samples.js";
+import type { Sample } from "./samples/samples.js";
 import { SIDES } from "./sides.js";
 import { isDeleting } from "../../crossplane/xr/deletion.js";
 

@@ -6,7 +6,7 @@ import { secretRedactor } from "../../../function/index.js";
 import { RunFunctionRequestSchema } from "../../../gen/run_function_pb.js";
 import { RenderError } from "../../crossplane/error.js";
 import { FileError } from "../../files/error.js";
-import { requestOf } from "../../files/recorded-requests.js";
+import { requestOf } from "../../files/requests/recorded-requests.js";
 import { checkDenials, checkExistingResources } from "./blind-spots.js";
 import { withheldNotes } from "./credentials.js";
 import {
@@ -19,9 +19,9 @@ import {
   unlessInconclusive,
   withNotes,
 } from "./finding.js";
-import { missingCredentials } from "./placeholders.js";
+import { missingCredentials } from "./samples/placeholders.js";
 import { type CompareContext, createRoundRunner } from "./rounds.js";
-import type { Sample } from "./samples.js";
+import type { Sample } from "./samples/samples.js";
 import { createSeededComparer } from "./seeded-comparer.js";
 import { createSamplingComparer } from "./variation/comparer.js";
 import { roundsPerRequest } from "./variation/sampler.js";

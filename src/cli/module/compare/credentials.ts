@@ -8,9 +8,9 @@ import {
   CredentialsSchema,
 } from "../../../gen/run_function_pb.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
-import { objectOrEmpty } from "../../files/fields.js";
-import type { Sample } from "./samples.js";
-import { pullCredentialOf } from "./side-requests.js";
+import { objectOrEmpty } from "../../files/objects/fields.js";
+import type { Sample } from "./samples/samples.js";
+import { pullCredentialOf } from "./samples/side-requests.js";
 import { SIDES } from "./sides.js";
 import { isServer, type Version, type Versions } from "./versions.js";
 

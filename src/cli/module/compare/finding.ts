@@ -1,10 +1,13 @@
 /** The verdict for one request. */
 import { listed, quoted } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
-import { pathsText, redactedSettings } from "../../files/recorded-requests.js";
-import type { Difference, UnstableField } from "./differences.js";
+import {
+  pathsText,
+  redactedSettings,
+} from "../../files/requests/recorded-requests.js";
+import type { Difference, UnstableField } from "./diff/differences.js";
 import type { ComparedRound, Round } from "./rounds.js";
-import type { Sample } from "./samples.js";
+import type { Sample } from "./samples/samples.js";
 import { SIDES } from "./sides.js";
 
 /** The result of comparing both modules for one XR. */

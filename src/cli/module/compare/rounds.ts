@@ -11,7 +11,7 @@ import {
   ResponseMetaSchema,
   Severity,
 } from "../../../gen/run_function_pb.js";
-import { requestOf } from "../../files/recorded-requests.js";
+import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Runtime } from "../../../runtime/create.js";
 import {
   callUntilStable,
@@ -31,15 +31,18 @@ import {
   type ComparedResponse,
   type Difference,
   except,
-} from "./differences.js";
-import { type EffectiveChanges, effectiveChanges } from "./ignored-changes.js";
-import { differencesOf } from "./responses.js";
-import type { Sample } from "./samples.js";
+} from "./diff/differences.js";
+import {
+  type EffectiveChanges,
+  effectiveChanges,
+} from "./diff/ignored-changes.js";
+import { differencesOf } from "./diff/responses.js";
+import type { Sample } from "./samples/samples.js";
 import {
   type FunctionServer,
   ServerFailure,
 } from "./server/function-server.js";
-import { moduleRequest, serverRequest } from "./side-requests.js";
+import { moduleRequest, serverRequest } from "./samples/side-requests.js";
 import type { Both, Side } from "./sides.js";
 import type { Call } from "./variation/observations.js";
 import { isServer, type Versions } from "./versions.js";

@@ -1,6 +1,6 @@
 /** Compares two modules, which get the same clock and random numbers. */
 import { listed } from "../../../common/errors.js";
-import { type Difference, except, fieldLabel } from "./differences.js";
+import { type Difference, except, fieldLabel } from "./diff/differences.js";
 import {
   callsText,
   type Finding,
@@ -16,7 +16,7 @@ import {
   missingCredentials,
   narrowDown,
   replacePlaceholders,
-} from "./placeholders.js";
+} from "./samples/placeholders.js";
 import {
   type CompareContext,
   type ComparedRound,
@@ -25,7 +25,7 @@ import {
   type Round,
   type RunRound,
 } from "./rounds.js";
-import type { Sample } from "./samples.js";
+import type { Sample } from "./samples/samples.js";
 import { SIDES } from "./sides.js";
 import { type Comparer, createSamplingComparer } from "./variation/comparer.js";
 

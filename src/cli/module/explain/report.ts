@@ -5,7 +5,7 @@ import type {
 } from "../../../function/index.js";
 import type { CacheTier, Digest } from "../../../common/ports.js";
 import type { RecordedRequest } from "../../../function/recording/index.js";
-import { pathsText } from "../../files/recorded-requests.js";
+import { pathsText } from "../../files/requests/recorded-requests.js";
 import { limitsText } from "../../validate/report.js";
 import { escapeForTerminal } from "../../common/guest-log.js";
 

@@ -6,9 +6,9 @@ import { requestGaps } from "../../crossplane/observed.js";
 import type { Reconcile } from "../../crossplane/reconcile.js";
 import { styleOf } from "../../crossplane/xr/own-fields.js";
 import { observedXr } from "../../crossplane/xr/stored-xr.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/fields.js";
-import type { KubernetesObject } from "../../files/kubernetes-object.js";
-import type { GivenRequest } from "../../files/request-file.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
+import type { GivenRequest } from "../../files/requests/request-file.js";
 import type { RequestFiles } from "../../pipeline/request-files.js";
 
 /** Warns if the request's observed resources are incomplete. */

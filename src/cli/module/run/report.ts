@@ -10,14 +10,14 @@ import {
   Severity,
 } from "../../../gen/run_function_pb.js";
 import { jsonLine } from "../../common/json-line.js";
-import { objectOrEmpty } from "../../files/fields.js";
+import { objectOrEmpty } from "../../files/objects/fields.js";
 import {
   RENDER_API,
   RESOURCE_NAME_ANNOTATION,
 } from "../../crossplane/ownership.js";
 import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../common/compare-strings.js";
-import { writeYaml } from "../../files/write-yaml.js";
+import { writeYaml } from "../../files/yaml/write-yaml.js";
 import type { LoggedLine } from "../../common/guest-log.js";
 
 /** The message of the fatal result, or null if there is none. */

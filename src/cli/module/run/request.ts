@@ -6,10 +6,13 @@ import { FileError } from "../../files/error.js";
 import {
   type KubernetesObject,
   parseManifest,
-} from "../../files/kubernetes-object.js";
+} from "../../files/objects/kubernetes-object.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
-import { onlyObject, readRequestFile } from "../../files/request-file.js";
-import { isWasmInput } from "../../files/steps.js";
+import {
+  onlyObject,
+  readRequestFile,
+} from "../../files/requests/request-file.js";
+import { isWasmInput } from "../../files/objects/steps.js";
 import { readFileText } from "../../files/text.js";
 import type { Step } from "../../pipeline/composition.js";
 import { inputsOf } from "../../pipeline/inputs.js";

@@ -1,7 +1,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { ModuleManifest } from "../../../admission/index.js";
-import { writeYaml } from "../../files/write-yaml.js";
+import { writeYaml } from "../../files/yaml/write-yaml.js";
 
 /** A manifest's `requires` field: the capabilities that the operator must grant. */
 export type RequiresObject = JsonObject;

@@ -1,5 +1,5 @@
 import type { JsonValue } from "../../../admission/index.js";
-import { writeYaml } from "../../files/write-yaml.js";
+import { writeYaml } from "../../files/yaml/write-yaml.js";
 import { jsonLine } from "../../common/json-line.js";
 import type { ConfigField } from "./config-field.js";
 import { commented, indented, linesOf } from "./text-lines.js";

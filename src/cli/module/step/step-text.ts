@@ -1,5 +1,5 @@
 import { printable } from "../../../common/errors.js";
-import { writeYaml } from "../../files/write-yaml.js";
+import { writeYaml } from "../../files/yaml/write-yaml.js";
 import { configLines } from "./config-lines.js";
 import {
   credentialObject,

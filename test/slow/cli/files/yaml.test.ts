@@ -2,9 +2,9 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { FileError } from "../../../../src/cli/files/error.js";
-import { readYaml } from "../../../../src/cli/files/yaml.js";
+import { readYaml } from "../../../../src/cli/files/yaml/yaml.js";
 import { errorText } from "../../../../src/common/errors.js";
-import { writeYaml } from "../../../../src/cli/files/write-yaml.js";
+import { writeYaml } from "../../../../src/cli/files/yaml/write-yaml.js";
 
 const values = (text: string) => readYaml(text, "f").map(({ value }) => value);
 

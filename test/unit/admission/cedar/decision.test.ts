@@ -5,7 +5,7 @@ import {
   decisionKey,
   decisionOf,
 } from "../../../../src/admission/cedar/decision.js";
-import type { PolicyRule } from "../../../../src/admission/cedar/structure.js";
+import type { PolicyRule } from "../../../../src/admission/cedar/rules/structure.js";
 import type { AuthorizationRequest } from "../../../../src/admission/cedar/actions.js";
 import type {
   CompiledPolicy,

@@ -6,8 +6,8 @@ import {
   type Cedar,
   loadCedar,
 } from "../../../../src/admission/cedar/cedar.js";
-import { compileDialAddress } from "../../../../src/admission/cedar/dial-address.js";
-import { readStructure } from "../../../../src/admission/cedar/structure.js";
+import { compileDialAddress } from "../../../../src/admission/cedar/rules/dial-address.js";
+import { readStructure } from "../../../../src/admission/cedar/rules/structure.js";
 import { validatePolicy } from "../../../../src/admission/cedar/validation.js";
 
 let cedar: Cedar;

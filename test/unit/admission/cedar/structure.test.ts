@@ -8,7 +8,7 @@ import {
 import {
   inTextOrder,
   readStructure,
-} from "../../../../src/admission/cedar/structure.js";
+} from "../../../../src/admission/cedar/rules/structure.js";
 
 let cedar: Cedar;
 beforeAll(async () => {

@@ -1,7 +1,7 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { splitJsonStream } from "../../../../src/cli/files/json-stream.js";
+import { splitJsonStream } from "../../../../src/cli/files/yaml/json-stream.js";
 
 describe("cli/files/json-stream", () => {
   it("splits a stream of objects and keeps the whitespace before each", () => {

@@ -6,9 +6,9 @@ import { FileError } from "../../../../src/cli/files/error.js";
 import {
   openExport,
   readSections,
-} from "../../../../src/cli/files/read-export.js";
-import { splitExport } from "../../../../src/cli/files/split-export.js";
-import { readYaml } from "../../../../src/cli/files/yaml.js";
+} from "../../../../src/cli/files/objects/read-export.js";
+import { splitExport } from "../../../../src/cli/files/objects/split-export.js";
+import { readYaml } from "../../../../src/cli/files/yaml/yaml.js";
 
 function readWhole(text: string) {
   const rounded = new Map<string, bigint>();

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 
-import { readPlainScalar } from "../../../../src/cli/files/scalar.js";
+import { readPlainScalar } from "../../../../src/cli/files/yaml/scalar.js";
 
 /**
  * The values that sigs.k8s.io/yaml 1.6.0, the parser of Crossplane and kubectl, returns for these

@@ -10,9 +10,9 @@ import {
   readFileText,
   readStreamText,
 } from "../../../../src/cli/files/text.js";
-import { inputFilesAt } from "../../../../src/cli/files/input-files.js";
-import { OBJECTS } from "../../../../src/cli/files/wanted.js";
-import { createSkipCounter } from "../../../../src/cli/files/skipped.js";
+import { inputFilesAt } from "../../../../src/cli/files/directories/input-files.js";
+import { OBJECTS } from "../../../../src/cli/files/directories/wanted.js";
+import { createSkipCounter } from "../../../../src/cli/files/directories/skipped.js";
 
 let dir: string;
 beforeEach(async () => {

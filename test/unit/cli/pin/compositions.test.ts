@@ -6,8 +6,8 @@ import {
   findModules,
   readCompositionText,
 } from "../../../../src/cli/pin/named-modules.js";
-import { createSkipCounter } from "../../../../src/cli/files/skipped.js";
-import { selectByInput } from "../../../../src/cli/files/steps.js";
+import { createSkipCounter } from "../../../../src/cli/files/directories/skipped.js";
+import { selectByInput } from "../../../../src/cli/files/objects/steps.js";
 import { createSourceParsers } from "../../../../src/loader/index.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;

@@ -9,7 +9,7 @@ import type {
   DesiredChange,
 } from "../../../../src/admission/index.js";
 import { enforceResponsePolicy } from "../../../../src/function/response-policy/index.js";
-import { scanRequest } from "../../../../src/function/request.js";
+import { scanRequest } from "../../../../src/function/request/request.js";
 import { decodeStruct } from "../../../../src/function/protobuf/struct.js";
 import {
   bytesField,

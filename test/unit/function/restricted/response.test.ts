@@ -12,7 +12,7 @@ import {
   WireReader,
   wireType,
 } from "../../../../src/function/protobuf/wire.js";
-import { responseField } from "../../../../src/function/response-fields.js";
+import { responseField } from "../../../../src/function/response/response-fields.js";
 import {
   RunFunctionResponseSchema,
   Severity,

@@ -1,11 +1,11 @@
 /** Decides which steps of the Compositions call the function that a compared server runs. */
 import { listed, quoted } from "../../../../common/errors.js";
 import { FileError } from "../../../files/error.js";
-import { isWasmInput } from "../../../files/steps.js";
+import { isWasmInput } from "../../../files/objects/steps.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { FunctionModules } from "../../../pipeline/function-modules.js";
 import { matchesFunction, requireSteps } from "../../../pipeline/functions.js";
-import type { SampleChoice } from "../samples.js";
+import type { SampleChoice } from "../samples/samples.js";
 import { type Versions, modulesOf } from "../versions.js";
 
 /**

@@ -8,7 +8,7 @@ import {
   except,
   fieldLabel,
   type UnstableField,
-} from "../differences.js";
+} from "../diff/differences.js";
 import {
   type Finding,
   findingOf,
@@ -17,9 +17,9 @@ import {
   needsText,
   notCompared,
 } from "../finding.js";
-import { effectiveChanges, isIgnored } from "../ignored-changes.js";
-import { narrowDown, replacePlaceholders } from "../placeholders.js";
-import { compareResponses, differencesOf } from "../responses.js";
+import { effectiveChanges, isIgnored } from "../diff/ignored-changes.js";
+import { narrowDown, replacePlaceholders } from "../samples/placeholders.js";
+import { compareResponses, differencesOf } from "../diff/responses.js";
 import {
   type CompareContext,
   compareRound,
@@ -27,7 +27,7 @@ import {
   type Run,
   type RunRound,
 } from "../rounds.js";
-import type { Sample } from "../samples.js";
+import type { Sample } from "../samples/samples.js";
 import { mapSides, SIDES } from "../sides.js";
 import { isServer, modulesOf } from "../versions.js";
 import type { Found } from "./fields.js";

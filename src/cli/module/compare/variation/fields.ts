@@ -6,8 +6,8 @@ import type { JsonValue } from "@bufbuild/protobuf";
 import { isSecretField } from "../../../../function/index.js";
 import { appendFieldPath } from "../../../../util/formats/field-path.js";
 import { isJsonObject } from "../../../../util/formats/json.js";
-import { objectOrEmpty } from "../../../files/fields.js";
-import type { Difference, UnstableField } from "../differences.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
+import type { Difference, UnstableField } from "../diff/differences.js";
 import { mapSides, SIDES } from "../sides.js";
 import {
   alignItems,

@@ -4,7 +4,7 @@ import type {
   Difference,
   FieldLocation,
   UnstableField,
-} from "../differences.js";
+} from "../diff/differences.js";
 import { SIDES } from "../sides.js";
 import type { Observation, Observations } from "./observations.js";
 

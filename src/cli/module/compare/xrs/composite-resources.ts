@@ -5,18 +5,22 @@ import { versionGap } from "../../../crossplane/observed.js";
 import { candidateOf } from "../../../crossplane/selection.js";
 import { storedReferences } from "../../../crossplane/xr/identity.js";
 import { FileError } from "../../../files/error.js";
-import { list, path } from "../../../files/fields.js";
+import { list, path } from "../../../files/objects/fields.js";
 import {
   findObjects,
   type KubernetesObject,
   namesOf,
   type TypeMeta,
-} from "../../../files/kubernetes-object.js";
+} from "../../../files/objects/kubernetes-object.js";
 import { withFlagPrefix } from "../../../files/flag-prefix.js";
-import { filterByXr } from "../../../files/recorded-requests.js";
-import { isWasmInput } from "../../../files/steps.js";
-import { COMPOSITIONS, FUNCTIONS, xrsOfKinds } from "../../../files/wanted.js";
-import type { Search } from "../../../files/input-files.js";
+import { filterByXr } from "../../../files/requests/recorded-requests.js";
+import { isWasmInput } from "../../../files/objects/steps.js";
+import {
+  COMPOSITIONS,
+  FUNCTIONS,
+  xrsOfKinds,
+} from "../../../files/directories/wanted.js";
+import type { Search } from "../../../files/directories/input-files.js";
 import { fileLabel } from "../../../files/stdin.js";
 import {
   chooseComposition,
@@ -45,9 +49,14 @@ import {
 } from "../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../pipeline/request-files.js";
 import type { CompareContext } from "../rounds.js";
-import type { Sample, SampleChoice, Samples, Unusable } from "../samples.js";
+import type {
+  Sample,
+  SampleChoice,
+  Samples,
+  Unusable,
+} from "../samples/samples.js";
 import { findServerFunction } from "../server/steps.js";
-import { type Unaffected, whyUnaffected } from "../unaffected.js";
+import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import { isServer, modulesOf, serverOf } from "../versions.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";

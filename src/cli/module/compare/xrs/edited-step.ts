@@ -5,13 +5,13 @@ import { type JsonObject, toJson } from "@bufbuild/protobuf";
 
 import { listed, quoted } from "../../../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../../../gen/run_function_pb.js";
-import { objectOrEmpty } from "../../../files/fields.js";
-import { isWasmInput } from "../../../files/steps.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
+import { isWasmInput } from "../../../files/objects/steps.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { RenderInputs } from "../../../pipeline/inputs.js";
 import { firstRequest } from "../../../pipeline/pipeline.js";
 import { findCredentials } from "../../../pipeline/secrets.js";
-import { pullCredentialOf } from "../side-requests.js";
+import { pullCredentialOf } from "../samples/side-requests.js";
 import { type Both, mapSides } from "../sides.js";
 
 /**

@@ -11,13 +11,13 @@ import { listed, quoted } from "../../../../common/errors.js";
 import type { ModuleSource } from "../../../../common/ports.js";
 import type { FoundModule } from "../../../common/find-module.js";
 import { FileError } from "../../../files/error.js";
-import { objectOrEmpty } from "../../../files/fields.js";
-import type { KubernetesObject } from "../../../files/kubernetes-object.js";
-import { packageName } from "../../../files/package-name.js";
-import { isWasmInput } from "../../../files/steps.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
+import type { KubernetesObject } from "../../../files/objects/kubernetes-object.js";
+import { packageName } from "../../../files/objects/package-name.js";
+import { isWasmInput } from "../../../files/objects/steps.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { CompareContext } from "../rounds.js";
-import type { SampleChoice } from "../samples.js";
+import type { SampleChoice } from "../samples/samples.js";
 import { modulesOf } from "../versions.js";
 
 /**

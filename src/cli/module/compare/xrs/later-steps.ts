@@ -1,12 +1,12 @@
 /** Decides whether the steps after the compared one account for resources that it does not return. */
-import { objectOrEmpty, textOrEmpty } from "../../../files/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../../../files/objects/fields.js";
 import type { Step } from "../../../pipeline/composition.js";
 import {
   findFunctions,
   type FunctionsFile,
 } from "../../../pipeline/functions.js";
 import type { RenderInputs } from "../../../pipeline/inputs.js";
-import type { CheckLaterSteps } from "../samples.js";
+import type { CheckLaterSteps } from "../samples/samples.js";
 import { canRun, type Routing, runAround } from "./other-steps.js";
 
 /** Well-known functions that add no resource, as a name, a package or an input's API group. */

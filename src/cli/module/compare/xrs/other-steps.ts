@@ -11,7 +11,7 @@ import {
   DEEP_NESTING,
   fromBinary,
 } from "../../../../util/formats/protobuf-decode.js";
-import { objectOrEmpty } from "../../../files/fields.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { FunctionClient } from "../../../pipeline/function-client.js";
 import {
@@ -25,7 +25,7 @@ import {
   runPipeline,
 } from "../../../pipeline/pipeline.js";
 import { createRoutedClient } from "../../../pipeline/routed-client.js";
-import type { ComparedResponse } from "../differences.js";
+import type { ComparedResponse } from "../diff/differences.js";
 import type { CompareContext } from "../rounds.js";
 
 export interface Routing {

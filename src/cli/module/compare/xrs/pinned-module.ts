@@ -13,7 +13,7 @@ import { LoaderError } from "../../../../loader/index.js";
 import type { Runtime } from "../../../../runtime/create.js";
 import type { Print } from "../../../common/exit-code.js";
 import type { FoundModule } from "../../../common/find-module.js";
-import type { KubernetesObject } from "../../../files/kubernetes-object.js";
+import type { KubernetesObject } from "../../../files/objects/kubernetes-object.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { CompareContext } from "../rounds.js";
 import { matchesModule, sourceOf } from "./find-step.js";

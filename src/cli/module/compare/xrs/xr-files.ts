@@ -17,13 +17,16 @@ import {
   type KubernetesObject,
   parseObjects,
   type TypeMeta,
-} from "../../../files/kubernetes-object.js";
+} from "../../../files/objects/kubernetes-object.js";
 import { readExportText } from "../../../files/text.js";
-import { readInputs, type Search } from "../../../files/input-files.js";
-import type { Wanted } from "../../../files/wanted.js";
+import {
+  readInputs,
+  type Search,
+} from "../../../files/directories/input-files.js";
+import type { Wanted } from "../../../files/directories/wanted.js";
 import type { ExportedXr } from "../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../pipeline/request-files.js";
-import { EMPTY_EXPORT } from "../unread-inputs.js";
+import { EMPTY_EXPORT } from "../samples/unread-inputs.js";
 
 export interface NamedXr {
   /** The XR's name in the format that recordings use. */

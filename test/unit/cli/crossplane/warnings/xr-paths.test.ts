@@ -2,7 +2,7 @@ import { describe, expect, it } from "vitest";
 
 import { xrPathWarnings } from "../../../../../src/cli/crossplane/warnings/xr-paths.js";
 import { storedSchema } from "../../../../../src/cli/crossplane/xr/definition.js";
-import { parseObjects } from "../../../../../src/cli/files/kubernetes-object.js";
+import { parseObjects } from "../../../../../src/cli/files/objects/kubernetes-object.js";
 import { xrdJson } from "../../render-fixtures.js";
 
 const string = { type: "string" };

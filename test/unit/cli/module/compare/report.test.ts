@@ -4,8 +4,8 @@ import { create, type JsonObject } from "@bufbuild/protobuf";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { differencesOf } from "../../../../../src/cli/module/compare/responses.js";
-import { REPORTS } from "../../../../../src/cli/module/compare/report.js";
+import { differencesOf } from "../../../../../src/cli/module/compare/diff/responses.js";
+import { REPORTS } from "../../../../../src/cli/module/compare/report/report.js";
 import {
   Ready,
   RunFunctionResponseSchema,

@@ -3,7 +3,7 @@ import { createHash } from "node:crypto";
 import { create, type JsonObject, type JsonValue } from "@bufbuild/protobuf";
 import { describe, expect, it } from "vitest";
 
-import { compareResponses } from "../../../../../src/cli/module/compare/responses.js";
+import { compareResponses } from "../../../../../src/cli/module/compare/diff/responses.js";
 import { createSampler } from "../../../../../src/cli/module/compare/variation/sampler.js";
 import { RunFunctionResponseSchema } from "../../../../../src/gen/run_function_pb.js";
 

@@ -1,0 +1,74 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import type { XrStyle } from "../../../crossplane/xr/own-fields.js";
+import type { Recording } from "../../../files/requests/recorded-requests.js";
+import type { ComparedResponse } from "../diff/differences.js";
+import type { Unaffected } from "../xrs/unaffected.js";
+
+/** A request that is sent to both versions. */
+export interface Sample {
+  /** The name of its XR, or the file of a plain request. */
+  readonly name: string;
+  /** The step's ID or name, if several steps of the XR run the module. */
+  readonly step?: string | undefined;
+  /** The file location that the request was read from. */
+  readonly where: string;
+  /** The request in protojson. */
+  readonly request: JsonObject;
+  /** The request of the new version, if its step is edited. */
+  readonly newRequest?: JsonObject | undefined;
+  /** Equal for the requests of one step of one Composition. Undefined if the step is unknown. */
+  readonly stepKey?: string | undefined;
+  /** Whether the exported XR shows that its pipeline succeeds in the cluster. */
+  readonly isSynced?: boolean;
+  /** Undefined if the pipeline is unknown, or if an earlier step lacked data. */
+  readonly checkLaterSteps?: CheckLaterSteps | undefined;
+  readonly style: XrStyle;
+  readonly atUnixMs: number;
+  /** Paths in `request` whose values are redacted or missing. */
+  readonly leftOut: readonly string[];
+  /**
+   * One message for each other kind of data that the request lacks, compared with the request in
+   * the cluster.
+   */
+  readonly missing: readonly string[];
+  /** The outcome in the cluster; null = the request was built locally. */
+  readonly outcome: Recording["outcome"] | null;
+  /** Whether the request stands for one call instead of an XR, so its requirements may stay unmet. */
+  readonly isSingleCall?: true;
+}
+
+/** Finds out which of the named resources the steps after the compared one compose. */
+export type CheckLaterSteps = (
+  names: readonly string[],
+  response: ComparedResponse,
+) => Promise<{
+  /** The resources that no later step accounts for, and why. */
+  readonly absent: readonly string[];
+  readonly reason: string;
+  /** The resources that a step which cannot run here may compose. */
+  readonly unknown: readonly string[];
+}>;
+
+/** A request that should be compared but cannot be. */
+export interface Unusable extends Pick<Sample, "name" | "step"> {
+  readonly reason: string;
+}
+
+/** The requests selected for a comparison. */
+export interface Samples {
+  /** Sorted by name. */
+  readonly samples: readonly Sample[];
+  readonly unusable: readonly Unusable[];
+  readonly unaffected: readonly Unaffected[];
+  /** One-line notes that apply to the whole comparison. */
+  readonly notes: readonly string[];
+}
+
+/** The options that select requests. */
+export interface SampleChoice {
+  readonly function?: string;
+  readonly module?: string;
+  readonly only?: readonly string[];
+  readonly step?: string;
+}
