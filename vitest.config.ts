@@ -5,66 +5,39 @@ import {
 
 import { ciReporter } from "./scripts/lib/ci-reporter.js";
 
-/**
- * Unit tests that need their own process: they mock modules, trap Cedar's WebAssembly instance (one
- * per process) or read process-wide counters. The others share two processes.
- */
-const unitAlone = [
-  "test/unit/admission/cedar/{cedar,folded,evaluator,literals,structure,validation}.test.ts",
-  "test/unit/admission/cedar/worker/policy-engine.test.ts",
-  "test/unit/engine/{engine,native}.test.ts",
-  "test/unit/engine/compile/{compiler,compiler-process}.test.ts",
-  "test/unit/function/metrics/metrics-server.test.ts",
-  "test/unit/loader/loader-concurrent-pulls.test.ts",
-  "test/unit/loader/loader-full-disk.test.ts",
-  "test/unit/loader/oci/archives/unzstd-process.test.ts",
-  "test/unit/loader/store/temporary-file.test.ts",
-];
+type Project = NonNullable<TestProjectInlineConfiguration["test"]>;
 
-/** Tests that build real projects with the Go, Python, Rust or TypeScript toolchain. */
-const toolchains = [
-  "test/integration/{builds,python}/**/*.test.ts",
-  "test/integration/{example,go-,rust-,typescript-}*.test.ts",
-  "test/integration/{cookbook,database-example,module-init,tutorial}.test.ts",
-  "test/integration/package/npm.test.ts",
-  // Only Node 20 has the bug under test, and the server stage has the image's Node.js.
-  "test/integration/admission/many-decisions.test.ts",
+/** A suffix of the file name selects the tier. docs/contributing/testing.md describes them. */
+const withSuffix = (suffix: string): string[] => [
+  `test/**/*.${suffix}.test.ts`,
 ];
 
 const integration = { testTimeout: 300_000, hookTimeout: 600_000 };
 
-type Project = NonNullable<TestProjectInlineConfiguration["test"]>;
-
-/** `npm test`. docs/contributing/testing.md says what belongs in each directory. */
+/** `npm test`. */
 const fastSuite: Project[] = [
   {
     name: "unit",
-    include: ["test/{unit,repo}/**/*.test.ts"],
-    exclude: unitAlone,
+    include: ["test/**/*.test.ts"],
+    exclude: [...withSuffix("*"), "test/{cluster,fixtures,guests}/**"],
     isolate: false,
   },
-  { name: "unit-alone", include: unitAlone },
-  {
-    name: "integration-smoke",
-    include: ["test/smoke/**/*.test.ts"],
-    ...integration,
-  },
+  { name: "unit-alone", include: withSuffix("isolated") },
+  { name: "integration-smoke", include: withSuffix("smoke"), ...integration },
 ];
 
 /** `npm run test:slow`. */
 const slowSuite: Project[] = [
-  { name: "unit-slow", include: ["test/slow/**/*.test.ts"], isolate: false },
+  { name: "unit-slow", include: withSuffix("slow"), isolate: false },
+  { name: "integration", include: withSuffix("integration"), ...integration },
   {
-    name: "integration",
-    include: ["test/{integration,security}/**/*.test.ts"],
-    exclude: ["test/integration/serial/**", ...toolchains],
+    name: "integration-toolchains",
+    include: withSuffix("toolchain"),
     ...integration,
   },
-  { name: "integration-toolchains", include: toolchains, ...integration },
   {
-    // These measure the whole machine, or wait for a long compile, which has the lowest priority.
     name: "integration-alone",
-    include: ["test/integration/serial/**/*.test.ts"],
+    include: withSuffix("serial"),
     ...integration,
     maxWorkers: 1,
     sequence: { groupOrder: 2 },
@@ -96,12 +69,12 @@ export default defineConfig(({ mode }) => ({
     chaiConfig: { truncateThreshold: 160 },
     // Program output is recorded, and searched for secrets at the end.
     setupFiles: [
-      "test/support/record-output.ts",
+      "test/support/output/record-output.ts",
       "test/support/property-runs.ts",
       "test/support/wait-timeouts.ts",
     ],
     globalSetup: [
-      "test/support/output-check.ts",
+      "test/support/output/output-check.ts",
       "test/support/shared-cache.ts",
     ],
     reporters: [

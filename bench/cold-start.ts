@@ -8,7 +8,7 @@ import { promisify } from "node:util";
 import { fromBinary } from "@bufbuild/protobuf";
 
 import { RunFunctionResponseSchema } from "../src/gen/run_function_pb.js";
-import { startDockerRegistry } from "../test/support/docker-registry.js";
+import { startDockerRegistry } from "../test/support/harness/registry/docker-registry.js";
 import { type Bench, BIG_TIMEOUT, EXAMPLE_CONFIG } from "./bench.js";
 import { connectFunction } from "./function-client.js";
 import { ascending, percentile } from "./percentile.js";

@@ -29,7 +29,7 @@ interface LoadOutput {
 }
 
 const SOURCE_DIR = fileURLToPath(
-  new URL("../test/clients/grpc-go", import.meta.url),
+  new URL("../test/support/grpc-go", import.meta.url),
 );
 const BINARY = fileURLToPath(
   new URL("../build/grpc-go-client", import.meta.url),

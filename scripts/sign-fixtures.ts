@@ -15,9 +15,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { startDockerRegistry } from "../test/support/docker-registry.js";
+import { startDockerRegistry } from "../test/support/harness/registry/docker-registry.js";
 import { guest } from "../test/support/guests.js";
-import type { SignedRepository } from "../test/support/signed-repository.js";
+import type { SignedRepository } from "../test/support/harness/registry/signed-repository.js";
 
 /** The references in an OCI manifest or index. */
 interface Manifest {

@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { copyFile, mkdtemp, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { startDockerRegistry } from "../../test/support/docker-registry.js";
+import { startDockerRegistry } from "../../test/support/harness/registry/docker-registry.js";
 import type { Bench, Case } from "../bench.js";
 import { coldStartUs, pushModule, requireSuccess } from "../cold-start.js";
 import { connectFunction } from "../function-client.js";

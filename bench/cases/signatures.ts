@@ -1,11 +1,11 @@
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { startDockerRegistry } from "../../test/support/docker-registry.js";
+import { startDockerRegistry } from "../../test/support/harness/registry/docker-registry.js";
 import {
   publishSigned,
   signedRepositories,
-} from "../../test/support/signed-repository.js";
+} from "../../test/support/harness/registry/signed-repository.js";
 import { type Case, requestFile } from "../bench.js";
 import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";

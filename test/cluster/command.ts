@@ -5,7 +5,7 @@ import {
   type SpawnSyncOptions,
 } from "node:child_process";
 
-import { root } from "../repo/committed-files.js";
+import { root } from "../support/committed-files.js";
 
 /** Runs a program and returns its stdout. A failure throws with its stderr. */
 export function run(

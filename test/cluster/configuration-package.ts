@@ -1,6 +1,6 @@
 import { ociLayout, writeLayout } from "../../scripts/lib/xpkg/oci-layout.mjs";
 import { addPackage } from "../../scripts/lib/xpkg/package-layer.mjs";
-import { smallImage } from "../slow/scripts/xpkg-images.js";
+import { smallImage } from "../tooling/scripts/xpkg-images.js";
 import { run } from "./command.js";
 import { runOptions } from "./options.js";
 import { inWorkspace } from "./workspace.js";

@@ -4,7 +4,7 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { textOf } from "../repo/committed-files.js";
+import { textOf } from "../support/committed-files.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
 import { codeBlock } from "./code-blocks.js";
 import { run } from "./command.js";

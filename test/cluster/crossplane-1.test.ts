@@ -5,7 +5,7 @@ import { delimiter, join } from "node:path";
 import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { patternOf, root } from "../repo/committed-files.js";
+import { patternOf, root } from "../support/committed-files.js";
 import { codeBlock } from "./code-blocks.js";
 import { run } from "./command.js";
 import { define } from "./definitions.js";

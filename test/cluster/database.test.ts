@@ -3,7 +3,7 @@ import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { root, textOf } from "../repo/committed-files.js";
+import { root, textOf } from "../support/committed-files.js";
 import { shell } from "../support/shell.js";
 import { type Api, connect } from "./api.js";
 import { create, createNamespace, waitFor } from "./kubectl.js";

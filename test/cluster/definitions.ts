@@ -1,7 +1,7 @@
 /** XRDs and Compositions for the tests, derived from examples/package. */
 import { parse } from "yaml";
 
-import { textOf } from "../repo/committed-files.js";
+import { textOf } from "../support/committed-files.js";
 import { create, waitFor } from "./kubectl.js";
 
 export const API_VERSION = "example.crossplane.io/v1";

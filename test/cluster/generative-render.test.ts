@@ -4,7 +4,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { maskPlantedSecrets } from "../support/planted-secret.js";
+import { maskPlantedSecrets } from "../support/output/planted-secret.js";
 import { type Api, connect } from "./api.js";
 import {
   type Case,

@@ -2,7 +2,7 @@
 import { readFileSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
 
-import { textOf } from "../repo/committed-files.js";
+import { textOf } from "../support/committed-files.js";
 import { run } from "./command.js";
 import { kubectl, kubectlEnv, list, waitFor } from "./kubectl.js";
 import { type Options, runOptions } from "./options.js";

@@ -7,7 +7,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { root } from "../repo/committed-files.js";
+import { root } from "../support/committed-files.js";
 import { applicableTests, crossplaneVersion } from "./crossplane-version.js";
 import {
   installFunction,

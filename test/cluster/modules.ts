@@ -4,7 +4,7 @@ import { basename, join } from "node:path";
 
 import { parse } from "yaml";
 
-import { textOf } from "../repo/committed-files.js";
+import { textOf } from "../support/committed-files.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
 import {
   linkDependencies,

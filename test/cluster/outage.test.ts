@@ -8,7 +8,7 @@ import { connect } from "node:net";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { cannedModule, desiring } from "../support/canned-module.js";
-import { startScriptedRegistry } from "../support/scripted-registry.js";
+import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import { API_VERSION, define } from "./definitions.js";
 import {
   functionPods,

@@ -17,7 +17,7 @@ import { fromJson, toBinary } from "@bufbuild/protobuf";
 
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
 import { assembleText } from "../support/guests.js";
-import { PLANTED_SECRET } from "../support/planted-secret.js";
+import { PLANTED_SECRET } from "../support/output/planted-secret.js";
 
 /** Each role has its own module and script, so that one XR can drive three pipeline steps. */
 export type Role = "before" | "hook" | "after";

@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { parse } from "yaml";
 
-import { textOf } from "../repo/committed-files.js";
+import { textOf } from "../support/committed-files.js";
 import { exampleFiles } from "../support/database-example.js";
 import type { Api } from "./api.js";
 import { create, list, waitFor } from "./kubectl.js";

@@ -3,7 +3,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { patternOf, textOf } from "../repo/committed-files.js";
+import { patternOf, textOf } from "../support/committed-files.js";
 import { codeBlocks } from "./code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";

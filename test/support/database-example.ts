@@ -2,7 +2,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { committedFiles, textOf } from "../repo/committed-files.js";
+import { committedFiles, textOf } from "./committed-files.js";
 import { linkInstalled } from "./typescript-example.js";
 
 const EXAMPLE = "examples/database";

@@ -7,8 +7,8 @@ import { gzipSync } from "node:zlib";
 
 import { stringify } from "yaml";
 
-import { createCertificateAuthorities } from "../unit/loader/transport/certificates.js";
-import { createServers } from "../unit/loader/transport/servers.js";
+import { createCertificateAuthorities } from "./harness/certificates.js";
+import { createServers } from "../loader/transport/servers.js";
 
 export interface ReceivedRequest {
   readonly method: string;

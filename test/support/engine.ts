@@ -41,7 +41,7 @@ import { guest } from "./guests.js";
 import {
   recordingLogger as createLogCollector,
   type LogLine,
-} from "./recorded-log.js";
+} from "./output/recorded-log.js";
 
 export { createLogCollector, type LogLine };
 

@@ -8,7 +8,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { parseAllDocuments } from "yaml";
 
-import { root } from "../repo/committed-files.js";
+import { root } from "./committed-files.js";
 import { builtOnce } from "./built-once.js";
 
 const xrFile = join(root, "examples/go/xr.yaml");

@@ -4,7 +4,7 @@ import { cp, writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
 import { promisify } from "node:util";
 
-import { root, textOf } from "../repo/committed-files.js";
+import { root, textOf } from "./committed-files.js";
 import { builtOnce } from "./built-once.js";
 
 const GUESTS = join(root, "test/guests");

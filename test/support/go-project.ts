@@ -11,7 +11,7 @@ import { pathToFileURL } from "node:url";
 
 import { expect } from "vitest";
 
-import { root } from "../repo/committed-files.js";
+import { root } from "./committed-files.js";
 import { run } from "./examples.js";
 import { project } from "./project.js";
 import { templateDir } from "./templates.js";

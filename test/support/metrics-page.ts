@@ -1,5 +1,5 @@
 /** Parses a /metrics response in the Prometheus or OpenMetrics text format. */
-import { recordOutput } from "./suite-output.js";
+import { recordOutput } from "./output/suite-output.js";
 
 export interface MetricFamily {
   /** Includes `_total` for counters, in both formats. */

@@ -10,7 +10,7 @@ import { dirname, join } from "node:path";
 
 import { expect, onTestFinished } from "vitest";
 
-import { root } from "../repo/committed-files.js";
+import { root } from "./committed-files.js";
 import { shell } from "./shell.js";
 
 /** The built CLI, for a shell command. */

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
 import { readTemplate } from "../../src/cli/module/init/template.js";
-import { root } from "../repo/committed-files.js";
+import { root } from "./committed-files.js";
 
 /** The CLI's copy of a template. Do not write to it. */
 export const templateDir = (language: string) =>

@@ -5,7 +5,7 @@ import { join } from "node:path";
 
 import { parseAllDocuments } from "yaml";
 
-import { root } from "../../repo/committed-files.js";
+import { root } from "../../support/committed-files.js";
 import { runOptions } from "../options.js";
 import { inWorkspace } from "../workspace.js";
 import type { Case } from "./cases.js";

@@ -1,0 +1,98 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { fileURLToPath } from "node:url";
+
+import { expect, it } from "vitest";
+
+const root = fileURLToPath(new URL("../../../..", import.meta.url));
+const support = new URL("../../../support/policy-engine.ts", import.meta.url);
+
+const DECISIONS = 4_000;
+
+/**
+ * Makes V8 optimize early and deoptimize often. Without `--no-turbo-inline-js-wasm-calls`, the
+ * process then crashes after about 2,000 decisions; with default settings it took up to 14,000 and
+ * did not always crash. V8 versions after Node 20's have neither these flags nor the bug.
+ */
+const V8_FLAGS = process.versions.v8.startsWith("11.")
+  ? ["--interrupt-budget=10000", "--stress-compaction"]
+  : [];
+
+const PROGRAM = `
+import { createTestPolicyEngine } from ${JSON.stringify(support.href)};
+
+const engine = createTestPolicyEngine();
+const requests = [
+  (i) => ({ action: "pullModule", location: "ghcr.io/example/" + i }),
+  (i) => ({ action: "requireSignature", location: "ghcr.io/example/" + i }),
+  () => ({ action: "usePrivateTmp" }),
+  (i) => ({ action: "grantEgress", host: "a" + i + ".example.com", method: "GET", path: "", scheme: "https", port: 443 }),
+  (i) => ({ action: "spendCredential", credential: "c" + i, repository: null }),
+  (i) => ({ action: "spendCredential", credential: "c" + i, repository: "ghcr.io/example" }),
+];
+
+async function compile(pattern) {
+  const result = await engine.compile(
+    'permit (principal, action, resource) when { principal.namespace like "' + pattern + '" };',
+  );
+  if (result.kind === "error") throw new Error(result.message);
+  return result.policy;
+}
+
+let permitted = 0;
+const policy = await compile("team-*");
+for (let i = 0; i < ${DECISIONS}; i++) {
+  if (i % 1_000 === 999) await compile("other-" + i);
+  const namespace = (i % 3 === 0 ? "team-" : "other-") + i;
+  const request = requests[i % requests.length](i);
+  const { allowed } = await engine.decide(policy, { namespace, xrKind: "XApp", claimKind: "App" }, request);
+  if (allowed) permitted++;
+}
+await engine.close();
+console.log(permitted);
+`;
+
+it("the policy engine makes thousands of distinct decisions without crashing the process", async () => {
+  const dir = mkdtempSync(join(tmpdir(), "many-decisions-test-"));
+  const file = join(dir, "program.mjs");
+  writeFileSync(file, PROGRAM);
+
+  // Run twice, because the crash does not occur every time.
+  const results = await Promise.all([run(file), run(file)]);
+
+  rmSync(dir, { recursive: true });
+
+  for (const process of results) {
+    expect(process).toEqual({
+      code: 0,
+      signal: null,
+      // Every third decision is permitted.
+      stdout: `${Math.ceil(DECISIONS / 3)}\n`,
+      stderr: "",
+    });
+  }
+});
+
+/** Runs the program in a child process, because the crash would kill the test runner. */
+async function run(file: string) {
+  const child = spawn(
+    process.execPath,
+    [...V8_FLAGS, "--import", "tsx", file],
+    {
+      cwd: root,
+      env: { PATH: process.env["PATH"] },
+      stdio: ["ignore", "pipe", "pipe"],
+    },
+  );
+  const written = { stdout: "", stderr: "" };
+  for (const name of ["stdout", "stderr"] as const) {
+    child[name].setEncoding("utf8").on("data", (chunk: string) => {
+      written[name] += chunk;
+    });
+  }
+  const [code, signal] = (await once(child, "close")) as unknown[];
+  return { code, signal, ...written };
+}

@@ -1,0 +1,23 @@
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect, it, onTestFinished } from "vitest";
+
+import { echoWithoutMeta } from "../../../support/canned-module.js";
+import { moduleRun } from "../../../support/module-run.js";
+
+it("module run keeps a byte order mark at the start of a string", async () => {
+  const dir = await mkdtemp(join(tmpdir(), "byte-order-mark-"));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  // The echo module returns its Input as the context.
+  const module = join(dir, "echo.wasm");
+  await writeFile(module, await echoWithoutMeta());
+
+  const { stdout } = await moduleRun(
+    [module, "--config", '{"csv": "\\ufeffa,b"}', "--output", "json"],
+    { XDG_CACHE_HOME: dir },
+  );
+
+  expect(JSON.parse(stdout).context.config).toEqual({ csv: "\ufeffa,b" });
+});

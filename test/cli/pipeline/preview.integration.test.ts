@@ -1,0 +1,259 @@
+/** The plan, the whole response and request replay in `module run`, and ignored changes in `module compare`. */
+import { fromJson } from "@bufbuild/protobuf";
+import { describe, expect, it } from "vitest";
+import { parseAllDocuments } from "yaml";
+
+import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
+import { echoWithoutMeta } from "../../support/canned-module.js";
+import { moduleWithResponse } from "../../support/fixed-response.js";
+import { CLI, project } from "../../support/project.js";
+
+const MODULE = `XDG_CACHE_HOME="$PWD/cache" ${CLI} module`;
+const CONFIG_MAP = { apiVersion: "v1", kind: "ConfigMap" };
+const XR = {
+  apiVersion: "example.org/v1",
+  kind: "XApp",
+  metadata: { name: "shop", namespace: "team-a" },
+  spec: { size: "small" },
+};
+const LOGIN = {
+  ...CONFIG_MAP,
+  metadata: {
+    name: "shop-login",
+    namespace: "team-a",
+    annotations: { "crossplane.io/composition-resource-name": "login" },
+  },
+};
+
+const returning = (response: object) =>
+  moduleWithResponse(fromJson(RunFunctionResponseSchema, response));
+const composing = (resource: object) => ({
+  desired: { resources: { login: { resource } } },
+});
+
+function compositionOf(path: string) {
+  const input = {
+    apiVersion: "wasm.fn.crossplane.io/v1",
+    kind: "Input",
+    module: { type: "Path", path },
+  };
+  return {
+    apiVersion: "apiextensions.crossplane.io/v1",
+    kind: "Composition",
+    metadata: { name: "apps" },
+    spec: {
+      compositeTypeRef: { apiVersion: XR.apiVersion, kind: XR.kind },
+      pipeline: [{ step: "a", functionRef: { name: "function-wasm" }, input }],
+    },
+  };
+}
+
+describe("module run", () => {
+  it("prints a plan, and exits with 1 for a deletion under --fail-on-delete", async () => {
+    const { run } = project({
+      "empty.wasm": await returning({}),
+      "login.wasm": await returning(composing(CONFIG_MAP)),
+      "xr.json": XR,
+      "observed.json": LOGIN,
+    });
+    const flags = "--xr xr.json -o observed.json";
+
+    expect(await run(`${MODULE} run empty.wasm ${flags}`)).toContain(
+      'plan: delete "login" (ConfigMap team-a/shop-login)',
+    );
+    await run(`${MODULE} run empty.wasm ${flags} --fail-on-delete`, 1);
+    expect(
+      await run(`${MODULE} run login.wasm ${flags} --fail-on-delete`),
+    ).toContain('plan: keep "login"');
+    await run(`${MODULE} run login.wasm --xr xr.json --fail-on-delete`, 2);
+  });
+
+  it("prints conditions, readiness, output, the TTL and each result's reason in both formats", async () => {
+    const rest = {
+      conditions: [
+        { type: "Backup", status: "STATUS_CONDITION_FALSE", reason: "Old" },
+      ],
+      output: { rotatedKeys: 3 },
+    };
+    const result = {
+      severity: "SEVERITY_WARNING",
+      message: "little space",
+      reason: "NearLimit",
+      target: "TARGET_COMPOSITE_AND_CLAIM",
+    };
+    const resources = {
+      a: { resource: CONFIG_MAP, ready: "READY_TRUE" },
+      b: { resource: CONFIG_MAP },
+    };
+    const { run } = project({
+      "a.wasm": await returning({
+        ...rest,
+        meta: { ttl: "754.5s" },
+        results: [result],
+        desired: { composite: { ready: "READY_FALSE" }, resources },
+      }),
+    });
+    const expected = {
+      ...rest,
+      ttl: "754.5s",
+      ready: {
+        composite: "READY_FALSE",
+        resources: { a: "READY_TRUE", b: "READY_UNSPECIFIED" },
+      },
+    };
+
+    const text = parseAllDocuments(
+      await run(`${MODULE} run a.wasm 2>/dev/null`),
+    );
+    const json = JSON.parse(
+      await run(`${MODULE} run a.wasm --output json 2>/dev/null`),
+    );
+
+    expect(text.at(0).toJS()).toMatchObject(result);
+    expect(text.at(-1).toJS()).toMatchObject({ kind: "Response", ...expected });
+    expect(json).toMatchObject({ results: [result], ...expected });
+  });
+
+  describe("--request", () => {
+    const payload = {
+      meta: { capabilities: ["CAPABILITY_CAPABILITIES"], tag: "a" },
+      observed: { composite: { resource: XR } },
+    };
+    const line = (type: string, fields = {}) => ({
+      meta: { stepName: "a" },
+      payload: { ...payload, ...fields },
+      type,
+    });
+
+    async function replay(content: unknown, code = 0) {
+      const { run } = project({
+        "echo.wasm": await echoWithoutMeta(),
+        "request.json": content,
+      });
+      return await run(`${MODULE} run echo.wasm --request request.json`, code);
+    }
+
+    it("replays a Pipeline Inspector line as the request inside it", async () => {
+      expect(await replay(line("REQUEST"))).toBe(await replay(payload));
+    });
+
+    it("passes another function's input as the config, and mentions redacted secrets", async () => {
+      const input = {
+        apiVersion: "a.example.org/v1",
+        kind: "Template",
+        text: "b",
+      };
+      const data = { password: btoa("**REDACTED**") };
+      const credentials = { db: { credentialData: { data } } };
+
+      const output = await replay(line("REQUEST", { input, credentials }));
+
+      expect(output).toMatch(/config:\n +apiVersion: a.example.org\/v1/u);
+      expect(output).toContain("the request has **REDACTED** in place of");
+    });
+
+    it("accepts a field of a newer Crossplane, with a warning", async () => {
+      expect(await replay({ ...payload, future: 1 })).toContain(
+        "ignoring unknown fields",
+      );
+    });
+
+    it.each([
+      ["an XR", XR, 'an object of kind "XApp"'],
+      ["a response line", line("RESPONSE"), 'a line of type "RESPONSE"'],
+      ["a response", { results: [], desired: {} }, "results"],
+      ["an XR in place of observed", { observed: XR }, "apiVersion"],
+      ["an empty object", {}, "an empty object"],
+      [
+        "a whole log",
+        `${JSON.stringify(line("REQUEST"))}\n${JSON.stringify(line("RESPONSE"))}\n`,
+        "expected one request, got 2 lines",
+      ],
+    ])("refuses %s", async (_name, content, message) => {
+      expect(await replay(content, 2)).toContain(message);
+    });
+  });
+
+  it("replays the request that render saved, with the same failure", async () => {
+    const results = [{ severity: "SEVERITY_FATAL", message: "no region" }];
+    const { run } = project({
+      "a.wasm": await returning({ results }),
+      "xr.json": XR,
+      "composition.json": compositionOf("a.wasm"),
+    });
+    await run(
+      `XDG_CACHE_HOME="$PWD/cache" ${CLI} render xr.json composition.json --module-dir . --save-request saved.json`,
+      1,
+    );
+
+    const output = await run(
+      `${MODULE} run a.wasm --request saved.json --save-request again.json`,
+      1,
+    );
+
+    expect(output).toContain("module run: no region");
+    expect(output).toContain("--save-request: nothing was saved");
+  });
+});
+
+describe("module compare", () => {
+  async function compare(
+    next: object,
+    code: number,
+    observed = "-o observed.json",
+  ) {
+    const { run } = project({
+      "old.wasm": await returning(composing(CONFIG_MAP)),
+      "new.wasm": await returning(next),
+      "xr.json": XR,
+      "observed.json": LOGIN,
+      "composition.json": compositionOf("old.wasm"),
+    });
+    return await run(
+      `${MODULE} compare old.wasm new.wasm --xrs xr.json --composition composition.json --module-dir . ${observed}`,
+      code,
+    );
+  }
+
+  const renamed = composing({ ...CONFIG_MAP, metadata: { name: "new" } });
+
+  it("reports changes that Crossplane ignores only in a note", async () => {
+    const connectionDetails = { a: "YQ==" };
+    const resource = {
+      ...CONFIG_MAP,
+      metadata: { name: "new", namespace: "other", labels: {} },
+      status: { a: 1 },
+    };
+
+    const output = await compare(
+      {
+        desired: {
+          composite: {
+            resource: { spec: { size: "large" } },
+            connectionDetails,
+          },
+          resources: { login: { resource, connectionDetails } },
+        },
+        conditions: [{ type: "Ready", status: "STATUS_CONDITION_TRUE" }],
+        output: { a: 1 },
+      },
+      0,
+    );
+
+    expect(output).toMatch(
+      /the same\n +note +Crossplane ignores the change of login \(ConfigMap\) metadata.name, /u,
+    );
+  });
+
+  it("reports the name of a resource that does not exist yet", async () => {
+    expect(await compare(renamed, 1, "")).toContain(
+      "metadata.name: (none) → new",
+    );
+  });
+
+  it("notes that a change of kind leaves the resource behind", async () => {
+    expect(
+      await compare(composing({ ...CONFIG_MAP, kind: "Secret" }), 1),
+    ).toContain("leaves ConfigMap team-a/shop-login behind");
+  });
+});

@@ -1,0 +1,149 @@
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { dirname, join } from "node:path";
+
+import { Command } from "commander";
+import { afterAll, onTestFinished } from "vitest";
+
+import { addValidateCommand } from "../../../src/cli/validate.js";
+import type { Environment } from "../../../src/config/config.js";
+import type { Engine, EngineOptions } from "../../../src/engine/index.js";
+import type { JsonObject, PolicyEngine } from "../../../src/admission/index.js";
+import { captureWrites } from "../../support/output/captured-writes.js";
+import { createTestPolicyEngine } from "../../support/policy-engine.js";
+import { fakeEngine, realClock } from "../../function/fixtures.js";
+
+/** The exit code and output of `validate`. */
+export interface Outcome {
+  readonly code: unknown;
+  readonly stdout: string;
+  readonly stderr: string;
+}
+
+/** Overrides for the environment and dependencies of `validate`. */
+export interface HostOverrides {
+  readonly env?: Environment;
+  readonly stdin?: string;
+  /** Overrides for the fake engine, which loads any module by default. */
+  readonly engine?: Partial<Engine>;
+  readonly onEngine?: (options: EngineOptions) => void;
+  readonly policies?: Partial<PolicyEngine>;
+  readonly onPoliciesClosed?: () => void;
+  /** How far the wall clock is ahead of the real time. Defaults to 0. */
+  readonly aheadMs?: number;
+  /** Time added to the monotonic clock, to simulate slow operations. Defaults to 0. */
+  readonly delayMs?: () => number;
+}
+
+/** Shared by all tests of a process, because its worker thread is slow to start. */
+export const policies = createTestPolicyEngine();
+
+/** Runs `validate` in-process and captures its output and exit code. */
+export async function validate(
+  argv: readonly string[],
+  overrides: HostOverrides = {},
+): Promise<Outcome> {
+  const { written, restore } = captureWrites(overrides.stdin);
+  const program = new Command().exitOverride();
+  addValidateCommand(program, {
+    env: overrides.env ?? {},
+    clock: {
+      ...realClock,
+      nowMs: () => realClock.nowMs() + (overrides.aheadMs ?? 0),
+      monotonicMs: () => realClock.monotonicMs() + (overrides.delayMs?.() ?? 0),
+    },
+    createPolicyEngine: () => ({
+      ...policies,
+      ...overrides.policies,
+      close: () => {
+        overrides.onPoliciesClosed?.();
+        return Promise.resolve();
+      },
+    }),
+    createEngine(options) {
+      overrides.onEngine?.(options);
+      const running = () => Promise.reject(new Error("nothing is run"));
+      return { ...fakeEngine(running), ...overrides.engine };
+    },
+  });
+  process.exitCode = undefined;
+  let code: unknown;
+  try {
+    await program.parseAsync(["validate", ...argv], { from: "user" });
+    code = process.exitCode;
+  } catch (thrown) {
+    code = thrown;
+  } finally {
+    process.exitCode = undefined;
+    restore();
+  }
+  return { code, ...written };
+}
+
+/** Creates a directory that is removed when the test ends. */
+export async function temporaryDir(): Promise<string> {
+  const dir = await mkdtemp(join(tmpdir(), "validate-test-"));
+  onTestFinished(() => rm(dir, { recursive: true }));
+  return dir;
+}
+
+/** Writes files to a temporary directory and returns its path. */
+export async function filesOf(
+  contents: Readonly<Record<string, string | Uint8Array>>,
+): Promise<string> {
+  const dir = await temporaryDir();
+  for (const [name, content] of Object.entries(contents))
+    await writeFile(join(dir, name), content);
+  return dir;
+}
+
+/** Creates a module directory with these files for a test file, and returns its flag. */
+export function useModuleDir(...files: string[]): string {
+  const dir = mkdtempSync(join(tmpdir(), "validate-modules-"));
+  afterAll(() => rmSync(dir, { recursive: true }));
+  for (const file of files) {
+    mkdirSync(dirname(join(dir, file)), { recursive: true });
+    writeFileSync(join(dir, file), "");
+  }
+  return `--module-dir=${dir}`;
+}
+
+/** Builds a v1 Input. */
+export function inputOf(fields: JsonObject): JsonObject {
+  return { apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input", ...fields };
+}
+
+/** An Input that is admitted with a --module-dir. */
+export const pathInput = inputOf({
+  module: { type: "Path", path: "greeter.wasm" },
+});
+
+/** Builds a Composition from partial steps, adding a default name and functionRef. */
+export function compositionOf(
+  steps: readonly JsonObject[],
+  name = "things",
+): JsonObject {
+  return {
+    apiVersion: "apiextensions.crossplane.io/v1",
+    kind: "Composition",
+    metadata: { name },
+    spec: {
+      compositeTypeRef: { apiVersion: "example.org/v1", kind: "XThing" },
+      mode: "Pipeline",
+      pipeline: steps.map((step, i) => ({
+        step: `step-${i}`,
+        functionRef: { name: "function-wasm" },
+        ...step,
+      })),
+    },
+  };
+}
+
+/** Parses the lines of a JSON report. */
+export function jsonLines(stdout: string): Record<string, unknown>[] {
+  return stdout
+    .split("\n")
+    .filter((line) => line !== "")
+    .map((line) => JSON.parse(line) as Record<string, unknown>);
+}

@@ -1,0 +1,344 @@
+import { spawn } from "node:child_process";
+import { once } from "node:events";
+import {
+  mkdir,
+  mkdtemp,
+  readdir,
+  rm,
+  symlink,
+  writeFile,
+} from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { text } from "node:stream/consumers";
+import { fileURLToPath } from "node:url";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { parse } from "yaml";
+
+import { codeBlock } from "../../cluster/code-blocks.js";
+import { guest } from "../../support/guests.js";
+
+const root = fileURLToPath(new URL("../../..", import.meta.url));
+
+describe("integration/validate", () => {
+  /** The command runs without HOME, so `--resolve` uses a temporary cache. */
+  const NO_CACHE = expect.stringMatching(/^.*the cache is unusable.*\n$/u);
+  let dir: string;
+
+  beforeAll(async () => {
+    dir = await mkdtemp(join(tmpdir(), "validate-test-"));
+    for (const name of ["modules", "tmp"]) await mkdir(join(dir, name));
+    const put = (name: string, content: string | Uint8Array) =>
+      writeFile(join(dir, "modules", name), content);
+    await put("v1.wasm", await guest("v1/hello"));
+    await put("v2.wasm", await guest("v2/hello"));
+    await put("shape.wasm", await guest("shape/no-run"));
+    await put("text.wasm", "<html>");
+    await put("v1.yaml", "abi: 1\nrequires: {credentials: [db]}\n");
+  });
+
+  afterAll(async () => {
+    await rm(dir, { recursive: true, force: true });
+  });
+
+  it("exits with 0, and prints only its report", async () => {
+    const file = await write("good.yaml", composition({ path: "v1.wasm" }));
+
+    const { code, stdout, stderr } = await validate([file]);
+
+    expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+    expect(stdout.split("\n")).toEqual([
+      expect.stringContaining(
+        `${file}: Composition/things pipeline[0] a: OK (Path v1.wasm, `,
+      ),
+      expect.stringMatching(/^ {2}warning: module\.type Path /u),
+      expect.stringMatching(/^not checked: whether each module exists, /u),
+      "1 admitted, 0 refused, 1 warning",
+      "",
+    ]);
+  });
+
+  it("exits with 1 when a step is refused", async () => {
+    const text = composition({ path: "v1.wasm" }) + composition({ pth: "x" });
+    const { code, stdout, stderr } = await validate(["-"], text);
+
+    expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
+    expect(stdout).toContain(
+      "<stdin>:4: Composition/things pipeline[0] a: refused [field-unknown]: unknown field module.pth, did you mean module.path\n",
+    );
+    expect(stdout).toMatch(/\n1 admitted, 1 refused, 1 warning\n$/);
+  });
+
+  it.each([
+    {
+      name: "a missing file",
+      argv: ["/nowhere.yaml"],
+      want: /^validate: cannot read "\/nowhere\.yaml": ENOENT.*\n$/,
+    },
+    {
+      name: "nothing to check",
+      argv: ["-"],
+      want: /^validate: nothing to check: .*\n$/,
+    },
+    {
+      name: "an invalid flag value",
+      argv: ["-", "--module-timeout=x"],
+      want: /^validate: --module-timeout: expected .*\n$/,
+    },
+    {
+      name: "an unknown flag",
+      argv: ["-", "--nope"],
+      want: /^error: unknown option '--nope'\n/,
+    },
+    {
+      name: "no file",
+      argv: [],
+      want: /^error: missing required argument 'files'\n/,
+    },
+    {
+      name: "a bad operator policy",
+      argv: ["-", "--sandbox-policy-file=/nowhere"],
+      want: /^validate: cannot read the operator policy .*\n$/,
+    },
+    {
+      name: "an alias bomb",
+      argv: ["-"],
+      stdin: bomb(),
+      want: /^validate: <stdin>, line \d: the aliases repeat more than 1000000 values: use fewer .*\n$/,
+    },
+    {
+      name: "a flow list 5000 levels deep",
+      argv: ["-"],
+      stdin: "[".repeat(5000) + "]".repeat(5000),
+      want: /^validate: <stdin>, line 1: .* 256 levels: reduce .*\n$/,
+    },
+    {
+      name: "a duplicate key",
+      argv: ["-"],
+      stdin: "a: 1\r\nb: 2\r\na: 3\r\n",
+      want: /^validate: <stdin>, line 3: duplicate key "a"\n$/,
+    },
+  ])("exits with 2 for $name", async ({ argv, stdin = "", want }) => {
+    const { code, stdout, stderr } = await validate(argv, stdin);
+
+    expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
+    expect(stderr).toMatch(want);
+  });
+
+  it("lists its exit codes and flags in --help, without the server's flags", async () => {
+    const { code, stdout, stderr } = await validate(["--help"]);
+
+    expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+    expect(stdout).toContain("Exit codes: 0 every Input is admitted");
+    expect(stdout).toContain("--module-memory-limit <MB>");
+    expect(stdout).toContain("--sandbox-policy-file <file>");
+    expect(stdout).not.toContain("SIGHUP");
+    expect(stdout).not.toContain("--address");
+  });
+
+  it("prints the output that the manual shows for its example", async () => {
+    const page = "docs/validate.md";
+    const file = await write(
+      "things.yaml",
+      codeBlock(page, "yaml", "kind: Composition"),
+    );
+
+    const { code, stdout } = await validate([file]);
+
+    expect(code).toBe(1);
+    expect(stdout.replaceAll(`${dir}/`, "")).toBe(
+      codeBlock(page, "text", "things.yaml"),
+    );
+  });
+
+  it("annotates a pull request with the workflow step from the manual", async () => {
+    const shown = codeBlock("docs/validate.md", "yaml", "--output github");
+    const [step] = parse(shown) as { name: string; run: string }[];
+    expect(Object.keys(step ?? {})).toEqual(["name", "run"]);
+    const [bin, repository] = [join(dir, "bin"), join(dir, "repository")];
+    await mkdir(bin);
+    await symlink(join(root, "dist/main.js"), join(bin, "function-wasm"));
+    await mkdir(join(repository, "compositions"), { recursive: true });
+    await writeFile(
+      join(repository, "compositions/things.yaml"),
+      composition({ pth: "x" }),
+    );
+
+    const child = spawn("bash", ["-e", "-c", step?.run ?? ""], {
+      cwd: repository,
+      env: {
+        PATH: `${bin}:${process.env["PATH"] ?? ""}`,
+        GITHUB_WORKSPACE: repository,
+      },
+    });
+    const [stdout, [code]] = await Promise.all([
+      text(child.stdout),
+      once(child, "close"),
+    ]);
+
+    expect(code).toBe(1);
+    expect(stdout).toMatch(
+      /^::error file=compositions\/things\.yaml,line=2,title=Composition\/things pipeline\[0\] a::refused \[field-unknown\]: /,
+    );
+  });
+
+  it("compiles modules with --resolve, and leaves no temporary files", async () => {
+    const steps = ["v1", "v2", "shape", "text", "gone"].map((name) =>
+      composition({ path: `${name}.wasm` }),
+    );
+
+    const { code, stdout, stderr } = await validate(
+      ["-", "--resolve", "--output=json"],
+      steps.join(""),
+    );
+
+    const lines = stdout
+      .trimEnd()
+      .split("\n")
+      .map((line) => JSON.parse(line) as Record<string, unknown>);
+    expect({ code, stderr }).toEqual({ code: 1, stderr: NO_CACHE });
+    expect(lines).toMatchObject([
+      { verdict: "admitted", credentials: [], env: [] },
+      { verdict: "admitted" },
+      { verdict: "refused", code: "module-invalid" },
+      { verdict: "refused", code: "module-invalid" },
+      { verdict: "refused", code: "module-not-found" },
+    ]);
+    expect(lines[2]?.["message"]).toMatch(/^module Path shape\.wasm /);
+    expect(await readdir(join(dir, "tmp"))).toEqual([]);
+  });
+
+  it("grants what both policies permit with --resolve", async () => {
+    const policy = await write(
+      "p.cedar",
+      'permit(principal, action == Action::"spendCredential", resource == Credential::"db");\n',
+    );
+    const input = composition({ path: "v1.wasm", manifestPath: "v1.yaml" }, [
+      {
+        name: "db",
+        source: "Secret",
+        secretRef: { namespace: "a", name: "b" },
+      },
+    ]);
+
+    const granted = await validate(
+      ["-", "--resolve", `--sandbox-policy-file=${policy}`],
+      input,
+    );
+    const refused = await validate(["-", "--resolve"], input);
+
+    expect(granted).toMatchObject({ code: 0, stderr: NO_CACHE });
+    expect(granted.stdout).toContain("\n  credentials: db\n");
+    expect(refused.stdout).toContain("refused [operator-policy-missing]");
+    expect(refused.code).toBe(1);
+  });
+
+  it("validates 2,000 steps", async () => {
+    const text = Array.from({ length: 2000 }, (_, i) =>
+      composition({ path: `m-${i}.wasm` }),
+    ).join("");
+
+    const { code, stdout } = await validate(["-"], text);
+
+    expect(code).toBe(0);
+    expect(stdout).toMatch(/\n2000 admitted, 0 refused, 4000 warnings\n$/);
+  });
+
+  it("admits the Compositions of the examples", async () => {
+    const { code, stdout, stderr } = await validate([
+      join(root, "examples/go/composition.yaml"),
+    ]);
+
+    expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
+    expect(stdout).toMatch(/\n[1-9]\d* admitted, 0 refused, /);
+  });
+
+  it("exits with 2 when stdout is closed", async () => {
+    const text = Array.from({ length: 2000 }, () =>
+      composition({ path: "v1.wasm" }),
+    ).join("");
+    const child = start(["-"]);
+    child.stdout.destroy();
+    let stderr = "";
+    child.stderr.setEncoding("utf8").on("data", (chunk: string) => {
+      stderr += chunk;
+    });
+
+    child.stdin.end(text);
+
+    const [code] = (await once(child, "close")) as [number | null];
+    expect({ code, stderr }).toEqual({ code: 2, stderr: "" });
+  });
+
+  function start(argv: readonly string[]) {
+    return spawn(
+      process.execPath,
+      [
+        join(root, "dist/main.js"),
+        "validate",
+        ...argv,
+        `--module-dir=${join(dir, "modules")}`,
+      ],
+      {
+        stdio: ["pipe", "pipe", "pipe"],
+        env: { PATH: process.env["PATH"], TMPDIR: join(dir, "tmp") },
+      },
+    );
+  }
+
+  async function validate(
+    argv: readonly string[],
+    stdin = "",
+  ): Promise<{ code: number | null; stdout: string; stderr: string }> {
+    const child = start(argv);
+    const written = { stdout: "", stderr: "" };
+    for (const name of ["stdout", "stderr"] as const) {
+      child[name].setEncoding("utf8").on("data", (chunk: string) => {
+        written[name] += chunk;
+      });
+    }
+    // The process may have exited already.
+    child.stdin.on("error", () => undefined).end(stdin);
+    const [code] = (await once(child, "close")) as [number | null];
+    return { code, ...written };
+  }
+
+  async function write(name: string, content: string): Promise<string> {
+    const file = join(dir, name);
+    await writeFile(file, content);
+    return file;
+  }
+});
+
+/** A YAML document with a one-step Composition that uses this Path source. */
+function composition(
+  module: Readonly<Record<string, string>>,
+  credentials: readonly unknown[] = [],
+): string {
+  const input = {
+    apiVersion: "wasm.fn.crossplane.io/v1",
+    kind: "Input",
+    module: { type: "Path", ...module },
+    compositionPolicy:
+      'permit(principal, action == Action::"pullModule", resource);',
+  };
+  const step = { step: "a", functionRef: { name: "fn" }, input, credentials };
+  const object = {
+    apiVersion: "apiextensions.crossplane.io/v1",
+    kind: "Composition",
+    metadata: { name: "things" },
+    spec: { mode: "Pipeline", pipeline: [step] },
+  };
+  return `---\n${JSON.stringify(object)}\n`;
+}
+
+/** A few hundred bytes of aliases that expand to more than 10^8 values. */
+function bomb(): string {
+  const names = "bcdefgh".split("");
+  const lines = names.map((name, i) => {
+    const previous = `*${"abcdefg".charAt(i)},`;
+    return `${name}: &${name} [${previous.repeat(10)}]\n`;
+  });
+  return `a: &a [${"x,".repeat(10)}]\n${lines.join("")}`;
+}

@@ -1,0 +1,55 @@
+import { existsSync, statSync } from "node:fs";
+import path from "node:path";
+import { describe, expect, it } from "vitest";
+
+import { committedFiles, root, textOf } from "../support/committed-files.js";
+
+const { scripts } = JSON.parse(textOf("package.json")) as {
+  scripts: Record<string, string>;
+};
+
+describe("repo/commands", () => {
+  it.each(["demo", "test"])(
+    "npm run %s is in the README, and runs the setup script first",
+    (name) => {
+      const command = name === "test" ? "npm test" : `npm run ${name}`;
+
+      expect(textOf("README.md")).toMatch(
+        new RegExp(`^${command}(?: .*)?$`, "m"),
+      );
+      expect(scripts).toHaveProperty([name]);
+      expect(scripts[`pre${name}`]).toBe("node scripts/setup.mjs");
+    },
+  );
+
+  it("every npm script in the documentation exists", () => {
+    const named = committedFiles()
+      .filter((file) => /\.md$|^\.ci\/run$/.test(file))
+      .filter((file) => !file.startsWith("examples/"))
+      .flatMap((file) =>
+        [...textOf(file).matchAll(/npm run (?<name>[a-z][a-z:-]*)/g)].map(
+          (match) => match.groups?.["name"] ?? "",
+        ),
+      );
+
+    expect(named.length).toBeGreaterThan(2);
+    expect(named.filter((name) => !(name in scripts))).toEqual([]);
+  });
+
+  it("every file that an npm script runs exists", () => {
+    const files = Object.values(scripts).flatMap((script) =>
+      [...script.matchAll(/(?:scripts|bench)\/[\w/.-]+\.(?:mjs|ts)/g)].map(
+        ([file]) => file,
+      ),
+    );
+
+    expect(files.length).toBeGreaterThan(2);
+    expect(files.filter((file) => !existsSync(path.join(root, file)))).toEqual(
+      [],
+    );
+  });
+
+  it(".ci/run is executable", () => {
+    expect(statSync(path.join(root, ".ci/run")).mode & 0o111).toBe(0o111);
+  });
+});

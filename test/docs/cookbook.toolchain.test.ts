@@ -1,0 +1,321 @@
+import { spawn, spawnSync } from "node:child_process";
+import { once } from "node:events";
+import {
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { create } from "@bufbuild/protobuf";
+import {
+  afterAll,
+  beforeAll,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
+import { parse } from "yaml";
+
+import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
+import { patternOf, root, textOf } from "../support/committed-files.js";
+import {
+  type DockerRegistry,
+  haveDockerRegistry,
+  startDockerRegistry,
+} from "../support/harness/registry/docker-registry.js";
+import { moduleWithResponse } from "../support/fixed-response.js";
+import { freePort } from "../support/free-port.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
+import { linkInstalled } from "../support/typescript-example.js";
+
+/** The page's sections by title. The cluster tests cover a subsection "In a cluster". */
+const SECTIONS = new Map(
+  textOf("docs/cookbook.md")
+    .split(/^## /mu)
+    .slice(1)
+    .map((text) => [
+      text.slice(0, text.indexOf("\n")),
+      text.replace(/^### In a cluster\n.*/msu, ""),
+    ]),
+);
+
+/** Matches what a reader acts on: code blocks, edits, and the instruction to copy a reference. */
+const PARTS =
+  /```(?<language>\w+)\n(?<text>.*?)```|In `(?<file>[^`]+)`, replace `(?<from>[^`]+)` with `(?<to>[^`]+)`|(?<copy>Copy the printed reference into `xr\.yaml`)/gsu;
+
+const RENDER = "function-wasm render xr.yaml composition.yaml --module-dir out";
+const SLOW_MS = 900_000;
+
+/**
+ * Follows docs/cookbook.md as a reader does, in one project. The registry and the API are servers
+ * on loopback that the test starts.
+ */
+describe.skipIf(!haveDockerRegistry())("integration/cookbook", () => {
+  const followed = new Set<string>();
+  let dir = "";
+  let project = "";
+  let apiPort = 0;
+  let registry: DockerRegistry;
+
+  beforeAll(async () => {
+    dir = mkdtempSync(join(tmpdir(), "cookbook-"));
+    project = dir;
+    registry = await startDockerRegistry();
+    mkdirSync(join(dir, "bin"));
+    writeFileSync(
+      join(dir, "bin/function-wasm"),
+      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
+      { mode: 0o755 },
+    );
+    expect(await follow("Set up")).toEqual([]);
+  }, SLOW_MS);
+  afterAll(async () => {
+    await registry.stop();
+    rmSync(dir, { recursive: true });
+  });
+
+  it(
+    "labels every resource, and requires a cost center",
+    async () => {
+      expect(await follow("Mandatory labels")).toEqual([0, 1]);
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "accepts only European regions, with a gate that may not change the desired state",
+    async () => {
+      expect(await follow("Policy gate")).toEqual([0, 1]);
+      expectAdmitted();
+
+      const empty = create(RunFunctionResponseSchema, { desired: {} });
+      write("out/recipe.wasm", await moduleWithResponse(empty));
+
+      expect(run(RENDER).output).toContain("does not permit (composeResource)");
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "reads the EnvironmentConfig from the context, also in module run",
+    async () => {
+      expect(await follow("Configuration from an EnvironmentConfig")).toEqual([
+        0, 1,
+      ]);
+      expectAdmitted();
+      const { data } = parse(read("environment.yaml")) as { data: object };
+
+      const { output } = run(
+        `function-wasm module run out/recipe.wasm --xr xr.yaml --context-values 'apiextensions.crossplane.io/environment=${JSON.stringify(data)}'`,
+      );
+
+      expect(output).toContain("DOMAIN: example.com");
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "calls the API only if the policy grants both egress and the credential",
+    async () => {
+      apiPort = await freePort();
+      expect(await follow("Call an API with a credential")).toEqual([0, 1]);
+      expectAdmitted();
+      const render = `${RENDER} --function-credentials secret.yaml --sandbox-policy-file policy.cedar`;
+      replaceIn("policy.cedar", '"HEAD"', '"GET"');
+
+      replaceIn("secret.yaml", "hunter2", "hunter2-expired");
+      expect(run(render).output).toContain("the CMDB returned 401");
+
+      replaceIn("policy.cedar", 'Credential::"cmdb"', 'Credential::"other"');
+      expect(run(render).output).toMatch(/credential "cmdb".*does not permit/u);
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "creates the database after its subnet group is ready, and keeps it when that is no longer ready",
+    async () => {
+      expect(await follow("Ordered creation and deletion")).toEqual([0, 0]);
+      expectAdmitted();
+      replaceIn("observed.yaml", '"True"', '"False"');
+      write("database.yaml", observed("rds", "Instance", "database"));
+
+      const { output } = run(`${RENDER} -o observed.yaml -o database.yaml`);
+
+      expect(output).toContain('plan: keep "database"');
+      expect(output).toContain('plan: create "database-uses-subnets"');
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "finds that the cached step's module is deterministic",
+    async () => {
+      expect(await follow("Cache responses")).toEqual([0]);
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "lets a hook add a ConfigMap and refuses other changes, and admits an XR without a hook",
+    async () => {
+      expect(await follow("Tenant hook")).toEqual([0, 1]);
+      expectAdmitted();
+      write("bucket.yaml", observed("s3", "Bucket", "bucket"));
+
+      expect(run(`${RENDER} -o bucket.yaml`).output).toContain(
+        "BUCKET: shop-1a2b",
+      );
+
+      write("xr.yaml", read("xr.yaml").replace(/^spec:.*/msu, "spec: {}"));
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it(
+    "runs a team's own module, and refuses another team's",
+    async () => {
+      expect(await follow("Per-team modules")).toEqual([0, 1]);
+
+      replaceIn("xr.yaml", "team-b/app", "team-a/app");
+      expectAdmitted();
+    },
+    SLOW_MS,
+  );
+
+  it("has followed every section of the page", () => {
+    expect([...followed]).toEqual([...SECTIONS.keys()]);
+  });
+
+  /**
+   * Saves a section's files, makes its edits, runs its commands and compares their output.
+   * @returns the exit code of each command whose output the section shows
+   */
+  async function follow(title: string): Promise<(number | null)[]> {
+    followed.add(title);
+    const section = (SECTIONS.get(title) ?? "")
+      .replaceAll("ghcr.io", registry.authority)
+      .replaceAll(/\b8080\b/gu, String(apiPort))
+      .replaceAll("example-token", "hunter2");
+    const codes: (number | null)[] = [];
+    let last: Result = { status: 0, output: "" };
+    for (const { groups: part = {} } of section.matchAll(PARTS)) {
+      const { language, text = "", file, from = "", to = "", copy } = part;
+      if (file !== undefined) replaceIn(file, from, to);
+      else if (copy !== undefined)
+        replaceIn(
+          "xr.yaml",
+          referenceIn(read("xr.yaml")),
+          referenceIn(last.output),
+        );
+      else if (language === "sh") last = await runBlock(text);
+      else if (language === "text") {
+        expect(last.output).toMatch(patternOf(text));
+        codes.push(last.status);
+      } else {
+        const name = /^(?:#|\/\/) (?<name>\S+)\n/u.exec(text)?.groups?.["name"];
+        expect(name, `the file name of ${text}`).toBeDefined();
+        write(name ?? "", text);
+      }
+    }
+    return codes;
+  }
+
+  /** Runs the commands of a block, of which only the last may fail, and returns its result. */
+  async function runBlock(block: string): Promise<Result> {
+    let last: Result = { status: 0, output: "" };
+    for (const line of block.replaceAll("\\\n", "").trim().split("\n")) {
+      expect(last).toMatchObject({ status: 0 });
+      if (line.startsWith("cd ")) {
+        project = join(project, line.slice("cd ".length));
+        await linkInstalled(project);
+      } else if (line.endsWith(" &")) await startServer(line.slice(0, -2));
+      else last = run(line);
+    }
+    return last;
+  }
+
+  /** Starts a server for the rest of the test, and waits for its first output. */
+  async function startServer(command: string): Promise<void> {
+    const server = spawn("bash", ["-c", `exec ${command}`], { cwd: project });
+    onTestFinished(() => {
+      server.kill();
+    });
+    await once(server.stdout, "data");
+  }
+
+  function run(command: string): Result {
+    const { status, stdout, stderr } = spawnSync("bash", ["-c", command], {
+      cwd: project,
+      encoding: "utf8",
+      env: {
+        ...process.env,
+        ...SHARED_CACHE,
+        PATH: `${join(dir, "bin")}:${process.env["PATH"] ?? ""}`,
+        DOCKER_CONFIG: dir,
+        INSECURE_REGISTRY: registry.authority,
+      },
+    });
+    return { status, output: `${stdout}${stderr}` };
+  }
+
+  function expectAdmitted(): void {
+    expect(
+      run(
+        "function-wasm validate composition.yaml --xr xr.yaml --module-dir out",
+      ),
+    ).toMatchObject({
+      status: 0,
+      output: expect.stringMatching(/\n[12] admitted, 0 refused, /u),
+    });
+  }
+
+  function read(file: string): string {
+    return readFileSync(join(project, file), "utf8");
+  }
+
+  function write(file: string, content: string | Uint8Array): void {
+    writeFileSync(join(project, file), content);
+  }
+
+  function replaceIn(file: string, from: string, to: string): void {
+    expect(read(file)).toContain(from);
+    write(
+      file,
+      read(file).replace(from, () => to),
+    );
+  }
+});
+
+interface Result {
+  readonly status: number | null;
+  readonly output: string;
+}
+
+/** The first reference with a digest in a text. */
+function referenceIn(text: string): string {
+  const [reference] = /\S+@sha256:\S+/u.exec(text) ?? [];
+  if (reference === undefined) throw new Error(`no reference in ${text}`);
+  return reference;
+}
+
+/** An existing AWS resource of the XR, with this name in the pipeline. */
+function observed(service: string, kind: string, name: string): string {
+  return JSON.stringify({
+    apiVersion: `${service}.aws.m.upbound.io/v1beta1`,
+    kind,
+    metadata: {
+      name: "shop-1a2b",
+      namespace: "team-a",
+      annotations: { "crossplane.io/composition-resource-name": name },
+    },
+  });
+}

@@ -1,0 +1,138 @@
+import { readdirSync } from "node:fs";
+import { extname } from "node:path";
+
+import { create, toBinary } from "@bufbuild/protobuf";
+import { Client, credentials } from "@grpc/grpc-js";
+import { describe, expect, it, onTestFinished } from "vitest";
+import { stringify } from "yaml";
+
+import { startFunction } from "../../bench/server-process.js";
+import { RunFunctionRequestSchema } from "../../src/gen/run_function_pb.js";
+import { patternOf, textOf } from "../support/committed-files.js";
+import {
+  haveDockerRegistry,
+  startDockerRegistry,
+} from "../support/harness/registry/docker-registry.js";
+import { missingTool } from "../support/tools.js";
+import {
+  composition,
+  inputOf,
+  NOT_FOR_C,
+  TMP_FOR_ALL,
+  TMP_MANIFEST,
+  useWorkspace,
+  xr,
+} from "../support/harness/workspace.js";
+
+const XRS = [
+  xr("team-c/invoices", { region: "" }),
+  xr("team-a/logs"),
+  xr("team-b/pictures", { region: "eu" }),
+];
+
+/** A fake kubectl that treats a local server as the pod. */
+const KUBECTL = `#!/bin/sh
+case $1 in
+  exec) shift 7; exec function-wasm "$1" "$2" "pod$3" ;;
+  get) if [ "$2" = pods ]; then echo pod/one; else cat pod/xrs.yaml; fi ;;
+  logs) cat pod/log ;;
+esac
+`;
+
+describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
+  "docs/rolling-out.md",
+  () => {
+    const { at, build, run, sh, write } = useWorkspace();
+
+    it("runs the documented commands against a recording server and a registry", async () => {
+      const registry = await startDockerRegistry();
+      onTestFinished(() => registry.stop());
+      write("out/wasmfn.yaml", TMP_MANIFEST);
+      await build("out/buckets.wasm", 1);
+      const pushed = await run(
+        `module push out/buckets.wasm ${registry.authority}/acme/buckets:v1`,
+      );
+      await build("out/buckets.wasm", 2);
+      const module = {
+        type: "OCI",
+        oci: { ref: /127\S+@sha256:\w+/u.exec(pushed.stdout)?.[0] },
+      };
+      write(
+        "composition.yaml",
+        stringify(composition({ buckets: { module } })),
+      );
+      write("policy.cedar", TMP_FOR_ALL);
+      write("stricter.cedar", NOT_FOR_C);
+      write("bin/kubectl", KUBECTL, 0o755);
+      write(
+        "pod/xrs.yaml",
+        stringify({ apiVersion: "v1", kind: "List", items: XRS }),
+      );
+      const recordDir = at("pod/cache/recorded");
+      const server = await startFunction({
+        ...{ moduleDir: at("pod"), cacheDir: at("pod/cache/modules") },
+        flags: [
+          "--record-dir",
+          recordDir,
+          "--sandbox-policy-file",
+          at("policy.cedar"),
+        ],
+      });
+      const client = new Client(server.address, credentials.createInsecure());
+      onTestFinished(async () => {
+        client.close();
+        await server.stop();
+      });
+      const reconcile = (resource: ReturnType<typeof xr>) =>
+        new Promise((resolve) => {
+          const request = create(RunFunctionRequestSchema, {
+            observed: { composite: { resource } },
+            input: inputOf({ module }),
+          });
+          client.makeUnaryRequest(
+            "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
+            (bytes: Uint8Array) => Buffer.from(bytes),
+            (bytes) => bytes,
+            toBinary(RunFunctionRequestSchema, request),
+            resolve,
+          );
+        });
+      for (const one of XRS) expect(await reconcile(one)).toBeNull();
+      await expect
+        .poll(() => readdirSync(recordDir).map((name) => extname(name)), {
+          timeout: 60_000,
+        })
+        .toEqual(XRS.map(() => ".json"));
+
+      const page = textOf("docs/rolling-out.md")
+        .replaceAll("ghcr.io", registry.authority)
+        .replaceAll("\\\n", "");
+      const codes: unknown[] = [];
+      let output = "";
+      for (const [, language, text = ""] of page.matchAll(
+        /```(\w+)\n(.*?)```/gsu,
+      )) {
+        if (language === "yaml" || language === "mermaid") continue;
+        if (language !== "sh") {
+          expect(output).toMatch(patternOf(text));
+          continue;
+        }
+        for (const line of text.trim().split("\n")) {
+          const [, key, value] =
+            /^kubectl annotate .* (\S+)=(\S+)$/u.exec(line) ?? [];
+          if (key !== undefined) {
+            await reconcile(
+              xr("team-c/invoices", {}, { annotations: { [key]: value } }),
+            );
+            write("pod/log", await server.logged("request explained"));
+          }
+          const { code, stdout, stderr } = await sh(line);
+          codes.push(code);
+          output = stdout + stderr;
+        }
+      }
+
+      expect(codes).toEqual([0, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
+    }, 600_000);
+  },
+);

@@ -1,0 +1,137 @@
+import { spawnSync } from "node:child_process";
+import {
+  chmodSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { isSeq, parseDocument } from "yaml";
+
+import { patternOf, root, textOf } from "../support/committed-files.js";
+import {
+  haveDockerRegistry,
+  startDockerRegistry,
+  type DockerRegistry,
+} from "../support/harness/registry/docker-registry.js";
+import { SHARED_CACHE } from "../support/shared-cache.js";
+import { linkInstalled } from "../support/typescript-example.js";
+
+/** Matches the tutorial's steps: code blocks and edit instructions. */
+const PARTS =
+  /```(?<language>\w+)\n(?<text>.*?)```|[Ii]n\s`(?<file>[^`]+)`,\sreplace\s`(?<from>[^`]+)`\swith\s`(?<to>[^`]+)`/gsu;
+
+/** A listing that starts with a file name in a comment is that whole file. */
+const FILE_COMMENT = /^(?:\/\/|#) (\S+\.(?:ts|yaml))\n/u;
+
+describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
+  let dir = "";
+  let registry: DockerRegistry;
+
+  beforeAll(async () => {
+    dir = mkdtempSync(join(tmpdir(), "tutorial-"));
+    registry = await startDockerRegistry();
+    const program = join(dir, "bin/function-wasm");
+    mkdirSync(join(dir, "bin"));
+    writeFileSync(
+      program,
+      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
+    );
+    chmodSync(program, 0o755);
+  });
+  afterAll(async () => {
+    await registry.stop();
+    rmSync(dir, { recursive: true });
+  });
+
+  /**
+   * Runs a page's commands, writes its files, makes its edits and compares its output.
+   * @returns the commands that failed, each with its exit code
+   */
+  async function follow(page: string, project: string): Promise<string[]> {
+    const folder = join(dir, project);
+    const failed: string[] = [];
+    let output = "";
+    for (const { groups: part = {} } of page.matchAll(PARTS)) {
+      const { file, from, language, text = "", to } = part;
+      const listedFile = FILE_COMMENT.exec(text)?.[1];
+      if (file !== undefined) replaceIn(join(folder, file), from, to);
+      else if (listedFile !== undefined)
+        writeFileSync(join(folder, listedFile), text);
+      else if (language === "ts") {
+        const source = readFileSync(join(folder, "src/function.ts"), "utf8");
+        for (const excerpt of text.split("  // …\n"))
+          expect(source).toContain(excerpt);
+      } else if (language !== "sh") {
+        expect(output).toMatch(patternOf(text));
+        if (output.startsWith("- step:"))
+          replacePipeline(join(folder, "composition.yaml"), output);
+      } else
+        for (const line of text.trim().split("\n")) {
+          if (/^(?:cd|export) /u.test(line)) continue;
+          const isInit = line.includes("module init");
+          const { status, stdout, stderr } = spawnSync("bash", ["-c", line], {
+            cwd: isInit ? dir : folder,
+            encoding: "utf8",
+            env: {
+              ...process.env,
+              PATH: `${join(dir, "bin")}:${process.env["PATH"] ?? ""}`,
+              ...SHARED_CACHE,
+              DOCKER_CONFIG: dir,
+              INSECURE_REGISTRY: registry.authority,
+            },
+          });
+          if (isInit) await linkInstalled(folder);
+          if (status !== 0) failed.push(`${line}: ${String(status)}`);
+          // A page shows the output of a block's last command.
+          output = `${stdout}${stderr}`;
+        }
+    }
+    return failed;
+  }
+
+  it("runs the README's example, with the documented output", async () => {
+    const [, example = ""] = textOf("README.md").split(/^## .*$/mu);
+
+    expect(await follow(example, "buckets")).toEqual([
+      expect.stringMatching(/^function-wasm module compare .*: 1$/u),
+    ]);
+  }, 900_000);
+
+  it("runs each command and edit of the tutorial, with the documented output", async () => {
+    // `npm run test:cluster` runs the rest of the tutorial.
+    const [tutorial = ""] = textOf("docs/tutorial.md")
+      .replaceAll("ghcr.io", registry.authority)
+      .split("\n## In a cluster\n");
+
+    expect(await follow(tutorial, "greeter")).toEqual([
+      "npm test: 1",
+      "function-wasm module run out/greeter.wasm --config '{greeting: 7}': 1",
+    ]);
+    expect(readFileSync(join(dir, "greeter/composition.yaml"), "utf8")).toMatch(
+      /greeter:v0\.2\.0@sha256:[0-9a-f]{64}/u,
+    );
+  }, 900_000);
+});
+
+function replaceIn(file: string, from = "", to = ""): void {
+  const text = readFileSync(file, "utf8");
+  expect(text).toContain(from);
+  writeFileSync(
+    file,
+    text.replace(from, () => to),
+  );
+}
+
+function replacePipeline(file: string, steps: string): void {
+  const composition = parseDocument(readFileSync(file, "utf8"));
+  const { contents } = parseDocument(steps);
+  expect(isSeq(contents)).toBe(true);
+  composition.setIn(["spec", "pipeline"], contents);
+  writeFileSync(file, String(composition));
+}

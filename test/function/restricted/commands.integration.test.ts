@@ -1,0 +1,233 @@
+import { beforeAll, describe, expect, it } from "vitest";
+
+import { codeBlock, codeBlocks } from "../../cluster/code-blocks.js";
+import { textOf } from "../../support/committed-files.js";
+import { cannedModule } from "../../support/canned-module.js";
+import { linkInstalled } from "../../support/typescript-example.js";
+import { useInProcessWorkspace } from "../../support/harness/in-process.js";
+import { composition, xr } from "../../support/harness/workspace.js";
+
+const FLAG = "--module-from-profile restricted";
+const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
+when { context.change == "add" && context.apiVersion == "v1" };`;
+/** A `module.from` step without the restricted profile, as in an old CompositionRevision. */
+const HOOK = {
+  module: { type: "Path", from: "spec.hook" },
+  compositionPolicy: POLICY,
+};
+const resource = { apiVersion: "v1", kind: "ConfigMap" };
+
+const { at, record, run, sh, write } = useInProcessWorkspace();
+beforeAll(async () => {
+  const adding = (name: string) => ({
+    desired: { resources: { [name]: { resource } } },
+  });
+  write("good.wasm", await cannedModule(adding("hook-settings")));
+  write("squat.wasm", await cannedModule(adding("access")));
+  write(
+    "condition.wasm",
+    await cannedModule({ conditions: [{ type: "HookReady" }] }),
+  );
+  write(
+    "conditions.cedar",
+    'permit (principal, action == Action::"setCondition", resource);\n',
+  );
+  write("xr.yaml", xr("team-a/logs", { hook: "squat.wasm" }));
+  write("old.yaml", composition({ hook: HOOK }));
+  write("new.yaml", composition({ hook: { ...HOOK, profile: "restricted" } }));
+  const observed = { db: { resource: { apiVersion: "v1", kind: "Secret" } } };
+  for (const name of ["good", "squat"])
+    record(`${name}.jsonl`, {
+      module: `${name}.wasm`,
+      spec: { hook: `${name}.wasm` },
+      input: HOOK,
+      observed,
+    });
+});
+
+describe("integration/restricted profile", () => {
+  it.each([
+    {
+      name: "accepts a module that only adds a resource",
+      args: "good.wasm",
+      code: 0,
+      want: "permits only adding resources",
+    },
+    {
+      name: "refuses a resource name that lacks the required prefix",
+      args: "squat.wasm --xr xr.yaml",
+      code: 1,
+      want: "(name-prefix)",
+    },
+    {
+      name: "accepts a resource name that matches --name-prefix",
+      args: "squat.wasm --name-prefix acc",
+      code: 0,
+      want: "",
+    },
+    {
+      name: "refuses a module that sets a condition",
+      args: "condition.wasm",
+      code: 1,
+      want: "(setCondition)",
+    },
+    {
+      name: "accepts a condition that --composition-policy permits",
+      args: "condition.wasm --composition-policy conditions.cedar",
+      code: 0,
+      want: "",
+    },
+    {
+      name: "exits with 2 when the --composition-policy file is missing",
+      args: "good.wasm --composition-policy missing.cedar",
+      code: 2,
+      want: "--composition-policy: ",
+    },
+  ])("module run --profile restricted $name", async ({ args, code, want }) => {
+    expect(await run(`module run --profile restricted ${args}`)).toMatchObject({
+      code,
+      stderr: expect.stringContaining(want),
+    });
+  });
+
+  it("render applies the profile when the Input or the flag selects it", async () => {
+    const render = (args: string) =>
+      run(`render xr.yaml --module-dir . ${args}`);
+    const refused = {
+      code: 1,
+      stderr: expect.stringContaining("(name-prefix)"),
+    };
+
+    expect(await render("old.yaml")).toMatchObject({ code: 0 });
+    expect(await render("new.yaml")).toMatchObject(refused);
+    expect(await render(`old.yaml ${FLAG}`)).toMatchObject(refused);
+  });
+
+  it("validate warns about a module.from step without the profile, and checks recorded responses", async () => {
+    const validate = async (args: string) => {
+      const { stdout } = await run(
+        `validate --module-dir . --output json ${args}`,
+      );
+      const { code, limits, profile, warnings } = JSON.parse(stdout);
+      return {
+        code,
+        profile,
+        timeoutMs: limits.timeoutMs,
+        warnings: warnings.map((one) => one.code),
+      };
+    };
+    const restricted = {
+      code: null,
+      profile: "restricted",
+      timeoutMs: 5_000,
+      warnings: ["path-source"],
+    };
+
+    expect(await validate("old.yaml")).toMatchObject({
+      profile: null,
+      warnings: expect.arrayContaining(["no-profile"]),
+    });
+    expect(await validate("new.yaml")).toEqual(restricted);
+    expect(await validate(`old.yaml ${FLAG}`)).toEqual(restricted);
+    expect(await validate("new.yaml --requests squat.jsonl")).toMatchObject({
+      code: "profile-refused",
+    });
+    expect(await validate("new.yaml --requests good.jsonl")).toMatchObject({
+      code: null,
+    });
+  });
+
+  it("module compare applies the profile flag to the module versions that replace module.from", async () => {
+    const compare = (args: string) =>
+      run(`module compare good.wasm squat.wasm ${args}`);
+
+    const without = await compare("--requests good.jsonl");
+    const recorded = await compare(`--requests good.jsonl ${FLAG}`);
+    const live = await compare(
+      `--xrs xr.yaml --composition old.yaml --module squat.wasm ${FLAG}`,
+    );
+
+    expect(without.stdout).not.toContain("(name-prefix)");
+    for (const outcome of [recorded, live])
+      expect(outcome).toMatchObject({
+        code: 1,
+        stdout: expect.stringContaining("(name-prefix)"),
+      });
+  });
+
+  it("module explain shows the profile and the data that it hid from the module", async () => {
+    const { stdout } = await run(
+      `module explain squat.jsonl --module-dir . ${FLAG}`,
+    );
+
+    expect(stdout).toMatch(
+      /^profile +restricted\n +hidden .* observed\.resources\.db$/mu,
+    );
+    expect(stdout).toContain("refused [profile-refused]");
+  });
+
+  it("refuses an unknown profile", async () => {
+    expect(
+      await run("validate old.yaml --module-from-profile baseline"),
+    ).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(
+        /--module-from-profile.*expected restricted/u,
+      ),
+    });
+  });
+});
+
+describe("the examples of the manual", () => {
+  it("the hook of docs/restricted-profile.md is accepted, and then refused, with the documented output", async () => {
+    const [, section = ""] = textOf("docs/restricted-profile.md").split(
+      /^## /mu,
+    );
+    const block = (language: string) => codeBlocks(section, language).join("");
+    const [create = "", accept = "", refuse = ""] = codeBlocks(section, "sh");
+    // A native run applies the same profile, and saves the module's build and compile.
+    const runNatively = (commands: string) =>
+      sh(
+        commands
+          .replace("./build\n", "")
+          .replace("function-wasm", "cd hook && function-wasm")
+          .replace("out/hook.wasm", "--native 'node wasmfn/serve.js'"),
+      );
+    expect(await sh(create)).toMatchObject({ code: 0 });
+    await linkInstalled(at("hook"));
+    write("hook/src/function.ts", block("ts"));
+    write("hook/policy.cedar", block("cedar"));
+
+    expect(await runNatively(accept)).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining(block("yaml")),
+    });
+    expect(await runNatively(refuse)).toMatchObject({
+      code: 1,
+      stderr: expect.stringContaining(
+        block("text").replace("Path hook.wasm", "(native)"),
+      ),
+    });
+  }, 300_000);
+
+  it("the Composition of docs/tenants.md admits only a team's own hook", async () => {
+    const page = "docs/tenants.md";
+    const command = codeBlock(page, "sh", "validate");
+    const foreign = codeBlock(page, "yaml", "team-b/hook");
+    const validate = (composite: string) => {
+      write("tenants/xr.yaml", composite);
+      return sh(`cd tenants && ${command}`);
+    };
+    write("tenants/composition.yaml", codeBlock(page, "yaml", "pipeline:"));
+
+    expect(await validate(foreign)).toMatchObject({
+      code: 1,
+      stdout: expect.stringContaining(codeBlock(page, "text", "pull-refused")),
+    });
+    expect(await validate(foreign.replace("team-b/", "team-a/"))).toMatchObject(
+      {
+        code: 0,
+      },
+    );
+  });
+});

@@ -1,0 +1,335 @@
+import { execFile } from "node:child_process";
+import { X509Certificate } from "node:crypto";
+import { once } from "node:events";
+import {
+  copyFileSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  readlinkSync,
+  renameSync,
+  symlinkSync,
+} from "node:fs";
+import {
+  connect as connectHttp2,
+  type ClientHttp2Session,
+  type IncomingHttpHeaders,
+} from "node:http2";
+import { connect as connectPlainly, createServer } from "node:net";
+import { join } from "node:path";
+import { performance } from "node:perf_hooks";
+import {
+  connect,
+  createSecureContext,
+  type SecureContext,
+  type TLSSocket,
+} from "node:tls";
+import { fileURLToPath } from "node:url";
+
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
+
+import {
+  startFunction,
+  type ServerProcess,
+} from "../../../bench/server-process.js";
+import { missingTool } from "../../support/tools.js";
+import { createCertificateMaker } from "../../support/harness/crossplane-certificates.js";
+
+const maker = createCertificateMaker();
+const made = (file: string) => join(maker.directory, file);
+const program = fileURLToPath(
+  new URL("../../../dist/main.js", import.meta.url),
+);
+
+/** Tests the built program's certificates and connections. */
+describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
+  beforeAll(() => {
+    for (const set of ["old", "new"]) {
+      maker.authority(`${set}-ca`);
+      for (const usage of ["serverAuth", "clientAuth"] as const) {
+        maker.leaf({ name: `${set}-${usage}`, authority: `${set}-ca`, usage });
+      }
+    }
+  });
+  afterAll(() => maker.remove());
+
+  let generation = 0;
+
+  /** Swaps the symlinks of a mounted Secret, as the kubelet does. */
+  function swap(certs: string, certificate: string, key: string, ca: string) {
+    const next = `..${generation++}`;
+    mkdirSync(join(certs, next));
+    copyFileSync(made(`${certificate}.crt`), join(certs, next, "tls.crt"));
+    copyFileSync(made(`${key}.key`), join(certs, next, "tls.key"));
+    copyFileSync(made(`${ca}.crt`), join(certs, next, "ca.crt"));
+    symlinkSync(next, join(certs, "..data_tmp"));
+    renameSync(join(certs, "..data_tmp"), join(certs, "..data"));
+  }
+
+  /** Creates a mounted Secret with the old certificates. */
+  function mount(name: string): string {
+    const certs = made(name);
+    mkdirSync(certs);
+    swap(certs, "old-serverAuth", "old-serverAuth", "old-ca");
+    for (const file of ["tls.crt", "tls.key", "ca.crt"]) {
+      symlinkSync(join("..data", file), join(certs, file));
+    }
+    return certs;
+  }
+
+  const serve = (certs: string, ...flags: string[]) =>
+    startFunction({
+      moduleDir: maker.directory,
+      cacheDir: made(`cache-${generation++}`),
+      flags: ["--tls-certs-dir", certs, ...flags],
+    });
+
+  /** Cached, because parsing the key costs more than a handshake. */
+  const clientContexts = new Map<string, SecureContext>();
+  function clientContext(set: string): SecureContext {
+    const context =
+      clientContexts.get(set) ??
+      createSecureContext({
+        cert: readFileSync(made(`${set}-clientAuth.crt`)),
+        key: readFileSync(made(`${set}-clientAuth.key`)),
+      });
+    clientContexts.set(set, context);
+    return context;
+  }
+
+  async function secureSocket(
+    server: ServerProcess,
+    set: string,
+  ): Promise<TLSSocket> {
+    const socket = connect({
+      host: "127.0.0.1",
+      port: Number(server.address.split(":").at(-1)),
+      servername: "localhost",
+      ALPNProtocols: ["h2"],
+      // OpenSSL clients cannot verify these certificates; Crossplane's Go client can.
+      rejectUnauthorized: false,
+      secureContext: clientContext(set),
+    });
+    socket.on("error", () => undefined);
+    await once(socket, "secureConnect");
+    return socket;
+  }
+
+  function session(socket: TLSSocket): ClientHttp2Session {
+    const opened = connectHttp2("https://localhost", {
+      createConnection: () => socket,
+    });
+    opened.on("error", () => undefined);
+    return opened;
+  }
+
+  /** Whether a health check succeeds on the connection. */
+  async function isServed(opened: ClientHttp2Session): Promise<boolean> {
+    if (opened.destroyed) return false;
+    const stream = opened.request({
+      ":method": "POST",
+      ":path": "/grpc.health.v1.Health/Check",
+      "content-type": "application/grpc",
+      te: "trailers",
+    });
+    let status = "";
+    stream.on("trailers", (trailers: IncomingHttpHeaders) => {
+      status = String(trailers["grpc-status"]);
+    });
+    stream.on("error", () => undefined);
+    stream.resume();
+    stream.end(Buffer.alloc(5));
+    await new Promise((resolve) => stream.on("close", resolve));
+    return status === "0";
+  }
+
+  const fingerprint = (file: string) =>
+    new X509Certificate(readFileSync(file)).fingerprint256;
+
+  // These connections open before all tests and are checked last, so that their timeout elapses
+  // while the other tests run.
+  let silentServer: ServerProcess;
+  let silentLifetimesMs: Promise<number[]>;
+  beforeAll(async () => {
+    silentServer = await serve(mount("silent"));
+    const port = Number(silentServer.address.split(":").at(-1));
+    silentLifetimesMs = Promise.all(
+      Array.from({ length: 50 }, async () => {
+        const startedAtMs = performance.now();
+        const socket = connectPlainly({ host: "127.0.0.1", port })
+          .on("error", () => undefined)
+          .resume();
+        await new Promise((resolve) => socket.on("close", resolve));
+        return performance.now() - startedAtMs;
+      }),
+    );
+  });
+  afterAll(() => silentServer.stop());
+
+  describe("certificate rotation", () => {
+    let server: ServerProcess;
+    let certs: string;
+    beforeAll(async () => {
+      certs = mount("rotating");
+      server = await serve(certs);
+    });
+    afterAll(() => server.stop());
+
+    const shown = async () => {
+      const socket = await secureSocket(server, "old");
+      const found = socket.getPeerX509Certificate()?.fingerprint256;
+      socket.destroy();
+      return found;
+    };
+
+    const accepts = async (set: string) => {
+      const opened = session(await secureSocket(server, set));
+      const accepted = await isServed(opened);
+      opened.destroy();
+      return accepted;
+    };
+
+    it("keeps the last valid certificates while the new key does not match", async () => {
+      swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
+      await server.logged(
+        "cannot reload the certificates; keeping the last valid ones",
+      );
+
+      expect(await shown()).toBe(fingerprint(made("old-serverAuth.crt")));
+      expect(await accepts("old")).toBe(true);
+    });
+
+    it("uses new certificates for new connections, and keeps existing connections open", async () => {
+      const before = session(await secureSocket(server, "old"));
+      expect(await isServed(before)).toBe(true);
+
+      swap(certs, "new-serverAuth", "new-serverAuth", "new-ca");
+
+      await expect
+        .poll(shown, { interval: 200 })
+        .toBe(fingerprint(made("new-serverAuth.crt")));
+      expect(await accepts("new")).toBe(true);
+      expect(await accepts("old")).toBe(false);
+      expect(await isServed(before)).toBe(true);
+      before.destroy();
+    });
+  });
+
+  describe("idle connections", () => {
+    let server: ServerProcess;
+    let listening: number;
+    beforeAll(async () => {
+      server = await serve(mount("idle"));
+      listening = sockets();
+    });
+    afterAll(() => server.stop());
+
+    const sockets = () => {
+      const handles = `/proc/${server.pid}/fd`;
+      return readdirSync(handles).filter((handle) => {
+        try {
+          return readlinkSync(join(handles, handle)).startsWith("socket:");
+        } catch {
+          // The descriptor was closed after it was listed.
+          return false;
+        }
+      }).length;
+    };
+    const residentKb = () =>
+      Number(
+        /^VmRSS:\s+(?<kb>\d+)/m.exec(
+          readFileSync(`/proc/${server.pid}/status`, "utf8"),
+        )?.groups?.["kb"],
+      );
+
+    it("are all served, with bounded memory, when 1,000 are open", async () => {
+      const beforeKb = residentKb();
+      const opened: ClientHttp2Session[] = [];
+      while (opened.length < 1_000) {
+        const batch = Array.from({ length: 50 }, () =>
+          secureSocket(server, "old"),
+        );
+        opened.push(...(await Promise.all(batch)).map(session));
+      }
+      const [first] = opened;
+      expect(await Promise.all(opened.map(isServed))).not.toContain(false);
+      expect(sockets()).toBe(listening + 1_000);
+
+      expect(first !== undefined && (await isServed(first))).toBe(true);
+      expect(residentKb() - beforeKb).toBeLessThan(1_000 * 256);
+
+      for (const each of opened) each.destroy();
+      await expect.poll(sockets).toBe(listening);
+    });
+  });
+
+  describe("startup", () => {
+    const run = (...argv: string[]) =>
+      new Promise<{ code: unknown; stderr: string }>((resolve) => {
+        execFile(
+          process.execPath,
+          [
+            ...[program, "serve", "--cache-dir", made("cache-failed")],
+            ...["--metrics-address", "127.0.0.1:0"],
+            ...["--health-address", "127.0.0.1:0"],
+            ...argv,
+          ],
+          { env: { PATH: process.env["PATH"] }, timeout: 20_000 },
+          (error, _stdout, stderr) => {
+            resolve({ code: error === null ? 0 : error.code, stderr });
+          },
+        );
+      });
+
+    it("fails without --tls-certs-dir or --insecure", async () => {
+      const { code, stderr } = await run("--address", "127.0.0.1:0");
+
+      expect(code).toBe(2);
+      expect(stderr).toMatch(/neither --tls-certs-dir .* nor --insecure/);
+    });
+
+    it("fails when the certificate files are missing", async () => {
+      const { code, stderr } = await run(
+        ...["--address", "127.0.0.1:0", "--tls-certs-dir", made("nowhere")],
+      );
+
+      expect(code).toBe(1);
+      expect(stderr).toMatch(/tls\.crt of --tls-certs-dir .*: ENOENT/);
+    });
+
+    it("fails when the key does not match the certificate", async () => {
+      const certs = mount("mismatched");
+      swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
+
+      const { code, stderr } = await run(
+        ...["--address", "127.0.0.1:0", "--tls-certs-dir", certs],
+      );
+
+      expect(code).toBe(1);
+      expect(stderr).toMatch(/tls\.key is not .* tls\.crt/);
+      expect(stderr).not.toContain("PRIVATE KEY");
+    });
+
+    it("fails when the port is in use", async () => {
+      const occupant = createServer();
+      occupant.listen(0, "127.0.0.1");
+      await once(occupant, "listening");
+      const address = occupant.address();
+      const port = typeof address === "object" ? (address?.port ?? 0) : 0;
+
+      const { code, stderr } = await run(
+        ...["--address", `127.0.0.1:${port}`, "--tls-certs-dir", mount("late")],
+      );
+
+      occupant.close();
+      expect(code).toBe(1);
+      expect(stderr).toContain(
+        `cannot listen on --address 127.0.0.1:${port}: listen EADDRINUSE`,
+      );
+    });
+  });
+
+  it("closes connections that send no ClientHello for 10 s", async () => {
+    expect(Math.min(...(await silentLifetimesMs))).toBeGreaterThan(9_000);
+  });
+});

@@ -1,0 +1,61 @@
+import { describe, expect, it } from "vitest";
+
+import { createDownloads } from "../../../src/loader/cache/downloads.js";
+import { createUseLog } from "../../../src/loader/cache/use-log.js";
+import { clock, tenantScope } from "../../support/engine.js";
+import { digestOf, settle } from "../../engine/fixtures.js";
+import { recordingMetrics } from "../../function/fixtures.js";
+
+function open(quota = null) {
+  return createDownloads(quota, createUseLog(clock), clock, recordingMetrics());
+}
+
+describe("downloads", () => {
+  it("starts a tenant's download even when many other tenants' downloads have stalled", async () => {
+    const downloads = open();
+    const started = [];
+    const stall = (tenant) =>
+      downloads.run(digestOf(0), 0, tenantScope(tenant), () => {
+        started.push(tenant);
+        return new Promise(() => undefined);
+      });
+    for (let tenant = 0; tenant < 20; tenant++)
+      for (let index = 0; index < 5; index++) void stall(`t${tenant}`);
+
+    void stall("victim");
+    void stall(null);
+    await settle();
+
+    expect(started.slice(-2)).toEqual(["victim", null]);
+    expect(started.filter((tenant) => tenant === "t0")).toHaveLength(2);
+    expect(started.filter((tenant) => tenant === "t19")).toHaveLength(1);
+  });
+
+  it("stops a download of unknown size when its compile no longer fits, and releases its reservation", async () => {
+    let reservedBytes = 0;
+    const reserve = (bytes, _digest, _tenant, headroomBytes) => {
+      if (reservedBytes + bytes + headroomBytes > 1_000)
+        return Promise.resolve(null);
+      reservedBytes += bytes;
+      return Promise.resolve(() => (reservedBytes -= bytes));
+    };
+    let writtenBytes = 0;
+    async function* endless() {
+      for (;;) yield await Promise.resolve(new Uint8Array(100));
+    }
+
+    const download = open({ reserve }).run(
+      digestOf(0),
+      0,
+      tenantScope("a"),
+      async (withinQuota) => {
+        for await (const chunk of withinQuota(endless()))
+          writtenBytes += chunk.length;
+      },
+    );
+
+    await expect(download).rejects.toMatchObject({ code: "cache-full" });
+    expect(writtenBytes).toBe(200);
+    expect(reservedBytes).toBe(0);
+  });
+});

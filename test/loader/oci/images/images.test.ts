@@ -1,0 +1,205 @@
+import { setFlagsFromString } from "node:v8";
+import { runInNewContext } from "node:vm";
+import { describe, expect, it } from "vitest";
+import { createAccessProofs } from "../../../../src/loader/cache/access-checks.js";
+import {
+  createImages,
+  type FetchedManifest,
+} from "../../../../src/loader/oci/images/images.js";
+import type { Puller, Registry } from "../../../../src/loader/oci/registry.js";
+import { createAccessStore } from "../../../../src/loader/store/access-store.js";
+import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
+import { openScope } from "../../loading.js";
+import { manualClock, makeDir, recordingLogger } from "../../store/fixtures.js";
+import { digestOf } from "../../store/store-content.js";
+
+const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
+const PULLER: Puller = {
+  at: {
+    registry: "h.test",
+    repository: "a/b",
+    location: "h.test/a/b",
+    tag: null,
+    digest: null,
+  },
+  credential: null,
+  identity: "anonymous",
+};
+const MODULE = { digest: digestOf("module"), sizeBytes: 6 };
+const MANIFEST = { digest: digestOf("manifest"), sizeBytes: 8 };
+
+describe("loader/oci/images/images", () => {
+  it.each([
+    { name: "a Wasm layer", type: "application/wasm", form: "wasm" },
+    {
+      name: "a tar layer",
+      type: "application/vnd.oci.image.layer.v1.tar",
+      form: "tar",
+    },
+  ])(
+    "caches only the digests and sizes, not the annotations, of a manifest with $name",
+    async ({ type, form }) => {
+      const cacheDir = makeDir();
+      const manifest = fetched(annotated(type));
+      const image = {
+        digest: manifest.digest,
+        inIndex: null,
+        config: MODULE.digest,
+        modules: [MODULE],
+        form,
+        manifest: MANIFEST,
+      };
+      const first = open(cacheDir);
+
+      expect(await first.add(manifest, PULLER, openScope())).toStrictEqual(
+        image,
+      );
+      expect(await first.cached(manifest.digest, PULLER)).toStrictEqual(image);
+      // A second instance reads the manifest from disk.
+      const second = open(cacheDir);
+      expect(await second.cached(manifest.digest, PULLER)).toStrictEqual(image);
+      expect(
+        await second.pinned(manifest.digest, PULLER, openScope()),
+      ).toStrictEqual(image);
+    },
+  );
+
+  it("parses an invalid manifest only once for all callers", async () => {
+    const images = open(makeDir());
+    const manifest = fetched("{}");
+    const read = () => refusalOf(images.add(manifest, PULLER, openScope()));
+
+    const refusals = await Promise.all([read(), read()]);
+    refusals.push(await read());
+
+    // Parsing again would create a new error object.
+    expect(refusals[0]).toMatchObject({ code: "artifact-invalid" });
+    for (const refusal of refusals) expect(refusal).toBe(refusals[0]);
+  });
+
+  it("parses an invalid manifest again when its Content-Type changes", async () => {
+    const images = open(makeDir());
+    const { mediaType, ...untyped } = JSON.parse(
+      annotated("application/wasm"),
+    ) as {
+      mediaType: string;
+    };
+    const manifest = fetched(JSON.stringify(untyped));
+    const as = (contentType: string) =>
+      images.add({ ...manifest, contentType }, PULLER, openScope());
+
+    const refusal = await refusalOf(
+      as("application/vnd.oci.image.index.v1+json"),
+    );
+
+    expect(refusal).toMatchObject({ code: "artifact-invalid" });
+    expect(await as(mediaType)).toMatchObject({ modules: [MODULE] });
+  });
+
+  it("does not retain a large Content-Type header when caching a parse error", async () => {
+    const images = open(makeDir());
+    const refuse = (i: number) =>
+      refusalOf(
+        images.add(
+          { ...fetched(`{"a":${i}}`), contentType: `${i}`.padEnd(60_000, "x") },
+          PULLER,
+          openScope(),
+        ),
+      );
+    await refuse(0);
+    const before = usedBytes();
+
+    for (let i = 1; i <= 400; i++) await refuse(i);
+
+    expect(usedBytes() - before).toBeLessThan(400 * 20_000);
+    expect(await refuse(400)).toBe(await refuse(400));
+  });
+
+  it("hides a cached parse error from a caller that was redirected", async () => {
+    const images = open(makeDir());
+    const manifest = fetched('{"crown":"hunter2","crown":"hunter2"}');
+    await refusalOf(images.add(manifest, PULLER, openScope()));
+
+    const refusal = await refusalOf(
+      images.add({ ...manifest, redirectedTo: "in.test" }, PULLER, openScope()),
+    );
+
+    expect(refusal).toMatchObject({
+      code: "artifact-invalid",
+      message:
+        "h.test redirected to another server, which did not send an image manifest with a module",
+      detail: "redirected to in.test",
+    });
+  });
+});
+
+function open(cacheDir: string) {
+  const clock = manualClock();
+  const { logger } = recordingLogger();
+  return createImages({
+    registry: unusedRegistry,
+    proofs: createAccessProofs(
+      createAccessStore(cacheDir, clock, logger),
+      600_000,
+      clock,
+    ),
+    manifests: createBlobStore({ cacheDir, kind: "manifests" }, clock, logger),
+    packed: { isFileOf: () => false },
+    budgetMs: 5_000,
+    clock,
+    logger,
+  });
+}
+
+const unexpectedRequest = () =>
+  Promise.reject(new Error("unexpected registry request"));
+const unusedRegistry: Registry = {
+  manifest: unexpectedRequest,
+  check: unexpectedRequest,
+  blob: unexpectedRequest,
+};
+
+function annotated(moduleType: string): string {
+  const annotations = { "a.test/text": "long ".repeat(1_000) };
+  const layer = (
+    mediaType: string,
+    { digest, sizeBytes: size }: typeof MODULE,
+  ) => ({ mediaType, digest, size, annotations });
+  return JSON.stringify({
+    schemaVersion: 2,
+    mediaType: OCI_MANIFEST,
+    artifactType: "a/b",
+    config: layer("application/vnd.wasm.config.v0+json", MODULE),
+    layers: [
+      layer(moduleType, MODULE),
+      layer("application/vnd.wasmfn.manifest.v1+json", MANIFEST),
+    ],
+    annotations,
+  });
+}
+
+/** A manifest as fetched anonymously. */
+function fetched(text: string): FetchedManifest {
+  return {
+    bytes: Buffer.from(text),
+    digest: digestOf(text),
+    contentType: OCI_MANIFEST,
+    claimedDigest: null,
+    usedCredential: false,
+    redirectedTo: null,
+  };
+}
+
+async function refusalOf(adding: Promise<unknown>): Promise<unknown> {
+  return await adding.then(
+    () => null,
+    (thrown: unknown) => thrown,
+  );
+}
+
+/** Heap usage after garbage collection. */
+function usedBytes(): number {
+  setFlagsFromString("--expose-gc");
+  (runInNewContext("gc") as () => void)();
+  return process.memoryUsage().heapUsed;
+}

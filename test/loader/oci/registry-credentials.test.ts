@@ -1,0 +1,737 @@
+import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { textWithDetail } from "../../../src/loader/error.js";
+import type { LoaderOptions } from "../../../src/loader/index.js";
+import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
+import { pinned, tagged } from "../loading.js";
+import {
+  requestKinds,
+  auth,
+  createRig,
+  failureOf,
+  pull,
+  regcred,
+  type Rig,
+  WASM,
+} from "../pulling.js";
+import { embeddedIpv4 } from "../reference/messages.js";
+
+const LOGIN = { username: "u", password: "hunter2:w" };
+const LOGIN_AUTH = auth(LOGIN.username, LOGIN.password);
+const MANIFEST = '{"name":"greeter"}';
+
+let rig: Rig;
+let registry: ScriptedRegistry;
+
+beforeEach(async () => {
+  rig = createRig();
+  registry = await rig.registry();
+});
+
+afterEach(() => rig.close());
+
+/** Publishes a module as `a/b:v1` and returns a source that uses the step credential `regcred`. */
+function privateModule(at = registry, repository = "a/b") {
+  at.addModule(repository, { wasm: WASM, manifest: MANIFEST, tag: "v1" });
+  const text = `${at.authority}/${repository}:v1`;
+  return tagged(text, { credentials: "regcred" });
+}
+
+function publicModule(at = registry, repository = "a/b") {
+  return { ...privateModule(at, repository), credentials: null };
+}
+
+/** Responds to unauthenticated requests with a 401 and these challenges. */
+function challenge(
+  at: ScriptedRegistry,
+  ...challenges: readonly string[]
+): void {
+  at.intercept(({ path, hasAuthorization }) =>
+    hasAuthorization || !path.startsWith("/v2/")
+      ? "pass"
+      : { status: 401, headers: { "www-authenticate": challenges } },
+  );
+}
+
+function tokenRequests(at: ScriptedRegistry) {
+  return at.requests.filter((request) => request.path === "/token");
+}
+
+/** A loader whose runtime has this Docker config. */
+function withDockerConfig(config: object, options?: Partial<LoaderOptions>) {
+  const text = JSON.stringify(config);
+  const dockerConfigFile = rig.file("config.json", text);
+  return rig.loader({ dockerConfigFile, ...options });
+}
+
+describe("loader/oci/registry: credentials", () => {
+  it.each([
+    { name: "with a credential", credentials: "regcred" },
+    { name: "anonymously", credentials: null },
+  ])(
+    "does not contact an unknown token server named in the challenge when pulling $name",
+    async ({ credentials }) => {
+      const other = await rig.registry();
+      challenge(registry, `Bearer realm="${other.url}/t",service="x"`);
+      const source = { ...privateModule(), credentials };
+      const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+      const error = await failureOf(pull(rig.loader(), source, credentialOf));
+
+      expect(error.code).toBe("token-realm-refused");
+      expect(error.message).toContain(other.url);
+      expect(other.requests).toEqual([]);
+      expect(requestKinds(registry)).toEqual(["GET manifests"]);
+    },
+  );
+
+  it("requests the challenge's full scope", async () => {
+    const source = privateModule();
+    registry.requireBearer(LOGIN);
+    const scope = "repository:a/b:pull,push";
+    challenge(
+      registry,
+      `Bearer realm="${registry.url}/token",scope="${scope}",service="s"`,
+    );
+    const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+    const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+    const queries = tokenRequests(registry).map(({ query }) => [...query]);
+    expect(queries).toEqual([
+      [
+        ["service", "s"],
+        ["scope", scope],
+      ],
+    ]);
+  });
+
+  it.each([
+    {
+      name: "in one header line",
+      challenges: (realm: string) => [
+        `Basic realm="x", bearer realm="${realm}"`,
+      ],
+    },
+    {
+      name: "in two header lines",
+      challenges: (realm: string) => [
+        'Basic realm="x"',
+        `BEARER realm="${realm}"`,
+      ],
+    },
+  ])(
+    "prefers a Bearer challenge after a Basic one, in any letter case, $name",
+    async ({ challenges }) => {
+      const source = privateModule();
+      registry.requireBearer(LOGIN);
+      challenge(registry, ...challenges(`${registry.url}/token`));
+      const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+      const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+      expect(bytes).toEqual(WASM);
+      expect(tokenRequests(registry)).toHaveLength(1);
+    },
+  );
+
+  it("preserves the realm's query and encodes the added parameters", async () => {
+    const source = privateModule();
+    registry.requireBearer(null);
+    challenge(
+      registry,
+      `Bearer realm="${registry.url}/token?x=1&y=a b",service="s&x=2?+"`,
+    );
+    const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+    const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+    expect(tokenRequests(registry).map(({ query }) => [...query])).toEqual([
+      [
+        ["x", "1"],
+        ["y", "a b"],
+        ["service", "s&x=2?+"],
+        ["scope", "repository:a/b:pull"],
+      ],
+    ]);
+  });
+
+  it.each([
+    { name: "no expires_in", fields: { access_token: "hunter2" }, usableS: 54 },
+    {
+      name: "an expires_in of 0",
+      fields: { token: "hunter2", expires_in: 0 },
+      usableS: 54,
+    },
+    {
+      name: "an expires_in of 300 as a string",
+      fields: { token: "hunter2", expires_in: "300" },
+      usableS: 270,
+    },
+    {
+      name: "an empty token, an access_token and an expires_in of 300",
+      fields: { token: "", access_token: "hunter2", expires_in: 300 },
+      usableS: 270,
+    },
+  ])(
+    "caches a token for $usableS s when the token response has $name",
+    async ({ fields, usableS }) => {
+      const source = publicModule();
+      challenge(registry, `Bearer realm="${registry.url}/token"`);
+      registry.intercept(({ path, headers }) => {
+        if (path === "/token")
+          return { status: 200, body: JSON.stringify(fields) };
+        if (headers.authorization === undefined) return "pass";
+        expect(headers.authorization).toBe("Bearer hunter2");
+        return "pass";
+      });
+      const loading = rig.loader();
+
+      await pull(loading, source);
+      expect(tokenRequests(registry)).toHaveLength(1);
+      loading.advance((usableS - 10) * 1000);
+      await pull(loading, source);
+      expect(tokenRequests(registry)).toHaveLength(1);
+      loading.advance(11 * 1000);
+      await pull(loading, source);
+      expect(tokenRequests(registry)).toHaveLength(2);
+    },
+  );
+
+  it("obtains a new token each time one is refused", async () => {
+    const source = privateModule();
+    const tokens = registry.requireBearer(LOGIN, { tokenTtlSeconds: 3600 });
+    const blobGets: string[] = [];
+    registry.intercept(({ method, path }) => {
+      if (method === "GET" && path.includes("/blobs/")) {
+        // Revoke the token before the first request for each layer.
+        if (!blobGets.includes(path)) tokens.revoke();
+        blobGets.push(path);
+      }
+      return "pass";
+    });
+    const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+    const { bytes, manifest } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+    expect(manifest).toBe(MANIFEST);
+    expect(blobGets).toHaveLength(4);
+    expect(tokenRequests(registry)).toHaveLength(3);
+  });
+
+  it("fails when the new token is also refused", async () => {
+    const source = privateModule();
+    registry.requireBearer(LOGIN);
+    registry.intercept(({ method, path }) =>
+      method === "GET" && path.includes("/blobs/")
+        ? {
+            status: 401,
+            headers: {
+              "www-authenticate": `Bearer realm="${registry.url}/token",error="invalid_token"`,
+            },
+          }
+        : "pass",
+    );
+    const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+    const error = await failureOf(pull(rig.loader(), source, credentialOf));
+
+    expect(error.code).toBe("registry-auth-failed");
+    expect(error.message).toContain(
+      `: ${registry.authority} refused the credential`,
+    );
+    expect(
+      requestKinds(registry).filter((each) => each === "GET blobs"),
+    ).toEqual(["GET blobs", "GET blobs"]);
+  });
+
+  it.each([
+    { name: "port", host: "127.0.0.1" },
+    { name: "host", host: "localhost" },
+  ])(
+    "does not send the credential when a blob redirects to another $name",
+    async ({ host }) => {
+      const storage = await rig.registry();
+      storage.intercept(({ hasAuthorization }) =>
+        hasAuthorization ? { status: 400 } : "pass",
+      );
+      privateModule(storage);
+      const source = privateModule();
+      registry.requireBasic(LOGIN);
+      const base = storage.url.replace("127.0.0.1", host);
+      registry.intercept(({ path, hasAuthorization }) =>
+        hasAuthorization && path.includes("/blobs/")
+          ? {
+              status: 307,
+              headers: { location: `${base}${path}?sig=hunter2%2Fx%3D%3D` },
+            }
+          : "pass",
+      );
+      const credentialOf = regcred({ [registry.authority]: LOGIN });
+
+      const { bytes, manifest } = await pull(
+        rig.loader(),
+        source,
+        credentialOf,
+      );
+
+      expect(bytes).toEqual(WASM);
+      expect(manifest).toBe(MANIFEST);
+      expect(requestKinds(storage)).toEqual(["GET blobs", "GET blobs"]);
+      for (const { query, headers } of storage.requests) {
+        expect(query.get("sig")).toBe("hunter2/x==");
+        expect(Object.keys(headers)).not.toContain("cookie");
+      }
+    },
+  );
+
+  it("stops after five redirects, in a chain or a loop", async () => {
+    const source = publicModule();
+    registry.intercept(({ method, path }) => {
+      const hop = /^\/hop(?<hop>[0-9]+)$/u.exec(path)?.groups?.["hop"];
+      return method === "GET" && (hop !== undefined || path.includes("/blobs/"))
+        ? {
+            status: 302,
+            headers: { location: `/hop${Number(hop ?? 0) + 1}?sig=hunter2` },
+          }
+        : "pass";
+    });
+    const circle = publicModule(registry, "in/circles");
+    registry.intercept(({ method, path }) =>
+      method === "GET" && path.startsWith("/v2/in/circles/blobs/")
+        ? { status: 301, headers: { location: path } }
+        : "pass",
+    );
+
+    const chained = await failureOf(pull(rig.loader(), source));
+    const circled = await failureOf(pull(rig.loader(), circle));
+
+    expect(chained.code).toBe("redirect-refused");
+    expect(textWithDetail(chained)).toMatch(
+      new RegExp(
+        `: ${registry.authority}: more than 5 redirects \\(redirected to ${registry.url}/hop6\\)$`,
+      ),
+    );
+    expect(circled.code).toBe("redirect-refused");
+    expect(circled.message).toContain("more than 5 redirects");
+    const gets = registry.requests.filter(
+      ({ method, path }) => method === "GET" && !path.includes("/manifests/"),
+    );
+    expect(gets).toHaveLength(12);
+  });
+
+  it.each([
+    {
+      location: "http://storage.test/blob",
+      want: "HOST redirected to another server over http, which --insecure-registry does not allow (storage.test: http is for localhost, 127.0.0.0/8, [::1] and the hosts in --insecure-registry only)",
+    },
+    { location: "file:///etc/passwd", want: "HOST: redirect to file:" },
+    { location: "gopher://storage.test/", want: "HOST: redirect to gopher:" },
+    {
+      location: "http://u:hunter2@127.0.0.1:PORT/blob",
+      want: "HOST: redirect with a user name or password (redirected to http://127.0.0.1:PORT/blob)",
+    },
+    {
+      location: "http://[::ffff:7f00:1]:PORT/blob",
+      want: `HOST: redirect to an invalid host (redirected to http://[::ffff:7f00:1]:PORT/blob; ${embeddedIpv4("[::ffff:7f00:1]")})`,
+    },
+  ])(
+    "names the target in the error when it refuses a redirect to $location",
+    async (row) => {
+      const { port } = new URL(registry.url);
+      const source = publicModule();
+      registry.intercept(({ method, path }) =>
+        method === "GET" && path.includes("/blobs/")
+          ? {
+              status: 302,
+              headers: { location: row.location.replace("PORT", port) },
+            }
+          : "pass",
+      );
+
+      const message = textWithDetail(
+        await failureOf(pull(rig.loader(), source)),
+      );
+
+      const want = row.want
+        .replace("HOST", registry.authority)
+        .replace("PORT", port);
+      expect(message.endsWith(`: ${want}`), message).toBe(true);
+    },
+  );
+
+  it.each(["the runtime's", "a step's"])(
+    "an entry without a secret does not affect other entries in %s Docker config",
+    async (whose) => {
+      const open = await rig.registry();
+      registry.requireBasic(LOGIN);
+      const auths = {
+        [open.authority]: {},
+        [registry.authority]: { auth: LOGIN_AUTH },
+      };
+      const isStep = whose === "a step's";
+      const loading = isStep ? rig.loader() : withDockerConfig({ auths });
+      const sourceOf = isStep ? privateModule : publicModule;
+
+      const there = await pull(loading, sourceOf(), regcred(auths));
+      expect(loading.lines.filter(({ level }) => level === "warn")).toEqual([]);
+      const here = await pull(loading, sourceOf(open), regcred(auths));
+
+      expect([there.bytes, here.bytes]).toEqual([WASM, WASM]);
+      const warnings = loading.lines.filter(({ level }) => level === "warn");
+      expect(warnings).toHaveLength(1);
+      expect(warnings[0]?.message).toMatch(
+        /has no secret.*, pulling anonymously$/u,
+      );
+      expect(Object.values(warnings[0]?.fields ?? {})).toContain(
+        open.authority,
+      );
+    },
+  );
+
+  it.each([
+    "http://HOST",
+    "https://HOST",
+    "https://HOST/",
+    "https://HOST/v1/",
+    "https://HOST/v2/",
+    "http://HOST/a",
+  ])("accepts a URL as a Docker config key: %s", async (key) => {
+    const source = privateModule();
+    registry.requireBasic(LOGIN);
+    const url = key.replace("HOST", registry.authority);
+    const credentialOf = regcred({ [url]: { auth: LOGIN_AUTH } });
+
+    const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+  });
+
+  it("matches a URL key only to its own host", async () => {
+    const urls = ["https://index.docker.io/v1/", "https://quay.io/v1/"];
+    const keys = [...urls, "http://reg:5000"];
+    const credentialOf = regcred(
+      Object.fromEntries(keys.map((key) => [key, LOGIN])),
+    );
+
+    const error = await failureOf(
+      pull(rig.loader(), privateModule(), credentialOf),
+    );
+
+    expect(error.code).toBe("pull-credential-invalid");
+    expect(error.message).toContain(
+      `no entry for ${registry.authority} (it has: index.docker.io, quay.io, reg:5000)`,
+    );
+    expect(registry.requests).toEqual([]);
+  });
+
+  it("uses the entry with the longest matching path", async () => {
+    const source = privateModule(registry, "org-a/x");
+    registry.requireBasic(LOGIN);
+    const { authority } = registry;
+    const bad = { username: "u", password: "hunter2-wrong" };
+    const credentialOf = regcred({
+      [authority]: bad,
+      [`${authority}/org-a`]: bad,
+      [`${authority}/org-a/x`]: LOGIN,
+      [`${authority}/org-a/x/y`]: bad,
+      [`${authority}/org-a/xx`]: bad,
+    });
+
+    const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+  });
+
+  it("accepts a multi-line key file as the password, as Google's registries require", async () => {
+    const key = `{\n  "type": "service_account",\n  "private_key": "hunter2:\\n"\n}\n`;
+    const login = { username: "_json_key", password: key };
+    const { authority } = registry;
+    const source = privateModule();
+    registry.requireBasic(login);
+    const pair = new Map(
+      Object.entries(login).map(([name, text]) => [name, Buffer.from(text)]),
+    );
+    const fields = { [authority]: login };
+    const encoded = { [authority]: { auth: auth(login.username, key) } };
+
+    const pulls = [
+      pull(rig.loader(), source, () => pair),
+      pull(rig.loader(), source, regcred(fields)),
+      pull(rig.loader(), source, regcred(encoded)),
+      pull(withDockerConfig({ auths: encoded }), publicModule()),
+    ];
+
+    for (const { bytes } of await Promise.all(pulls))
+      expect(bytes).toEqual(WASM);
+  });
+
+  it.each(["org-b/x", "org-a-b/x", "org/org-a"])(
+    "does not use a credential scoped to org-a for the repository %s",
+    async (repository) => {
+      const { authority } = registry;
+      const auths = { [`${authority}/org-a`]: { auth: LOGIN_AUTH } };
+      registry.requireBasic(LOGIN);
+
+      const runtimeError = await failureOf(
+        pull(withDockerConfig({ auths }), publicModule(registry, repository)),
+      );
+      const seen = registry.requests.length;
+      const stepError = await failureOf(
+        pull(rig.loader(), privateModule(registry, repository), regcred(auths)),
+      );
+
+      expect(runtimeError.message).toContain(
+        `: ${authority}: the registry requires authentication`,
+      );
+      expect(seen).toBe(1);
+      expect(registry.requests[0]?.hasAuthorization).toBe(false);
+      expect(stepError.message).toContain(
+        `has no entry for ${authority} (it has: ${authority}/org-a)`,
+      );
+      expect(registry.requests).toHaveLength(seen);
+    },
+  );
+
+  for (const { glob, matches } of [
+    { glob: "*.0.0.1", matches: true },
+    { glob: "1*7.0.*.1", matches: true },
+    { glob: "*.0.1", matches: false },
+    { glob: "*", matches: false },
+    { glob: "*.*.0.0.1", matches: false },
+    { glob: "127.0.0.1*", matches: true },
+  ]) {
+    it(`the wildcard config key ${glob} ${matches ? "matches" : "does not match"} the host 127.0.0.1`, async () => {
+      const source = publicModule();
+      registry.requireBasic(LOGIN);
+      const port = registry.authority.replace(/^.*:/u, "");
+      const loading = withDockerConfig({
+        auths: { [`${glob}:${port}`]: LOGIN },
+      });
+
+      const pulling = pull(loading, source);
+
+      if (matches) expect((await pulling).bytes).toEqual(WASM);
+      else
+        expect((await failureOf(pulling)).message).toContain(
+          "no credential is configured",
+        );
+    });
+  }
+
+  it("a missing credential helper fails only the pulls from its own registry", async () => {
+    const other = await rig.registry();
+    registry.requireBasic(LOGIN);
+    other.requireBasic(LOGIN);
+    const PATH = rig.directory("bin");
+    const loading = withDockerConfig(
+      {
+        auths: {
+          [registry.authority]: { auth: LOGIN_AUTH },
+          [other.authority]: { auth: LOGIN_AUTH },
+        },
+        credHelpers: { [registry.authority]: "nope" },
+        credsStore: "desktop",
+      },
+      { env: { PATH } },
+    );
+
+    const error = await failureOf(pull(loading, publicModule()));
+    const there = await pull(loading, publicModule(other));
+
+    expect(error.code).toBe("pull-credential-invalid");
+    expect(error.message).toContain("docker-credential-nope");
+    expect(error.message).toContain(registry.authority);
+    expect(registry.requests).toEqual([]);
+    expect(there.bytes).toEqual(WASM);
+    expect(loading.lines).toContainEqual({
+      level: "warn",
+      fields: { helper: "desktop" },
+      message: expect.stringContaining("credsStore is missing") as string,
+    });
+  });
+
+  it("reads a legacy .dockercfg", async () => {
+    const source = privateModule();
+    registry.requireBasic(LOGIN);
+    const legacy = { [`https://${registry.authority}/v1/`]: LOGIN };
+    const data = new Map([[".dockercfg", Buffer.from(JSON.stringify(legacy))]]);
+
+    const { bytes } = await pull(rig.loader(), source, () => data);
+
+    expect(bytes).toEqual(WASM);
+  });
+
+  it("lists the supported keys when a step credential has none of them", async () => {
+    const data = new Map([["config.json", Buffer.from("{}")]]);
+
+    const error = await failureOf(
+      pull(rig.loader(), privateModule(), () => data),
+    );
+
+    expect(error.code).toBe("pull-credential-invalid");
+    expect(error.message).toContain("has no supported key");
+    expect(registry.requests).toEqual([]);
+  });
+
+  it.each([
+    { name: "with padding", value: LOGIN_AUTH },
+    { name: "without padding", value: LOGIN_AUTH.replaceAll("=", "") },
+    {
+      name: "with line breaks",
+      value: `${LOGIN_AUTH.slice(0, 4)}\r\n${LOGIN_AUTH.slice(4)}\n`,
+    },
+  ])("reads auth $name", async ({ value }) => {
+    const source = privateModule();
+    registry.requireBasic(LOGIN);
+    const credentialOf = regcred({ [registry.authority]: { auth: value } });
+
+    const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+  });
+
+  it.each([
+    { name: "is not base64", value: "%%%%", want: "auth is not base64" },
+    { name: "has no colon", value: "dXB3", want: "auth has no colon" },
+    { name: "has no user name", value: "OnB3", want: "the user name is empty" },
+    { name: "is truncated", value: "dTpwO", want: "auth is not base64" },
+    {
+      name: "is not UTF-8",
+      value: "//79",
+      want: "auth is not base64 of UTF-8",
+    },
+  ])(
+    "fails instead of pulling anonymously when auth $name",
+    async ({ value, want }) => {
+      const auths = { [registry.authority]: { auth: value } };
+
+      const stepError = await failureOf(
+        pull(rig.loader(), privateModule(), regcred(auths)),
+      );
+      const runtimeError = await failureOf(
+        pull(withDockerConfig({ auths }), publicModule()),
+      );
+
+      for (const { code, message } of [stepError, runtimeError]) {
+        expect(code).toBe("pull-credential-invalid");
+        expect(message).toContain(
+          `the entry for ${registry.authority} cannot be used: ${want}`,
+        );
+        expect(message).not.toContain(value);
+      }
+      expect(registry.requests).toEqual([]);
+    },
+  );
+
+  it("reports a missing credential before sending any request", async () => {
+    const error = await failureOf(
+      pull(rig.loader(), privateModule(), regcred({})),
+    );
+    const missing = await failureOf(pull(rig.loader(), privateModule()));
+
+    expect(error.message).toContain("(it has: none)");
+    expect(missing.code).toBe("pull-credential-missing");
+    expect(missing.message).toBe(
+      `cannot resolve module: module OCI ${registry.authority}/a/b:v1: module.oci.credentials names "regcred", expected a credential of that name on the pipeline step, got none`,
+    );
+    expect(registry.requests).toEqual([]);
+  });
+
+  it("sends a credential only to its own registry", async () => {
+    const other = await rig.registry();
+    registry.requireBasic(LOGIN);
+    other.requireBasic(LOGIN);
+    const auths = { [registry.authority]: { auth: LOGIN_AUTH } };
+    const loading = withDockerConfig({ auths });
+
+    const here = await pull(loading, publicModule());
+    const there = await failureOf(pull(loading, publicModule(other)));
+
+    expect(here.bytes).toEqual(WASM);
+    expect(there.code).toBe("registry-auth-failed");
+    expect(there.message).toContain(
+      `${other.authority}: the registry requires authentication`,
+    );
+    expect(other.requests.map((each) => each.hasAuthorization)).toEqual([
+      false,
+    ]);
+  });
+
+  it("tries anonymous access first", async () => {
+    const open = await rig.registry();
+    registry.requireBasic(LOGIN);
+    const auths = { [registry.authority]: LOGIN, [open.authority]: LOGIN };
+
+    await pull(rig.loader(), privateModule(), regcred(auths));
+    await pull(rig.loader(), privateModule(open), regcred(auths));
+
+    const [first, ...others] = registry.requests;
+    expect(first?.hasAuthorization).toBe(false);
+    expect(others.length).toBeGreaterThan(2);
+    expect(others.every((each) => each.hasAuthorization)).toBe(true);
+    // The public registry never challenged.
+    expect(open.requests.some((each) => each.hasAuthorization)).toBe(false);
+  });
+
+  it("exchanges an identity token for a bearer token", async () => {
+    const source = privateModule();
+    registry.requireBearer(LOGIN, { identityToken: "hunter2-refresh" });
+    const credentialOf = regcred({
+      [registry.authority]: {
+        auth: auth("<token>", "x"),
+        identitytoken: "hunter2-refresh",
+      },
+    });
+
+    const { bytes } = await pull(rig.loader(), source, credentialOf);
+
+    expect(bytes).toEqual(WASM);
+    expect(tokenRequests(registry).map(({ method }) => method)).toEqual([
+      "POST",
+    ]);
+  });
+
+  it.each(["Basic", "Bearer"])(
+    "pulls a private module with %s authentication and logs no warning",
+    async (scheme) => {
+      const source = privateModule();
+      if (scheme === "Basic") registry.requireBasic(LOGIN);
+      else registry.requireBearer(LOGIN);
+      // As `kubectl create secret docker-registry` writes it.
+      const credentialOf = regcred({
+        [registry.authority]: { ...LOGIN, email: "", auth: LOGIN_AUTH },
+      });
+      const loading = rig.loader();
+
+      const pulled = await pull(loading, source, credentialOf);
+
+      expect(pulled).toMatchObject({ bytes: WASM, manifest: MANIFEST });
+      expect(loading.lines.filter(({ level }) => level !== "info")).toEqual([]);
+    },
+  );
+
+  it("normalizes the hostname, so that all spellings share one cache entry", async () => {
+    const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
+    const port = registry.authority.replace(/^.*:/u, "");
+    const loading = rig.loader();
+    const spelled = (host: string) =>
+      pinned(`${host}:${port}/a/b`, manifestDigest);
+
+    const first = await pull(loading, spelled("localhost"));
+    const requests = registry.requests.length;
+    const others = await Promise.all(
+      ["LOCALHOST", "localhost.", "LocalHost."].map((host) =>
+        pull(loading, spelled(host)),
+      ),
+    );
+
+    expect(first.description).toBe(
+      `OCI localhost:${port}/a/b@${manifestDigest}`,
+    );
+    for (const other of others) expect(other).toEqual(first);
+    expect(registry.requests).toHaveLength(requests);
+  });
+});

@@ -1,0 +1,685 @@
+import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import path from "node:path";
+
+import {
+  afterEach,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
+
+import { LoaderError } from "../../../src/loader/error.js";
+import { createNetwork } from "../../../src/loader/transport/network.js";
+import { createRegistry } from "../../../src/loader/oci/registry.js";
+import type { Trust } from "../../../src/loader/signatures/evidence.js";
+import { openTrustedRoot } from "../../../src/loader/signatures/keyless.js";
+import { createSignatures } from "../../../src/loader/signatures/signatures.js";
+import { createSignatureStore } from "../../../src/loader/store/signature-store.js";
+import { readProxies } from "../../../src/util/proxies.js";
+import type { SignatureRequirement } from "../../../src/common/ports.js";
+import type { ScriptedResponse } from "../../support/harness/registry/registry-exchange.js";
+import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
+import { openScope, pinned } from "../loading.js";
+import { createRig, type Rig } from "../pulling.js";
+import { manualClock, recordingLogger } from "../store/fixtures.js";
+import { digestOf } from "../store/store-content.js";
+import {
+  attach,
+  listReferrers,
+  MODULE,
+  REPOSITORY,
+  tagReferrers,
+  tagSignatures,
+} from "./signed-module.js";
+import {
+  bundleOf,
+  envelopeOf,
+  newKey,
+  signedBundle,
+  signedPayload,
+  statementFor,
+  trustIn,
+} from "./signing.js";
+import { startSigstore } from "./sigstore.js";
+
+const SIGNATURE = "https://sigstore.dev/cosign/sign/v1";
+const PROVENANCE = "https://slsa.dev/provenance/v1";
+const LIST = `/v2/${REPOSITORY}/referrers/${MODULE}`;
+const DAY_MS = 86_400_000;
+const ours = newKey();
+const untrusted = newKey();
+const good = signedBundle(MODULE, ours);
+const foreign = signedBundle(MODULE, untrusted);
+
+const IN_BUNDLE = { good: "a bundle that refers to the module" };
+const UNDER_SIG_TAG = { good: "the .sig tag" };
+const FROM_MEMORY = { good: "memory" };
+const FROM_DISK = { good: "the cache directory" };
+const MISSING = {
+  code: "signature-missing",
+  message:
+    "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`, or if it is a copy, copy it again with its signatures (`oras cp -r`)",
+};
+const UNTRUSTED = {
+  code: "signature-invalid",
+  message: expect.stringMatching(
+    /^no valid cosign signature: [^;]* the configured keys$/u,
+  ) as string,
+};
+
+let rig: Rig;
+let registry: ScriptedRegistry;
+
+beforeEach(async () => {
+  rig = createRig();
+  registry = await rig.registry();
+});
+
+afterEach(() => rig.close());
+
+describe("loader/signatures: finds a valid signature", () => {
+  it.each<{ name: string; publish: () => void; verdict: object }>([
+    {
+      name: "on the second page of referrers",
+      publish() {
+        const next = `${LIST}?last=x&n=1`;
+        listReferrers(
+          registry,
+          {
+            referrers: [attestation(0)],
+            link: `<${next}>; rel="next"`,
+          },
+          { at: next, referrers: [attach(registry, good)] },
+        );
+      },
+      verdict: IN_BUNDLE,
+    },
+    {
+      name: "under the referrers tag, listed with the empty artifact type",
+      publish() {
+        const artifactType = "application/vnd.oci.empty.v1+json";
+        tagReferrers(registry, { ...attach(registry, good), artifactType });
+      },
+      verdict: IN_BUNDLE,
+    },
+    {
+      name: "under a .sig tag",
+      publish: () => tagSignatures(registry, signedPayload(MODULE, ours)),
+      verdict: UNDER_SIG_TAG,
+    },
+    {
+      name: "under a .sig tag, after untrusted signatures",
+      publish() {
+        const others = [untrusted, untrusted, ours].map((key) =>
+          signedPayload(MODULE, key),
+        );
+        tagSignatures(registry, ...others);
+      },
+      verdict: UNDER_SIG_TAG,
+    },
+    {
+      name: "after 100 attestations, malformed bundles and untrusted signatures",
+      publish() {
+        const others = Array.from({ length: 98 }, (_, at) => attestation(at));
+        const broken = attach(registry, { text: "{" });
+        const referrers = [...others, broken, attach(registry, foreign)];
+        listReferrers(registry, {
+          referrers: [...referrers, attach(registry, good)],
+        });
+      },
+      verdict: IN_BUNDLE,
+    },
+    {
+      name: "whose annotation specifies another predicate type",
+      publish() {
+        const referrers = [attach(registry, good, PROVENANCE)];
+        listReferrers(registry, { referrers });
+      },
+      verdict: IN_BUNDLE,
+    },
+    {
+      name: "under a .sig tag when the referrers API denies access",
+      publish() {
+        tagSignatures(registry, signedPayload(MODULE, ours));
+        respondWith({ status: 401 }, "/referrers/");
+      },
+      verdict: UNDER_SIG_TAG,
+    },
+  ])("$name", async ({ publish, verdict }) => {
+    publish();
+
+    expect(await createChecks().verdict()).toEqual(verdict);
+  });
+
+  it("among 200 other referrers, by reading the one annotated as a signature first", async () => {
+    const others = Array.from({ length: 200 }, (_, at) => attestation(at));
+    const referrers = [...others, attach(registry, good, SIGNATURE)];
+    listReferrers(registry, { referrers });
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+    expect(registry.requests).toHaveLength(3);
+  });
+
+  it("in the upstream registry when the mirror has none", async () => {
+    const mirror = await rig.registry();
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    const registries = [mirror, registry];
+
+    expect(await createChecks().verdict({ registries })).toEqual(IN_BUNDLE);
+    expect(mirror.requests.length).toBeGreaterThan(0);
+  });
+});
+
+describe("loader/signatures: refuses a module", () => {
+  it("that has no signature", async () => {
+    expect(await createChecks().verdict()).toEqual(MISSING);
+  });
+
+  it("whose only attestation is annotated as a signature", async () => {
+    const { text } = attestationBy(PROVENANCE);
+    const referrers = [attach(registry, { text }, SIGNATURE)];
+    listReferrers(registry, { referrers });
+
+    expect(await createChecks().verdict()).toEqual({
+      code: "signature-invalid",
+      message: `no valid cosign signature: signed statement's predicate type is "${PROVENANCE}", not ${SIGNATURE}`,
+    });
+  });
+
+  it("with invalid signatures, and reports at most five distinct reasons", async () => {
+    const broken = [{ text: "{" }, { text: "[" }];
+    const others = [1, 2, 3, 4].map((n) => attestationBy(`type ${n}`));
+    const bundles = [foreign, ...broken, foreign, ...others];
+    listReferrers(registry, {
+      referrers: bundles.map((bundle) => attach(registry, bundle)),
+    });
+
+    const verdict = await createChecks().verdict();
+
+    const types = [1, 2, 3].map(
+      (n) =>
+        `signed statement's predicate type is "type ${n}", not ${SIGNATURE}`,
+    );
+    const reasons = [
+      "signature does not verify with the configured keys",
+      "its bundle cannot be read",
+      ...types,
+    ];
+    expect(verdict).toEqual({
+      code: "signature-invalid",
+      message: `no valid cosign signature: ${reasons.join("; ")}`,
+    });
+  });
+
+  it("with more referrers than the limit", async () => {
+    const all = Array.from({ length: 102 }, (_, at) => attestation(at));
+    listReferrers(registry, { referrers: all });
+
+    expect(await createChecks().verdict()).toMatchObject({
+      message: expect.stringMatching(
+        /; only its first 101 referrers were checked$/u,
+      ) as unknown,
+    });
+  });
+
+  it.each([400, 405, 501])(
+    "with signature-missing when the referrers API returns %i",
+    async (status) => {
+      respondWith({ status }, "/referrers/");
+
+      expect(await createChecks().verdict()).toEqual(MISSING);
+    },
+  );
+
+  it.each<{
+    name: string;
+    fail: () => unknown;
+    want: string;
+    responseTimeoutMs?: number;
+  }>([
+    {
+      name: "401",
+      fail: () => respondWith({ status: 401 }),
+      want: "the registry requires authentication",
+    },
+    {
+      name: "403",
+      fail: () => respondWith({ status: 403 }),
+      want: "HTTP 403 Forbidden",
+    },
+    {
+      name: "429",
+      fail: () => respondWith({ status: 429 }),
+      want: "HTTP 429 Too Many Requests",
+    },
+    {
+      name: "500",
+      fail: () => respondWith({ status: 500, headers: { "retry-after": 61 } }),
+      want: "HTTP 500 Internal Server Error",
+    },
+    {
+      name: "a refused connection",
+      fail: () => registry.stop(),
+      want: "connection refused (ECONNREFUSED)",
+    },
+    {
+      name: "no response",
+      fail: () => registry.intercept(() => "hang"),
+      want: "no response in time",
+      responseTimeoutMs: 100,
+    },
+  ])(
+    "with signature-unchecked when the registry fails with $name",
+    async (row) => {
+      await row.fail();
+      const checks = createChecks(trustIn(ours), row.responseTimeoutMs);
+
+      expect(await checks.verdict()).toEqual({
+        code: "signature-unchecked",
+        message: expect.stringContaining(
+          `its signature could not be checked: ${registry.authority}: ${row.want}`,
+        ) as string,
+      });
+    },
+  );
+
+  it("with the highest-priority error from two repositories: signature-unchecked, then signature-invalid, then signature-missing", async () => {
+    const mirror = await rig.registry();
+    const registries = [mirror, registry];
+    listReferrers(registry, { referrers: [attach(registry, foreign)] });
+
+    expect(await createChecks().verdict({ registries })).toEqual(UNTRUSTED);
+    mirror.intercept(() => ({ status: 403 }));
+    expect(await createChecks().verdict({ registries })).toMatchObject({
+      code: "signature-unchecked",
+    });
+  });
+});
+
+describe("loader/signatures: referrers pagination", () => {
+  const next = `${LIST}?n=1`;
+
+  it.each<{ name: string; target: (other: ScriptedRegistry) => string }>([
+    { name: "another server", target: ({ url }) => `${url}${next}` },
+    {
+      name: "another repository",
+      target: () => next.replace(REPOSITORY, "a/c"),
+    },
+    {
+      name: "another module",
+      target: () => next.replace(MODULE, digestOf("another module")),
+    },
+  ])("does not follow a next link to $name", async ({ target }) => {
+    const other = await rig.registry();
+    listReferrers(
+      registry,
+      { referrers: [], link: `<${target(other)}>; rel="next"` },
+      // The link's path must not be requested from the original repository either.
+      { at: next, referrers: [attach(registry, good)] },
+    );
+
+    expect(await createChecks().verdict()).toEqual(MISSING);
+    expect(other.requests).toEqual([]);
+    expect(requestPaths("/referrers/")).toEqual([LIST]);
+  });
+
+  it("follows only the link with rel=next", async () => {
+    const link = `<${LIST}>; rel="first", <${next}>; title="a"; rel="next"`;
+    listReferrers(
+      registry,
+      { referrers: [], link },
+      { at: next, referrers: [attach(registry, good)] },
+    );
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+  });
+
+  it("reads a referrer once, even if repeated pages and the referrers tag list it", async () => {
+    const referrers = [attach(registry, foreign)];
+    tagReferrers(registry, ...referrers);
+    listReferrers(registry, { referrers, link: `<${LIST}>; rel="next"` });
+
+    expect(await createChecks().verdict()).toEqual(UNTRUSTED);
+    expect(requestPaths("/blobs/")).toHaveLength(1);
+  });
+});
+
+describe("loader/signatures: in-memory cache", () => {
+  it("caches a refusal for five seconds", async () => {
+    const checks = createChecks();
+    expect(await checks.verdict()).toEqual(MISSING);
+    const requested = registry.requests.length;
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+
+    checks.clock.advance(4_999);
+    expect(await checks.verdict()).toEqual(MISSING);
+    expect(registry.requests).toHaveLength(requested);
+    checks.clock.advance(1);
+    expect(await checks.verdict()).toEqual(IN_BUNDLE);
+  });
+
+  it("shares one lookup between concurrent checks", async () => {
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    const { verdict } = createChecks();
+
+    const verdicts = await Promise.all([verdict(), verdict(), verdict()]);
+
+    expect(verdicts).toEqual([IN_BUNDLE, IN_BUNDLE, IN_BUNDLE]);
+    expect(registry.requests).toHaveLength(3);
+  });
+
+  it("accepts a verified module without the registry or the cache directory", async () => {
+    tagSignatures(registry, signedPayload(MODULE, ours));
+    const checks = createChecks();
+    expect(await checks.verdict()).toEqual(UNDER_SIG_TAG);
+    await registry.stop();
+    writeFileSync(recordFile(), "");
+
+    expect(await checks.verdict()).toEqual(FROM_MEMORY);
+  });
+
+  it.each<{ name: string; change: (checks: Checks) => CheckOptions }>([
+    {
+      name: "the trust material",
+      change({ trust }) {
+        trust(trustIn(untrusted, ours));
+        return {};
+      },
+    },
+    { name: "the requirement", change: () => ({ demand: { key: "another" } }) },
+  ])(
+    "verifies the stored signature again when $name changes",
+    async ({ change }) => {
+      listReferrers(registry, { referrers: [attach(registry, good)] });
+      const checks = createChecks();
+      await checks.verdict();
+      const requested = registry.requests.length;
+
+      const options = change(checks);
+
+      expect(await checks.verdict(options)).toEqual(FROM_DISK);
+      expect(await checks.verdict(options)).toEqual(FROM_MEMORY);
+      expect(registry.requests).toHaveLength(requested);
+    },
+  );
+
+  it("touches a signature's record once a day, so that it does not expire", async () => {
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    const checks = createChecks();
+    await checks.verdict();
+    const usedAtMs = () => Math.round(statSync(recordFile()).mtimeMs);
+    const keptAtMs = usedAtMs();
+
+    checks.clock.advance(DAY_MS - 1);
+    await checks.verdict();
+    expect(usedAtMs()).toBe(keptAtMs);
+    checks.clock.advance(1);
+    expect(await checks.verdict()).toEqual(FROM_MEMORY);
+    expect(usedAtMs()).toBe(checks.clock.nowMs());
+  });
+
+  it("refuses a module after its key is no longer trusted", async () => {
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    const checks = createChecks();
+    await checks.verdict();
+
+    checks.trust(trustIn(untrusted));
+
+    expect(await checks.verdict()).toEqual(UNTRUSTED);
+  });
+});
+
+describe("loader/signatures: a signature stored in the cache directory", () => {
+  beforeEach(async () => {
+    const signed = await rig.registry();
+    tagSignatures(signed, signedPayload(MODULE, ours));
+    await createChecks().verdict({ registries: [signed] });
+  });
+
+  it("is accepted after a restart, without the registry", async () => {
+    await registry.stop();
+
+    expect(await createChecks().verdict()).toEqual(FROM_DISK);
+  });
+
+  it.each<{ name: string; tamper: (kept: string) => string }>([
+    {
+      name: "was edited to name this module instead of another",
+      tamper() {
+        const another = digestOf("another module");
+        const signatures = [signedPayload(another, ours)];
+        return JSON.stringify({ signatures }).replace(another, MODULE);
+      },
+    },
+    {
+      name: "was made with an untrusted key",
+      tamper: () => JSON.stringify({ signatures: [foreign] }),
+    },
+    {
+      name: "is a valid signature of another module",
+      tamper() {
+        const another = signedBundle(digestOf("another module"), ours);
+        return JSON.stringify({ signatures: [another] });
+      },
+    },
+    {
+      name: "is a forged verification result",
+      tamper: () =>
+        JSON.stringify({
+          signatures: [{ kind: "by-key", fingerprint: ours.fingerprint }],
+        }),
+    },
+    { name: "is truncated", tamper: (kept) => kept.slice(0, -1) },
+  ])("is ignored when it $name", async ({ tamper }) => {
+    const kept = readFileSync(recordFile(), "utf8");
+    const tampered = tamper(kept);
+    writeFileSync(recordFile(), tampered);
+
+    expect(tampered).not.toBe(kept);
+    expect(await createChecks().verdict()).toEqual(MISSING);
+  });
+});
+
+describe("loader/signatures: signatures are scoped to a repository", () => {
+  const copy = { demand: { location: "registry.example.test/acme/copy" } };
+
+  it("refuses an unsigned copy after the signed original ran, also after a restart", async () => {
+    const signed = await rig.registry();
+    tagSignatures(signed, signedPayload(MODULE, ours));
+    const checks = createChecks();
+
+    expect(await checks.verdict({ registries: [signed] })).toEqual(
+      UNDER_SIG_TAG,
+    );
+
+    expect(await checks.verdict(copy)).toEqual(MISSING);
+    expect(await createChecks().verdict(copy)).toEqual(MISSING);
+  });
+});
+
+describe("loader/signatures: a legacy record keyed only by digest", () => {
+  const UNCHECKED = { code: "signature-unchecked" };
+  let isDown: boolean;
+
+  beforeEach(() => {
+    isDown = false;
+    registry.intercept(() =>
+      isDown ? { status: 503, headers: { "retry-after": 61 } } : "pass",
+    );
+    mkdirSync(path.dirname(recordFile()), { recursive: true });
+    writeFileSync(recordFile(MODULE), JSON.stringify({ signatures: [good] }));
+  });
+
+  it("is accepted during an outage, and cached for five minutes", async () => {
+    const checks = createChecks();
+    isDown = true;
+    expect(await checks.verdict()).toEqual(FROM_DISK);
+    isDown = false;
+
+    checks.clock.advance(299_999);
+    expect(await checks.verdict()).toEqual(FROM_MEMORY);
+    checks.clock.advance(1);
+    expect(await checks.verdict()).toEqual(MISSING);
+  });
+
+  it("is verified against the current keys", async () => {
+    isDown = true;
+
+    expect(await createChecks(trustIn(untrusted)).verdict()).toMatchObject(
+      UNCHECKED,
+    );
+  });
+
+  it("is not accepted when the registry refuses the credential", async () => {
+    respondWith({ status: 401 });
+
+    expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
+  });
+
+  it("is never accepted again once the repository was found to have no signature", async () => {
+    expect(await createChecks().verdict()).toEqual(MISSING);
+    isDown = true;
+
+    expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
+  });
+
+  it("is migrated to the per-repository format by the next verification, and left in place for a rollback", async () => {
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+
+    const [migrated, legacy] = [recordFile(), recordFile(MODULE)].map((file) =>
+      JSON.parse(readFileSync(file, "utf8")),
+    );
+    expect(migrated).toEqual(legacy);
+  });
+});
+
+describe("loader/signatures: a keyless signature", () => {
+  it("is accepted if the requirement trusts its signer, and otherwise refused with the signer's identity", async () => {
+    const issuer = "https://token.example.test";
+    const identity = "https://git.example.test/acme/fn@refs/heads/main";
+    const sigstore = await startSigstore();
+    const signed = await sigstore.sign(statementFor(MODULE), {
+      issuer,
+      identity,
+    });
+    const referrers = [attach(registry, { text: JSON.stringify(signed) })];
+    listReferrers(registry, { referrers });
+    const root = openTrustedRoot(JSON.stringify(sigstore.trustedRoot));
+    const checks = createChecks({ key: "", keys: null, root });
+    const trusts: SignatureRequirement["trusts"] = (signer) =>
+      Promise.resolve(signer.issuer === issuer && signer.identity === identity);
+
+    expect(await checks.verdict()).toEqual({
+      code: "signature-invalid",
+      message: `no valid cosign signature: keyless signature by ${identity} (issuer ${issuer}) is not trusted for registry.example.test/acme/fn: no trustSigner rule in the operator policy permits it`,
+    });
+    expect(
+      await checks.verdict({ demand: { key: "another", trusts } }),
+    ).toEqual(IN_BUNDLE);
+  });
+});
+
+/** Overrides for one call of {@link Checks}. */
+interface CheckOptions {
+  readonly demand?: Partial<SignatureRequirement>;
+  /** Default: the test's registry. */
+  readonly registries?: readonly ScriptedRegistry[];
+}
+
+type Checks = ReturnType<typeof createChecks>;
+
+/**
+ * Creates a signature checker on the shared cache directory. A second one simulates a restart.
+ * @param responseTimeoutMs how long a registry may take to start responding
+ */
+function createChecks(
+  trusted: Trust = trustIn(ours),
+  responseTimeoutMs = 5_000,
+) {
+  let current = trusted;
+  const clock = manualClock();
+  const { logger, lines } = recordingLogger();
+  const network = createNetwork(
+    {
+      insecureHosts: [],
+      registryCas: new Map(),
+      tokenServers: new Map(),
+      credentialFiles: [],
+      proxies: readProxies({}),
+      resolveBudgetMs: responseTimeoutMs,
+    },
+    clock,
+  );
+  onTestFinished(() => network.close());
+  const signatures = createSignatures({
+    trust: { current: () => current },
+    registry: createRegistry(network.authorizer, network.isPlainHttp),
+    store: createSignatureStore(rig.cacheDir, clock, logger),
+    clock,
+    logger,
+  });
+  return {
+    clock,
+    trust(next: Trust) {
+      current = next;
+    },
+    /** Returns where a valid signature was found, or the error. */
+    async verdict({ demand, registries = [registry] }: CheckOptions = {}) {
+      const before = lines.length;
+      const pullers = registries.map(({ authority }) => {
+        const { ref: at } = pinned(`${authority}/${REPOSITORY}`, MODULE);
+        const puller = { at, credential: null, identity: "anonymous" };
+        return () => Promise.resolve(puller);
+      });
+      const requirement = {
+        key: "",
+        location: "registry.example.test/acme/fn",
+        trusts: () => Promise.resolve(false),
+        ...demand,
+      };
+      try {
+        await signatures.check(MODULE, pullers, requirement, openScope());
+      } catch (thrown) {
+        if (!(thrown instanceof LoaderError)) throw thrown;
+        return { code: thrown.code, message: thrown.message };
+      }
+      return { good: lines[before]?.fields["where"] ?? "memory" };
+    },
+  };
+}
+
+function recordFile(
+  key = digestOf(`registry.example.test/acme/fn@${MODULE}`),
+): string {
+  const hex = key.slice("sha256:".length);
+  return path.join(rig.cacheDir, "signatures", `${hex}.json`);
+}
+
+/** A bundle signed by the trusted key, with a predicate type other than a signature. */
+function attestationBy(predicateType: string) {
+  const statement = statementFor(MODULE, predicateType);
+  return { text: bundleOf(envelopeOf(statement, ours)) };
+}
+
+/** Attaches a distinct attestation to the module. */
+function attestation(at: number) {
+  const text = `${attestationBy(PROVENANCE).text}${" ".repeat(at)}`;
+  return attach(registry, { text });
+}
+
+/** The paths of registry requests that contain `part`. */
+function requestPaths(part: string): readonly string[] {
+  return registry.requests
+    .map((request) => request.path)
+    .filter((requested) => requested.includes(part));
+}
+
+function respondWith(reaction: ScriptedResponse, where = "/v2/"): void {
+  registry.intercept(({ path: requested }) =>
+    requested.includes(where) ? reaction : "pass",
+  );
+}

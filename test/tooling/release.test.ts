@@ -1,0 +1,128 @@
+import { existsSync, readdirSync } from "node:fs";
+import { join } from "node:path";
+
+import { parse } from "yaml";
+import { describe, expect, it } from "vitest";
+
+import { root, textOf } from "../support/committed-files.js";
+
+const workflow = parse(textOf(".github/workflows/release.yaml")) as Workflow;
+const jobs = Object.values(workflow.jobs);
+const steps = jobs.flatMap((job) => job.steps ?? []);
+const scripts = steps.flatMap(({ run }) => run ?? []);
+
+describe("repo/release", () => {
+  it("grants permissions per job, and write access only to the last job", () => {
+    expect(workflow.permissions).toEqual({});
+    expect(jobs.map(({ permissions }) => permissions)).toEqual([
+      ...Array(5).fill({ contents: "read" }),
+      {
+        attestations: "write",
+        contents: "write",
+        "id-token": "write",
+        packages: "write",
+      },
+    ]);
+  });
+
+  it("publishes only after the tests, and after each image has run a module", () => {
+    const { build, publish, test, "check-image": check } = workflow.jobs;
+    const systems = build.strategy.matrix.include
+      .filter(({ image }) => image !== undefined)
+      .map(({ system }) => system);
+
+    expect(publish.needs).toEqual(["test", "check-image"]);
+    expect(test.uses).toBe("./.github/workflows/ci.yaml");
+    expect(check.strategy.matrix.system).toEqual(systems);
+    expect(check.steps.at(-1).run).toContain("scripts/check-image.ts");
+  });
+
+  it("runs npm run audit every day", () => {
+    const { jobs, on } = parse(textOf(".github/workflows/audit.yaml"));
+
+    expect(on.schedule[0].cron).toMatch(/^\d+ \d+ \* \* \*$/u);
+    expect(jobs.audit.steps).toContainEqual({ run: "npm run audit" });
+  });
+
+  it.each(readdirSync(join(root, ".github/workflows")))(
+    "%s pins actions by commit and interpolates nothing into scripts",
+    (name) => {
+      const one = parse(textOf(`.github/workflows/${name}`)) as Workflow;
+
+      expect(one.permissions).toEqual({});
+      const expanded = Object.values(one.jobs)
+        .flatMap((job) => job.steps ?? [])
+        .flatMap((step) =>
+          step.uses?.startsWith("./")
+            ? parse(textOf(`${step.uses}/action.yaml`)).runs.steps
+            : step,
+        );
+      for (const { run, uses } of expanded)
+        if (uses === undefined) expect(run).not.toContain("${{");
+        else expect(uses).toMatch(/@[0-9a-f]{40}$/);
+    },
+  );
+
+  it("points Dependabot only at directories that have a manifest", () => {
+    const { updates } = parse(textOf(".github/dependabot.yml"));
+    const manifestsIn = (dir) => ({
+      npm: "package.json",
+      cargo: "Cargo.toml",
+      gomod: "go.mod",
+      pip: "requirements.txt",
+      "github-actions": dir === "/" ? ".github/workflows" : "action.yaml",
+    });
+
+    for (const update of updates)
+      for (const dir of update.directories ?? [update.directory]) {
+        const manifest = manifestsIn(dir)[update["package-ecosystem"]];
+        const file = join(root, dir, manifest);
+        expect(existsSync(file), file).toBe(true);
+      }
+  });
+
+  it("runs only commands that docs/contributing/releasing.md documents", () => {
+    const documented = commandsIn(textOf("docs/contributing/releasing.md"));
+    const own = scripts.flatMap(commandsIn);
+
+    expect(own.length).toBeGreaterThan(5);
+    for (const command of own) expect(documented).toContain(command);
+  });
+
+  it("builds for the oldest systems that docs/install.md lists", () => {
+    const wanted = workflow.jobs["build"]?.strategy?.matrix.include.map(
+      (each) => each["oldest-system"],
+    );
+
+    const [, table = ""] = textOf("docs/install.md").split("| package ");
+    const named = [...table.matchAll(/(?:glibc|macOS) [\d.]+(?= or newer)/g)];
+    expect(new Set(wanted)).toEqual(new Set(named.map(([system]) => system)));
+  });
+});
+
+interface Workflow {
+  readonly permissions: object;
+  readonly jobs: Readonly<Record<string, Job>>;
+}
+
+interface Job {
+  readonly permissions: object;
+  readonly strategy?: {
+    readonly matrix: { readonly include: Record<string, string>[] };
+  };
+  readonly steps: { readonly uses?: string; readonly run?: string }[];
+}
+
+/** Extracts calls of the release scripts and of skopeo, each with its flag names. */
+function commandsIn(text: string): string[] {
+  return [
+    ...text
+      .replaceAll(/\\\n/g, "")
+      .matchAll(/\b(?:node scripts\/[\w-]+\.mjs|skopeo copy)[^`|\n]*/g),
+  ].map(([line]) =>
+    line
+      .split(" ")
+      .filter((word, index) => index < 2 || word.startsWith("--"))
+      .join(" "),
+  );
+}
