@@ -69,6 +69,7 @@ export default defineConfig(({ mode }) => ({
     chaiConfig: { truncateThreshold: 160 },
     // Program output is recorded, and searched for secrets at the end.
     setupFiles: [
+      "test/support/harness/setup.ts",
       "test/support/output/record-output.ts",
       "test/support/property-runs.ts",
       "test/support/wait-timeouts.ts",

@@ -10,10 +10,10 @@ import { fromBinary } from "@bufbuild/protobuf";
 import { RunFunctionResponseSchema } from "../src/gen/run_function_pb.js";
 import { startDockerRegistry } from "../test/support/harness/registry/docker-registry.js";
 import { type Bench, BIG_TIMEOUT, EXAMPLE_CONFIG } from "./bench.js";
-import { connectFunction } from "./function-client.js";
+import { connectFunction } from "../test/support/harness/client.js";
 import { ascending, percentile } from "./percentile.js";
 import { runFunctionRequest } from "./request.js";
-import { startFunction } from "./server-process.js";
+import { startFunction } from "../test/support/harness/server.js";
 
 const PROGRAM = fileURLToPath(new URL("../dist/main.js", import.meta.url));
 

@@ -1,7 +1,10 @@
 import { fromBinary, toJsonString } from "@bufbuild/protobuf";
 
 import { RunFunctionResponseSchema } from "../src/gen/run_function_pb.js";
-import { connectFunction, type FunctionClient } from "./function-client.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../test/support/harness/client.js";
 import { ascending, percentile } from "./percentile.js";
 import { cpuUs } from "./process-usage.js";
 import { realisticStates } from "./realistic-state.js";

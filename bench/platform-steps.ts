@@ -9,7 +9,10 @@ import { parse } from "@bytecodealliance/jco-transpile/wasm-tools";
 
 import { leb128 } from "../test/support/wasm-binary.js";
 import { type Json, runFunctionRequest, smallState } from "./request.js";
-import { type ServerProcess, startFunction } from "./server-process.js";
+import {
+  type ServerProcess,
+  startFunction,
+} from "../test/support/harness/server.js";
 
 /** What a module does in each run, in this order. */
 export interface Behaviour {

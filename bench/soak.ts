@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import { errorText } from "../src/common/errors.js";
-import { freePort } from "../test/support/free-port.js";
+import { freePort } from "../test/support/harness/free-port.js";
 import { buildGrpcGoClient, hasGo } from "./grpc-go-client.js";
 import { machineText } from "./machine.js";
 import {
@@ -18,7 +18,7 @@ import {
   startFunction,
   withServers,
   type ServerProcess,
-} from "./server-process.js";
+} from "../test/support/harness/server.js";
 import { probeHealth, type ProbeFigures } from "./soak/health-probe.js";
 import { createIdentities, type Identity } from "./soak/identities.js";
 import { load, NO_CALLS, sum, type LoadOutcome } from "./soak/load.js";

@@ -6,7 +6,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 
 import { isListening } from "../src/cli/module/run/native-server.js";
-import { freePort } from "../test/support/free-port.js";
+import { freePort } from "../test/support/harness/free-port.js";
 
 const ROOT = join(import.meta.dirname, "..");
 /** The projects of this run. */

@@ -6,7 +6,11 @@ import {
   type TargetResult,
 } from "./load-client.js";
 import type { RequestParts } from "./request.js";
-import { startEcho, startFunction, withServers } from "./server-process.js";
+import {
+  startEcho,
+  startFunction,
+  withServers,
+} from "../test/support/harness/server.js";
 
 /** The number and concurrency of the calls. */
 export type Pace = Pick<

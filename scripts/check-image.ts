@@ -4,7 +4,7 @@ import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import path from "node:path";
 
-import { connectFunction } from "../bench/function-client.js";
+import { connectFunction } from "../test/support/harness/client.js";
 import { stepRequest } from "../bench/platform-steps.js";
 import { fatalIn } from "../bench/response.js";
 import { serveEchoModule, unpackImage } from "./lib/container.js";

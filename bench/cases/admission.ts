@@ -5,7 +5,10 @@ import { requestFile, type Bench, type Case } from "../bench.js";
 import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";
 import { smallState, type RequestParts } from "../request.js";
-import { startFunction, withServers } from "../server-process.js";
+import {
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 /** A typical policy for a `module.from` step. */

@@ -5,7 +5,7 @@ import {
   startFunction,
   withServers,
   type ServerProcess,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const SPINNERS = 4;

@@ -12,7 +12,7 @@ import {
   type ServerProcess,
   startFunction,
   withServers,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 import { typicalStep } from "./admission.js";
 import { ROUND_CALLS, roundUs } from "./tenants.js";

@@ -7,7 +7,7 @@ import {
   startFunction,
   withServers,
   type ServerProcess,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { formatUs, checkTarget, type Row } from "../table.js";
 
 const TIMEOUT_MS = 100;

@@ -4,7 +4,10 @@ import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import type { Bench, Case } from "../bench.js";
-import { connectFunction, type FunctionClient } from "../function-client.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../test/support/harness/client.js";
 import { ascending, percentile } from "../percentile.js";
 import {
   type Api,
@@ -195,7 +198,7 @@ async function whileCalling<T>(
   setMaxListeners(0, stop.signal);
   const calls = requests.map(async (request) => {
     while (!stop.signal.aborted)
-      await client.call(request, stop.signal).catch(() => null);
+      await client.call(request, { signal: stop.signal }).catch(() => null);
   });
   await delay(500);
   const result = await measure().finally(() => stop.abort());
@@ -229,7 +232,7 @@ async function timeMs(
   signal?: AbortSignal,
 ): Promise<number> {
   const startedMs = performance.now();
-  const fatal = fatalIn(await client.call(request, signal));
+  const fatal = fatalIn(await client.call(request, { signal }));
   if (fatal !== null) throw new Error(fatal);
   return performance.now() - startedMs;
 }

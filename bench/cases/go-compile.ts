@@ -8,10 +8,13 @@ import {
   EXAMPLE_CONFIG,
 } from "../bench.js";
 import { requireSuccess } from "../cold-start.js";
-import { connectFunction } from "../function-client.js";
+import { connectFunction } from "../../test/support/harness/client.js";
 import { cpuWithChildrenUs } from "../process-usage.js";
 import { runFunctionRequest } from "../request.js";
-import { snapshotTaken, startFunction } from "../server-process.js";
+import {
+  snapshotTaken,
+  startFunction,
+} from "../../test/support/harness/server.js";
 import { checkTarget, formatRatio, formatUs } from "../table.js";
 import { buildTemplate } from "../templates.js";
 

@@ -12,7 +12,10 @@ import { requireAllOk, type TargetResult } from "../load-client.js";
 import { stepRequest, writeStep } from "../platform-steps.js";
 import { treeState } from "../request.js";
 import { fatalIn } from "../response.js";
-import { startFunction, type ServerProcess } from "../server-process.js";
+import {
+  startFunction,
+  type ServerProcess,
+} from "../../test/support/harness/server.js";
 import { checkTarget, type Row } from "../table.js";
 import { anonymousMb, memoryOf } from "../process-usage.js";
 

@@ -13,7 +13,10 @@ import {
 } from "../bench.js";
 import type { Guest } from "../guests.js";
 import { requireAllOk } from "../load-client.js";
-import { startFunction, withServers } from "../server-process.js";
+import {
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { childCpuUs } from "../process-usage.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 

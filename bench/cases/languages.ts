@@ -11,7 +11,7 @@ import {
   type ServerProcess,
   snapshotTaken,
   startFunction,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";
 

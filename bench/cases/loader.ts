@@ -10,7 +10,10 @@ import { requestFile, type Bench, type Case } from "../bench.js";
 import { requireAllOk } from "../load-client.js";
 import { ascending, percentile } from "../percentile.js";
 import { startRegistry, type BenchRegistry } from "../registry.js";
-import { startFunction, withServers } from "../server-process.js";
+import {
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { formatUs, checkTarget, type Row } from "../table.js";
 
 /** Calls per sample, because a single call is too short to time accurately. */

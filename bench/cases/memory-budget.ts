@@ -11,7 +11,10 @@ import {
   EXAMPLE_CONFIG,
 } from "../bench.js";
 import { cpuPerCall } from "../cpu-per-call.js";
-import { connectFunction, type FunctionClient } from "../function-client.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../test/support/harness/client.js";
 import { assemble, customSection } from "../guests.js";
 import {
   startApi,
@@ -32,7 +35,7 @@ import {
   snapshotTaken,
   startFunction,
   withServers,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 import { buildTemplate } from "../templates.js";
 

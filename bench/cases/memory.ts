@@ -4,7 +4,10 @@ import { promisify } from "node:util";
 import { requestFile, type Bench, type Case } from "../bench.js";
 import { variants } from "../guests.js";
 import { requireAllOk } from "../load-client.js";
-import { startFunction, withServers } from "../server-process.js";
+import {
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { checkTarget, type Row } from "../table.js";
 
 const DIGESTS = 50;

@@ -28,7 +28,7 @@ import {
   type ServerProcess,
   startFunction,
   withServers,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 
 const MIB = 1024 * 1024;

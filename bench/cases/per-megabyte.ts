@@ -3,7 +3,11 @@ import { ECHO_SMALL, ECHO_WHOLE } from "../echo-methods.js";
 import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";
 import { smallState, treeState } from "../request.js";
-import { startEcho, startFunction, withServers } from "../server-process.js";
+import {
+  startEcho,
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { formatUs, checkTarget, type Row } from "../table.js";
 
 const MB = 1_000_000;

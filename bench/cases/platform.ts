@@ -15,7 +15,10 @@ import {
   RESOURCES,
 } from "../polling.js";
 import { childCpuUs } from "../process-usage.js";
-import { type ServerProcess, startFunction } from "../server-process.js";
+import {
+  type ServerProcess,
+  startFunction,
+} from "../../test/support/harness/server.js";
 import { checkTarget, formatUs, ratioRow, type Row } from "../table.js";
 import { buildTemplate, startNative } from "../templates.js";
 

@@ -5,12 +5,15 @@ import { setTimeout } from "node:timers/promises";
 import pLimit from "p-limit";
 
 import { type Bench, BIG_TIMEOUT, type Case, requestFile } from "../bench.js";
-import { connectFunction } from "../function-client.js";
+import { connectFunction } from "../../test/support/harness/client.js";
 import { requireAllOk, type TargetResult } from "../load-client.js";
 import { ascending, percentile } from "../percentile.js";
 import { realisticStates } from "../realistic-state.js";
 import { runFunctionRequest, smallState } from "../request.js";
-import { startFunction, withServers } from "../server-process.js";
+import {
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { checkTarget, type Row } from "../table.js";
 
 /** A symmetric order, because the server that is measured later is a few percent faster. */

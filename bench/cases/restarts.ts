@@ -5,13 +5,13 @@ import { join } from "node:path";
 import { startDockerRegistry } from "../../test/support/harness/registry/docker-registry.js";
 import type { Bench, Case } from "../bench.js";
 import { coldStartUs, pushModule, requireSuccess } from "../cold-start.js";
-import { connectFunction } from "../function-client.js";
+import { connectFunction } from "../../test/support/harness/client.js";
 import { ascending, percentile } from "../percentile.js";
 import {
   type ServerProcess,
   snapshotTaken,
   startFunction,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget, type Row } from "../table.js";
 import { buildTemplate } from "../templates.js";
 

@@ -9,7 +9,10 @@ import {
 import { type Case, requestFile } from "../bench.js";
 import { requireAllOk } from "../load-client.js";
 import { percentile } from "../percentile.js";
-import { startFunction, withServers } from "../server-process.js";
+import {
+  startFunction,
+  withServers,
+} from "../../test/support/harness/server.js";
 import { formatRatio, formatUs, checkTarget } from "../table.js";
 
 /** The cost of requiring a signature, for a warm request. */

@@ -7,7 +7,7 @@ import { ascending, percentile } from "../percentile.js";
 import { cpuUs, wakeUps } from "../process-usage.js";
 import { realisticStates } from "../realistic-state.js";
 import { runFunctionRequest } from "../request.js";
-import { startFunction } from "../server-process.js";
+import { startFunction } from "../../test/support/harness/server.js";
 import { shuffleMaps } from "../shuffle-maps.js";
 import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 import { buildTemplate, startNative, templateDir } from "../templates.js";

@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import type { Bench, Case } from "../bench.js";
 import { ascending, percentile } from "../percentile.js";
-import { startFunction } from "../server-process.js";
+import { startFunction } from "../../test/support/harness/server.js";
 import { formatUs, checkTarget } from "../table.js";
 
 const POLICY = `

@@ -2,7 +2,7 @@ import { join } from "node:path";
 
 import { type Bench, BIG_TIMEOUT, type Case } from "../bench.js";
 import { requireSuccess } from "../cold-start.js";
-import { connectFunction } from "../function-client.js";
+import { connectFunction } from "../../test/support/harness/client.js";
 import { cpuUs } from "../process-usage.js";
 import {
   type RequestParts,
@@ -13,7 +13,7 @@ import {
   type ServerProcess,
   startFunction,
   withServers,
-} from "../server-process.js";
+} from "../../test/support/harness/server.js";
 import { checkTarget, formatRatio, formatUs, type Row } from "../table.js";
 import { typicalStep } from "./admission.js";
 

@@ -3,7 +3,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import pLimit from "p-limit";
 
-import { connectFunction } from "../function-client.js";
+import { connectFunction } from "../../test/support/harness/client.js";
 import { realisticStates } from "../realistic-state.js";
 import { runFunctionRequest, smallState } from "../request.js";
 import { fatalIn } from "../response.js";

@@ -1,5 +1,4 @@
-import { mkdir, mkdtemp, rename, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, rename, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import {
@@ -8,13 +7,12 @@ import {
   toBinary,
   type JsonObject,
 } from "@bufbuild/protobuf";
-import { Client, credentials } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
   startFunction,
   type ServerProcess,
-} from "../../bench/server-process.js";
+} from "../support/harness/server.js";
 import {
   RunFunctionRequestSchema,
   RunFunctionResponseSchema,
@@ -22,6 +20,11 @@ import {
 } from "../../src/gen/run_function_pb.js";
 import { moduleWithResponse } from "../support/fixed-response.js";
 import { guest } from "../support/guests.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../support/harness/client.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const OPERATOR_POLICY = `
 permit (principal, action in [Action::"setEnv", Action::"spendCredential"], resource)
@@ -44,9 +47,9 @@ describe("smoke/admission", () => {
   let dir: string;
   let policyFile: string;
   let server: ServerProcess;
-  let client: Client;
+  let client: FunctionClient;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "admission-test-"));
+    dir = tempDir();
     const moduleDir = join(dir, "modules");
     policyFile = join(dir, "policy.cedar");
     await mkdir(moduleDir);
@@ -75,12 +78,11 @@ describe("smoke/admission", () => {
       cacheDir: join(dir, "cache"),
       flags: ["--sandbox-policy-file", policyFile],
     });
-    client = new Client(server.address, credentials.createInsecure());
+    client = connectFunction(server.address);
   });
   afterAll(async () => {
     client.close();
     await server.stop();
-    await rm(dir, { recursive: true, force: true });
   });
 
   async function call(
@@ -109,19 +111,7 @@ describe("smoke/admission", () => {
         },
       }),
     );
-    const response = await new Promise<Buffer>((resolve, reject) => {
-      client.makeUnaryRequest(
-        "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
-        (sent: Uint8Array) => Buffer.from(sent),
-        (received) => received,
-        bytes,
-        { deadline: Date.now() + 30_000 },
-        (error, received) => {
-          if (error !== null) reject(error);
-          else resolve(received ?? Buffer.alloc(0));
-        },
-      );
-    });
+    const response = await client.call(bytes, { deadlineMs: 30_000 });
     return fromBinary(RunFunctionResponseSchema, response);
   }
 

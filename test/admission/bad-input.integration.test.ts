@@ -1,13 +1,5 @@
 import { execFileSync } from "node:child_process";
-import {
-  mkdir,
-  mkdtemp,
-  rm,
-  symlink,
-  truncate,
-  writeFile,
-} from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, symlink, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import {
@@ -16,13 +8,13 @@ import {
   toBinary,
   type JsonObject,
 } from "@bufbuild/protobuf";
-import { Client, credentials, status } from "@grpc/grpc-js";
+import { status } from "@grpc/grpc-js";
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
 import {
   startFunction,
   type ServerProcess,
-} from "../../bench/server-process.js";
+} from "../support/harness/server.js";
 import {
   RunFunctionRequestSchema,
   RunFunctionResponseSchema,
@@ -31,6 +23,11 @@ import {
 } from "../../src/gen/run_function_pb.js";
 import { guest } from "../support/guests.js";
 import { htmlPage, precompiledFile } from "../support/hostile-modules.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../support/harness/client.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const MB = 1_000_000;
 const services = ["v1", "v1beta1"].map(
@@ -44,9 +41,9 @@ describe("integration/server/bad-input", () => {
   let dir: string;
   let moduleDir: string;
   let server: ServerProcess;
-  let client: Client;
+  let client: FunctionClient;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "bad-input-test-"));
+    dir = tempDir();
     moduleDir = join(dir, "modules");
     await mkdir(join(moduleDir, "directory"), { recursive: true });
     const flags = ["--max-module-size", "1", "--module-memory-limit", "64"];
@@ -55,13 +52,12 @@ describe("integration/server/bad-input", () => {
       cacheDir: join(dir, "cache"),
       flags,
     });
-    client = new Client(server.address, credentials.createInsecure());
+    client = connectFunction(server.address);
     await writeModule("good.wasm", await guest("v1/hello"));
   });
   afterAll(async () => {
     client.close();
     await server.stop();
-    await rm(dir, { recursive: true, force: true });
   });
 
   async function writeModule(name: string, bytes: Uint8Array): Promise<void> {
@@ -78,19 +74,7 @@ describe("integration/server/bad-input", () => {
 
   /** Sends raw bytes. Resolves to the raw response, or rejects with the gRPC error. */
   function send(bytes: Uint8Array, path = v1Path): Promise<Buffer> {
-    return new Promise((resolve, reject) => {
-      client.makeUnaryRequest(
-        path,
-        (sent: Uint8Array) => Buffer.from(sent),
-        (received) => received,
-        bytes,
-        { deadline: Date.now() + 30_000 },
-        (error, response) => {
-          if (error !== null) reject(error);
-          else resolve(response ?? Buffer.alloc(0));
-        },
-      );
-    });
+    return client.call(bytes, { path, deadlineMs: 30_000 });
   }
 
   async function call(

@@ -1,6 +1,4 @@
-import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { readFile } from "node:fs/promises";
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -26,6 +24,7 @@ import {
   pipelineAround,
   requestBytes,
 } from "../function/fixtures.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const MANIFEST = {
   name: "greeter",
@@ -56,7 +55,7 @@ describe("integration/guestfn", () => {
   let wasm: Uint8Array;
 
   beforeAll(async () => {
-    cacheDir = await mkdtemp(join(tmpdir(), "guestfn-test-"));
+    cacheDir = tempDir();
     wasm = await guestfnComponent();
     engine = await startEngine();
     registry = await startScriptedRegistry();
@@ -70,7 +69,6 @@ describe("integration/guestfn", () => {
     await loader.close();
     await registry.stop();
     await engine.close();
-    await rm(cacheDir, { recursive: true });
   });
 
   /** Publishes the module as guestfn does and runs it as a step. */

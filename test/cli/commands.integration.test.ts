@@ -17,9 +17,9 @@ import {
   keysFile,
 } from "../admission/signed-manifests/signing.js";
 import { newKey, signedPayload } from "../loader/signatures/signing.js";
-import { usePrograms } from "../support/harness/servers.js";
+import { usePrograms } from "../support/harness/programs.js";
 import { useInProcessWorkspace } from "../support/harness/in-process.js";
-import { inputOf, xr } from "../support/harness/workspace.js";
+import { inputOf, withBuckets, xr } from "../support/buckets.js";
 
 const REGISTRY_FLAGS = [
   "--insecure-registry",
@@ -86,7 +86,7 @@ const admitting = COMMANDS.filter(({ admits }) => admits);
 const named = (...names: string[]) =>
   COMMANDS.filter(({ name }) => names.includes(name));
 
-const desk = useInProcessWorkspace();
+const desk = withBuckets(useInProcessWorkspace());
 const programs = usePrograms("suite");
 const key = newKey();
 let origin: ScriptedRegistry;

@@ -1,5 +1,4 @@
 import { spawnSync } from "node:child_process";
-import path from "node:path";
 import { describe, expect, it } from "vitest";
 
 import {
@@ -7,7 +6,8 @@ import {
   loadCommands,
   pathOf,
 } from "../../scripts/lib/command-tree.js";
-import { root, textOf } from "../support/committed-files.js";
+import { textOf } from "../support/committed-files.js";
+import { PROGRAM } from "../support/harness/command.js";
 
 const commands = await loadCommands();
 const rows = commands
@@ -16,8 +16,7 @@ const rows = commands
 const leaves = rows.filter(({ command }) => command.commands.length === 0);
 
 function run(...args: string[]): string {
-  const program = path.join(root, "dist/main.js");
-  return spawnSync(process.execPath, [program, ...args], { encoding: "utf8" })
+  return spawnSync(process.execPath, [PROGRAM, ...args], { encoding: "utf8" })
     .stdout;
 }
 

@@ -1,31 +1,21 @@
-import { spawnSync } from "node:child_process";
-import { fileURLToPath } from "node:url";
-
 import { describe, expect, it } from "vitest";
 
-const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
+import { runCli } from "../support/harness/command.js";
 
 /** Runs the built program. */
-function run(...argv: string[]) {
-  const { status, stdout, stderr } = spawnSync(
-    process.execPath,
-    [PROGRAM, ...argv],
-    { encoding: "utf8", env: { PATH: process.env["PATH"] } },
-  );
-  return { code: status, stdout, stderr };
-}
+const run = (...argv: string[]) => runCli(argv);
 
 describe("integration/command-line", () => {
-  it("suggests the closest command for a typo", () => {
-    expect(run("validat", "f.yaml", "--xr", "x.yaml")).toEqual({
+  it("suggests the closest command for a typo", async () => {
+    expect(await run("validat", "f.yaml", "--xr", "x.yaml")).toEqual({
       code: 2,
       stdout: "",
       stderr: "error: unknown command 'validat'\n(Did you mean validate?)\n",
     });
   });
 
-  it("refuses a positional argument to serve", () => {
-    expect(run("serve", "extra")).toEqual({
+  it("refuses a positional argument to serve", async () => {
+    expect(await run("serve", "extra")).toEqual({
       code: 2,
       stdout: "",
       stderr:
@@ -33,8 +23,8 @@ describe("integration/command-line", () => {
     });
   });
 
-  it("names serve as the default command in --help", () => {
-    const { code, stdout, stderr } = run("--help");
+  it("names serve as the default command in --help", async () => {
+    const { code, stdout, stderr } = await run("--help");
 
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout.replace(/\s+/gu, " ")).toContain(

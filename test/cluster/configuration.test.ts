@@ -6,7 +6,7 @@ import { parse, stringify } from "yaml";
 
 import { textOf } from "../support/committed-files.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { pushConfiguration } from "./configuration-package.js";
 import { API_VERSION } from "./definitions.js";

@@ -6,7 +6,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { patternOf, root } from "../support/committed-files.js";
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { define } from "./definitions.js";
 import { hookStep, hookStepWithoutProfile } from "./hook-step.js";

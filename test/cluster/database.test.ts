@@ -4,7 +4,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { root, textOf } from "../support/committed-files.js";
-import { shell } from "../support/shell.js";
+import { shell } from "../support/harness/command.js";
 import { type Api, connect } from "./api.js";
 import { create, createNamespace, waitFor } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";

@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule } from "../support/canned-module.js";
 import { type Api, connect } from "./api.js";
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";
 import { hookStep, hookStepWith } from "./hook-step.js";

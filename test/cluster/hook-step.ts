@@ -1,7 +1,7 @@
 /** The tenant hook step, as documented in the cookbook. */
 import { parse } from "yaml";
 
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { runOptions } from "./options.js";
 
 const repository = () => `${runOptions().registry}/hooks`;

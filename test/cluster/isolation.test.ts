@@ -2,7 +2,7 @@ import { setTimeout } from "node:timers/promises";
 
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { define } from "./definitions.js";
 import { hookStep, hookStepWithoutProfile } from "./hook-step.js";
 import { create, createNamespace, list } from "./kubectl.js";

@@ -14,7 +14,7 @@ import {
   linkInstalled,
   writeLegacyProject,
 } from "../support/typescript-example.js";
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { runOptions } from "./options.js";
 import { reportingModule } from "./render-module.js";

@@ -2,7 +2,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { type Api, connect } from "./api.js";
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { API_VERSION, define } from "./definitions.js";
 import { create, createNamespace } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";

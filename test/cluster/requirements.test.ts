@@ -4,7 +4,7 @@ import { parse } from "yaml";
 
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
 import { moduleWithResponse } from "../support/fixed-response.js";
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { API_VERSION, define } from "./definitions.js";
 import { create, kubectl, waitFor } from "./kubectl.js";
 import { publishCanned, stepOf } from "./modules.js";

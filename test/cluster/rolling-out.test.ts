@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
 import { root, textOf } from "../support/committed-files.js";
-import { codeBlocks } from "./code-blocks.js";
+import { codeBlocks } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";
 import {

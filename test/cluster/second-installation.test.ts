@@ -2,7 +2,7 @@
 import { afterAll, describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { codeBlock } from "./code-blocks.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { pushConfiguration } from "./configuration-package.js";
 import { define } from "./definitions.js";
 import { hookStep } from "./hook-step.js";

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
 import { patternOf, textOf } from "../support/committed-files.js";
-import { codeBlocks } from "./code-blocks.js";
+import { codeBlocks } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, define } from "./definitions.js";
 import {

@@ -1,13 +1,6 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import {
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { create } from "@bufbuild/protobuf";
@@ -22,16 +15,18 @@ import {
 import { parse } from "yaml";
 
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
-import { patternOf, root, textOf } from "../support/committed-files.js";
+import { patternOf, textOf } from "../support/committed-files.js";
 import {
   type DockerRegistry,
   haveDockerRegistry,
   startDockerRegistry,
 } from "../support/harness/registry/docker-registry.js";
 import { moduleWithResponse } from "../support/fixed-response.js";
-import { freePort } from "../support/free-port.js";
+import { freePort } from "../support/harness/free-port.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import { linkInstalled } from "../support/typescript-example.js";
+import { tempDir } from "../support/harness/workspace.js";
+import { installCli } from "../support/harness/command.js";
 
 /** The page's sections by title. The cluster tests cover a subsection "In a cluster". */
 const SECTIONS = new Map(
@@ -63,20 +58,14 @@ describe.skipIf(!haveDockerRegistry())("integration/cookbook", () => {
   let registry: DockerRegistry;
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), "cookbook-"));
+    dir = tempDir();
     project = dir;
     registry = await startDockerRegistry();
-    mkdirSync(join(dir, "bin"));
-    writeFileSync(
-      join(dir, "bin/function-wasm"),
-      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
-      { mode: 0o755 },
-    );
+    installCli(dir);
     expect(await follow("Set up")).toEqual([]);
   }, SLOW_MS);
   afterAll(async () => {
     await registry.stop();
-    rmSync(dir, { recursive: true });
   });
 
   it(

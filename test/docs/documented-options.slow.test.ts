@@ -1,9 +1,9 @@
 import { spawnSync } from "node:child_process";
-import path from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { committedFiles, root, textOf } from "../support/committed-files.js";
+import { committedFiles, textOf } from "../support/committed-files.js";
+import { PROGRAM } from "../support/harness/command.js";
 
 describe("repo/documented-options", () => {
   it("every function-wasm command and option in the documentation exists", () => {
@@ -22,8 +22,7 @@ describe("repo/documented-options", () => {
     );
     const wrong = [...options].flatMap(([command, named]) => {
       const args = [...command.split(" "), "--help"];
-      const program = path.join(root, "dist/main.js");
-      const { stdout } = spawnSync(process.execPath, [program, ...args], {
+      const { stdout } = spawnSync(process.execPath, [PROGRAM, ...args], {
         encoding: "utf8",
       });
       const known = new Set(stdout.match(/--[a-z][a-z-]*/g));

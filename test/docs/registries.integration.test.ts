@@ -1,9 +1,6 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import type { JsonObject } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -17,10 +14,10 @@ import {
 } from "../support/harness/registry/docker-registry.js";
 import { guest } from "../support/guests.js";
 import { missingTool } from "../support/tools.js";
-import type { Step } from "../support/harness/client.js";
-import { usePrograms, type Program } from "../support/harness/servers.js";
+import type { Step } from "../support/harness/steps.js";
+import { usePrograms, type Program } from "../support/harness/programs.js";
+import { runCli } from "../support/harness/command.js";
 
-const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
 const DOC = readFileSync(
   new URL("../../docs/registries.md", import.meta.url),
   "utf8",
@@ -80,24 +77,14 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       const file = join(programs.dir(), "greeter.wasm");
       await writeFile(file, await guest(guestName));
       const ref = `${registry.authority}/example/greeter:${tag}`;
-      const child = spawn(
-        process.execPath,
-        [PROGRAM, "module", "push", file, ref, ...flags],
-        {
-          stdio: ["ignore", "pipe", "pipe"],
-          env: {
-            PATH: process.env["PATH"],
-            DOCKER_CONFIG: join(programs.dir(), "docker"),
-            REGISTRY_CA: `${registry.authority}=${registry.caFile ?? ""}`,
-          },
-        },
-      );
-      const written = { stdout: "", stderr: "" };
-      for (const name of ["stdout", "stderr"] as const)
-        child[name].setEncoding("utf8").on("data", (chunk: string) => {
-          written[name] += chunk;
-        });
-      expect(await once(child, "close"), written.stderr).toEqual([0, null]);
+      const env = {
+        DOCKER_CONFIG: join(programs.dir(), "docker"),
+        REGISTRY_CA: `${registry.authority}=${registry.caFile ?? ""}`,
+      };
+      const written = await runCli(["module", "push", file, ref, ...flags], {
+        env,
+      });
+      expect(written.code, written.stderr).toBe(0);
       const [pinned = "", ...blocks] = written.stdout.split("\n\n");
       const { module } = parse(blocks.join("\n\n")) as { module: JsonObject };
       return { ref: pinned, digest: pinned.split("@")[1] ?? "", module };

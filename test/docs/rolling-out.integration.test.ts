@@ -2,11 +2,10 @@ import { readdirSync } from "node:fs";
 import { extname } from "node:path";
 
 import { create, toBinary } from "@bufbuild/protobuf";
-import { Client, credentials } from "@grpc/grpc-js";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { stringify } from "yaml";
 
-import { startFunction } from "../../bench/server-process.js";
+import { startFunction } from "../support/harness/server.js";
 import { RunFunctionRequestSchema } from "../../src/gen/run_function_pb.js";
 import { patternOf, textOf } from "../support/committed-files.js";
 import {
@@ -14,15 +13,17 @@ import {
   startDockerRegistry,
 } from "../support/harness/registry/docker-registry.js";
 import { missingTool } from "../support/tools.js";
+import { useWorkspace } from "../support/harness/workspace.js";
 import {
-  composition,
-  inputOf,
   NOT_FOR_C,
   TMP_FOR_ALL,
   TMP_MANIFEST,
-  useWorkspace,
+  composition,
+  inputOf,
+  withBuckets,
   xr,
-} from "../support/harness/workspace.js";
+} from "../support/buckets.js";
+import { connectFunction } from "../support/harness/client.js";
 
 const XRS = [
   xr("team-c/invoices", { region: "" }),
@@ -42,7 +43,7 @@ esac
 describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
   "docs/rolling-out.md",
   () => {
-    const { at, build, run, sh, write } = useWorkspace();
+    const { at, build, run, sh, write } = withBuckets(useWorkspace());
 
     it("runs the documented commands against a recording server and a registry", async () => {
       const registry = await startDockerRegistry();
@@ -78,25 +79,18 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
           at("policy.cedar"),
         ],
       });
-      const client = new Client(server.address, credentials.createInsecure());
+      const client = connectFunction(server.address);
       onTestFinished(async () => {
         client.close();
         await server.stop();
       });
-      const reconcile = (resource: ReturnType<typeof xr>) =>
-        new Promise((resolve) => {
-          const request = create(RunFunctionRequestSchema, {
-            observed: { composite: { resource } },
-            input: inputOf({ module }),
-          });
-          client.makeUnaryRequest(
-            "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
-            (bytes: Uint8Array) => Buffer.from(bytes),
-            (bytes) => bytes,
-            toBinary(RunFunctionRequestSchema, request),
-            resolve,
-          );
+      const reconcile = (resource: ReturnType<typeof xr>) => {
+        const request = create(RunFunctionRequestSchema, {
+          observed: { composite: { resource } },
+          input: inputOf({ module }),
         });
+        return client.call(toBinary(RunFunctionRequestSchema, request));
+      };
       for (const one of XRS) expect(await reconcile(one)).toBeNull();
       await expect
         .poll(() => readdirSync(recordDir).map((name) => extname(name)), {

@@ -1,19 +1,11 @@
 import { spawnSync } from "node:child_process";
-import {
-  chmodSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { isSeq, parseDocument } from "yaml";
 
-import { patternOf, root, textOf } from "../support/committed-files.js";
+import { patternOf, textOf } from "../support/committed-files.js";
 import {
   haveDockerRegistry,
   startDockerRegistry,
@@ -21,6 +13,8 @@ import {
 } from "../support/harness/registry/docker-registry.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import { linkInstalled } from "../support/typescript-example.js";
+import { tempDir } from "../support/harness/workspace.js";
+import { installCli } from "../support/harness/command.js";
 
 /** Matches the tutorial's steps: code blocks and edit instructions. */
 const PARTS =
@@ -34,19 +28,12 @@ describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
   let registry: DockerRegistry;
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), "tutorial-"));
+    dir = tempDir();
     registry = await startDockerRegistry();
-    const program = join(dir, "bin/function-wasm");
-    mkdirSync(join(dir, "bin"));
-    writeFileSync(
-      program,
-      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
-    );
-    chmodSync(program, 0o755);
+    installCli(dir);
   });
   afterAll(async () => {
     await registry.stop();
-    rmSync(dir, { recursive: true });
   });
 
   /**

@@ -1,5 +1,4 @@
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -10,7 +9,8 @@ import {
   startEgressServers,
 } from "../support/egress-server.js";
 import { assembleText, wrapText } from "../support/guests.js";
-import { moduleRun } from "../support/module-run.js";
+import { tempDir } from "../support/harness/workspace.js";
+import { moduleRun } from "../support/harness/command.js";
 
 const MODULE = "module Path m.wasm";
 const FAILED = "an HTTP request failed: sandbox.egress:";
@@ -26,12 +26,11 @@ describe("integration/egress failures", () => {
   let dir: string;
   let servers: EgressServers;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "egress-failures-"));
+    dir = tempDir();
     servers = await startEgressServers();
   });
   afterAll(async () => {
     await servers.close();
-    await rm(dir, { recursive: true });
   });
 
   /** @param abi the manifest's ABI, or null for no manifest */

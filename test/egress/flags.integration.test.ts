@@ -10,10 +10,10 @@ import {
   startConnectProxy,
 } from "../support/connect-proxy.js";
 import { assembleText } from "../support/guests.js";
-import { moduleRun } from "../support/module-run.js";
 import { createCertificateAuthorities } from "../support/harness/certificates.js";
 import { createServers } from "../loader/transport/servers.js";
-import { usePrograms } from "../support/harness/servers.js";
+import { usePrograms } from "../support/harness/programs.js";
+import { moduleRun } from "../support/harness/command.js";
 
 /**
  * A TEST-NET-1 address, which is never routed. The string has the same length as

@@ -5,7 +5,7 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import { httpComponent, repeat, steps } from "../../bench/http-guests.js";
 import { createServers } from "../loader/transport/servers.js";
-import { type Program, usePrograms } from "../support/harness/servers.js";
+import { type Program, usePrograms } from "../support/harness/programs.js";
 
 const GRANT = 'permit (principal, action == Action::"grantEgress", resource);';
 const POLICY = `${GRANT}

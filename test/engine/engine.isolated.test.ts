@@ -1,5 +1,4 @@
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -36,6 +35,7 @@ import {
   useFakeTime,
   type FakeModule,
 } from "./fixtures.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const loaded = vi.hoisted(() => ({ addon: null as NativeAddon | null }));
 vi.mock("../../src/engine/native.js", async (original) => ({
@@ -45,12 +45,11 @@ vi.mock("../../src/engine/native.js", async (original) => ({
 
 let cacheDir: string;
 beforeEach(() => {
-  cacheDir = mkdtempSync(join(tmpdir(), "engine-unit-test-"));
+  cacheDir = tempDir();
   useFakeTime();
 });
 afterEach(() => {
   vi.useRealTimers();
-  rmSync(cacheDir, { recursive: true, force: true });
 });
 
 /** A run in the fake addon. */

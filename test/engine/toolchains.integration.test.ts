@@ -1,8 +1,6 @@
 import { execFile } from "node:child_process";
-import { cp, mkdtemp, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { cp, readFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -15,8 +13,9 @@ import {
 } from "../support/engine.js";
 import { missingTool } from "../support/tools.js";
 import { echo, useRigs } from "../egress/rig.js";
+import { root } from "../support/committed-files.js";
+import { tempDir } from "../support/harness/workspace.js";
 
-const root = fileURLToPath(new URL("../..", import.meta.url));
 const sources = join(root, "test/guests/toolchains");
 
 /** Building and compiling takes half a minute on an idle machine. */
@@ -28,12 +27,11 @@ describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
   let dir: string;
   let engine: TestEngine;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "toolchains-test-"));
+    dir = tempDir();
     engine = await startEngine();
   });
   afterAll(async () => {
     await engine.close();
-    await rm(dir, { recursive: true, force: true });
   });
 
   async function build(

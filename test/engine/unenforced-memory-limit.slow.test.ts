@@ -8,7 +8,7 @@ import { compilerPath } from "../../src/engine/native.js";
 import { MiB, writeModule } from "../support/engine.js";
 import { guest } from "../support/guests.js";
 import { compileBomb } from "../support/hostile-modules.js";
-import { makeDir } from "../loader/store/fixtures.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 /** Runs its arguments with a seccomp filter under which setting RLIMIT_DATA succeeds without effect. */
 const LAUNCHER = `
@@ -36,7 +36,7 @@ int main(int argc, char **argv) {
 }`;
 
 async function compile(wasm: Uint8Array) {
-  const dir = makeDir();
+  const dir = tempDir();
   const launcher = join(dir, "launcher");
   execFileSync("cc", ["-x", "c", "-", "-o", launcher], { input: LAUNCHER });
   const { digest, filePath, sizeBytes } = await writeModule(dir, "m", wasm);

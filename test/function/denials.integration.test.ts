@@ -1,16 +1,15 @@
 import { randomUUID } from "node:crypto";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { fromBinary } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { connectFunction } from "../../bench/function-client.js";
+import { connectFunction } from "../support/harness/client.js";
 import {
   type ServerProcess,
   startFunction,
-} from "../../bench/server-process.js";
+} from "../support/harness/server.js";
 import {
   RunFunctionResponseSchema,
   Severity,
@@ -21,6 +20,7 @@ import {
 } from "../support/egress-server.js";
 import { assembleText } from "../support/guests.js";
 import { requestBytes } from "./fixtures.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 /** Instructions that store `text` in memory, and leave its address and length on the stack. */
 function stored(text: string): string {
@@ -50,7 +50,7 @@ describe("integration/server/denials", () => {
   let client: ReturnType<typeof connectFunction>;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "denials-"));
+    dir = tempDir();
     servers = await startEgressServers();
     await writeFile(
       join(dir, "policy.cedar"),
@@ -68,7 +68,6 @@ describe("integration/server/denials", () => {
     client.close();
     await server.stop();
     await servers.close();
-    await rm(dir, { recursive: true });
   });
 
   /** Returns the module's path, and its fatal result or null. */

@@ -10,7 +10,7 @@ import {
 } from "../support/harness/registry/scripted-registry.js";
 import { recordOutput } from "../support/output/suite-output.js";
 import { createGate } from "../loader/gate.js";
-import { usePrograms, type Program } from "../support/harness/servers.js";
+import { usePrograms, type Program } from "../support/harness/programs.js";
 
 const DIGEST = `sha256:${"a".repeat(64)}`;
 

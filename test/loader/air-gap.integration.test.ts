@@ -7,7 +7,6 @@ import { promisify } from "node:util";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { root } from "../support/committed-files.js";
 import {
   type DockerRegistry,
   startDockerRegistry,
@@ -18,7 +17,8 @@ import {
 } from "../support/harness/registry/signed-repository.js";
 import { missingTool } from "../support/tools.js";
 import { createServers } from "./transport/servers.js";
-import { usePrograms } from "../support/harness/servers.js";
+import { usePrograms } from "../support/harness/programs.js";
+import { PROGRAM } from "../support/harness/command.js";
 
 const USED = "using precompiled code";
 const signed = signedRepositories();
@@ -69,7 +69,7 @@ describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
     if (module === undefined) throw new Error(`no fixture ${fixture}`);
     await publishSigned(outside.authority, repository, module);
     await run(
-      ...[process.execPath, join(root, "dist/main.js"), "module", "compile"],
+      ...[process.execPath, PROGRAM, "module", "compile"],
       ...[
         `${via}/${repository}@${module.subject}`,
         "--compiled-code-key",

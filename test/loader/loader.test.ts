@@ -1,21 +1,17 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { LoaderError } from "../../src/loader/index.js";
 import type { ModuleSource } from "../../src/common/ports.js";
 import { createTestLoader, openScope } from "./loading.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const NO_CONTEXT = { credentialOf: () => null, redirectPolicy: null };
 
 let dir: string;
 
 beforeEach(() => {
-  dir = mkdtempSync(path.join(tmpdir(), "loader-"));
-});
-
-afterEach(() => {
-  rmSync(dir, { recursive: true, force: true });
+  dir = tempDir();
 });
 
 describe("loader/loader", () => {

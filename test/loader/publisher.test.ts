@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
@@ -22,6 +21,7 @@ import {
   sha256,
   Store,
 } from "./oci/push-registry.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const MODULE = Buffer.from("\0asm\x01\0\0\0 a module");
 const MAX_MODULE_BYTES = 1024 * 1024;
@@ -37,13 +37,12 @@ let dir: string;
 let publisher: Publisher | null;
 
 beforeEach(() => {
-  dir = mkdtempSync(path.join(tmpdir(), "publisher-"));
+  dir = tempDir();
   writeFileSync(path.join(dir, "fn.wasm"), MODULE);
   publisher = null;
 });
 afterEach(async () => {
   await publisher?.close();
-  rmSync(dir, { recursive: true });
 });
 
 describe("loader/publisher push", () => {

@@ -1,6 +1,5 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import type {
   Loader,
@@ -16,6 +15,7 @@ import {
 } from "../support/harness/registry/scripted-registry.js";
 import { createTestLoader, openScope, type TestLoader } from "./loading.js";
 import { digestOf } from "./store/store-content.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 export const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 
@@ -35,7 +35,7 @@ export interface Rig {
 }
 
 export function createRig(): Rig {
-  const dir = mkdtempSync(path.join(tmpdir(), "loader-cases-"));
+  const dir = tempDir();
   const cacheDir = path.join(dir, "cache");
   mkdirSync(cacheDir);
   const registries: ScriptedRegistry[] = [];
@@ -65,7 +65,6 @@ export function createRig(): Rig {
     async close() {
       await Promise.all(loaders.map((loader) => loader.close()));
       await Promise.all(registries.map((registry) => registry.stop()));
-      rmSync(dir, { recursive: true, force: true });
     },
   };
 }

@@ -11,8 +11,8 @@ import {
   type ScriptedRegistry,
 } from "../support/harness/registry/scripted-registry.js";
 import { assembleCoreModule } from "../support/wasm-binary.js";
-import type { Step } from "../support/harness/client.js";
-import { usePrograms, type Program } from "../support/harness/servers.js";
+import type { Step } from "../support/harness/steps.js";
+import { usePrograms, type Program } from "../support/harness/programs.js";
 
 const MIB = 1024 * 1024;
 const REPOSITORY = "example/module";

@@ -14,7 +14,7 @@ import {
 } from "../support/hostile-modules.js";
 import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import { createGate } from "./gate.js";
-import { usePrograms } from "../support/harness/servers.js";
+import { usePrograms } from "../support/harness/programs.js";
 
 const MIB = 1024 * 1024;
 const HELLO = ["hello world"];

@@ -5,7 +5,6 @@ import { describe, expect, it } from "vitest";
 
 import { guest } from "../support/guests.js";
 import { compileBomb, slowModule } from "../support/hostile-modules.js";
-import { project } from "../support/project.js";
 import { missingTool } from "../support/tools.js";
 import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import {
@@ -13,7 +12,8 @@ import {
   GO_PRODUCERS,
   op,
 } from "../support/wasm-binary.js";
-import { usePrograms } from "../support/harness/servers.js";
+import { usePrograms } from "../support/harness/programs.js";
+import { project } from "../support/harness/workspace.js";
 
 const programs = usePrograms("test");
 

@@ -7,7 +7,7 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { digestOf } from "../../bench/registry.js";
 import { assembleText } from "../support/guests.js";
 import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
-import { usePrograms } from "../support/harness/servers.js";
+import { usePrograms } from "../support/harness/programs.js";
 
 /** Winch gives each local stack space, and clears it. Cranelift omits the unused ones. */
 const UNUSED_LOCALS = `(local ${"i64 ".repeat(20_000)})`;

@@ -1,16 +1,9 @@
 import { execFileSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
-import {
-  mkdirSync,
-  mkdtempSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import {
   engineOptions,
@@ -29,6 +22,7 @@ import {
   type KeyPair,
 } from "../support/harness/certificates.js";
 import { settingsOf } from "../cli/settings-of.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 let dir: string;
 let authorities: CertificateAuthorities;
@@ -37,15 +31,11 @@ let two: string;
 let leaf: KeyPair;
 
 beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), "settings-"));
+  dir = tempDir();
   authorities = createCertificateAuthorities();
   one = authorities.authority("one");
   two = authorities.authority("two");
   leaf = authorities.leaf({ authority: "one", altNames: "DNS:localhost" });
-});
-
-afterAll(() => {
-  rmSync(dir, { recursive: true });
 });
 
 /** Writes a new file and returns its path. */

@@ -1,56 +1,31 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  chownSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { chownSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-import {
-  afterEach,
-  beforeEach,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
 import { guest } from "../support/guests.js";
 import { interpreterModule } from "../support/interpreter-module.js";
 import { readLogLine } from "../support/log-lines.js";
 import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
-import { connect } from "../support/harness/client.js";
-
-const PROGRAM = fileURLToPath(new URL("../../dist/main.js", import.meta.url));
+import { connect } from "../support/harness/steps.js";
+import { tempDir } from "../support/harness/workspace.js";
+import { startCli } from "../support/harness/command.js";
 
 /** Outside a cluster, all commands share the compiled code in the user's cache. */
 describe("integration/user-cache", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
   beforeEach(async () => {
-    dir = mkdtempSync(join(tmpdir(), "user-cache-"));
+    dir = tempDir();
     writeFileSync(at("hello.wasm"), await guest("v1/hello"));
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
   });
 
   function start(argv: readonly string[], env: NodeJS.ProcessEnv = {}) {
-    const child = spawn(process.execPath, [PROGRAM, ...argv], {
-      stdio: ["ignore", "ignore", "pipe"],
-      env: { PATH: process.env["PATH"], XDG_CACHE_HOME: at("cache"), ...env },
+    const { child, output } = startCli(argv, {
+      env: { XDG_CACHE_HOME: at("cache"), ...env },
     });
-    let stderr = "";
-    child.stderr.setEncoding("utf8").on("data", (text: string) => {
-      stderr += text;
-    });
-    return { child, stderr: () => stderr };
+    return { child, stderr: () => output.stderr };
   }
 
   async function run(...argv: readonly string[]) {

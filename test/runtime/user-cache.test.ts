@@ -1,29 +1,24 @@
 import {
   mkdirSync,
-  mkdtempSync,
   readdirSync,
-  rmSync,
   truncateSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { openUserCache } from "../../src/runtime/user-cache.js";
 import { realClock } from "../function/fixtures.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const GIB = 1024 ** 3;
 const MINUTE_MS = 60_000;
 const NOTHING = { directories: () => [], usedSince: () => [] };
 
 function home(): string {
-  const dir = mkdtempSync(join(tmpdir(), "user-cache-"));
-  onTestFinished(() => {
-    rmSync(dir, { recursive: true });
-  });
+  const dir = tempDir();
   return dir;
 }
 

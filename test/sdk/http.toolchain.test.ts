@@ -3,33 +3,22 @@ import { createHash } from "node:crypto";
 import {
   copyFile,
   mkdir,
-  mkdtemp,
   readdir,
   readFile,
   rm,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
 import { fromBinary, type JsonObject } from "@bufbuild/protobuf";
-import { Client, credentials } from "@grpc/grpc-js";
 import fc from "fast-check";
-import {
-  afterAll,
-  beforeAll,
-  beforeEach,
-  describe,
-  expect,
-  it,
-  vi,
-} from "vitest";
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
 import {
   type ServerProcess,
   startFunction,
-} from "../../bench/server-process.js";
+} from "../support/harness/server.js";
 import {
   RunFunctionResponseSchema,
   Severity,
@@ -43,16 +32,18 @@ import {
   type EgressServers,
   startEgressServers,
 } from "../support/egress-server.js";
-import { moduleRun } from "../support/module-run.js";
 import { missingTool } from "../support/tools.js";
 import { requestBytes } from "../function/fixtures.js";
 import { GO_CASES, RUST_CASES } from "./background-cases.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../support/harness/client.js";
+import { tempDir } from "../support/harness/workspace.js";
+import { PROGRAM, moduleRun } from "../support/harness/command.js";
 
 const TIMEOUT_MS = 900_000;
 const MiB = 1024 * 1024;
-const RUN_FUNCTION =
-  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
-const PROGRAM = join(root, "dist/main.js");
 const GREETING = base64('{"greeting":"hello"}');
 const NO_RULE = 'sandbox.egress: no rule for host "localhost"';
 
@@ -63,10 +54,10 @@ describe("integration/examples-http", () => {
   let dir: string;
   let servers: EgressServers;
   let server: ServerProcess;
-  let client: Client;
+  let client: FunctionClient;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "examples-http-"));
+    dir = tempDir();
     servers = await startEgressServers();
     await mkdir(join(dir, "modules"));
     // The test functions handle a denied request, and report its error.
@@ -77,23 +68,21 @@ describe("integration/examples-http", () => {
     };
     for (const [name, text] of Object.entries(manifests))
       await writeFile(join(dir, `modules/${name}.yaml`), `abi: 1\n${text}`);
-    vi.stubEnv("NODE_EXTRA_CA_CERTS", servers.env.NODE_EXTRA_CA_CERTS);
     server = await startFunction({
       moduleDir: join(dir, "modules"),
       cacheDir: join(dir, "cache"),
       flags: [...servers.flags, "--fast-first-compile"],
+      env: servers.env,
     });
-    client = new Client(server.address, credentials.createInsecure());
+    client = connectFunction(server.address);
   });
   beforeEach(() => {
     servers.requests.length = 0;
   });
   afterAll(async () => {
-    vi.unstubAllEnvs();
     client.close();
     await server.stop();
     await servers.close();
-    await rm(dir, { recursive: true, force: true });
   });
 
   /** Runs a command in a language's project. */
@@ -142,15 +131,7 @@ describe("integration/examples-http", () => {
       env,
       config,
     };
-    const response = await new Promise<Buffer>((resolve, reject) => {
-      client.makeUnaryRequest(
-        RUN_FUNCTION,
-        (bytes: Uint8Array) => Buffer.from(bytes),
-        (bytes) => bytes,
-        requestBytes({ input }),
-        (error, bytes) => (error ? reject(error) : resolve(bytes)),
-      );
-    });
+    const response = await client.call(requestBytes({ input }));
     return fromBinary(RunFunctionResponseSchema, response).results;
   }
 

@@ -1,21 +1,17 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import {
   appendFile,
   copyFile,
   mkdir,
   mkdtemp,
   readFile,
-  rm,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import type { JsonObject, UnknownField } from "@bufbuild/protobuf";
 import { WireType } from "@bufbuild/protobuf/wire";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import {
@@ -39,11 +35,11 @@ import {
 import { missingTool } from "../support/tools.js";
 import { describeNestingLimit } from "./rust/nesting.js";
 import { writeTemplate } from "../support/templates.js";
-import { CLI } from "../support/project.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
+import { tempDir } from "../support/harness/workspace.js";
+import { CLI, runCommand } from "../support/harness/command.js";
 
 const TIMEOUT_MS = 900_000;
-const program = join(root, "dist/main.js");
 
 /**
  * The module name that replaces `greeter`. It deliberately collides with a standard library module.
@@ -81,11 +77,8 @@ const examples = [
 /** Copies, builds, tests and runs each template as a new module author would. */
 describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
   let parent = "";
-  beforeAll(async () => {
-    parent = await mkdtemp(join(tmpdir(), "examples-rust-python-test-"));
-  });
-  afterAll(async () => {
-    await rm(parent, { recursive: true, force: true });
+  beforeAll(() => {
+    parent = tempDir();
   });
 
   for (const { language, isSkipped, env, invalidLabel, addTests } of examples)
@@ -116,7 +109,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
 
       it("returns a greeting with module run", async () => {
         const { code, output } = await run(
-          `node ${program} module run out/${NAME}.wasm --xr xr.yaml --config '{greeting: hi}' --output json`,
+          `${CLI} module run out/${NAME}.wasm --xr xr.yaml --config '{greeting: hi}' --output json`,
         );
 
         expect(code, output).toBe(0);
@@ -130,7 +123,7 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
         "gives the module's response with module run --native",
         async () => {
           const moduleRun = (args: string) =>
-            run(`node ${program} module run ${args} --xr xr.yaml 2>/dev/null`);
+            run(`${CLI} module run ${args} --xr xr.yaml 2>/dev/null`);
 
           expect(
             await moduleRun("--native '.venv/bin/python -m function.main'"),
@@ -139,16 +132,14 @@ describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
       );
 
       it("records its adapter's version", async () => {
-        const { output } = await run(
-          `node ${program} module inspect out/${NAME}.wasm`,
-        );
+        const { output } = await run(`${CLI} module inspect out/${NAME}.wasm`);
 
         expect(output).toMatch(new RegExp(`^adapter: ${language} \\d+$`, "mu"));
       });
 
       it("renders with its Composition", async () => {
         const { code, output } = await run(
-          `node ${program} render xr.yaml composition.yaml --xrd xrd.yaml --module-dir out`,
+          `${CLI} render xr.yaml composition.yaml --xrd xrd.yaml --module-dir out`,
         );
 
         expect(code, output).toBe(0);
@@ -294,20 +285,10 @@ async function writeProgram(file: string, text: string): Promise<void> {
   await writeFile(file, text, { mode: 0o755 });
 }
 
-async function runBash(
-  command: string,
-  cwd: string,
-  env: NodeJS.ProcessEnv,
-): Promise<{ code: number | null; output: string }> {
-  const child = spawn("bash", ["-c", command], {
+async function runBash(command: string, cwd: string, env: NodeJS.ProcessEnv) {
+  const { code, stdout } = await runCommand(["bash", "--norc", "-c", command], {
     cwd,
     env: { ...process.env, ...env },
-    stdio: ["ignore", "pipe", "pipe"],
   });
-  let output = "";
-  child.stdout.setEncoding("utf8").on("data", (text: string) => {
-    output += text;
-  });
-  const [code] = (await once(child, "close")) as [number | null];
-  return { code, output };
+  return { code, output: stdout };
 }

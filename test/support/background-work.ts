@@ -4,7 +4,7 @@ import { text } from "node:stream/consumers";
 import { promisify } from "node:util";
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
-import { Client, credentials, status } from "@grpc/grpc-js";
+import { status } from "@grpc/grpc-js";
 import { afterAll, describe, expect, it } from "vitest";
 
 import {
@@ -14,10 +14,9 @@ import {
   Severity,
 } from "../../src/gen/run_function_pb.js";
 import { HOUR_MS } from "./engine.js";
-import { freePort } from "./free-port.js";
+import { freePort } from "./harness/free-port.js";
+import { connectFunction } from "./harness/client.js";
 
-const RUN_FUNCTION =
-  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 /** How long a server that never responds is waited for. */
 const HANG_MS = 300;
 
@@ -116,12 +115,12 @@ async function startServer(subject: BackgroundSubject): Promise<NativeServer> {
   const [command = "", ...args] = argv;
   const child = spawn(command, args, { cwd });
   child.stdout.resume();
-  const client = new Client(address, credentials.createInsecure(), {
+  const client = connectFunction(address, undefined, {
     "grpc.initial_reconnect_backoff_ms": 50,
     "grpc.max_reconnect_backoff_ms": 50,
   });
   await Promise.race([
-    promisify(client.waitForReady.bind(client))(Infinity),
+    promisify(client.grpc.waitForReady.bind(client.grpc))(Infinity),
     text(child.stderr).then((stderr) => {
       throw new Error(`the native server ended: ${stderr}`);
     }),
@@ -130,13 +129,11 @@ async function startServer(subject: BackgroundSubject): Promise<NativeServer> {
     async call(background, timeoutMs) {
       const input = { background };
       const request = create(RunFunctionRequestSchema, { input });
-      const response = await promisify(client.makeUnaryRequest.bind(client))(
-        RUN_FUNCTION,
-        () => Buffer.from(toBinary(RunFunctionRequestSchema, request)),
-        (bytes) => fromBinary(RunFunctionResponseSchema, bytes),
-        request,
-        { deadline: Date.now() + timeoutMs },
+      const bytes = await client.call(
+        toBinary(RunFunctionRequestSchema, request),
+        { deadlineMs: timeoutMs },
       );
+      const response = fromBinary(RunFunctionResponseSchema, bytes);
       return messagesOf(response.results);
     },
     isRunning: () => child.exitCode === null && child.signalCode === null,

@@ -8,7 +8,7 @@ import {
 import { createServer as createTlsServer } from "node:https";
 import { connect, type Socket } from "node:net";
 
-import { freePort } from "./free-port.js";
+import { freePort } from "./harness/free-port.js";
 
 /** A local HTTP proxy that routes every target to a local port. */
 export interface ConnectProxy {

@@ -1,7 +1,6 @@
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
+import { writeFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { gzipSync } from "node:zlib";
 
@@ -9,6 +8,7 @@ import { stringify } from "yaml";
 
 import { createCertificateAuthorities } from "./harness/certificates.js";
 import { createServers } from "../loader/transport/servers.js";
+import { tempDir } from "./harness/workspace.js";
 
 export interface ReceivedRequest {
   readonly method: string;
@@ -102,7 +102,7 @@ export async function startEgressServers(): Promise<EgressServers> {
   ];
   const requires = stringify({ requires: { egress: { http: rules } } });
 
-  const dir = await mkdtemp(join(tmpdir(), "egress-server-"));
+  const dir = tempDir();
   const manifestFile = (abi: number) => join(dir, `wasmfn-abi-${abi}.yaml`);
   await writeFile(join(dir, "ca.crt"), ca);
   await writeFile(join(dir, "operator.cedar"), POLICY);
@@ -121,7 +121,6 @@ export async function startEgressServers(): Promise<EgressServers> {
     requests,
     async close() {
       await servers.close();
-      await rm(dir, { recursive: true });
     },
   };
 }

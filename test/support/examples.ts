@@ -1,6 +1,4 @@
 /** Builds the examples from source, and renders them with the built program. */
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { copyFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -10,6 +8,7 @@ import { parseAllDocuments } from "yaml";
 
 import { root } from "./committed-files.js";
 import { builtOnce } from "./built-once.js";
+import { PROGRAM, runCommand } from "./harness/command.js";
 
 const xrFile = join(root, "examples/go/xr.yaml");
 
@@ -29,7 +28,7 @@ async function build(example: string, to: string): Promise<void> {
   const script = join(folder, "build");
   const { code, output } = existsSync(script)
     ? await run("bash", [script])
-    : await run(join(root, "dist/main.js"), ["module", "build", folder]);
+    : await run(PROGRAM, ["module", "build", folder]);
   expect(code, output).toBe(0);
   const file = example === "wat" ? "echo-v1.wasm" : "greeter.wasm";
   await copyFile(join(folder, "out", file), to);
@@ -85,7 +84,7 @@ export async function renderExample(
     }),
   );
   return await run(process.execPath, [
-    join(root, "dist/main.js"),
+    PROGRAM,
     "render",
     ...[xrFile, composition, "--timeout", "3m"],
     ...["--target", target],
@@ -157,16 +156,8 @@ export async function run(
   args: string[],
   env: NodeJS.ProcessEnv = {},
 ): Promise<{ code: number | null; output: string }> {
-  const child = spawn(command, args, {
-    stdio: ["ignore", "pipe", "pipe"],
+  const { code, stdout, stderr } = await runCommand([command, ...args], {
     env: { ...process.env, ...env },
   });
-  let output = "";
-  for (const stream of [child.stdout, child.stderr]) {
-    stream.setEncoding("utf8").on("data", (chunk: string) => {
-      output += chunk;
-    });
-  }
-  const [code] = (await once(child, "close")) as [number | null];
-  return { code, output };
+  return { code, output: stdout + stderr };
 }

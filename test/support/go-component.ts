@@ -1,7 +1,6 @@
 import { execFile } from "node:child_process";
 import { readFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 
 import {
@@ -10,8 +9,8 @@ import {
 } from "@bytecodealliance/jco-transpile/wasm-tools";
 
 import { goGuest } from "./go-guests.js";
+import { root } from "./committed-files.js";
 
-const root = fileURLToPath(new URL("../..", import.meta.url));
 const run = promisify(execFile);
 
 const PREVIEW_1 = "wasi_snapshot_preview1";

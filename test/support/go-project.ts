@@ -13,8 +13,8 @@ import { expect } from "vitest";
 
 import { root } from "./committed-files.js";
 import { run } from "./examples.js";
-import { project } from "./project.js";
 import { templateDir } from "./templates.js";
+import { project } from "./harness/workspace.js";
 
 const TEMPLATE = templateDir("go");
 const BUILD_FILES = readdirSync(join(TEMPLATE, "wasmfn"))

@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { shell } from "./shell.js";
+import { shell } from "./harness/command.js";
 
 /** The port is free, because the namespace is new. */
 export const REGISTRY = "127.0.0.1:5000";

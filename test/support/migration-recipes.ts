@@ -2,8 +2,8 @@
 import { expect } from "vitest";
 import { parse } from "yaml";
 
-import { codeBlock } from "../cluster/code-blocks.js";
-import { CLI } from "./project.js";
+import { codeBlock } from "./code-blocks.js";
+import { CLI } from "./harness/command.js";
 
 /** The page's first code block that contains the text. */
 export const recipe = (language: string, text: string) =>

@@ -1,12 +1,9 @@
-/** A server with the chart's defaults, for tests of steps that share it. `BASELINE_CHECKOUT` names another build to test. */
+/** A server with the chart's defaults, for tests of steps that share it. */
 import { setMaxListeners } from "node:events";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 
 import { afterAll, beforeAll, expect } from "vitest";
 
-import { connectFunction } from "../../bench/function-client.js";
+import { connectFunction } from "./harness/client.js";
 import {
   startApi,
   startWithBudget,
@@ -16,10 +13,11 @@ import {
 } from "../../bench/platform-steps.js";
 import { fatalIn } from "../../bench/response.js";
 import { readMetricsPage } from "./metrics-page.js";
+import { tempDir } from "./harness/workspace.js";
 
 /** Starts the server and an API before the suite's tests, and stops them afterwards. */
 export function usePlatform(budget) {
-  const dir = mkdtempSync(join(tmpdir(), "platform-steps-"));
+  const dir = tempDir();
   let client;
   let written = 0;
   const platform = {
@@ -56,21 +54,19 @@ export function usePlatform(budget) {
       const request = stepRequest(module, sizeBytes, config);
       if (signal) setMaxListeners(0, signal);
       return Array.from({ length: calls }, () =>
-        client.call(request, signal).then(fatalIn, String),
+        client.call(request, { signal }).then(fatalIn, String),
       );
     },
   };
   beforeAll(async () => {
     platform.api = await startApi();
-    const checkout = process.env["BASELINE_CHECKOUT"];
-    platform.server = await startWithBudget(dir, budget, checkout);
+    platform.server = await startWithBudget(dir, budget);
     platform.reconnect();
   });
   afterAll(async () => {
     client.close();
     platform.api.close();
     await platform.server.stop();
-    rmSync(dir, { recursive: true });
   });
   return platform;
 }

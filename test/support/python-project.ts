@@ -3,7 +3,7 @@ import { join } from "node:path";
 
 import { expect } from "vitest";
 
-import { shell } from "./shell.js";
+import { shell } from "./harness/command.js";
 import { missingTool } from "./tools.js";
 
 /** The user's cache of native extensions. Tests share it, because building them takes minutes. */

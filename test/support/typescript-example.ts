@@ -14,7 +14,7 @@ import {
   writeFile,
 } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath, pathToFileURL } from "node:url";
+import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 
 import { build, type Plugin } from "esbuild";
@@ -22,8 +22,8 @@ import { build, type Plugin } from "esbuild";
 import { createAdapterCache } from "../../src/cli/module/build/adapter-cache.js";
 import { SHARED_CACHE } from "./shared-cache.js";
 import { templateDir } from "./templates.js";
+import { root } from "./committed-files.js";
 
-const root = fileURLToPath(new URL("../..", import.meta.url));
 const example = templateDir("typescript");
 const cache = join(root, "build/typescript-packages");
 

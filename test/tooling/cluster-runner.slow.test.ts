@@ -1,23 +1,17 @@
 import { spawnSync } from "node:child_process";
-import {
-  appendFileSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { appendFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { root } from "../support/committed-files.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 /** kubectl is a script that records its calls, and the only program on the PATH. */
 describe("npm run test:cluster", () => {
   let dir = "";
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "cluster-main-"));
+    dir = tempDir();
     for (const file of ["calls", "ambient", "named"])
       writeFileSync(join(dir, file), "");
     writeFileSync(
@@ -26,7 +20,6 @@ describe("npm run test:cluster", () => {
       { mode: 0o755 },
     );
   });
-  afterEach(() => rmSync(dir, { recursive: true }));
 
   function start(...args: string[]) {
     const { status, stderr } = spawnSync(

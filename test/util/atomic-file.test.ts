@@ -1,32 +1,28 @@
 import {
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import {
   isLeftover,
   writeFileAtomic,
   writeFileAtomicSync,
 } from "../../src/util/atomic-file.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 let directory: string;
 let target: string;
 
 beforeEach(() => {
-  directory = mkdtempSync(path.join(tmpdir(), "atomic-file-"));
+  directory = tempDir();
   target = path.join(directory, "target");
 });
-
-afterEach(() => rmSync(directory, { recursive: true, force: true }));
 
 const contents = () =>
   Object.fromEntries(

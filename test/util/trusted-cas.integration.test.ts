@@ -1,6 +1,5 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { createServer } from "node:https";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -10,6 +9,7 @@ import { clock } from "../support/engine.js";
 import { createCertificateAuthorities } from "../support/harness/certificates.js";
 import { scopeWithoutDeadline, get } from "../loader/transport/doubles.js";
 import { createServers } from "../loader/transport/servers.js";
+import { tempDir } from "../support/harness/workspace.js";
 
 const UNTRUSTED = "CA in --registry-ca";
 const EXPIRED = "expired or not yet valid";
@@ -27,7 +27,7 @@ describe("integration/private CAs", () => {
       .join("");
 
   beforeAll(() => {
-    dir = mkdtempSync(join(tmpdir(), "private-cas-"));
+    dir = tempDir();
     const maker = createCertificateAuthorities();
     pems.set("root", maker.authority("root"));
     pems.set("issuing", maker.authority("issuing", "root"));
@@ -42,7 +42,6 @@ describe("integration/private CAs", () => {
   });
   afterAll(async () => {
     await servers.close();
-    rmSync(dir, { recursive: true });
   });
 
   /** Returns `ok`, or the error message. */

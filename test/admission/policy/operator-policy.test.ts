@@ -1,13 +1,11 @@
 import { execFileSync } from "node:child_process";
 import {
   mkdirSync,
-  mkdtempSync,
   renameSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
@@ -17,14 +15,12 @@ import { openOperatorPolicy } from "../../../src/admission/policy/operator-polic
 import { operatorPolicyWarnings } from "../../../src/admission/policy/warnings.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { compiledPolicy, fakePolicyEngine } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 let file: string;
 beforeEach(() => {
-  const dir = mkdtempSync(join(tmpdir(), "operator-policy-"));
+  const dir = tempDir();
   file = join(dir, "policy.cedar");
-  onTestFinished(() => {
-    rmSync(dir, { recursive: true });
-  });
 });
 
 /** Runs between the first read of the file and the start of the watch. */

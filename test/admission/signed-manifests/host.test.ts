@@ -8,9 +8,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import fs from "node:fs/promises";
-import { mkdtempSync } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
-import { tmpdir } from "node:os";
 import path from "node:path";
 
 import {
@@ -33,6 +31,7 @@ import { sourceParsers } from "../../support/source-parsers.js";
 import { recordingLogger } from "../../function/fixtures.js";
 import { type Fields, wiki, withdrawn } from "./documents.js";
 import { createSigner, keysFile, type Signer } from "./signing.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const signer = createSigner();
 const opened: Presence[] = [];
@@ -41,14 +40,13 @@ let log: ReturnType<typeof recordingLogger>;
 let counts: ReadonlyMap<string, number>;
 
 beforeEach(() => {
-  dir = mkdtempSync(path.join(tmpdir(), "presence-test-"));
+  dir = tempDir();
   mkdirSync(path.join(dir, "inbox"));
   pin(signer);
   log = recordingLogger();
 });
 afterEach(() => {
   for (const presence of opened.splice(0)) presence.close();
-  rmSync(dir, { recursive: true });
 });
 
 function pin(...signers: Signer[]): void {

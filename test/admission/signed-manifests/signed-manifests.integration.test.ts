@@ -1,17 +1,14 @@
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
 import { createSigner, keysFile } from "./signing.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import { usePrograms } from "../../support/harness/programs.js";
+import { PROGRAM } from "../../support/harness/command.js";
 
-const PROGRAM = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
 const programs = usePrograms("test");
 const signer = createSigner();
 

@@ -5,7 +5,7 @@ import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { moduleWithResponse } from "../../support/fixed-response.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
-import { composition } from "../../support/harness/workspace.js";
+import { composition } from "../../support/buckets.js";
 
 const BUCKET = { apiVersion: "storage.example.org/v1beta1", kind: "Bucket" };
 const VOLUME = { apiVersion: "v1", kind: "PersistentVolumeClaim" };

@@ -1,8 +1,7 @@
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { FileError } from "../../../src/cli/files/error.js";
 import {
@@ -13,13 +12,11 @@ import {
 import { inputFilesAt } from "../../../src/cli/files/directories/input-files.js";
 import { OBJECTS } from "../../../src/cli/files/directories/wanted.js";
 import { createSkipCounter } from "../../../src/cli/files/directories/skipped.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 let dir: string;
-beforeEach(async () => {
-  dir = await mkdtemp(join(tmpdir(), "text-test-"));
-});
-afterEach(async () => {
-  await rm(dir, { recursive: true });
+beforeEach(() => {
+  dir = tempDir();
 });
 
 async function write(name: string, content: string | Uint8Array) {

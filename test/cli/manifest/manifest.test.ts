@@ -2,11 +2,9 @@ import { generateKeyPairSync } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { Command } from "commander";
 import { describe, expect, it } from "vitest";
 
 import { addManifestCommand } from "../../../src/cli/manifest.js";
-import { captureWrites } from "../../support/output/captured-writes.js";
 import {
   bytesOf,
   type Fields,
@@ -18,6 +16,7 @@ import {
   keysFile,
 } from "../../admission/signed-manifests/signing.js";
 import { dirOf } from "../module/run-module.js";
+import { runCommander } from "../../support/harness/commander.js";
 
 const signer = createSigner();
 const DIGEST =
@@ -30,18 +29,9 @@ const endpoint = {
 };
 
 /** Runs `manifest` in-process and captures its output and exit code. */
-async function run(argv: readonly string[], stdin = "", env = {}) {
-  const { written, restore } = captureWrites(stdin);
-  const program = new Command().exitOverride();
-  addManifestCommand(program, { env });
-  process.exitCode = undefined;
-  try {
-    await program.parseAsync(["manifest", ...argv], { from: "user" });
-    return { code: process.exitCode as unknown, ...written };
-  } finally {
-    process.exitCode = undefined;
-    restore();
-  }
+function run(argv: readonly string[], stdin = "", env = {}) {
+  const add = (program) => addManifestCommand(program, { env });
+  return runCommander(add, ["manifest", ...argv], stdin);
 }
 
 async function files(more: Readonly<Record<string, string>> = {}) {

@@ -1,16 +1,5 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import {
-  mkdir,
-  mkdtemp,
-  readdir,
-  readFile,
-  rm,
-  writeFile,
-} from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, readdir, readFile, rm, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
@@ -22,8 +11,10 @@ import {
 } from "../../support/harness/registry/docker-registry.js";
 import { guest } from "../../support/guests.js";
 import { createCertificateMaker } from "../../support/harness/crossplane-certificates.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { runInProcess } from "../../support/harness/in-process.js";
+import { runCli, type CommandResult } from "../../support/harness/command.js";
 
-const root = fileURLToPath(new URL("../../..", import.meta.url));
 const MANIFEST = `\
 abi: 2
 name: greeter
@@ -33,13 +24,7 @@ requires:
 `;
 const PINNED = /^(?<pinned>\S+@sha256:[0-9a-f]{64})$/m;
 
-interface Outcome {
-  readonly code: number | null;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-/** Runs the built program against a registry with authentication and a private CA. */
+/** Runs the commands against a registry with authentication and a private CA. */
 describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
   let registry: DockerRegistry;
   let dir: string;
@@ -49,7 +34,7 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
       auth: DOCKER_REGISTRY_LOGIN,
       tls: true,
     });
-    dir = await mkdtemp(join(tmpdir(), "module-commands-"));
+    dir = tempDir();
     for (const name of ["good", "bad", "anonymous", "tmp", "v1", "v2"])
       await mkdir(join(dir, name));
     const configFor = (password: string) =>
@@ -69,16 +54,19 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
 
   afterAll(async () => {
     await registry.stop();
-    await rm(dir, { recursive: true, force: true });
   });
 
   it("pushes a component, inspects it, and pulls the same bytes", async () => {
-    const pushed = await run(["push", join(dir, "v2/greeter.wasm"), ref("v2")]);
+    const pushed = await runBuilt([
+      "push",
+      join(dir, "v2/greeter.wasm"),
+      ref("v2"),
+    ]);
     const pinned = PINNED.exec(pushed.stdout)?.groups?.["pinned"] ?? "";
-    const inspected = await run(["inspect", pinned]);
-    const step = await run(["step", ref("v2")]);
+    const inspected = await runBuilt(["inspect", pinned]);
+    const step = await runBuilt(["step", ref("v2")]);
     const out = join(dir, "pulled.wasm");
-    const pulled = await run(["pull", ref("v2"), `--output-file=${out}`]);
+    const pulled = await runBuilt(["pull", ref("v2"), `--output-file=${out}`]);
 
     expect(pushed).toMatchObject({ code: 0 });
     expect(pinned.startsWith(`${ref("v2")}@`)).toBe(true);
@@ -128,8 +116,12 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
   });
 
   it("does not push a module that the runtime would refuse", async () => {
-    const outcome = await run(["push", join(dir, "broken.wasm"), ref("b")]);
-    const inspected = await run(["inspect", ref("b")]);
+    const outcome = await runBuilt([
+      "push",
+      join(dir, "broken.wasm"),
+      ref("b"),
+    ]);
+    const inspected = await runBuilt(["inspect", ref("b")]);
 
     expect(outcome).toMatchObject({ code: 1, stdout: "" });
     expect(outcome.stderr).toMatch(
@@ -212,8 +204,8 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
   });
 
   it("lists its subcommands and exit codes in --help", async () => {
-    const group = await run(["--help"]);
-    const { code, stdout, stderr } = await run(["push", "--help"]);
+    const group = await runBuilt(["--help"]);
+    const { code, stdout, stderr } = await runBuilt(["push", "--help"]);
 
     expect(group.stdout).toMatch(/push .*\n[\s\S]*pull .*\n[\s\S]*inspect /);
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
@@ -225,34 +217,19 @@ describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
     return `${registry.authority}/team/greeter:${tag}`;
   }
 
-  async function run(
-    argv: readonly string[],
-    env: Readonly<Record<string, string>> = {},
-  ): Promise<Outcome> {
-    const child = spawn(
-      process.execPath,
-      [join(root, "dist/main.js"), "module", ...argv],
-      {
-        stdio: ["ignore", "pipe", "pipe"],
-        env: {
-          PATH: process.env["PATH"],
-          TMPDIR: join(dir, "tmp"),
-          DOCKER_CONFIG: join(dir, "good"),
-          REGISTRY_CA: `${registry.authority}=${registry.caFile}`,
-          SOURCE_DATE_EPOCH: "1700000000",
-          ...env,
-        },
+  function run(argv: readonly string[], env = {}, runner = runInProcess) {
+    return runner(["module", ...argv], {
+      env: {
+        TMPDIR: join(dir, "tmp"),
+        DOCKER_CONFIG: join(dir, "good"),
+        REGISTRY_CA: `${registry.authority}=${registry.caFile}`,
+        SOURCE_DATE_EPOCH: "1700000000",
+        ...env,
       },
-    );
-    const written = { stdout: "", stderr: "" };
-    for (const name of ["stdout", "stderr"] as const) {
-      child[name].setEncoding("utf8").on("data", (chunk: string) => {
-        written[name] += chunk;
-      });
-    }
-    const [code] = (await once(child, "close")) as [number | null];
-    return { code, ...written };
+    });
   }
+
+  const runBuilt = (argv: readonly string[]) => run(argv, {}, runCli);
 });
 
 function lastLine(text: string): string {
@@ -263,6 +240,6 @@ function timesIn(text: string, part: string): number {
   return text.split(part).length - 1;
 }
 
-function digestIn({ stdout }: Outcome): unknown {
+function digestIn({ stdout }: CommandResult): unknown {
   return (JSON.parse(stdout) as { digest: unknown }).digest;
 }

@@ -325,9 +325,12 @@ requires:
   it("refuses --manifest-file with --no-manifest-file", async () => {
     await expect(
       pull([`${location()}:v1`, "--manifest-file=a", "--no-manifest-file"]),
-    ).rejects.toThrow(
-      "option '--manifest-file' cannot be used with option '--no-manifest-file'",
-    );
+    ).resolves.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(
+        "option '--manifest-file' cannot be used with option '--no-manifest-file'",
+      ),
+    });
     expect(registry.requests).toEqual([]);
   });
 

@@ -1,17 +1,11 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
-
-const PROGRAM = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
+import { tempDir } from "../../support/harness/workspace.js";
+import { runInProcess } from "../../support/harness/in-process.js";
 
 const GREETER = {
   kind: "RecordedRequest",
@@ -38,26 +32,12 @@ describe("integration/module recorded", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "module-recorded-"));
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
+    dir = tempDir();
   });
 
-  async function run(...args: readonly string[]) {
-    // No home directory, as in the image.
-    const child = spawn(process.execPath, [PROGRAM, "module", ...args], {
-      stdio: ["ignore", "pipe", "pipe"],
-      env: { XDG_CACHE_HOME: at("cache") },
-    });
-    const output = { stdout: "", stderr: "" };
-    for (const name of ["stdout", "stderr"] as const)
-      child[name].setEncoding("utf8").on("data", (text: string) => {
-        output[name] += text;
-      });
-    const [code] = (await once(child, "close")) as [number];
-    return { code, ...output };
-  }
+  // No home directory, as in the image.
+  const run = (...args: string[]) =>
+    runInProcess(["module", ...args], { env: { XDG_CACHE_HOME: at("cache") } });
 
   it("prints recordings from nested directories as JSON Lines, and reads its own output", async () => {
     writeFileSync(at("b.json"), JSON.stringify(OTHER, null, 2));

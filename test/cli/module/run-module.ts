@@ -1,18 +1,15 @@
 import { createHash } from "node:crypto";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
-
-import { Command } from "commander";
-import { onTestFinished } from "vitest";
 
 import { addModuleCommand } from "../../../src/cli/module.js";
 import type { Environment } from "../../../src/config/config.js";
 import type { Engine, EngineOptions } from "../../../src/engine/index.js";
 import type { Clock, Digest, ModuleFile } from "../../../src/common/ports.js";
-import { captureWrites } from "../../support/output/captured-writes.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
+import { runCommander } from "../../support/harness/commander.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** A command's exit code and output. */
 export interface Outcome {
@@ -38,9 +35,7 @@ export async function runModule(
   argv: readonly string[],
   world: World = {},
 ): Promise<Outcome> {
-  const { written, restore } = captureWrites();
-  const program = new Command().exitOverride();
-  addModuleCommand(program, {
+  const host = {
     env: world.env ?? {},
     clock: world.clock ?? realClock,
     createEngine(options) {
@@ -53,25 +48,16 @@ export async function runModule(
       check: world.check ?? (() => Promise.resolve(1)),
       close: () => undefined,
     }),
-  });
-  process.exitCode = undefined;
-  let code: unknown;
-  try {
-    await program.parseAsync(["module", ...argv], { from: "user" });
-    code = process.exitCode;
-  } finally {
-    process.exitCode = undefined;
-    restore();
-  }
-  return { code, ...written };
+  };
+  const add = (program) => addModuleCommand(program, host);
+  return await runCommander(add, ["module", ...argv]);
 }
 
-/** Creates a temporary directory with these files, which is removed after the test. */
+/** Creates a temporary directory with these files. */
 export async function dirOf(
   contents: Readonly<Record<string, string | Uint8Array>> = {},
 ): Promise<string> {
-  const dir = await mkdtemp(join(tmpdir(), "module-test-"));
-  onTestFinished(() => rm(dir, { recursive: true }));
+  const dir = tempDir();
   for (const [name, content] of Object.entries(contents))
     await writeFile(join(dir, name), content);
   return dir;

@@ -8,8 +8,8 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../support/harness/registry/scripted-registry.js";
-import { composition } from "../../support/harness/workspace.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
+import { composition } from "../../support/buckets.js";
 
 const REF = "/spec/pipeline/0/input/module/oci/ref";
 const OTHER = `sha256:${"0".repeat(64)}`;

@@ -9,14 +9,13 @@ import {
 } from "node:fs/promises";
 import { join } from "node:path";
 
-import { Command } from "commander";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { addPinCommand } from "../../../src/cli/pin.js";
-import { captureWrites } from "../../support/output/captured-writes.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { realClock } from "../../function/fixtures.js";
 import { dirOf } from "../module/run-module.js";
+import { runCommander } from "../../support/harness/commander.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
 
@@ -267,18 +266,7 @@ ${digestLine}          type: OCI
 `;
 }
 
-async function pin(argv, env = {}) {
-  const { written, restore } = captureWrites();
-  const program = new Command().exitOverride();
-  addPinCommand(program, { env, clock: realClock });
-  process.exitCode = undefined;
-  let code;
-  try {
-    await program.parseAsync(["pin", ...argv], { from: "user" });
-    code = process.exitCode;
-  } finally {
-    process.exitCode = undefined;
-    restore();
-  }
-  return { code, ...written };
+function pin(argv, env = {}) {
+  const add = (program) => addPinCommand(program, { env, clock: realClock });
+  return runCommander(add, ["pin", ...argv]);
 }

@@ -6,9 +6,8 @@ import { parseAllDocuments } from "yaml";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { echoWithoutMeta } from "../../support/canned-module.js";
 import { moduleWithResponse } from "../../support/fixed-response.js";
-import { CLI, project } from "../../support/project.js";
+import { inProcessProject } from "../../support/harness/in-process.js";
 
-const MODULE = `XDG_CACHE_HOME="$PWD/cache" ${CLI} module`;
 const CONFIG_MAP = { apiVersion: "v1", kind: "ConfigMap" };
 const XR = {
   apiVersion: "example.org/v1",
@@ -50,7 +49,7 @@ function compositionOf(path: string) {
 
 describe("module run", () => {
   it("prints a plan, and exits with 1 for a deletion under --fail-on-delete", async () => {
-    const { run } = project({
+    const { run } = inProcessProject({
       "empty.wasm": await returning({}),
       "login.wasm": await returning(composing(CONFIG_MAP)),
       "xr.json": XR,
@@ -58,14 +57,14 @@ describe("module run", () => {
     });
     const flags = "--xr xr.json -o observed.json";
 
-    expect(await run(`${MODULE} run empty.wasm ${flags}`)).toContain(
+    expect(await run(`module run empty.wasm ${flags}`)).toContain(
       'plan: delete "login" (ConfigMap team-a/shop-login)',
     );
-    await run(`${MODULE} run empty.wasm ${flags} --fail-on-delete`, 1);
+    await run(`module run empty.wasm ${flags} --fail-on-delete`, 1);
     expect(
-      await run(`${MODULE} run login.wasm ${flags} --fail-on-delete`),
+      await run(`module run login.wasm ${flags} --fail-on-delete`),
     ).toContain('plan: keep "login"');
-    await run(`${MODULE} run login.wasm --xr xr.json --fail-on-delete`, 2);
+    await run("module run login.wasm --xr xr.json --fail-on-delete", 2);
   });
 
   it("prints conditions, readiness, output, the TTL and each result's reason in both formats", async () => {
@@ -85,7 +84,7 @@ describe("module run", () => {
       a: { resource: CONFIG_MAP, ready: "READY_TRUE" },
       b: { resource: CONFIG_MAP },
     };
-    const { run } = project({
+    const { stdoutOf } = inProcessProject({
       "a.wasm": await returning({
         ...rest,
         meta: { ttl: "754.5s" },
@@ -102,12 +101,8 @@ describe("module run", () => {
       },
     };
 
-    const text = parseAllDocuments(
-      await run(`${MODULE} run a.wasm 2>/dev/null`),
-    );
-    const json = JSON.parse(
-      await run(`${MODULE} run a.wasm --output json 2>/dev/null`),
-    );
+    const text = parseAllDocuments(await stdoutOf("module run a.wasm"));
+    const json = JSON.parse(await stdoutOf("module run a.wasm --output json"));
 
     expect(text.at(0).toJS()).toMatchObject(result);
     expect(text.at(-1).toJS()).toMatchObject({ kind: "Response", ...expected });
@@ -126,11 +121,11 @@ describe("module run", () => {
     });
 
     async function replay(content: unknown, code = 0) {
-      const { run } = project({
+      const { run } = inProcessProject({
         "echo.wasm": await echoWithoutMeta(),
         "request.json": content,
       });
-      return await run(`${MODULE} run echo.wasm --request request.json`, code);
+      return await run("module run echo.wasm --request request.json", code);
     }
 
     it("replays a Pipeline Inspector line as the request inside it", async () => {
@@ -176,18 +171,18 @@ describe("module run", () => {
 
   it("replays the request that render saved, with the same failure", async () => {
     const results = [{ severity: "SEVERITY_FATAL", message: "no region" }];
-    const { run } = project({
+    const { run } = inProcessProject({
       "a.wasm": await returning({ results }),
       "xr.json": XR,
       "composition.json": compositionOf("a.wasm"),
     });
     await run(
-      `XDG_CACHE_HOME="$PWD/cache" ${CLI} render xr.json composition.json --module-dir . --save-request saved.json`,
+      "render xr.json composition.json --module-dir . --save-request saved.json",
       1,
     );
 
     const output = await run(
-      `${MODULE} run a.wasm --request saved.json --save-request again.json`,
+      "module run a.wasm --request saved.json --save-request again.json",
       1,
     );
 
@@ -202,7 +197,7 @@ describe("module compare", () => {
     code: number,
     observed = "-o observed.json",
   ) {
-    const { run } = project({
+    const { run } = inProcessProject({
       "old.wasm": await returning(composing(CONFIG_MAP)),
       "new.wasm": await returning(next),
       "xr.json": XR,
@@ -210,7 +205,7 @@ describe("module compare", () => {
       "composition.json": compositionOf("old.wasm"),
     });
     return await run(
-      `${MODULE} compare old.wasm new.wasm --xrs xr.json --composition composition.json --module-dir . ${observed}`,
+      `module compare old.wasm new.wasm --xrs xr.json --composition composition.json --module-dir . ${observed}`,
       code,
     );
   }

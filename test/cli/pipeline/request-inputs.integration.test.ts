@@ -1,8 +1,8 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { cannedModule, desiring } from "../../support/canned-module.js";
-import { composition, xr } from "../../support/harness/workspace.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
+import { composition, xr } from "../../support/buckets.js";
 
 const NAME = "crossplane.io/composition-resource-name";
 const MARK = "postgres";

@@ -4,9 +4,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
-import { CLI, project } from "../../support/project.js";
+import { inProcessProject } from "../../support/harness/in-process.js";
 
-const RUN = `XDG_CACHE_HOME="$PWD/cache" ${CLI} module run`;
 const base64 = (text: string) => Buffer.from(text).toString("base64");
 const secret = (name: string) => ({
   apiVersion: "v1",
@@ -22,7 +21,7 @@ const xr = {
 };
 
 async function setUp(files: Record<string, unknown> = {}) {
-  const { dir, run } = project({
+  const { dir, run } = inProcessProject({
     "hello.wasm": await guest("v1/hello"),
     "abort.wasm": await guest("v1/abort"),
     "xr.json": xr,
@@ -37,7 +36,7 @@ describe("module run --save-request", () => {
     const { run, read } = await setUp({ "warmup.json": {} });
 
     const output = await run(
-      `${RUN} hello.wasm --xr xr.json --config '{a: b}' --save-request warmup.json`,
+      "module run hello.wasm --xr xr.json --config '{a: b}' --save-request warmup.json",
     );
 
     expect(output).toContain("saved the request to warmup.json");
@@ -49,7 +48,7 @@ describe("module run --save-request", () => {
       config: { a: "b" },
     });
     expect(saved).not.toHaveProperty("meta");
-    expect(await run(`${RUN} hello.wasm --request warmup.json`)).toContain(
+    expect(await run("module run hello.wasm --request warmup.json")).toContain(
       "hello world",
     );
   });
@@ -78,7 +77,7 @@ describe("module run --save-request", () => {
     });
 
     await run(
-      `${RUN} hello.wasm --request request.json --save-request saved.json`,
+      "module run hello.wasm --request request.json --save-request saved.json",
     );
 
     const text = read("saved.json");
@@ -96,7 +95,7 @@ describe("module run --save-request", () => {
   it("saves nothing after a fatal result", async () => {
     const { dir, run } = await setUp();
 
-    await run(`${RUN} abort.wasm --save-request saved.json`, 1);
+    await run("module run abort.wasm --save-request saved.json", 1);
 
     expect(existsSync(join(dir, "saved.json"))).toBe(false);
   });
@@ -110,7 +109,7 @@ describe("module run --save-request", () => {
     const { run, read } = await setUp();
 
     expect(
-      await run(`${RUN} hello.wasm --xr xr.json --save-request ${path}`, 2),
+      await run(`module run hello.wasm --xr xr.json --save-request ${path}`, 2),
     ).toContain(message);
     expect(JSON.parse(read("xr.json"))).toEqual(xr);
   });

@@ -5,8 +5,8 @@ import { cannedModule, desiring } from "../../support/canned-module.js";
 import { guest } from "../../support/guests.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { serveFunction } from "../function-server.js";
-import { composition, inputOf, xr } from "../../support/harness/workspace.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
+import { composition, inputOf, xr } from "../../support/buckets.js";
 
 const functions = (annotations: Record<string, object>) => ({
   ...{ apiVersion: "v1", kind: "List" },

@@ -1,20 +1,19 @@
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { Command } from "commander";
 import { afterEach, beforeEach } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import { addRenderCommand } from "../../../src/cli/render.js";
 import type { RunFunctionRequest } from "../../../src/gen/run_function_pb.js";
 import type { Clock } from "../../../src/common/ports.js";
-import { captureWrites } from "../../support/output/captured-writes.js";
 import {
   type FunctionServer,
   type Script,
   serveFunction,
 } from "../function-server.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { runCommander } from "../../support/harness/commander.js";
 
 /** The system clock. */
 export const clock: Clock = {
@@ -88,7 +87,7 @@ export const rig: { dir: string; server: FunctionServer | undefined } = {
 /** Creates an XR, a Composition and a Functions file before each test, and cleans up afterwards. */
 export function useRig(): void {
   beforeEach(async () => {
-    rig.dir = await mkdtemp(join(tmpdir(), "render-test-"));
+    rig.dir = tempDir();
     await write("xr.yaml", xrYaml);
     await write("composition.yaml", compositionYaml(""));
     await write("functions.yaml", functionsYaml);
@@ -97,8 +96,6 @@ export function useRig(): void {
   afterEach(async () => {
     await rig.server?.close();
     rig.server = undefined;
-    await rm(rig.dir, { recursive: true });
-    process.exitCode = undefined;
   });
 }
 
@@ -140,30 +137,20 @@ export async function runWith(
   files: readonly string[],
   flags: readonly string[] = [],
 ): Promise<Outcome> {
-  const { written, restore } = captureWrites();
-  const program = new Command().exitOverride();
-  addRenderCommand(program, {
+  const host = {
     ...{ clock, env: {} },
     openLocalHost: () => Promise.reject(new Error("nothing runs here")),
-  });
+  };
   const { server } = rig;
   const target = server && ["--target", `127.0.0.1:${server.port}`];
-  let code: unknown;
-  try {
-    await program.parseAsync(
-      ["render", ...files, ...(target ?? []), ...flags],
-      { from: "user" },
-    );
-    code = process.exitCode;
-  } catch (thrown) {
-    code = thrown;
-  } finally {
-    restore();
-  }
-  const parsed = parseAllDocuments(written.stdout);
+  const result = await runCommander(
+    (program) => addRenderCommand(program, host),
+    ["render", ...files, ...(target ?? []), ...flags],
+  );
+  const parsed = parseAllDocuments(result.stdout);
   const documents =
     "empty" in parsed ? [] : parsed.map((document): unknown => document.toJS());
-  return { code, ...written, documents };
+  return { ...result, documents };
 }
 
 export function withoutPlan(stderr: string): string {

@@ -17,7 +17,7 @@ import {
   Severity,
   Status,
 } from "../../../src/gen/run_function_pb.js";
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 import { captureWrites } from "../../support/output/captured-writes.js";
 import {
   fakeEngine,
@@ -1985,7 +1985,7 @@ metadata:
   ])("refuses $name", async ({ flag }) => {
     const { code, stdout, stderr } = await run(flag);
 
-    expect(code).toMatchObject({ name: "CommanderError" });
+    expect(code).toBe(2);
     expect(stdout).toBe("");
     expect(stderr).toContain(flag.replace(/=.*/, ""));
   });

@@ -11,7 +11,7 @@ import {
   createSigner,
   keysFile,
 } from "../../admission/signed-manifests/signing.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import { usePrograms } from "../../support/harness/programs.js";
 
 const SIGNED_MANIFESTS = [
   "host-coordinate",

@@ -1,15 +1,7 @@
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  statSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import {
   endpointAddressesOf,
@@ -17,6 +9,7 @@ import {
 } from "../../../src/cli/serve/outside-cluster.js";
 import type { Environment } from "../../../src/config/config.js";
 import { settingsOf } from "../settings-of.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const IN_CLUSTER = { KUBERNETES_SERVICE_HOST: "10.0.0.1" };
 const LOCAL = ["--insecure", "--address", "127.0.0.1:9443"];
@@ -67,10 +60,7 @@ describe("cli/serve/outside-cluster HTTP endpoints", () => {
 
 describe("cli/serve/outside-cluster cache", () => {
   function home(): string {
-    const dir = mkdtempSync(join(tmpdir(), "outside-cluster-"));
-    onTestFinished(() => {
-      rmSync(dir, { recursive: true });
-    });
+    const dir = tempDir();
     return dir;
   }
   const cacheOf = (env: Environment, ...argv: readonly string[]) =>

@@ -6,8 +6,8 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
-import { connect } from "../../support/harness/client.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import { connect } from "../../support/harness/steps.js";
+import { usePrograms } from "../../support/harness/programs.js";
 
 const programs = usePrograms("test");
 

@@ -1,17 +1,9 @@
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { Client, credentials, Metadata } from "@grpc/grpc-js";
 import { Command } from "commander";
 import { service as healthService } from "grpc-health-check";
-import { afterAll, describe, expect, it, onTestFinished, vi } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { AdmissionError } from "../../../src/admission/index.js";
 import { addServeCommand } from "../../../src/cli/serve.js";
@@ -32,6 +24,8 @@ import {
   responseBytes,
 } from "../../function/fixtures.js";
 import { createServers } from "../../loader/transport/servers.js";
+import { connectFunction } from "../../support/harness/client.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** Creates a `serve` command with a fake host that records what the command does. */
 function createTestHost(
@@ -125,11 +119,6 @@ async function fetchEndpoint(address: string, path: string): Promise<string> {
   return body;
 }
 
-const directories: string[] = [];
-afterAll(() => {
-  for (const dir of directories) rmSync(dir, { recursive: true, force: true });
-});
-
 const insecure = [
   ...["--cache-dir", join(temporaryDirectory(), "cache")],
   "--insecure",
@@ -138,43 +127,23 @@ const insecure = [
   ...["--health-address", "127.0.0.1:0"],
 ];
 
-function connect(address: unknown): Client {
-  return new Client(String(address), credentials.createInsecure(), {
-    // An earlier test in this process may have used the same port.
-    "grpc.use_local_subchannel_pool": 1,
-  });
-}
-
 function call(address: unknown, moduleDir: string): Promise<Buffer> {
-  const client = connect(address);
+  const client = connectFunction(String(address));
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
     module: { type: "Path", path: join(moduleDir, "m.wasm") },
   };
-  return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(
-      "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction",
-      (value: Uint8Array) => Buffer.from(value),
-      (value: Buffer) => value,
-      requestBytes({ input }),
-      new Metadata(),
-      (error, value) => {
-        client.close();
-        if (error === null) resolve(value ?? Buffer.alloc(0));
-        else reject(error);
-      },
-    );
-  });
+  return client.call(requestBytes({ input })).finally(() => client.close());
 }
 
 /** Returns the server's gRPC health check response. */
 function healthOf(address: unknown): Promise<unknown> {
   const check = healthService["Check"];
   if (check === undefined) throw new Error("no Check");
-  const client = connect(address);
+  const client = connectFunction(String(address));
   return new Promise((resolve, reject) => {
-    client.makeUnaryRequest(
+    client.grpc.makeUnaryRequest(
       check.path,
       check.requestSerialize,
       check.responseDeserialize,
@@ -189,8 +158,7 @@ function healthOf(address: unknown): Promise<unknown> {
 }
 
 function temporaryDirectory(): string {
-  const dir = mkdtempSync(join(tmpdir(), "function-wasm-serve-"));
-  directories.push(dir);
+  const dir = tempDir();
   return dir;
 }
 

@@ -6,7 +6,7 @@ import { setTimeout as delay } from "node:timers/promises";
 
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { usePrograms } from "../../support/harness/servers.js";
+import { usePrograms } from "../../support/harness/programs.js";
 
 /** No name resolves, the 45 s timer fires immediately, and an open debugger is logged. */
 const PRELOAD = `

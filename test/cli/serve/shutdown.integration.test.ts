@@ -1,23 +1,21 @@
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { fromBinary } from "@bufbuild/protobuf";
-import { Client, credentials, status } from "@grpc/grpc-js";
-import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { status } from "@grpc/grpc-js";
+import { beforeAll, describe, expect, it, vi } from "vitest";
 
 import { runFunctionRequest } from "../../../bench/request.js";
 import {
   startFunction,
   type ServerProcess,
-} from "../../../bench/server-process.js";
+} from "../../support/harness/server.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { HOUR_MS } from "../../support/engine.js";
 import { guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
-
-const RUN_FUNCTION =
-  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
+import { tempDir } from "../../support/harness/workspace.js";
+import { connectFunction } from "../../support/harness/client.js";
 
 /**
  * Preloaded into a server: a 25 s timer fires after 2 s, and the monotonic clock then skips the other
@@ -43,53 +41,39 @@ type Ending = readonly string[] | status;
 describe.concurrent("integration/server/shutdown", () => {
   let dir: string;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "shutdown-test-"));
+    dir = tempDir();
     await mkdir(join(dir, "modules"));
     const spinning = await guest("hostile/loop-run");
     await writeFile(join(dir, "modules", "spin.wasm"), spinning);
     await writeFile(join(dir, "fast-forward.mjs"), FAST_FORWARD);
   });
-  afterAll(() => rm(dir, { recursive: true, force: true }));
 
   let caches = 0;
-  function start(): Promise<ServerProcess> {
+  function start(...nodeFlags: string[]): Promise<ServerProcess> {
     return startFunction({
       moduleDir: join(dir, "modules"),
       cacheDir: join(dir, `cache-${caches++}`),
       flags: ["--module-timeout", "1h"],
+      nodeFlags,
     });
   }
 
-  function startFastForwarded(): Promise<ServerProcess> {
-    vi.stubEnv("NODE_OPTIONS", `--import=${join(dir, "fast-forward.mjs")}`);
-    // The process is spawned synchronously, so servers of concurrent tests do not inherit
-    // NODE_OPTIONS.
-    const starting = start();
-    vi.unstubAllEnvs();
-    return starting;
-  }
+  const startFastForwarded = () =>
+    start(`--import=${join(dir, "fast-forward.mjs")}`);
 
   async function call(
     { address }: ServerProcess,
     timeout: string,
     deadlineMs: number,
   ): Promise<Ending> {
-    const client = new Client(address, credentials.createInsecure());
+    const client = connectFunction(address);
     const request = runFunctionRequest({ modulePath: "spin.wasm", timeout });
     try {
-      return await new Promise<Ending>((resolve) => {
-        client.makeUnaryRequest(
-          RUN_FUNCTION,
-          (bytes: Uint8Array) => Buffer.from(bytes),
-          (bytes) => fromBinary(RunFunctionResponseSchema, bytes),
-          request,
-          { deadline: Date.now() + deadlineMs },
-          (error, response) => {
-            if (error !== null) resolve(error.code);
-            else resolve((response?.results ?? []).map((each) => each.message));
-          },
-        );
-      });
+      const response = await client.call(request, { deadlineMs });
+      const { results } = fromBinary(RunFunctionResponseSchema, response);
+      return results.map(({ message }) => message);
+    } catch (thrown) {
+      return thrown.code;
     } finally {
       client.close();
     }

@@ -1,18 +1,15 @@
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
+import { writeFile } from "node:fs/promises";
 import { dirname, join } from "node:path";
-
-import { Command } from "commander";
-import { afterAll, onTestFinished } from "vitest";
 
 import { addValidateCommand } from "../../../src/cli/validate.js";
 import type { Environment } from "../../../src/config/config.js";
 import type { Engine, EngineOptions } from "../../../src/engine/index.js";
 import type { JsonObject, PolicyEngine } from "../../../src/admission/index.js";
-import { captureWrites } from "../../support/output/captured-writes.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
+import { runCommander } from "../../support/harness/commander.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** The exit code and output of `validate`. */
 export interface Outcome {
@@ -44,9 +41,7 @@ export async function validate(
   argv: readonly string[],
   overrides: HostOverrides = {},
 ): Promise<Outcome> {
-  const { written, restore } = captureWrites(overrides.stdin);
-  const program = new Command().exitOverride();
-  addValidateCommand(program, {
+  const host = {
     env: overrides.env ?? {},
     clock: {
       ...realClock,
@@ -66,33 +61,16 @@ export async function validate(
       const running = () => Promise.reject(new Error("nothing is run"));
       return { ...fakeEngine(running), ...overrides.engine };
     },
-  });
-  process.exitCode = undefined;
-  let code: unknown;
-  try {
-    await program.parseAsync(["validate", ...argv], { from: "user" });
-    code = process.exitCode;
-  } catch (thrown) {
-    code = thrown;
-  } finally {
-    process.exitCode = undefined;
-    restore();
-  }
-  return { code, ...written };
-}
-
-/** Creates a directory that is removed when the test ends. */
-export async function temporaryDir(): Promise<string> {
-  const dir = await mkdtemp(join(tmpdir(), "validate-test-"));
-  onTestFinished(() => rm(dir, { recursive: true }));
-  return dir;
+  };
+  const add = (program) => addValidateCommand(program, host);
+  return await runCommander(add, ["validate", ...argv], overrides.stdin);
 }
 
 /** Writes files to a temporary directory and returns its path. */
 export async function filesOf(
   contents: Readonly<Record<string, string | Uint8Array>>,
 ): Promise<string> {
-  const dir = await temporaryDir();
+  const dir = tempDir();
   for (const [name, content] of Object.entries(contents))
     await writeFile(join(dir, name), content);
   return dir;
@@ -100,8 +78,7 @@ export async function filesOf(
 
 /** Creates a module directory with these files for a test file, and returns its flag. */
 export function useModuleDir(...files: string[]): string {
-  const dir = mkdtempSync(join(tmpdir(), "validate-modules-"));
-  afterAll(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir();
   for (const file of files) {
     mkdirSync(dirname(join(dir, file)), { recursive: true });
     writeFileSync(join(dir, file), "");

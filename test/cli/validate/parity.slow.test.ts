@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { fromBinary } from "@bufbuild/protobuf";
@@ -39,12 +38,13 @@ import {
   policies,
   validate,
 } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
 
-const moduleDir = mkdtempSync(join(tmpdir(), "validate-parity-"));
-const cacheDir = mkdtempSync(join(tmpdir(), "validate-parity-cache-"));
+const moduleDir = tempDir();
+const cacheDir = tempDir();
 const put = (name: string, content: string) => {
   writeFileSync(join(moduleDir, name), content);
 };
@@ -621,8 +621,6 @@ const unused = () => {
 describe("cli/validate parity with the server", () => {
   afterAll(async () => {
     await registry.stop();
-    rmSync(moduleDir, { recursive: true });
-    rmSync(cacheDir, { recursive: true, force: true });
   });
 
   it.each(rows)(

@@ -1,25 +1,21 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import {
-  mkdir,
-  mkdtemp,
-  readdir,
-  rm,
-  symlink,
-  writeFile,
-} from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
-import { fileURLToPath } from "node:url";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
-import { codeBlock } from "../../cluster/code-blocks.js";
+import { codeBlock } from "../../support/code-blocks.js";
 import { guest } from "../../support/guests.js";
-
-const root = fileURLToPath(new URL("../../..", import.meta.url));
+import { tempDir } from "../../support/harness/workspace.js";
+import {
+  installCli,
+  runCli,
+  runCommand,
+  startCli,
+} from "../../support/harness/command.js";
+import { root } from "../../support/committed-files.js";
+import { runInProcess } from "../../support/harness/in-process.js";
 
 describe("integration/validate", () => {
   /** The command runs without HOME, so `--resolve` uses a temporary cache. */
@@ -27,7 +23,7 @@ describe("integration/validate", () => {
   let dir: string;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "validate-test-"));
+    dir = tempDir();
     for (const name of ["modules", "tmp"]) await mkdir(join(dir, name));
     const put = (name: string, content: string | Uint8Array) =>
       writeFile(join(dir, "modules", name), content);
@@ -38,14 +34,10 @@ describe("integration/validate", () => {
     await put("v1.yaml", "abi: 1\nrequires: {credentials: [db]}\n");
   });
 
-  afterAll(async () => {
-    await rm(dir, { recursive: true, force: true });
-  });
-
   it("exits with 0, and prints only its report", async () => {
     const file = await write("good.yaml", composition({ path: "v1.wasm" }));
 
-    const { code, stdout, stderr } = await validate([file]);
+    const { code, stdout, stderr } = await validate([file], "", runCli);
 
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout.split("\n")).toEqual([
@@ -61,7 +53,7 @@ describe("integration/validate", () => {
 
   it("exits with 1 when a step is refused", async () => {
     const text = composition({ path: "v1.wasm" }) + composition({ pth: "x" });
-    const { code, stdout, stderr } = await validate(["-"], text);
+    const { code, stdout, stderr } = await validate(["-"], text, runCli);
 
     expect({ code, stderr }).toEqual({ code: 1, stderr: "" });
     expect(stdout).toContain(
@@ -127,7 +119,7 @@ describe("integration/validate", () => {
   });
 
   it("lists its exit codes and flags in --help, without the server's flags", async () => {
-    const { code, stdout, stderr } = await validate(["--help"]);
+    const { code, stdout, stderr } = await validate(["--help"], "", runCli);
 
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
     expect(stdout).toContain("Exit codes: 0 every Input is admitted");
@@ -157,25 +149,23 @@ describe("integration/validate", () => {
     const [step] = parse(shown) as { name: string; run: string }[];
     expect(Object.keys(step ?? {})).toEqual(["name", "run"]);
     const [bin, repository] = [join(dir, "bin"), join(dir, "repository")];
-    await mkdir(bin);
-    await symlink(join(root, "dist/main.js"), join(bin, "function-wasm"));
+    installCli(dir);
     await mkdir(join(repository, "compositions"), { recursive: true });
     await writeFile(
       join(repository, "compositions/things.yaml"),
       composition({ pth: "x" }),
     );
 
-    const child = spawn("bash", ["-e", "-c", step?.run ?? ""], {
-      cwd: repository,
-      env: {
-        PATH: `${bin}:${process.env["PATH"] ?? ""}`,
-        GITHUB_WORKSPACE: repository,
+    const { code, stdout } = await runCommand(
+      ["bash", "-e", "-c", step?.run ?? ""],
+      {
+        cwd: repository,
+        env: {
+          PATH: `${bin}:${process.env["PATH"] ?? ""}`,
+          GITHUB_WORKSPACE: repository,
+        },
       },
-    });
-    const [stdout, [code]] = await Promise.all([
-      text(child.stdout),
-      once(child, "close"),
-    ]);
+    );
 
     expect(code).toBe(1);
     expect(stdout).toMatch(
@@ -191,6 +181,7 @@ describe("integration/validate", () => {
     const { code, stdout, stderr } = await validate(
       ["-", "--resolve", "--output=json"],
       steps.join(""),
+      runCli,
     );
 
     const lines = stdout
@@ -258,50 +249,20 @@ describe("integration/validate", () => {
     const text = Array.from({ length: 2000 }, () =>
       composition({ path: "v1.wasm" }),
     ).join("");
-    const child = start(["-"]);
+    const { child, ended } = validate(["-"], text, startCli);
     child.stdout.destroy();
-    let stderr = "";
-    child.stderr.setEncoding("utf8").on("data", (chunk: string) => {
-      stderr += chunk;
-    });
 
-    child.stdin.end(text);
-
-    const [code] = (await once(child, "close")) as [number | null];
+    const { code, stderr } = await ended;
     expect({ code, stderr }).toEqual({ code: 2, stderr: "" });
   });
 
-  function start(argv: readonly string[]) {
-    return spawn(
-      process.execPath,
-      [
-        join(root, "dist/main.js"),
-        "validate",
-        ...argv,
-        `--module-dir=${join(dir, "modules")}`,
-      ],
-      {
-        stdio: ["pipe", "pipe", "pipe"],
-        env: { PATH: process.env["PATH"], TMPDIR: join(dir, "tmp") },
-      },
-    );
-  }
-
-  async function validate(
+  function validate(
     argv: readonly string[],
     stdin = "",
-  ): Promise<{ code: number | null; stdout: string; stderr: string }> {
-    const child = start(argv);
-    const written = { stdout: "", stderr: "" };
-    for (const name of ["stdout", "stderr"] as const) {
-      child[name].setEncoding("utf8").on("data", (chunk: string) => {
-        written[name] += chunk;
-      });
-    }
-    // The process may have exited already.
-    child.stdin.on("error", () => undefined).end(stdin);
-    const [code] = (await once(child, "close")) as [number | null];
-    return { code, ...written };
+    runner = runInProcess,
+  ) {
+    const args = ["validate", ...argv, `--module-dir=${join(dir, "modules")}`];
+    return runner(args, { env: { TMPDIR: join(dir, "tmp") }, stdin });
   }
 
   async function write(name: string, content: string): Promise<string> {

@@ -1,15 +1,8 @@
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 
-import { CommanderError } from "commander";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
 import {
@@ -34,11 +27,11 @@ import {
   jsonLines,
   type Outcome,
   pathInput,
-  temporaryDir,
   useModuleDir,
   validate,
   type HostOverrides,
 } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
@@ -1599,7 +1592,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     ])(
       "keeps compiled modules in the directory set by $name",
       async ({ flags, env }) => {
-        const cache = await temporaryDir();
+        const cache = tempDir();
         const options: EngineOptions[] = [];
 
         await resolve(
@@ -1930,10 +1923,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     it("uses a tag's cached digest with a warning, and fails without naming a server flag once the cache entry expires", async () => {
       const { registry, manifestDigest, repository } = await publish();
       const ref = `${repository}:${tag}`;
-      const flags = [
-        "--allow-unpinned-tags",
-        `--cache-dir=${await temporaryDir()}`,
-      ];
+      const flags = ["--allow-unpinned-tags", `--cache-dir=${tempDir()}`];
       await resolveInput(ociInput({ ref }), flags);
       await registry.stop();
 
@@ -2110,7 +2100,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
     describe("TLS", () => {
       const authorities = createCertificateAuthorities();
-      const file = join(mkdtempSync(join(tmpdir(), "validate-ca-")), "ca.crt");
+      const file = join(tempDir(), "ca.crt");
       writeFileSync(file, authorities.authority("ca"));
       const leaf = authorities.leaf({
         authority: "ca",
@@ -2440,7 +2430,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     ])("throws a commander usage error for $name", async ({ argv }) => {
       const { code } = await validate(argv);
 
-      expect(code).toBeInstanceOf(CommanderError);
+      expect(code).toBe(2);
     });
   });
 

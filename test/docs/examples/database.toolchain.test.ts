@@ -1,14 +1,7 @@
 import { generateKeyPairSync } from "node:crypto";
 import { once } from "node:events";
-import {
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseEnv } from "node:util";
 
@@ -22,8 +15,8 @@ import {
 } from "vitest";
 import { parse } from "yaml";
 
-import { codeBlocks } from "../../cluster/code-blocks.js";
-import { patternOf, root, textOf } from "../../support/committed-files.js";
+import { codeBlocks } from "../../support/code-blocks.js";
+import { patternOf, textOf } from "../../support/committed-files.js";
 import {
   applyEdit,
   EDIT,
@@ -37,9 +30,13 @@ import {
   REGISTRY,
   startNamespace,
 } from "../../support/loopback-namespace.js";
-import { project as temporaryProject } from "../../support/project.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 import { missingTool } from "../../support/tools.js";
+import {
+  project as temporaryProject,
+  tempDir,
+} from "../../support/harness/workspace.js";
+import { installCli } from "../../support/harness/command.js";
 
 const PAGE = textOf("docs/database-example.md");
 /** Matches the page's steps: commands, their output, and edit instructions. */
@@ -100,19 +97,13 @@ describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
   const secrets: Record<string, string> = { COSIGN_PASSWORD: "hunter2" };
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), "database-example-"));
+    dir = tempDir();
     project = join(dir, "database");
-    mkdirSync(join(dir, "bin"));
-    writeFileSync(
-      join(dir, "bin/function-wasm"),
-      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
-      { mode: 0o755 },
-    );
+    installCli(dir);
     namespace = await startNamespace(dir);
   });
   afterAll(async () => {
     await namespace.stop();
-    rmSync(dir, { recursive: true });
   });
 
   it(

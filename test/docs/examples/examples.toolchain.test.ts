@@ -1,5 +1,4 @@
-import { cp, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { cp, mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -7,7 +6,7 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import {
   startFunction,
   type ServerProcess,
-} from "../../../bench/server-process.js";
+} from "../../support/harness/server.js";
 import { root } from "../../support/committed-files.js";
 import {
   buildExample,
@@ -21,6 +20,8 @@ import {
 import { missingTool, type Tool } from "../../support/tools.js";
 import { writeTemplate } from "../../support/templates.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { PROGRAM } from "../../support/harness/command.js";
 
 /** Builds each example from source, and runs it with the built program's `serve` and `render`. */
 describe("integration/examples", () => {
@@ -28,7 +29,7 @@ describe("integration/examples", () => {
   let server: ServerProcess;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "examples-test-"));
+    dir = tempDir();
     await mkdir(join(dir, "modules"));
     server = await startFunction({
       moduleDir: join(dir, "modules"),
@@ -38,7 +39,6 @@ describe("integration/examples", () => {
 
   afterAll(async () => {
     await server.stop();
-    await rm(dir, { recursive: true, force: true });
   });
 
   const greeters: readonly { example: string; abi: number; tool?: Tool }[] = [
@@ -85,7 +85,7 @@ describe("integration/examples", () => {
         const module = join(dir, "modules", `${example}.wasm`);
         const { code, output } = await run(
           process.execPath,
-          [join(root, "dist/main.js"), "module", "run", module, "--xr", xr],
+          [PROGRAM, "module", "run", module, "--xr", xr],
           SHARED_CACHE,
         );
 

@@ -3,7 +3,9 @@ import path from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-const root = path.resolve(import.meta.dirname, "../../..");
+import { root } from "../../support/committed-files.js";
+import { PROGRAM } from "../../support/harness/command.js";
+
 const examples = path.join(root, "examples/package");
 
 describe("examples/package", () => {
@@ -11,7 +13,7 @@ describe("examples/package", () => {
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [
-        ...[path.join(root, "dist/main.js"), "validate"],
+        ...[PROGRAM, "validate"],
         path.join(examples, "composition.yaml"),
         ...["--xr", path.join(examples, "xr.yaml")],
         ...["--sandbox-policy-file", path.join(examples, "policy.cedar")],

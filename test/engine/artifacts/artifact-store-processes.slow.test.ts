@@ -1,14 +1,11 @@
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 
@@ -45,6 +42,7 @@ import {
   stateOf,
 } from "../../loader/store/stopping-program.js";
 import type { ArtifactJob, ArtifactStop } from "./artifact-process.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const PROGRAM = fileURLToPath(new URL("artifact-process.ts", import.meta.url));
 const KEY = "hunter2 one".padEnd(32);
@@ -64,7 +62,7 @@ let compiledBytes: number;
 let hash: string;
 
 beforeAll(async () => {
-  root = mkdtempSync(join(tmpdir(), "artifact-processes-test-"));
+  root = tempDir();
   bytes = await guest("v1/hello");
   module = await writeModule(root, "Path hello.wasm", bytes);
   const { run, files } = cache("whole");
@@ -75,7 +73,6 @@ beforeAll(async () => {
 });
 afterAll(() => {
   killPrograms();
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** A cache directory, with helpers that operate on it. */

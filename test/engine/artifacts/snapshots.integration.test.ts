@@ -1,5 +1,4 @@
-import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import {
@@ -29,6 +28,7 @@ import {
 import { missingTool } from "../../support/tools.js";
 import { echo, useRigs } from "../../egress/rig.js";
 import { goGuest } from "../../support/go-guests.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const TIMEOUT_MS = 600_000;
 
@@ -42,7 +42,7 @@ describe.skipIf(missingTool("go"))(
     let shared: TestEngine;
     const leases = new Map<string, ModuleLease>();
     beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), "snapshots-test-"));
+      dir = tempDir();
       engines = [];
       shared = await startEngine();
     });
@@ -51,7 +51,6 @@ describe.skipIf(missingTool("go"))(
     });
     afterAll(async () => {
       await shared.close();
-      await rm(dir, { recursive: true, force: true });
     });
 
     async function start(options: TestEngineOptions = {}): Promise<TestEngine> {

@@ -2,14 +2,12 @@ import { execFileSync } from "node:child_process";
 import { chmodSync, lstatSync, readdirSync, readFileSync } from "node:fs";
 import {
   copyFile,
-  mkdtemp,
   rename,
   rm,
   symlink,
   truncate,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -21,6 +19,7 @@ import {
   startEngine,
   type TestEngineOptions,
 } from "../../support/engine.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const key = Buffer.from("hunter2 one".padEnd(32));
 const otherKey = Buffer.from("hunter2 other".padEnd(32));
@@ -31,8 +30,8 @@ const otherKey = Buffer.from("hunter2 other".padEnd(32));
  */
 describe("security/artifacts", () => {
   let cacheDir: string;
-  beforeEach(async () => {
-    const dir = await mkdtemp(join(tmpdir(), "artifacts-test-"));
+  beforeEach(() => {
+    const dir = tempDir();
     cacheDir = join(dir, "cache");
   });
   afterEach(() => rm(join(cacheDir, ".."), { recursive: true, force: true }));

@@ -5,12 +5,9 @@ import {
   chmodSync,
   copyFileSync,
   existsSync,
-  mkdtempSync,
   readFileSync,
-  rmSync,
   statSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -35,6 +32,7 @@ import {
   until,
   writeFakeCompiler,
 } from "./fake-compiler.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const native = await vi.importActual<typeof Native>(
   "../../../../src/engine/native.js",
@@ -65,7 +63,7 @@ vi.mock("node:child_process", async (original) => {
 let dir: string;
 let closing: AbortController;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), "compiler-process-test-"));
+  dir = tempDir();
   closing = new AbortController();
 });
 afterEach(() => {
@@ -74,7 +72,6 @@ afterEach(() => {
   started.spawn = null;
   vi.useRealTimers();
   vi.unstubAllEnvs();
-  rmSync(dir, { recursive: true, force: true });
 });
 
 const artifact = () => join(dir, "artifact");

@@ -1,12 +1,6 @@
 import { ChildProcess } from "node:child_process";
-import {
-  existsSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { availableParallelism, tmpdir } from "node:os";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
@@ -51,6 +45,7 @@ import {
   until,
   writeFakeCompiler,
 } from "./fake-compiler.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** Overrides the compiler program. With `null`, the real compiler runs, so it must be built. */
 const started = vi.hoisted(() => ({ program: null as string | null }));
@@ -69,14 +64,13 @@ const SMALL_BYTES = 2 * MiB;
 let dir: string;
 let compilers: Compiler[];
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), "compiler-test-"));
+  dir = tempDir();
   compilers = [];
 });
 afterEach(() => {
   for (const compiler of compilers) compiler.close();
   started.program = null;
   vi.useRealTimers();
-  rmSync(dir, { recursive: true, force: true });
 });
 
 function open(options: Partial<CompilerOptions> = {}): {

@@ -9,8 +9,8 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../support/harness/registry/scripted-registry.js";
-import type { Step } from "../../support/harness/client.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import type { Step } from "../../support/harness/steps.js";
+import { usePrograms } from "../../support/harness/programs.js";
 
 type Source = (wasm: Uint8Array) => Promise<Step["module"]> | Step["module"];
 

@@ -2,7 +2,6 @@ import { execFileSync } from "node:child_process";
 import {
   copyFile,
   mkdir,
-  mkdtemp,
   readdir,
   readFile,
   rename,
@@ -12,7 +11,6 @@ import {
   truncate,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -36,6 +34,7 @@ import {
   interpreterModule,
   padded,
 } from "../../support/interpreter-module.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** Some unchanged functions miss the cache because of a Cranelift bug; see decision 0014. */
 const MOST_FUNCTIONS = INTERPRETER_FUNCTIONS * 0.6;
@@ -48,12 +47,11 @@ const OTHER_KEY = Buffer.from("hunter2".padEnd(32, "b"));
 let cacheDir: string;
 const engines: TestEngine[] = [];
 
-beforeEach(async () => {
-  cacheDir = await mkdtemp(join(tmpdir(), "incremental-test-"));
+beforeEach(() => {
+  cacheDir = tempDir();
 });
 afterEach(async () => {
   for (const engine of engines.splice(0)) await engine.close();
-  await rm(cacheDir, { recursive: true });
 });
 
 async function start(options: TestEngineOptions = {}) {

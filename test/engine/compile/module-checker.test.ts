@@ -1,7 +1,3 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import {
@@ -16,11 +12,12 @@ import {
 } from "../../support/engine.js";
 import { guest } from "../../support/guests.js";
 import { recordingMetrics } from "../../function/fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 let dir: string;
 let checker: ModuleChecker;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), "checker-test-"));
+  dir = tempDir();
   checker = createModuleChecker(
     {
       ...{ stackLimitBytes: 512 * 1024, memoryLimitBytes: 512 * MiB },
@@ -34,7 +31,6 @@ beforeEach(() => {
 });
 afterEach(() => {
   checker.close();
-  rmSync(dir, { recursive: true, force: true });
 });
 
 describe("engine/compile/module-checker", () => {

@@ -11,7 +11,7 @@ import { anonymousMb } from "../../../bench/process-usage.js";
 import { messages, MiB, scope, startEngine } from "../../support/engine.js";
 import { assembleText } from "../../support/guests.js";
 import { missingTool } from "../../support/tools.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import { usePrograms } from "../../support/harness/programs.js";
 
 const isLinux = process.platform === "linux";
 /** Older kernels lack `PAGEMAP_SCAN`, so a slot keeps only 64 KiB. */

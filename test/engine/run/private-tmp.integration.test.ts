@@ -1,6 +1,5 @@
 import { execFile } from "node:child_process";
-import { mkdtemp, readFile, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
@@ -18,6 +17,7 @@ import {
   type TestEngine,
 } from "../../support/engine.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const source = fileURLToPath(
   new URL("../../guests/tmp/files.c", import.meta.url),
@@ -46,7 +46,7 @@ describe.skipIf(missingTool("clang"))(
     let engine: TestEngine;
     let lease: ModuleLease;
     beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), "private-tmp-test-"));
+      dir = tempDir();
       const module = join(dir, "files.wasm");
       await promisify(execFile)("clang", [
         ...["--target=wasm32-wasi", "-mexec-model=reactor", "-Os"],
@@ -57,7 +57,6 @@ describe.skipIf(missingTool("clang"))(
     }, TIMEOUT_MS);
     afterAll(async () => {
       await engine.close();
-      await rm(dir, { recursive: true, force: true });
     });
 
     it("supports file and directory operations", async () => {

@@ -1,13 +1,5 @@
 import { execFileSync } from "node:child_process";
-import {
-  closeSync,
-  constants,
-  mkdtempSync,
-  openSync,
-  readSync,
-  rmSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { closeSync, constants, openSync, readSync } from "node:fs";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
@@ -17,6 +9,7 @@ import {
   openLogOutput,
   type LostLines,
 } from "../../../src/function/log/log-output.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** The capacity of a pipe. */
 const PIPE_BYTES = 64 * 1024;
@@ -27,13 +20,12 @@ let pipe: number;
 
 describe("function/log/log-output", () => {
   beforeEach(() => {
-    dir = mkdtempSync(join(tmpdir(), "log-output-test-"));
+    dir = tempDir();
     execFileSync("mkfifo", [join(dir, "pipe")]);
     pipe = openSync(join(dir, "pipe"), constants.O_RDWR | constants.O_NONBLOCK);
   });
   afterEach(() => {
     closeSync(pipe);
-    rmSync(dir, { recursive: true });
   });
 
   /** Reads the pipe's current contents. */

@@ -1,35 +1,24 @@
 import { spawn, type ChildProcess } from "node:child_process";
 import { once } from "node:events";
-import { mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-import {
-  afterAll,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 import { guest } from "../../support/guests.js";
 import { readLogLine } from "../../support/log-lines.js";
 import { openTerminal } from "../../support/terminal.js";
 import { missingTool } from "../../support/tools.js";
-import { connect, type Caller } from "../../support/harness/client.js";
-
-const PROGRAM = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
+import { connect, type Caller } from "../../support/harness/steps.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { PROGRAM } from "../../support/harness/command.js";
 
 /** When the built program cannot write its log, it may drop lines but must keep serving. */
 describe("integration/server/lost-log", () => {
   let dir: string;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "lost-log-test-"));
+    dir = tempDir();
     await mkdir(join(dir, "modules"));
     for (const [file, name] of [
       ["hello.wasm", "v1/hello"],
@@ -37,7 +26,6 @@ describe("integration/server/lost-log", () => {
     ] as const)
       await writeFile(join(dir, "modules", file), await guest(name));
   });
-  afterAll(() => rm(dir, { recursive: true, force: true }));
 
   /**
    * Prepares a server's command line and clients. Ports are chosen up front, because the log may be

@@ -1,10 +1,4 @@
-import {
-  Client,
-  credentials,
-  Metadata,
-  status,
-  type ServiceError,
-} from "@grpc/grpc-js";
+import { status } from "@grpc/grpc-js";
 import { service as healthService } from "grpc-health-check";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
@@ -20,12 +14,16 @@ import {
   type MetricFamily,
 } from "../../support/metrics-page.js";
 import { realClock, recordingLogger } from "../fixtures.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../support/harness/client.js";
 
 const v1 = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const maxReceiveBytes = 1024;
 
 let server: FunctionServer;
-let client: Client;
+let client: FunctionClient;
 let scrape: () => Promise<readonly MetricFamily[]>;
 let respond: (scope: RequestScope) => Promise<CallOutcome>;
 
@@ -51,9 +49,7 @@ beforeEach(async () => {
     recordingLogger().logger,
     grpc,
   );
-  client = new Client(server.address, credentials.createInsecure(), {
-    "grpc.use_local_subchannel_pool": 1,
-  });
+  client = connectFunction(server.address);
 });
 
 afterEach(async () => {
@@ -62,29 +58,15 @@ afterEach(async () => {
 });
 
 /** Starts a call to `path`, and returns its status code and a function that cancels it. */
-function start(
-  path = v1,
-  bytes = new Uint8Array(),
-  options = {},
-): { cancel: () => void; code: Promise<number> } {
-  let cancel: () => void = () => undefined;
-  const code = new Promise<number>((resolve) => {
-    const call = client.makeUnaryRequest(
-      path,
-      (value: Uint8Array) => Buffer.from(value),
-      (value) => value,
-      bytes,
-      new Metadata(),
-      options,
-      (error: ServiceError | null) => {
-        resolve(error?.code ?? status.OK);
-      },
+function start(path = v1, bytes = new Uint8Array(), options = {}) {
+  const controller = new AbortController();
+  const code = client
+    .call(bytes, { path, signal: controller.signal, ...options })
+    .then(
+      () => status.OK,
+      (error) => error.code,
     );
-    cancel = () => {
-      call.cancel();
-    };
-  });
-  return { cancel, code };
+  return { cancel: () => controller.abort(), code };
 }
 
 /** The non-zero samples, keyed by metric, method and code. */

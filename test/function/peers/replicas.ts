@@ -11,10 +11,10 @@ import { afterEach, beforeEach, onTestFinished } from "vitest";
 
 import { customSection } from "../../../bench/guests.js";
 import { peerKey, TLS_OPTIONS } from "../../../src/function/peers/protocol.js";
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 import { guest } from "../../support/guests.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
-import { type Program, usePrograms } from "../../support/harness/servers.js";
+import { type Program, usePrograms } from "../../support/harness/programs.js";
 
 export const HELLO = ["hello world"];
 export const FAILED = "cannot copy compiled code from a peer";

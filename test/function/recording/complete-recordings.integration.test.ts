@@ -10,18 +10,18 @@ import {
   onTestFinished,
 } from "vitest";
 
-import { connectFunction } from "../../../bench/function-client.js";
-import { startFunction } from "../../../bench/server-process.js";
+import { connectFunction } from "../../support/harness/client.js";
+import { startFunction } from "../../support/harness/server.js";
 import { shuffleMaps } from "../../../bench/shuffle-maps.js";
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import { cannedModule, desiring } from "../../support/canned-module.js";
-import { inputOf, xr } from "../../support/harness/workspace.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
+import { inputOf, withBuckets, xr } from "../../support/buckets.js";
 
 const POLL_OPTIONS = { timeout: 120_000, interval: 100 };
 
 describe("server recordings, read by module recorded and module compare", () => {
-  const { at, record, run, write } = useInProcessWorkspace();
+  const { at, record, run, write } = withBuckets(useInProcessWorkspace());
   beforeAll(async () => {
     const small = desiring({ class: "small" });
     write("old.wasm", await cannedModule(small));

@@ -10,14 +10,10 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { create, toBinary } from "@bufbuild/protobuf";
-import { Client, credentials } from "@grpc/grpc-js";
 import {
-  afterAll,
   beforeAll,
   beforeEach,
   describe,
@@ -26,17 +22,19 @@ import {
   onTestFinished,
 } from "vitest";
 
-import { startFunction } from "../../../bench/server-process.js";
+import { startFunction } from "../../support/harness/server.js";
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import type { RecordedRequest } from "../../../src/function/recording/format.js";
 import { assembleText, guest } from "../../support/guests.js";
 import { findPlantedSecrets } from "../../support/output/planted-secret.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../support/harness/client.js";
+import { PROGRAM } from "../../support/harness/command.js";
 
-const PROGRAM = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
-const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const PASSWORD = "hunter2-of-the-database";
 const SECRET = {
   kind: "Secret",
@@ -99,7 +97,7 @@ describe("integration/server/recording", () => {
   let dir = "";
   let recordDir = "";
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), "recording-test-"));
+    dir = tempDir();
     mkdirSync(join(dir, "modules"));
     const write = (name: string, module: Uint8Array) => {
       writeFileSync(join(dir, "modules", `${name}.wasm`), module);
@@ -107,9 +105,6 @@ describe("integration/server/recording", () => {
     write("hello", await guest("v1/hello"));
     write("abort", await guest("v1/abort"));
     write("fatal", await assembleText(FATAL));
-  });
-  afterAll(() => {
-    rmSync(dir, { recursive: true });
   });
   beforeEach(() => {
     recordDir = join(mkdtempSync(join(dir, "case-")), "recorded");
@@ -120,7 +115,7 @@ describe("integration/server/recording", () => {
       ...{ moduleDir: join(dir, "modules"), cacheDir: join(dir, "cache") },
       flags: ["--record-dir", recordDir, ...flags],
     });
-    const client = new Client(server.address, credentials.createInsecure());
+    const client = connectFunction(server.address);
     onTestFinished(async () => {
       client.close();
       await server.stop();
@@ -130,7 +125,7 @@ describe("integration/server/recording", () => {
 
   /** Calls a module for the XR `name`. */
   async function call(
-    client: Client,
+    client: FunctionClient,
     name: string,
     { module = "hello", spec = {}, request = {}, input = {} } = {},
   ): Promise<void> {
@@ -149,19 +144,7 @@ describe("integration/server/recording", () => {
         ...input,
       },
     });
-    await new Promise<void>((resolve, reject) => {
-      client.makeUnaryRequest(
-        METHOD,
-        (bytes: Uint8Array) => Buffer.from(bytes),
-        (bytes) => bytes,
-        toBinary(RunFunctionRequestSchema, message),
-        { deadline: Date.now() + 60_000 },
-        (error) => {
-          if (error === null) resolve();
-          else reject(error);
-        },
-      );
-    });
+    await client.call(toBinary(RunFunctionRequestSchema, message));
   }
 
   const files = () =>
@@ -316,7 +299,7 @@ describe("integration/server/recording", () => {
       });
       const address = () => /"address":"([^"]+)"/u.exec(log)?.[1];
       await expect.poll(address, POLL_OPTIONS).toBeDefined();
-      const client = new Client(address() ?? "", credentials.createInsecure());
+      const client = connectFunction(address() ?? "");
       onTestFinished(() => client.close());
 
       // The recording of this request is larger than the tmpfs.

@@ -4,11 +4,11 @@ import { join } from "node:path";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { stringify } from "yaml";
 
-import { root } from "../../support/committed-files.js";
 import { cannedModule } from "../../support/canned-module.js";
 import { run } from "../../support/examples.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import { usePrograms } from "../../support/harness/programs.js";
+import { PROGRAM } from "../../support/harness/command.js";
 
 const NAMES = ["db", "cmdb", "admin", "pull"];
 const forbid = (name: string) =>
@@ -150,7 +150,7 @@ describe('requires.credentials: ["*"]', () => {
         const { code, output } = await run(
           process.execPath,
           [
-            ...[join(root, "dist/main.js"), ...command.split(" "), ...inputs],
+            ...[PROGRAM, ...command.split(" "), ...inputs],
             ...[
               "--function-credentials",
               at("secrets.yaml"),

@@ -1,7 +1,6 @@
 import { execFile } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
-import { mkdtemp, readFile, rm, stat, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readFile, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
@@ -15,13 +14,12 @@ import {
   onTestFinished,
 } from "vitest";
 
-import { connectFunction } from "../../../bench/function-client.js";
+import { connectFunction } from "../../support/harness/client.js";
 import {
   type RequestParts,
   runFunctionRequest,
 } from "../../../bench/request.js";
-import { snapshotTaken, startFunction } from "../../../bench/server-process.js";
-import { root } from "../../support/committed-files.js";
+import { snapshotTaken, startFunction } from "../../support/harness/server.js";
 import { startDockerRegistry } from "../../support/harness/registry/docker-registry.js";
 import {
   artifactPaths,
@@ -31,8 +29,9 @@ import {
 } from "../../support/engine.js";
 import { lifecycleGuest } from "../../support/go-guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
-import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { PROGRAM, moduleRun } from "../../support/harness/command.js";
 
 const ARTIFACT_KEY = "k".repeat(32);
 const NO_SNAPSHOT = "no snapshot: every run initializes the module";
@@ -59,7 +58,7 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
   let dir: string;
   let shared: Awaited<ReturnType<typeof start>>;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "step-env-"));
+    dir = tempDir();
     await writeFile(join(dir, "plain.wasm"), await lifecycleGuest("plain"));
     await writeFile(join(dir, "key"), ARTIFACT_KEY);
     for (const [name, fields] of Object.entries(MANIFESTS))
@@ -74,7 +73,6 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
   }, 600_000);
   afterAll(async () => {
     await shared.stop();
-    await rm(dir, { recursive: true });
   });
 
   /** All servers share one cache, so the module is compiled once. */
@@ -277,12 +275,7 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
       const { stdout } = await promisify(execFile)(
         process.execPath,
         [
-          ...[
-            join(root, "dist/main.js"),
-            "module",
-            "push",
-            join(dir, "plain.wasm"),
-          ],
+          ...[PROGRAM, "module", "push", join(dir, "plain.wasm")],
           ...[
             `${registry.authority}/module:v1`,
             "--no-manifest",

@@ -9,15 +9,14 @@ import {
 } from "node:fs/promises";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
 import { afterAll, describe, expect, it, onTestFinished } from "vitest";
 
-import { connectFunction } from "../../../bench/function-client.js";
-import { startFunction } from "../../../bench/server-process.js";
+import { connectFunction } from "../../support/harness/client.js";
+import { startFunction } from "../../support/harness/server.js";
 import { shuffleMaps } from "../../../bench/shuffle-maps.js";
 import {
   RunFunctionRequestSchema,
@@ -26,7 +25,8 @@ import {
 } from "../../../src/gen/run_function_pb.js";
 import { assembleText, guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
-import { moduleRun } from "../../support/module-run.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { moduleRun } from "../../support/harness/command.js";
 
 const CONFIG_MAP = {
   desired: {
@@ -63,7 +63,7 @@ function moduleOf(response: object, url?: string): Promise<Uint8Array> {
 }
 
 async function startServer(flags: string[] = [], policy = PERMIT_ALL) {
-  const dir = await mkdtemp(join(tmpdir(), "response-cache-"));
+  const dir = tempDir();
   const moduleDir = join(dir, "modules");
   const policyFile = join(dir, "policy.cedar");
   await mkdir(moduleDir);
@@ -87,7 +87,6 @@ async function startServer(flags: string[] = [], policy = PERMIT_ALL) {
   async function stop(): Promise<void> {
     client.close();
     await server.stop();
-    await rm(dir, { recursive: true });
   }
   return { client, dir, moduleDir, policyFile, server, stop };
 }

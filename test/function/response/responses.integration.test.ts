@@ -1,6 +1,5 @@
 import { createHash } from "node:crypto";
-import { mkdir, mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import {
@@ -10,13 +9,12 @@ import {
   type JsonObject,
   type MessageInitShape,
 } from "@bufbuild/protobuf";
-import { Client, credentials } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
   startFunction,
   type ServerProcess,
-} from "../../../bench/server-process.js";
+} from "../../support/harness/server.js";
 import {
   type ResourcesSchema,
   RunFunctionRequestSchema,
@@ -25,45 +23,32 @@ import {
 import { guest } from "../../support/guests.js";
 import { missingTool } from "../../support/tools.js";
 import { goGuest } from "../../support/go-guests.js";
-
-const RUN_FUNCTION =
-  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../support/harness/client.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** Tests the built program's responses for deterministic output and TTL. */
 describe("integration/server/responses", () => {
   let dir: string;
   let server: ServerProcess;
-  let client: Client;
+  let client: FunctionClient;
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "responses-test-"));
+    dir = tempDir();
     await mkdir(join(dir, "modules"));
     server = await startFunction({
       moduleDir: join(dir, "modules"),
       cacheDir: join(dir, "cache"),
     });
-    client = new Client(server.address, credentials.createInsecure());
+    client = connectFunction(server.address);
   });
   afterAll(async () => {
     client.close();
     await server.stop();
-    await rm(dir, { recursive: true, force: true });
   });
 
-  function call(request: Uint8Array): Promise<Buffer> {
-    return new Promise((resolve, reject) => {
-      client.makeUnaryRequest(
-        RUN_FUNCTION,
-        (bytes: Uint8Array) => Buffer.from(bytes),
-        (bytes) => bytes,
-        request,
-        { deadline: Date.now() + 120_000 },
-        (error, response) => {
-          if (error !== null) reject(error);
-          else resolve(response ?? Buffer.alloc(0));
-        },
-      );
-    });
-  }
+  const call = (request: Uint8Array) => client.call(request);
 
   function requestOf(
     path: string,

@@ -1,11 +1,11 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { codeBlock, codeBlocks } from "../../cluster/code-blocks.js";
+import { codeBlock, codeBlocks } from "../../support/code-blocks.js";
 import { textOf } from "../../support/committed-files.js";
 import { cannedModule } from "../../support/canned-module.js";
 import { linkInstalled } from "../../support/typescript-example.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
-import { composition, xr } from "../../support/harness/workspace.js";
+import { composition, withBuckets, xr } from "../../support/buckets.js";
 
 const FLAG = "--module-from-profile restricted";
 const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
@@ -17,7 +17,7 @@ const HOOK = {
 };
 const resource = { apiVersion: "v1", kind: "ConfigMap" };
 
-const { at, record, run, sh, write } = useInProcessWorkspace();
+const { at, record, run, sh, write } = withBuckets(useInProcessWorkspace());
 beforeAll(async () => {
   const adding = (name: string) => ({
     desired: { resources: { [name]: { resource } } },

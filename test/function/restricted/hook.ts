@@ -8,7 +8,7 @@ import {
   RunFunctionResponseSchema,
   Severity,
 } from "../../../src/gen/run_function_pb.js";
-import { codeBlock } from "../../cluster/code-blocks.js";
+import { codeBlock } from "../../support/code-blocks.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import {
   fakeEngine,

@@ -17,7 +17,7 @@ import { guest } from "../../support/guests.js";
 import { slowModule } from "../../support/hostile-modules.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 import { missingTool } from "../../support/tools.js";
-import { usePrograms, type Program } from "../../support/harness/servers.js";
+import { usePrograms, type Program } from "../../support/harness/programs.js";
 
 const CALLS = 10;
 const DEADLINE_MS = 2_500;

@@ -1,9 +1,8 @@
 import { execFileSync } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
-import { cp, mkdir, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
+import { cp, mkdir, readFile, writeFile } from "node:fs/promises";
 import { connect, createServer, type Socket } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -27,8 +26,9 @@ import {
   startEcho,
   startFunction,
   type ServerProcess,
-} from "../../../bench/server-process.js";
+} from "../../support/harness/server.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const MB = 1024 * 1024;
 
@@ -39,7 +39,7 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
   const servers: ServerProcess[] = [];
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "grpc-go-test-"));
+    dir = tempDir();
     await mkdir(join(dir, "modules"));
     client = await buildGrpcGoClient();
     for (const name of ["echo", "echo-component", "spin"])
@@ -48,7 +48,6 @@ describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
 
   afterAll(async () => {
     await Promise.all(servers.map((server) => server.stop()));
-    await rm(dir, { recursive: true, force: true });
   });
 
   async function serve(...flags: string[]): Promise<ServerProcess> {

@@ -2,9 +2,7 @@
 
 import { fromBinary } from "@bufbuild/protobuf";
 import {
-  Client,
-  credentials,
-  Metadata,
+  type Client,
   type ChannelCredentials,
   type ServiceError,
 } from "@grpc/grpc-js";
@@ -25,9 +23,13 @@ import {
   realClock,
   recordingLogger,
 } from "../fixtures.js";
+import {
+  RUN_FUNCTION,
+  callFunction,
+  connectFunction,
+} from "../../support/harness/client.js";
 
-export const v1 =
-  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
+export const v1 = RUN_FUNCTION;
 export const v1beta1 =
   "/apiextensions.fn.proto.v1beta1.FunctionRunnerService/RunFunction";
 
@@ -63,47 +65,16 @@ export async function serve(
 
 export function clientOf(
   server: FunctionServer,
-  creds: ChannelCredentials = credentials.createInsecure(),
+  creds?: ChannelCredentials,
   options = {},
 ): Client {
   const port = server.address.split(":").at(-1) ?? "";
-  const client = new Client(`127.0.0.1:${port}`, creds, {
-    "grpc.use_local_subchannel_pool": 1,
-    "grpc.max_receive_message_length": -1,
-    ...options,
-  });
+  const client = connectFunction(`127.0.0.1:${port}`, creds, options).grpc;
   onTestFinished(() => client.close());
   return client;
 }
 
-interface CallOptions {
-  readonly path?: string;
-  readonly deadlineMs?: number;
-  /** Receives a function that cancels the call. */
-  readonly onStart?: (cancel: () => void) => void;
-}
-
-export function call(
-  client: Client,
-  bytes: Uint8Array,
-  { path = v1, deadlineMs, onStart }: CallOptions = {},
-): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    const unary = client.makeUnaryRequest(
-      path,
-      (value: Uint8Array) => Buffer.from(value),
-      (value) => value,
-      bytes,
-      new Metadata(),
-      deadlineMs === undefined ? {} : { deadline: Date.now() + deadlineMs },
-      (error, value) => {
-        if (error !== null) reject(error);
-        else resolve(value ?? Buffer.alloc(0));
-      },
-    );
-    onStart?.(() => unary.cancel());
-  });
-}
+export const call = callFunction;
 
 export async function failure(
   promise: Promise<unknown>,

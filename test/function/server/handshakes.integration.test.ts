@@ -18,7 +18,7 @@ import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 import {
   startFunction,
   type ServerProcess,
-} from "../../../bench/server-process.js";
+} from "../../support/harness/server.js";
 import { missingTool } from "../../support/tools.js";
 import { createCertificateMaker } from "../../support/harness/crossplane-certificates.js";
 

@@ -1,4 +1,3 @@
-import { Client, credentials } from "@grpc/grpc-js";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 
 import { createMetrics } from "../../../src/function/metrics/metrics.js";
@@ -8,8 +7,11 @@ import {
   type FunctionServer,
 } from "../../../src/function/server/server.js";
 import { realClock, recordingLogger } from "../fixtures.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../support/harness/client.js";
 
-const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const MB = 1_000_000;
 
 /**
@@ -22,7 +24,7 @@ let runQueued = vi.fn();
 let memory;
 let log: ReturnType<typeof recordingLogger>;
 let server: FunctionServer;
-let client: Client;
+let client: FunctionClient;
 
 beforeEach(async () => {
   // Use a new mock, because an earlier server may still call the old one.
@@ -59,9 +61,7 @@ beforeEach(async () => {
     log.logger,
     createMetrics().grpc,
   );
-  client = new Client(server.address, credentials.createInsecure(), {
-    "grpc.use_local_subchannel_pool": 1,
-  });
+  client = connectFunction(server.address);
 });
 afterEach(async () => {
   client.close();
@@ -73,19 +73,7 @@ afterEach(async () => {
 function call(first: number, bytes: number, deadlineMs = 20_000) {
   const request = Buffer.alloc(bytes);
   request[0] = first;
-  return new Promise<number | undefined>((resolve, reject) => {
-    client.makeUnaryRequest(
-      METHOD,
-      (value: Buffer) => value,
-      (value) => value,
-      request,
-      { deadline: Date.now() + deadlineMs },
-      (error, response) => {
-        if (error === null) resolve(response?.[0]);
-        else reject(error);
-      },
-    );
-  });
+  return client.call(request, { deadlineMs }).then((response) => response[0]);
 }
 
 const expectRead = (...first: number[]) =>

@@ -198,13 +198,13 @@ describe("function/server/server", () => {
   it("sets the run's deadline to Infinity when the caller has none", async () => {
     const { engine, scopes, whenStarted } = waitingEngine();
     const client = clientOf(await serve(engine));
-    let cancel: () => void = () => undefined;
+    const controller = new AbortController();
 
     const failed = failure(
-      call(client, requestBytes(), { onStart: (c) => (cancel = c) }),
+      call(client, requestBytes(), { signal: controller.signal }),
     );
     await whenStarted;
-    cancel();
+    controller.abort();
 
     expect(scopes[0]?.deadlineAtMs).toBe(Infinity);
     expect((await failed).code).toBe(status.CANCELLED);
@@ -214,18 +214,18 @@ describe("function/server/server", () => {
     for (const how of ["cancel", "close"] as const) {
       const { engine, scopes, whenStarted, whenEnded } = waitingEngine();
       const client = clientOf(await serve(engine));
-      let cancel: () => void = () => undefined;
+      const controller = new AbortController();
 
       const failed = failure(
-        call(client, requestBytes(), { onStart: (c) => (cancel = c) }),
+        call(client, requestBytes(), { signal: controller.signal }),
       );
       await whenStarted;
       expect(scopes[0]?.cancelled).toBe(false);
-      if (how === "cancel") cancel();
+      if (how === "cancel") controller.abort();
       else client.close();
 
       if (how === "cancel") await failed;
-      else cancel();
+      else controller.abort();
       await whenEnded;
       expect(scopes[0]?.cancelled).toBe(true);
     }

@@ -21,8 +21,8 @@ import {
 import {
   connect as connectCaller,
   type Caller,
-} from "../../support/harness/client.js";
-import { usePrograms } from "../../support/harness/servers.js";
+} from "../../support/harness/steps.js";
+import { usePrograms } from "../../support/harness/programs.js";
 
 const modules = [
   ["spin.wasm", "hostile/loop-run"],

@@ -1,4 +1,3 @@
-import { execFile } from "node:child_process";
 import { X509Certificate } from "node:crypto";
 import { once } from "node:events";
 import {
@@ -24,22 +23,19 @@ import {
   type SecureContext,
   type TLSSocket,
 } from "node:tls";
-import { fileURLToPath } from "node:url";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import {
   startFunction,
   type ServerProcess,
-} from "../../../bench/server-process.js";
+} from "../../support/harness/server.js";
 import { missingTool } from "../../support/tools.js";
 import { createCertificateMaker } from "../../support/harness/crossplane-certificates.js";
+import { runCli } from "../../support/harness/command.js";
 
 const maker = createCertificateMaker();
 const made = (file: string) => join(maker.directory, file);
-const program = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
 
 /** Tests the built program's certificates and connections. */
 describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
@@ -264,22 +260,15 @@ describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
   });
 
   describe("startup", () => {
-    const run = (...argv: string[]) =>
-      new Promise<{ code: unknown; stderr: string }>((resolve) => {
-        execFile(
-          process.execPath,
-          [
-            ...[program, "serve", "--cache-dir", made("cache-failed")],
-            ...["--metrics-address", "127.0.0.1:0"],
-            ...["--health-address", "127.0.0.1:0"],
-            ...argv,
-          ],
-          { env: { PATH: process.env["PATH"] }, timeout: 20_000 },
-          (error, _stdout, stderr) => {
-            resolve({ code: error === null ? 0 : error.code, stderr });
-          },
-        );
-      });
+    async function run(...argv: string[]) {
+      const { code, stderr } = await runCli([
+        ...["serve", "--cache-dir", made("cache-failed")],
+        ...["--metrics-address", "127.0.0.1:0"],
+        ...["--health-address", "127.0.0.1:0"],
+        ...argv,
+      ]);
+      return { code, stderr };
+    }
 
     it("fails without --tls-certs-dir or --insecure", async () => {
       const { code, stderr } = await run("--address", "127.0.0.1:0");

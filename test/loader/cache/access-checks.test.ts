@@ -1,6 +1,5 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { writeFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import {
   afterEach,
@@ -34,6 +33,7 @@ import {
 } from "../loading.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
 import { digestOf } from "../store/store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const DAY_MS = 86_400_000;
 const RECHECK_MS = 600_000;
@@ -43,11 +43,7 @@ const FAILURE_EXPIRY_MS = 5_001;
 let dir: string;
 
 beforeEach(() => {
-  dir = mkdtempSync(path.join(tmpdir(), "access-"));
-});
-
-afterEach(() => {
-  rmSync(dir, { recursive: true, force: true });
+  dir = tempDir();
 });
 
 describe("loader/cache/access-checks", () => {

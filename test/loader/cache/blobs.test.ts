@@ -16,8 +16,9 @@ import {
 import { createRequestScope } from "../../../src/common/request-scope.js";
 import { recordingMetrics } from "../../function/fixtures.js";
 import { openScope } from "../loading.js";
-import { manualClock, makeDir, recordingLogger } from "../store/fixtures.js";
+import { manualClock, recordingLogger } from "../store/fixtures.js";
 import { chunksOf, digestOf } from "../store/store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const CONTENT = "\0asm a module";
 const DIGEST = digestOf(CONTENT);
@@ -39,7 +40,7 @@ beforeEach(() => {
   clock = manualClock();
   log = recordingLogger();
   metrics = recordingMetrics();
-  const options = { cacheDir: makeDir(), kind: "blobs" } as const;
+  const options = { cacheDir: tempDir(), kind: "blobs" } as const;
   store = createBlobStore(options, clock, log.logger);
   blobs = createBlobs(store, downloads(), clock, log.logger, metrics);
 });

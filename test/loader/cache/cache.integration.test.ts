@@ -1,12 +1,4 @@
-import {
-  mkdtemp,
-  readdir,
-  rm,
-  stat,
-  utimes,
-  writeFile,
-} from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, stat, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
@@ -19,9 +11,10 @@ import {
   type ScriptedRegistry,
 } from "../../support/harness/registry/scripted-registry.js";
 import { assembleCoreModule } from "../../support/wasm-binary.js";
-import type { Step } from "../../support/harness/client.js";
+import type { Step } from "../../support/harness/steps.js";
 import { createGate } from "../gate.js";
-import { usePrograms, type Program } from "../../support/harness/servers.js";
+import { usePrograms, type Program } from "../../support/harness/programs.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -38,9 +31,8 @@ describe("integration/loader/cache", () => {
   // Write the large module up front, so that it is old enough for its digest to be stored when the
   // tests run.
   beforeAll(async () => {
-    moduleDir = await mkdtemp(join(tmpdir(), "cache-modules-"));
+    moduleDir = tempDir();
     await writeFile(join(moduleDir, "large.wasm"), padded(2));
-    return () => rm(moduleDir, { recursive: true });
   });
 
   beforeEach(async () => {

@@ -11,8 +11,9 @@ import {
 } from "../../../src/loader/store/blob-store.js";
 import type { Digest } from "../../../src/common/ports.js";
 import { openScope } from "../loading.js";
-import { manualClock, makeDir, recordingLogger } from "../store/fixtures.js";
+import { manualClock, recordingLogger } from "../store/fixtures.js";
 import { chunksOf, digestOf } from "../store/store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const CONTENT = '{"abi":1}';
 const DIGEST = digestOf(CONTENT);
@@ -24,7 +25,7 @@ let store: BlobStore;
 let manifests: ModuleManifestBlobs;
 
 beforeEach(() => {
-  cacheDir = makeDir();
+  cacheDir = tempDir();
   clock = manualClock();
   log = recordingLogger();
   open();

@@ -8,7 +8,7 @@ import {
 import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 
 /** A registry's content. Several servers can share it, like a registry and its storage backend. */
 export class Store {

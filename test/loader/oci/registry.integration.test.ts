@@ -13,12 +13,12 @@ import {
 import { guest } from "../../support/guests.js";
 import { missingTool } from "../../support/tools.js";
 import { createCertificateMaker } from "../../support/harness/crossplane-certificates.js";
-import type { Step } from "../../support/harness/client.js";
+import type { Step } from "../../support/harness/steps.js";
 import {
   usePrograms,
   type Program,
   type Programs,
-} from "../../support/harness/servers.js";
+} from "../../support/harness/programs.js";
 import {
   createPublisher,
   type Publisher,

@@ -1,6 +1,5 @@
-import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { onTestFinished } from "vitest";
 import {
@@ -29,6 +28,7 @@ import {
   tagged,
   type TestLoader,
 } from "../loading.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** The result of a complete load. */
 export interface Loaded {
@@ -80,7 +80,7 @@ export async function openTagWorld(tls?: {
   key: string;
   cert: string;
 }): Promise<TagWorld> {
-  const cacheDir = mkdtempSync(path.join(tmpdir(), "loader-tags-"));
+  const cacheDir = tempDir();
   const registry = await startScriptedRegistry(
     tls === undefined ? {} : { tls },
   );
@@ -88,7 +88,6 @@ export async function openTagWorld(tls?: {
   onTestFinished(async () => {
     for (const { loader } of loaders) await loader.close();
     await registry.stop();
-    rmSync(cacheDir, { recursive: true, force: true });
   });
   const ref = `${registry.authority}/a/b:v1`;
 

@@ -1,14 +1,11 @@
-import { spawn } from "node:child_process";
 import {
   createHash,
   generateKeyPairSync,
   type KeyObject,
   sign,
 } from "node:crypto";
-import { once } from "node:events";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import {
   afterAll,
@@ -31,12 +28,10 @@ import {
   slowModule,
 } from "../../support/hostile-modules.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
-import type { Program } from "../../support/harness/servers.js";
-import { usePrograms } from "../../support/harness/servers.js";
+import type { Program } from "../../support/harness/programs.js";
+import { usePrograms } from "../../support/harness/programs.js";
+import { runCli } from "../../support/harness/command.js";
 
-const PROGRAM = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
 const GREETING = "hello world";
 const USED = "using precompiled code";
 const NONE = "no usable precompiled code; compiling locally";
@@ -607,18 +602,8 @@ function run(...args: readonly string[]) {
   return runIn({}, ...args);
 }
 
-async function runIn(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
-  const child = spawn(process.execPath, [PROGRAM, ...args], {
-    stdio: ["ignore", "pipe", "pipe"],
-    env: { PATH: process.env["PATH"], ...env },
-  });
-  const output = { stdout: "", stderr: "" };
-  for (const name of ["stdout", "stderr"] as const)
-    child[name].setEncoding("utf8").on("data", (text: string) => {
-      output[name] += text;
-    });
-  const [code] = (await once(child, "close")) as [number];
-  return { code, ...output };
+function runIn(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
+  return runCli(args, { env });
 }
 
 function privatePem(key: KeyObject): string {

@@ -1,8 +1,5 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import {
   afterAll,
@@ -22,11 +19,9 @@ import {
   publishSigned,
   signedRepositories,
 } from "../../support/harness/registry/signed-repository.js";
-import { type Program, usePrograms } from "../../support/harness/servers.js";
+import { type Program, usePrograms } from "../../support/harness/programs.js";
+import { runCli } from "../../support/harness/command.js";
 
-const PROGRAM = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
 const GREETING = "hello world";
 const signed = signedRepositories();
 const keyOf = (name: string) => signed.get(name)?.publicKey ?? "";
@@ -194,18 +189,13 @@ describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
       const file = join(programs.dir(), "input.json");
       const input = { apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input" };
       writeFileSync(file, JSON.stringify({ ...input, ...moduleOf(name) }));
-      const child = spawn(
-        process.execPath,
-        [PROGRAM, "validate", "--resolve", ...key, file],
-        { stdio: ["ignore", "pipe", "pipe"], env: {} },
-      );
-      let output = "";
-      for (const stream of [child.stdout, child.stderr])
-        stream.setEncoding("utf8").on("data", (text: string) => {
-          output += text;
-        });
-      const [code] = (await once(child, "close")) as [number];
-      return { code, output };
+      const { code, stdout, stderr } = await runCli([
+        "validate",
+        "--resolve",
+        ...key,
+        file,
+      ]);
+      return { code, output: stdout + stderr };
     };
 
     expect((await validate("p256")).code).toBe(0);

@@ -1,6 +1,5 @@
 import { generateKeyPairSync, type KeyObject } from "node:crypto";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
@@ -8,6 +7,7 @@ import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import { LoaderError } from "../../../src/loader/index.js";
 import { watchTrust, readTrust } from "../../../src/loader/signatures/trust.js";
 import { recordingLogger } from "../../function/fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const p256 = generateKeyPairSync("ec", { namedCurve: "P-256" });
 const p384 = generateKeyPairSync("ec", { namedCurve: "P-384" });
@@ -17,11 +17,8 @@ const spki = (key: KeyObject) =>
 
 let file: string;
 beforeEach(() => {
-  const dir = mkdtempSync(join(tmpdir(), "trust-"));
+  const dir = tempDir();
   file = join(dir, "cosign.pub");
-  onTestFinished(() => {
-    rmSync(dir, { recursive: true });
-  });
 });
 
 const filesOf = () => ({ keys: { flag: "--cosign-key", file }, root: null });

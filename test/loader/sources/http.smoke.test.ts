@@ -10,7 +10,7 @@ import {
   startScriptedRegistry,
   type ScriptedRegistry,
 } from "../../support/harness/registry/scripted-registry.js";
-import { usePrograms, type Program } from "../../support/harness/servers.js";
+import { usePrograms, type Program } from "../../support/harness/programs.js";
 
 const MANIFEST = `
 abi: 1

@@ -1,12 +1,5 @@
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-} from "node:fs";
+import { existsSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { readFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { gzipSync } from "node:zlib";
 import {
@@ -39,6 +32,7 @@ import {
   type TestLoader,
 } from "../loading.js";
 import { digestOf } from "../store/store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 const DIGEST = digestOf(WASM);
@@ -52,13 +46,12 @@ let dir: string;
 let server: ScriptedRegistry;
 
 beforeEach(async () => {
-  dir = mkdtempSync(path.join(tmpdir(), "http-modules-"));
+  dir = tempDir();
   server = await startScriptedRegistry();
 });
 
 afterEach(async () => {
   await server.stop();
-  rmSync(dir, { recursive: true, force: true });
 });
 
 describe("loader/sources/http", () => {

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
-import { usePrograms, type Program } from "../../support/harness/servers.js";
+import { usePrograms, type Program } from "../../support/harness/programs.js";
 import { cannedModule } from "../../support/canned-module.js";
 import { guest } from "../../support/guests.js";
 import {

@@ -1,11 +1,4 @@
-import {
-  existsSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, readdirSync, readFileSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import pLimit from "p-limit";
@@ -24,6 +17,7 @@ import {
   runUntilStopped,
   type StoppedProgram,
 } from "./stopping-program.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const PROGRAM = fileURLToPath(new URL("access-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;
@@ -73,11 +67,10 @@ const RENAME_RECORD = 12;
 
 let root: string;
 beforeAll(() => {
-  root = mkdtempSync(path.join(tmpdir(), "function-wasm-access-"));
+  root = tempDir();
 });
 afterAll(() => {
   killPrograms();
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** A cache directory, with helpers to open it in this process or in a child. */

@@ -16,8 +16,9 @@ import {
   type AccessStore,
   createAccessStore,
 } from "../../../src/loader/store/access-store.js";
-import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const DAY_MS = 86_400_000;
 /** The location's query string is a secret. */
@@ -35,7 +36,7 @@ let log: ReturnType<typeof recordingLogger>;
 let nowMs: number;
 
 beforeEach(() => {
-  cacheDir = makeDir();
+  cacheDir = tempDir();
   clock = manualClock();
   nowMs = clock.nowMs();
   log = recordingLogger();

@@ -18,23 +18,24 @@ import {
   type BlobStoreOptions,
   createBlobStore,
 } from "../../../src/loader/store/blob-store.js";
-import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { chunksOf, digestOf, fileNameOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const HOUR_MS = 3_600_000;
 const digest = digestOf("module");
 
 let cacheDir: string;
-let tempDir: string;
+let systemTmp: string;
 let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
-  cacheDir = makeDir();
-  tempDir = makeDir();
+  cacheDir = tempDir();
+  systemTmp = tempDir();
   clock = manualClock();
   log = recordingLogger();
-  vi.stubEnv("TMPDIR", tempDir);
+  vi.stubEnv("TMPDIR", systemTmp);
 });
 afterEach(() => {
   vi.unstubAllEnvs();
@@ -185,7 +186,9 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     const stored = await store.write(digest, chunksOf("module"));
     await store.write(null, chunksOf("other"));
 
-    const [fallback] = readdirSync(tempDir).map((n) => path.join(tempDir, n));
+    const [fallback] = readdirSync(systemTmp).map((n) =>
+      path.join(systemTmp, n),
+    );
     expect(path.dirname(stored.filePath)).toBe(fallback);
     expect(statSync(String(fallback)).mode & 0o777).toBe(0o700);
     expect(store.directories()).toEqual([at(""), fallback].map(noSlash));
@@ -196,7 +199,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     ]);
 
     await store.close();
-    expect(readdirSync(tempDir)).toEqual([]);
+    expect(readdirSync(systemTmp)).toEqual([]);
   });
 
   it("still finds earlier files in the cache directory after falling back", async () => {
@@ -211,7 +214,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     });
     const again = await store.write(null, chunksOf("other"));
 
-    expect(path.dirname(path.dirname(again.filePath))).toBe(tempDir);
+    expect(path.dirname(path.dirname(again.filePath))).toBe(systemTmp);
     expect(await store.find(digest, null)).toEqual(before);
     expect(await store.read(digestOf("other"), 5)).toEqual(
       Buffer.from("other"),
@@ -233,7 +236,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     clock.advance(1);
     const after = await store.write(null, chunksOf("after"));
 
-    expect(path.dirname(path.dirname(meanwhile.filePath))).toBe(tempDir);
+    expect(path.dirname(path.dirname(meanwhile.filePath))).toBe(systemTmp);
     expect(after.filePath).toBe(at(fileNameOf("after")));
     expect(storedNames()).toEqual([fileNameOf("after")]);
     // Files in the fallback directory are still found.
@@ -255,7 +258,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     clock.advance(1);
     const fourth = await store.write(null, chunksOf("fourth"));
 
-    expect(path.dirname(path.dirname(third.filePath))).toBe(tempDir);
+    expect(path.dirname(path.dirname(third.filePath))).toBe(systemTmp);
     expect(fourth.filePath).toBe(at(fileNameOf("fourth")));
     expect(warnings()).toHaveLength(1);
     await store.close();
@@ -274,13 +277,13 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     const again = await store.write(null, chunksOf("other"));
 
     expect(again.filePath).toBe(at(fileNameOf("other")));
-    expect(readdirSync(tempDir)).toEqual([]);
+    expect(readdirSync(systemTmp)).toEqual([]);
   });
 
   it("fails without consuming the stream when no directory is writable", async () => {
     const store = open();
     breakDirectory();
-    vi.stubEnv("TMPDIR", path.join(tempDir, "missing"));
+    vi.stubEnv("TMPDIR", path.join(systemTmp, "missing"));
     const chunks = chunksOf("module");
 
     await expect(store.write(digest, chunks)).rejects.toMatchObject({
@@ -291,7 +294,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     expect(await chunks.next()).toMatchObject({ done: false });
     expect(await store.find(digest, null)).toBeNull();
 
-    vi.stubEnv("TMPDIR", tempDir);
+    vi.stubEnv("TMPDIR", systemTmp);
     await store.write(digest, chunksOf("module"));
     expect(await store.find(digest, null)).not.toBeNull();
     await store.close();

@@ -9,13 +9,13 @@ import {
 import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { openCacheDir } from "../../../src/loader/store/cache-dir.js";
-import { makeDir } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const isRoot = process.getuid?.() === 0;
 
 describe("loader/store/cache-dir", () => {
   it("creates the directory and its parents with mode 0700", () => {
-    const cacheDir = path.join(makeDir(), "a", "b");
+    const cacheDir = path.join(tempDir(), "a", "b");
 
     const directory = openCacheDir(cacheDir, "blobs");
 
@@ -25,7 +25,7 @@ describe("loader/store/cache-dir", () => {
   });
 
   it("returns an absolute path for a relative one", () => {
-    const cacheDir = makeDir();
+    const cacheDir = tempDir();
     const relative = path.relative(process.cwd(), cacheDir);
 
     expect(openCacheDir(relative, "refs")).toBe(path.join(cacheDir, "refs"));
@@ -56,7 +56,7 @@ describe("loader/store/cache-dir", () => {
     },
     {
       name: "a symbolic link to a directory",
-      put: (at: string) => symlinkSync(makeDir(), at),
+      put: (at: string) => symlinkSync(tempDir(), at),
       want: "is not a directory",
     },
     {
@@ -65,7 +65,7 @@ describe("loader/store/cache-dir", () => {
       want: "cannot be created (EEXIST)",
     },
   ])("refuses $name", ({ put, want }) => {
-    const cacheDir = makeDir();
+    const cacheDir = tempDir();
     put(path.join(cacheDir, "blobs"));
 
     expect(() => openCacheDir(cacheDir, "blobs")).toThrow(
@@ -80,7 +80,7 @@ describe("loader/store/cache-dir", () => {
   });
 
   it("refuses a path below a regular file", () => {
-    const file = path.join(makeDir(), "file");
+    const file = path.join(tempDir(), "file");
     writeFileSync(file, "");
 
     expect(() => openCacheDir(file, "blobs")).toThrow(
@@ -91,7 +91,7 @@ describe("loader/store/cache-dir", () => {
   it("refuses a subdirectory owned by another user", () => {
     // Only root can chown a directory. Other users test with one that root owns.
     const { cacheDir, name, owner } = isRoot
-      ? { cacheDir: makeDir(), name: "blobs", owner: 12_345 }
+      ? { cacheDir: tempDir(), name: "blobs", owner: 12_345 }
       : { cacheDir: "/", name: "usr", owner: 0 };
     const directory = path.join(cacheDir, name);
     if (isRoot) {
@@ -116,7 +116,7 @@ function refusal(reason: string): unknown {
 }
 
 function existing(mode: number): string {
-  const directory = path.join(makeDir(), "blobs");
+  const directory = path.join(tempDir(), "blobs");
   mkdirSync(directory);
   chmodSync(directory, mode);
   return directory;

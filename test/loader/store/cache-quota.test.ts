@@ -7,12 +7,13 @@ import { createUseLog } from "../../../src/loader/cache/use-log.js";
 import { createCacheQuota } from "../../../src/loader/store/cache-quota.js";
 import { digestOf } from "../../engine/fixtures.js";
 import { recordingMetrics } from "../../function/fixtures.js";
-import { manualClock, makeDir, recordingLogger } from "./fixtures.js";
+import { manualClock, recordingLogger } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** A 100-byte cache whose files are identified by number. */
 function open() {
   const [cacheDir, clock, metrics] = [
-    makeDir(),
+    tempDir(),
     manualClock(),
     recordingMetrics(),
   ];

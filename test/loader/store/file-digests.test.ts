@@ -13,7 +13,7 @@ import {
 import path from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createTestLoader, openScope } from "../loading.js";
-import { makeDir } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -25,7 +25,7 @@ let cacheDir: string;
 
 describe("loader/store/file-digests: digests of files across restarts", () => {
   beforeEach(() => {
-    const dir = makeDir();
+    const dir = tempDir();
     moduleDir = path.join(dir, "modules");
     cacheDir = path.join(dir, "cache");
     mkdirSync(moduleDir);

@@ -1,7 +1,4 @@
-import { mkdtempSync, rmSync, utimesSync } from "node:fs";
-import { tmpdir } from "node:os";
-import path from "node:path";
-import { onTestFinished } from "vitest";
+import { utimesSync } from "node:fs";
 import type { Clock } from "../../../src/common/ports.js";
 
 export { recordingLogger } from "../../support/output/recorded-log.js";
@@ -18,13 +15,6 @@ export function manualClock(startMs = Date.now()) {
       passedMs += ms;
     },
   } satisfies Clock & { advance(ms: number): void };
-}
-
-/** Creates an empty directory that is removed after the test. */
-export function makeDir(): string {
-  const dir = mkdtempSync(path.join(tmpdir(), "function-wasm-store-"));
-  onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
-  return dir;
 }
 
 /** Sets a file's access and modification times. */

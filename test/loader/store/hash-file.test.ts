@@ -4,8 +4,6 @@ import {
   appendFileSync,
   type BigIntStats,
   lstatSync,
-  mkdtempSync,
-  rmSync,
   symlinkSync,
   truncateSync,
   unlinkSync,
@@ -13,9 +11,10 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { fileStateKey, hashFile } from "../../../src/loader/store/hash-file.js";
 import { nextFileRead } from "../../support/file-reads.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** Large enough that a test can act while the file is being hashed. */
 const LARGE_BYTES = 128 * 1024 * 1024;
@@ -25,11 +24,8 @@ let dir: string;
 
 describe("loader/store/hash-file", () => {
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-hash-"));
+    dir = tempDir();
     file = path.join(dir, "a.wasm");
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
   });
 
   it.each([1, 1000, 256 * 1024, 256 * 1024 + 1, 1024 * 1024 - 1])(

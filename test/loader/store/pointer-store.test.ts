@@ -17,8 +17,9 @@ import {
   type PointerStore,
 } from "../../../src/loader/store/pointer-store.js";
 import type { OnStep } from "../../../src/util/atomic-file.js";
-import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const MINUTE_MS = 60_000;
 const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
@@ -32,7 +33,7 @@ let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
-  cacheDir = makeDir();
+  cacheDir = tempDir();
   clock = manualClock(NOW_MS);
   log = recordingLogger();
 });

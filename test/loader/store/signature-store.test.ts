@@ -1,20 +1,19 @@
-import { mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync } from "node:fs";
 import path from "node:path";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import type { Evidence } from "../../../src/loader/signatures/evidence.js";
 import { createSignatureStore } from "../../../src/loader/store/signature-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const MiB = 1024 * 1024;
 
 describe("loader/store/signature-store", () => {
   it("stops writing after 128 MiB, warns once, and writes again after a restart", async () => {
-    const cacheDir = mkdtempSync(path.join(tmpdir(), "signature-store-"));
-    onTestFinished(() => rmSync(cacheDir, { recursive: true }));
+    const cacheDir = tempDir();
     const { logger, lines } = recordingLogger();
     const open = () => createSignatureStore(cacheDir, manualClock(), logger);
     const digest = digestOf(Buffer.from("module"));

@@ -5,8 +5,9 @@ import {
   createBlobStore,
   storeIfPossible,
 } from "../../../src/loader/store/blob-store.js";
-import { manualClock, makeDir, recordingLogger } from "./fixtures.js";
+import { manualClock, recordingLogger } from "./fixtures.js";
 import { chunksOf, digestOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const CONTENT = "content";
 const DIGEST = digestOf(CONTENT);
@@ -16,7 +17,7 @@ let store: BlobStore;
 
 beforeEach(() => {
   log = recordingLogger();
-  const options = { cacheDir: makeDir(), kind: "manifests" } as const;
+  const options = { cacheDir: tempDir(), kind: "manifests" } as const;
   store = createBlobStore(options, manualClock(), log.logger);
 });
 

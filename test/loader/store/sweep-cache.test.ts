@@ -13,7 +13,8 @@ import {
   sweepCache,
   type SweepOptions,
 } from "../../../src/loader/store/sweep-cache.js";
-import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, recordingLogger, setTime } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
@@ -23,7 +24,7 @@ let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
-  cacheDir = makeDir();
+  cacheDir = tempDir();
   clock = manualClock();
   log = recordingLogger();
   for (const name of ["blobs", "compiled/current"])
@@ -186,7 +187,7 @@ describe("loader/store/sweep-cache by size", () => {
   });
 
   it("ignores unrelated files and does not follow symbolic links", async () => {
-    const outside = makeDir();
+    const outside = tempDir();
     writeFileSync(path.join(outside, "sha256-x"), "outside");
     setTime(path.join(outside, "sha256-x"), 0);
     symlinkSync(path.join(outside, "sha256-x"), at("blobs/sha256-link"));

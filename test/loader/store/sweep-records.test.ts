@@ -2,7 +2,8 @@ import { mkdirSync, readdirSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
 import { sweepRecords } from "../../../src/loader/store/sweeper.js";
-import { makeDir, recordingLogger } from "./fixtures.js";
+import { recordingLogger } from "./fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const NAMES = ["a", "b", "c", "d"].map((digit) => digit.repeat(64));
 
@@ -10,7 +11,7 @@ let dir: string;
 let log: ReturnType<typeof recordingLogger>;
 
 beforeEach(() => {
-  dir = path.join(makeDir(), "access");
+  dir = path.join(tempDir(), "access");
   log = recordingLogger();
   mkdirSync(dir);
   for (const [age, name] of NAMES.entries()) put(name, age);

@@ -8,8 +8,9 @@ import {
   type SweeperOptions,
 } from "../../../src/loader/store/sweeper.js";
 import type { Digest } from "../../../src/common/ports.js";
-import { manualClock, makeDir, recordingLogger, setTime } from "./fixtures.js";
+import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { digestOf, fileNameOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const HOUR_MS = 3_600_000;
 const TEN_MINUTES_MS = 600_000;
@@ -22,7 +23,7 @@ let sweepers: Sweeper[];
 
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
-  cacheDir = makeDir();
+  cacheDir = tempDir();
   // Advance the clock, so that newly written files already look old.
   clock = manualClock();
   clock.advance(10 * HOUR_MS);

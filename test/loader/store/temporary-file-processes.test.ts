@@ -1,13 +1,6 @@
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import {
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  statSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 import { fileURLToPath } from "node:url";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -18,6 +11,7 @@ import { createPointerStore } from "../../../src/loader/store/pointer-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
 import { digestOf, fileNameOf } from "./store-content.js";
 import { type Command, STEPS } from "./store-process.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const PROGRAM = fileURLToPath(new URL("store-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;
@@ -36,12 +30,11 @@ let one: Started;
 let two: Started;
 
 beforeAll(async () => {
-  root = mkdtempSync(path.join(tmpdir(), "function-wasm-processes-"));
+  root = tempDir();
   [one, two] = await Promise.all([start(), start()]);
 });
 afterAll(() => {
   for (const child of children) child.kill("SIGKILL");
-  rmSync(root, { recursive: true, force: true });
 });
 
 /** Starts a child process that cannot write files of {@link TOO_LARGE_BYTES} or more. */

@@ -5,8 +5,9 @@ import { beforeEach, describe, expect, it, vi } from "vitest";
 import { createAccessStore } from "../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../src/loader/store/pointer-store.js";
-import { manualClock, makeDir, recordingLogger } from "./fixtures.js";
+import { manualClock, recordingLogger } from "./fixtures.js";
 import { chunksOf, digestOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** The sync and rename calls, in order. */
 const operations = vi.hoisted((): string[] => []);
@@ -79,7 +80,7 @@ describe("loader/store durability across a power failure", () => {
   ])(
     "syncs a file in $directory before renaming it, and syncs the directory afterwards",
     async ({ directory, write }) => {
-      await write(makeDir());
+      await write(tempDir());
 
       expect(operations).toEqual([
         "sync .tmp",

@@ -8,8 +8,8 @@ import {
 import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { verifyFile } from "../../../src/loader/store/verified-file.js";
-import { makeDir } from "./fixtures.js";
 import { digestOf } from "./store-content.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const wanted = digestOf("right");
 const nothing = () => undefined;
@@ -17,7 +17,7 @@ const nothing = () => undefined;
 describe("loader/store/verified-file", () => {
   it("does not remove a valid file that replaced the corrupt one during the read", async () => {
     const [file, next] = ["file", "next"].map((name) =>
-      path.join(makeDir(), name),
+      path.join(tempDir(), name),
     ) as [string, string];
     writeFileSync(file, "wrong");
     writeFileSync(next, "right");
@@ -31,7 +31,7 @@ describe("loader/store/verified-file", () => {
   });
 
   it("stops reading a file that grows", async () => {
-    const file = path.join(makeDir(), "file");
+    const file = path.join(tempDir(), "file");
     writeFileSync(file, "right");
     let reads = 0;
 
@@ -46,7 +46,7 @@ describe("loader/store/verified-file", () => {
   });
 
   it("accepts a file of exactly maxBytes, and refuses a larger one", async () => {
-    const file = path.join(makeDir(), "file");
+    const file = path.join(tempDir(), "file");
     writeFileSync(file, "right");
 
     expect(await verifyFile(file, wanted, 5, nothing)).toEqual({

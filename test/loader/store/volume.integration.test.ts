@@ -8,7 +8,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { guest } from "../../support/guests.js";
 import { interpreterModule } from "../../support/interpreter-module.js";
 import { missingTool } from "../../support/tools.js";
-import { usePrograms, type Program } from "../../support/harness/servers.js";
+import { usePrograms, type Program } from "../../support/harness/programs.js";
 
 const run = promisify(execFile);
 /** The pod's user ID and `fsGroup`. */

@@ -6,7 +6,7 @@ import {
   type Socket,
 } from "node:net";
 
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 
 /** The servers of one test, each on its own port of 127.0.0.1. */
 export interface Servers {

@@ -2,7 +2,6 @@ import { execFileSync } from "node:child_process";
 import dns from "node:dns";
 import {
   closeSync,
-  mkdtempSync,
   open,
   openSync,
   rmSync,
@@ -11,7 +10,6 @@ import {
 } from "node:fs";
 import type { IncomingMessage } from "node:http";
 import net from "node:net";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { buffer } from "node:stream/consumers";
 import { setTimeout as delay } from "node:timers/promises";
@@ -38,6 +36,7 @@ import type { Clock, RequestScope } from "../../../src/common/ports.js";
 import { createRequestScope } from "../../../src/common/request-scope.js";
 import { scopeWithoutDeadline, get } from "./doubles.js";
 import { createServers, type Servers } from "./servers.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /**
  * Timers are real, but this clock is frozen so that each test controls the time left until the
@@ -52,12 +51,11 @@ const transports: Transport[] = [];
 describe("loader/transport/undici-transport", () => {
   beforeEach(() => {
     servers = createServers();
-    directory = mkdtempSync(path.join(tmpdir(), "function-wasm-http-"));
+    directory = tempDir();
   });
   afterEach(async () => {
     await Promise.all(transports.splice(0).map((each) => each.close()));
     await servers.close();
-    rmSync(directory, { recursive: true });
   });
 
   describe("requests", () => {

@@ -8,8 +8,8 @@ import {
   local,
   requireFromModuleCache,
 } from "../../support/go-project.js";
-import { utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
+import { utf16 } from "../../support/harness/workspace.js";
 
 const mainImporting = (name) =>
   `package main\nimport _ "${name}"\nfunc main() {}\n`;

@@ -4,21 +4,20 @@ import {
   mkdtempSync,
   readFileSync,
   renameSync,
-  rmSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
 import { fromBinary } from "@bufbuild/protobuf";
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { RunFunctionRequestSchema } from "../../../src/gen/run_function_pb.js";
 import { root } from "../../support/committed-files.js";
 import { run } from "../../support/examples.js";
 import { local, requireFromModuleCache } from "../../support/go-project.js";
-import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
+import { PROGRAM, moduleRun } from "../../support/harness/command.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const FIXTURE = join(root, "test/guests/go-function");
 const LIBRARY = "example.com/function-wasm-test/server";
@@ -50,16 +49,14 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
   }
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), "go-conversion-"));
+    dir = tempDir();
     cpSync(FIXTURE, at("."), { recursive: true });
-    const program = join(root, "dist/main.js");
-    const init = [program, "module", "init", at("."), "--lang", "go"];
+    const init = [PROGRAM, "module", "init", at("."), "--lang", "go"];
     expect(await run(process.execPath, init)).toMatchObject({ code: 0 });
     edit("cmd/function/module.go", "Args()", 'Args("--feature")');
     const { code, output } = await build();
     expect(code, output).toBe(0);
   });
-  afterAll(() => rmSync(dir, { recursive: true }));
 
   it("runs main after every init function, with its flag defaults and the project's arguments", async () => {
     const { code, stdout } = await call();
@@ -191,7 +188,7 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
       else appendFileSync(join(fn, "go.mod"), local(LIBRARY, "../shared"));
       const goMod = readFileSync(join(fn, "go.mod"), "utf8");
 
-      const init = [join(root, "dist/main.js"), "module", "init", fn];
+      const init = [PROGRAM, "module", "init", fn];
       expect(await run(process.execPath, init)).toMatchObject({ code: 0 });
       const built = await run(join(fn, "build"), []);
 

@@ -1,15 +1,7 @@
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import {
-  afterAll,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { errnoOf } from "../../../src/common/errors.js";
 import type { RunEgress } from "../../../src/common/ports.js";
@@ -23,8 +15,9 @@ import {
 } from "../../support/engine.js";
 import { lifecycleGuest } from "../../support/go-guests.js";
 import { largeCustomSection } from "../../support/hostile-modules.js";
-import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { moduleRun } from "../../support/harness/command.js";
 
 const env = [{ name: "GREETING", value: "hunter2=a" }];
 
@@ -34,10 +27,9 @@ describe.skipIf(missingTool("go"))(
   { timeout: 600_000 },
   () => {
     let dir: string;
-    beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), "go-lifecycle-"));
+    beforeAll(() => {
+      dir = tempDir();
     });
-    afterAll(() => rm(dir, { recursive: true }));
 
     /** These engines share one cache, so only the first load of a module compiles it and takes a snapshot. */
     async function load(behaviour: string, snapshots = true, limits = {}) {

@@ -1,12 +1,12 @@
-import { cp, mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { cp, readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 
 import { root } from "../../support/committed-files.js";
-import { moduleRun } from "../../support/module-run.js";
 import { missingTool } from "../../support/tools.js";
+import { moduleRun } from "../../support/harness/command.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 describe.skipIf(missingTool("go"))("integration/go-native", () => {
   it("the Go template serves natively, with the step's config as its input", async () => {
@@ -27,8 +27,7 @@ describe.skipIf(missingTool("go"))("integration/go-native", () => {
   }, 900_000);
 
   it("the Go template prints the file and line of a native panic", async () => {
-    const folder = await mkdtemp(join(tmpdir(), "examples-test-"));
-    onTestFinished(() => rm(folder, { recursive: true, force: true }));
+    const folder = tempDir();
     await cp(join(root, "examples/go"), folder, { recursive: true });
     const file = join(folder, "fn.go");
     const lines = (await readFile(file, "utf8")).split("\n");

@@ -13,12 +13,13 @@ import {
   haveDockerRegistry,
   startDockerRegistry,
 } from "../../support/harness/registry/docker-registry.js";
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 import { local, requireFromModuleCache } from "../../support/go-project.js";
-import { CLI, project } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
-import { composition, xr } from "../../support/harness/workspace.js";
+import { project } from "../../support/harness/workspace.js";
 import { startNativeFunction } from "../../support/native-function.js";
+import { composition, xr } from "../../support/buckets.js";
+import { CLI } from "../../support/harness/command.js";
 
 const GUESTS = join(root, "test/guests");
 

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { describe, expect, it, onTestFinished } from "vitest";
 import { parse, stringify } from "yaml";
 
-import { codeBlock } from "../../cluster/code-blocks.js";
+import { codeBlock } from "../../support/code-blocks.js";
 import { textOf } from "../../support/committed-files.js";
-import { freePort } from "../../support/free-port.js";
+import { freePort } from "../../support/harness/free-port.js";
 import {
   expectReads,
   recipe,
@@ -16,11 +16,12 @@ import {
   recipeComposition,
 } from "../../support/migration-recipes.js";
 import { startNativeFunction } from "../../support/native-function.js";
-import { CLI, project } from "../../support/project.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 import { missingTool } from "../../support/tools.js";
 import { createCertificateAuthorities } from "../../support/harness/certificates.js";
 import { createServers } from "../../loader/transport/servers.js";
+import { project } from "../../support/harness/workspace.js";
+import { CLI } from "../../support/harness/command.js";
 
 const AWS_SDK = ["config@v1.33.26", "service/sts@v1.54.0"].map(
   (module) => `github.com/aws/aws-sdk-go-v2/${module}`,

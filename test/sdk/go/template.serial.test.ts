@@ -1,19 +1,18 @@
-import { mkdir, mkdtemp, rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { mkdir } from "node:fs/promises";
 import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { snapshotTaken, startFunction } from "../../../bench/server-process.js";
+import { snapshotTaken, startFunction } from "../../support/harness/server.js";
 import { buildExample, expectGreeting } from "../../support/examples.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 describe.skipIf(missingTool("go"))("integration/examples-go", () => {
   it.each(["go-raw", "go"])(
     "%s returns the expected greeting from baseline code and from its snapshot",
     async (example) => {
-      const dir = await mkdtemp(join(tmpdir(), "examples-test-"));
-      onTestFinished(() => rm(dir, { recursive: true, force: true }));
+      const dir = tempDir();
       await mkdir(join(dir, "modules"));
       await buildExample(example, dir);
       const server = await startFunction({

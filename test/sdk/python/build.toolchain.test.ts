@@ -6,37 +6,34 @@ import {
   mkdtemp,
   readdir,
   readFile,
-  rm,
   symlink,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { root } from "../../support/committed-files.js";
 import {
   missingPythonTools,
   skipBytecodePass,
 } from "../../support/python-project.js";
-import { shell } from "../../support/shell.js";
+import { CLI, shell } from "../../support/harness/command.js";
 import { missingTool } from "../../support/tools.js";
 import { templateDir } from "../../support/templates.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const TIMEOUT_MS = 900_000;
-const COMMAND = `node "${root}/dist/main.js"`;
-const INIT = `${COMMAND} module init . --lang python`;
+const INIT = `${CLI} module init . --lang python`;
 const RUNNER =
   "class Runner:\n    async def RunFunction(self, req, _):\n        pass\n";
 
 describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
   let parent: string;
-  beforeAll(async () => {
-    parent = await mkdtemp(join(tmpdir(), "python-build-test-"));
+  beforeAll(() => {
+    parent = tempDir();
   });
-  afterAll(() => rm(parent, { recursive: true, force: true }));
 
   async function project(
     files: Readonly<Record<string, string>>,
@@ -275,7 +272,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
 
     async function resultsOf(dir: string, flags = "") {
       const { output } = await shell(
-        `${COMMAND} module run out/*.wasm --output json ${flags} 2>/dev/null`,
+        `${CLI} module run out/*.wasm --output json ${flags} 2>/dev/null`,
         dir,
         SHARED_CACHE,
       );
@@ -538,7 +535,7 @@ describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(built.code, built.output).toBe(0);
 
       const { output } = await shell(
-        `${COMMAND} module run out/greeter.wasm --xr "${root}/examples/python/xr.yaml" --config '{greeting: hi}' --output json 2>/dev/null`,
+        `${CLI} module run out/greeter.wasm --xr "${root}/examples/python/xr.yaml" --config '{greeting: hi}' --output json 2>/dev/null`,
         dir,
         SHARED_CACHE,
       );

@@ -1,16 +1,13 @@
 import {
   cp,
   mkdir,
-  mkdtemp,
   readFile,
-  rm,
   stat,
   symlink,
   writeFile,
 } from "node:fs/promises";
 import type { RequestListener } from "node:http";
 import { createServer } from "node:https";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { createSecureContext } from "node:tls";
 
@@ -44,11 +41,12 @@ import {
   type TestEngine,
 } from "../../support/engine.js";
 import { missingPythonTools } from "../../support/python-project.js";
-import { shell } from "../../support/shell.js";
+import { CLI, shell } from "../../support/harness/command.js";
 import { rule, useRigs } from "../../egress/rig.js";
 import { createCertificateAuthorities } from "../../support/harness/certificates.js";
 import { PYTHON_CASES } from "../background-cases.js";
 import { DENIED_CASES, ORDINARY_CASES } from "./denial-cases.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const TIMEOUT_MS = 900_000;
 const SOURCE = join(root, "test/guests/python-sdk");
@@ -66,14 +64,14 @@ describe.skipIf(missingPythonTools())(
     let native: NativeServer;
 
     beforeAll(async () => {
-      dir = await mkdtemp(join(tmpdir(), "python function "));
+      dir = tempDir("python function ");
       project = join(dir, "function-buckets");
       await cp(SOURCE, project, { recursive: true });
       await writeFile(join(project, "function/.env"), "TOKEN=hunter2");
       // Python treats this folder as a part of the SDK's namespace package.
       await mkdir(join(project, "crossplane"));
       await writeFile(join(project, "crossplane/secret.yaml"), "hunter2");
-      await succeed(`node "${root}/dist/main.js" module init . --lang python`);
+      await succeed(`${CLI} module init . --lang python`);
       buildOutput = await succeed("./build", await onlyTheReleasePackage());
       engine = await startEngine({
         ...WORKLOADS.fewRuns,
@@ -90,7 +88,6 @@ describe.skipIf(missingPythonTools())(
     afterAll(async () => {
       await native.stop();
       await engine.close();
-      await rm(dir, { recursive: true, force: true });
     });
 
     async function succeed(

@@ -1,32 +1,17 @@
 import { once } from "node:events";
-import {
-  appendFile,
-  cp,
-  mkdtemp,
-  readFile,
-  rm,
-  writeFile,
-} from "node:fs/promises";
+import { appendFile, cp, readFile, writeFile } from "node:fs/promises";
 import { type AddressInfo, createServer } from "node:net";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import {
-  afterAll,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { root } from "../../support/committed-files.js";
 import { missingPythonTools } from "../../support/python-project.js";
-import { shell } from "../../support/shell.js";
+import { CLI, shell } from "../../support/harness/command.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const TIMEOUT_MS = 900_000;
-const COMMAND = `node "${root}/dist/main.js"`;
 const MODULE = "out/compose-app.wasm";
 const NATIVE = "--native '.venv-module/bin/python -m function.main'";
 
@@ -39,14 +24,13 @@ describe.skipIf(missingPythonTools())(
     let folder: string;
 
     beforeAll(async () => {
-      project = await mkdtemp(join(tmpdir(), "python-project-"));
+      project = tempDir();
       folder = join(project, "functions/compose-app");
       await cp(join(root, "test/guests/python-project"), project, {
         recursive: true,
       });
-      await succeed(`${COMMAND} module init . && ./build`);
+      await succeed(`${CLI} module init . && ./build`);
     }, TIMEOUT_MS);
-    afterAll(() => rm(project, { recursive: true, force: true }));
 
     async function succeed(
       command: string,
@@ -59,7 +43,7 @@ describe.skipIf(missingPythonTools())(
 
     async function resourcesOf(target: string): Promise<unknown> {
       await succeed(
-        `${COMMAND} module run ${target} --xr ../../xr.yaml --output json >../../result.json`,
+        `${CLI} module run ${target} --xr ../../xr.yaml --output json >../../result.json`,
         SHARED_CACHE,
       );
       const result = await readFile(join(project, "result.json"), "utf8");

@@ -4,9 +4,9 @@ import { once } from "node:events";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { root, textOf } from "../../support/committed-files.js";
-import { project, utf16 } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 import { templateDir } from "../../support/templates.js";
+import { project, utf16 } from "../../support/harness/workspace.js";
 
 const python = (code) =>
   `cd fn && python3 -B -c 'from pathlib import Path; from wasmfn.builder import environment, sources; ${code}'`;

@@ -1,13 +1,10 @@
 import {
   appendFile,
   mkdir,
-  mkdtemp,
   readFile,
-  rm,
   symlink,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
 import { fromBinary } from "@bufbuild/protobuf";
@@ -17,7 +14,6 @@ import type { Denial } from "../../../src/common/denials.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
 import { WORKLOADS } from "../../../src/runtime/profiles.js";
-import { root } from "../../support/committed-files.js";
 import {
   HOUR_MS,
   MiB,
@@ -28,9 +24,9 @@ import {
   missingPythonTools,
   skipBytecodePass,
 } from "../../support/python-project.js";
-import { shell } from "../../support/shell.js";
+import { CLI, shell } from "../../support/harness/command.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
-const COMMAND = `node "${root}/dist/main.js"`;
 const FILES = {
   "shared/pyproject.toml": [
     "[project]",
@@ -139,14 +135,14 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
   let module: ModuleLease;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "python-environment-"));
+    dir = tempDir();
     project = join(dir, "fn");
     for (const [file, lines] of Object.entries(FILES)) {
       await mkdir(dirname(join(dir, file)), { recursive: true });
       await writeFile(join(dir, file), lines.join("\n"));
     }
     await symlink("../.env", join(project, "function/linked.txt"));
-    await shell(`${COMMAND} module init . --lang python`, project);
+    await shell(`${CLI} module init . --lang python`, project);
     await skipBytecodePass(project, ".venv-module");
     const built = await shell("./build", project, { TEAM: "hunter2" });
     expect(built.code, built.output).toBe(0);
@@ -160,7 +156,6 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
   }, 900_000);
   afterAll(async () => {
     await engine?.close();
-    await rm(dir, { recursive: true, force: true });
   });
 
   async function runWith(...names: string[]) {
@@ -247,7 +242,7 @@ describe.skipIf(missingPythonTools())("integration/python/environment", () => {
 
   it("prints the file and line of an exception in the unedited native server", async () => {
     const { output } = await shell(
-      `${COMMAND} module run --native '.venv-module/bin/python -m function.main' --config '{a: b}'`,
+      `${CLI} module run --native '.venv-module/bin/python -m function.main' --config '{a: b}'`,
       project,
       { TLS_SERVER_CERTS_DIR: "/tls/server" },
     );

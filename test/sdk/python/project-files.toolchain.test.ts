@@ -1,9 +1,9 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { project } from "../../support/project.js";
 import { missingTool } from "../../support/tools.js";
 import { templateDir } from "../../support/templates.js";
+import { project } from "../../support/harness/workspace.js";
 
 const open = (files) =>
   project(files, {

@@ -1,16 +1,15 @@
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
-import { mkdtemp, readFile, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { root, textOf } from "../../support/committed-files.js";
-import { moduleRun } from "../../support/module-run.js";
-import { project } from "../../support/project.js";
+import { textOf } from "../../support/committed-files.js";
 import { missingTool } from "../../support/tools.js";
+import { project, tempDir } from "../../support/harness/workspace.js";
+import { PROGRAM, moduleRun } from "../../support/harness/command.js";
 
 const exec = promisify(execFile);
 const TEMPLATE = textOf("sdk/rust/template/src/lib.rs");
@@ -22,16 +21,15 @@ describe.skipIf(missingTool("rustc"))("integration/rust-denials", () => {
   const at = (file: string) => join(dir, "greeter", file);
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "rust denials "));
+    dir = tempDir("rust denials ");
     await exec(process.execPath, [
-      join(root, "dist/main.js"),
+      PROGRAM,
       "module",
       "init",
       at(""),
       "--lang=rust",
     ]);
   });
-  afterAll(() => rm(dir, { recursive: true }));
 
   async function build(source: string, manifest = "") {
     await writeFile(at("src/lib.rs"), source);

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { expect } from "vitest";
 
 import { root } from "../../support/committed-files.js";
-import { shell } from "../../support/shell.js";
+import { shell } from "../../support/harness/command.js";
 import { templateDir } from "../../support/templates.js";
 
 const GO_DRIVER = `package main

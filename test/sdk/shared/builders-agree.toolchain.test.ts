@@ -1,14 +1,10 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-
 import { beforeAll, describe, expect, it } from "vitest";
 
 import { manifestFor } from "../../../src/cli/module/build/manifest.js";
-import { project, utf16 } from "../../support/project.js";
-import { shell } from "../../support/shell.js";
+import { shell } from "../../support/harness/command.js";
 import { missingTool } from "../../support/tools.js";
 import { CHECKS, installChecks, LINK_SCRIPTS } from "./builder-checks.js";
+import { project, tempDir, utf16 } from "../../support/harness/workspace.js";
 
 const HEAD = "abi: 1\nname: shop\n";
 const BLOCK = `${HEAD}fallbacks:
@@ -76,9 +72,8 @@ describe.skipIf(missingTool("go") || missingTool("python3"))(
   () => {
     let tools: string;
     beforeAll(async () => {
-      tools = mkdtempSync(join(tmpdir(), "builders-"));
+      tools = tempDir();
       await installChecks(tools);
-      return () => rmSync(tools, { recursive: true });
     });
 
     async function open(files: Record<string, unknown>, setup = "") {

@@ -2,13 +2,14 @@ import { createServer } from "node:http";
 
 import { describe, expect, it } from "vitest";
 
-import { CLI, project, utf16 } from "../../support/project.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 import {
   installerFiles,
   linkInstalled,
 } from "../../support/typescript-example.js";
 import { listen } from "../../function/peers/replicas.js";
+import { project, utf16 } from "../../support/harness/workspace.js";
+import { CLI } from "../../support/harness/command.js";
 
 describe("TypeScript build: dependencies", () => {
   const INSTALL = "cd fn && node wasmfn/install.js";

@@ -2,9 +2,9 @@ import { cpSync } from "node:fs";
 
 import { describe, expect, it } from "vitest";
 
-import { project } from "../../support/project.js";
 import { templateDir } from "../../support/templates.js";
 import { linkInstalled } from "../../support/typescript-example.js";
+import { project } from "../../support/harness/workspace.js";
 
 const tsconfig = (options = {}) => ({
   compilerOptions: {

@@ -1,4 +1,4 @@
-import { type ChildProcess, execFile, spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import {
@@ -7,16 +7,12 @@ import {
   mkdtemp,
   readdir,
   readFile,
-  rm,
   symlink,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
-import { promisify } from "node:util";
 
 import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
-import { Client, credentials } from "@grpc/grpc-js";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { realisticStates } from "../../../bench/realistic-state.js";
@@ -41,15 +37,22 @@ import {
   startEngine,
   type TestEngine,
 } from "../../support/engine.js";
-import { moduleRun } from "../../support/module-run.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 import { linkInstalled } from "../../support/typescript-example.js";
 import { TYPESCRIPT_CASES } from "../background-cases.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import {
+  connectFunction,
+  type FunctionClient,
+} from "../../support/harness/client.js";
+import {
+  PROGRAM,
+  moduleRun,
+  runCommand,
+} from "../../support/harness/command.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 const FIXTURE = join(root, "test/guests/typescript/function");
-const RUN_FUNCTION =
-  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 const SECRET = Buffer.from("hunter2").toString("base64");
 const CREDENTIALS = { api: { credentialData: { data: { token: SECRET } } } };
 const POD_VARIABLES = {
@@ -61,7 +64,7 @@ const POD_VARIABLES = {
 let dir = "";
 
 beforeAll(async () => {
-  dir = await mkdtemp(join(tmpdir(), "typescript-conversion-"));
+  dir = tempDir();
   await mkdir(join(dir, "node_modules"));
   // ipaddr.js has only a `main` field. A dependency of ajv has Unicode properties in a literal.
   for (const name of ["node_modules/ipaddr.js", "node_modules/ajv"])
@@ -69,9 +72,6 @@ beforeAll(async () => {
   await cp(join(FIXTURE, "../portable"), join(dir, "node_modules/portable"), {
     recursive: true,
   });
-});
-afterAll(async () => {
-  await rm(dir, { recursive: true });
 });
 
 describe("integration/typescript-conversion: a function on the official SDK", () => {
@@ -83,7 +83,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   let engine: TestEngine;
   let lease: Awaited<ReturnType<TestEngine["load"]>>;
   let native: ChildProcess;
-  let client: Client;
+  let client: FunctionClient;
 
   beforeAll(async () => {
     project = join(dir, "function");
@@ -108,10 +108,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
     });
     native = spawn(process.execPath, ["dist/main.js"], { cwd: project });
     const [port] = await once(native.stdout, "data");
-    client = new Client(
-      `127.0.0.1:${Number(port)}`,
-      credentials.createInsecure(),
-    );
+    client = connectFunction(`127.0.0.1:${Number(port)}`);
   });
   afterAll(async () => {
     client?.close();
@@ -134,9 +131,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   }
 
   async function callNative(request: object) {
-    const same = (bytes) => Buffer.from(bytes);
-    const call = promisify(client.makeUnaryRequest.bind(client));
-    return decode(await call(RUN_FUNCTION, same, same, encode(request)));
+    return decode(await client.call(encode(request)));
   }
 
   async function probe(name: string, request = {}, options?: CallOptions) {
@@ -869,12 +864,9 @@ async function contents(folder: string): Promise<Record<string, string>> {
 
 function init(project: string) {
   const args = ["module", "init", ".", "--lang", "typescript"];
-  return run(project, process.execPath, join(root, "dist/main.js"), ...args);
+  return run(project, process.execPath, PROGRAM, ...args);
 }
 
-function run(cwd: string, command: string, ...args: string[]) {
-  return promisify(execFile)(command, args, { cwd }).then(
-    (output) => ({ code: 0, ...output }),
-    ({ code, stdout, stderr }) => ({ code, stdout, stderr }),
-  );
+function run(cwd: string, ...argv: string[]) {
+  return runCommand(argv, { cwd, env: process.env });
 }

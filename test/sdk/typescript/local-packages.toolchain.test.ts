@@ -1,18 +1,17 @@
 import { execFileSync } from "node:child_process";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdtempSync } from "node:fs";
 import { join } from "node:path";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import { project } from "../../support/project.js";
 import { installerFiles } from "../../support/typescript-example.js";
+import { project, tempDir } from "../../support/harness/workspace.js";
 
 const INSTALL = "node wasmfn/install.js";
 const PACK = "tar czf archive.tgz package";
 
 describe("TypeScript build: local packages", () => {
-  const tools = mkdtempSync(join(tmpdir(), "package-managers-"));
+  const tools = tempDir();
   beforeAll(() => {
     const packages = ["pnpm@10.34.10", "yarn@1.22.22"];
     const flags = [
@@ -24,7 +23,6 @@ describe("TypeScript build: local packages", () => {
     ];
     execFileSync("npm", ["install", ...flags, ...packages]);
   });
-  afterAll(() => rmSync(tools, { recursive: true }));
 
   /** A function with copies of a folder, of that folder's own local dependency, and of a tarball. */
   async function installed(command: string) {

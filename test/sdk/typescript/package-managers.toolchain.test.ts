@@ -1,26 +1,18 @@
 import { execFileSync } from "node:child_process";
-import {
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, mkdtempSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-import { afterAll, describe, expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 
-import { root } from "../../support/committed-files.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
-import { shell } from "../../support/shell.js";
+import { CLI, shell } from "../../support/harness/command.js";
 import { linkInstalled } from "../../support/typescript-example.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 
 describe("integration/typescript: a workspace of another package manager", () => {
-  const parent = mkdtempSync(join(tmpdir(), "package-managers-"));
-  afterAll(() => rmSync(parent, { recursive: true }));
+  const parent = tempDir();
 
   it.each([
     {
@@ -95,13 +87,10 @@ export const compose: ComposeFunction = () => console.log(text);`,
     const locked = readFileSync(join(workspace, lock), "utf8");
     await linkInstalled(fn, ["wasmfn"]);
     await succeed(
-      `XDG_CACHE_HOME="${SHARED_CACHE.XDG_CACHE_HOME}" node "${root}/dist/main.js" module build && rm -r out`,
+      `XDG_CACHE_HOME="${SHARED_CACHE.XDG_CACHE_HOME}" ${CLI} module build && rm -r out`,
       fn,
     );
-    await succeed(
-      `node "${root}/dist/main.js" module init . --lang typescript`,
-      fn,
-    );
+    await succeed(`${CLI} module init . --lang typescript`, fn);
     await linkInstalled(fn, ["wasmfn"]);
 
     await succeed("./build", fn);

@@ -1,25 +1,14 @@
-import { execFile } from "node:child_process";
 import {
   mkdir,
-  mkdtemp,
   readdir,
   readFile,
   rm,
   symlink,
   writeFile,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-import {
-  afterAll,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-} from "vitest";
+import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import { generatedName as crossplaneName } from "../../../src/function/index.js";
@@ -30,10 +19,13 @@ import {
   writeLegacyProject,
 } from "../../support/typescript-example.js";
 import { templateDir, writeTemplate } from "../../support/templates.js";
+import {
+  PROGRAM,
+  runCommand,
+  type CommandResult,
+} from "../../support/harness/command.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
-const program = fileURLToPath(
-  new URL("../../../dist/main.js", import.meta.url),
-);
 const NAME = "team-labels";
 
 /** Installing and building takes half a minute on an idle machine. */
@@ -46,14 +38,11 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   let built: CommandResult;
 
   beforeAll(async () => {
-    dir = await mkdtemp(join(tmpdir(), "example-typescript-"));
+    dir = tempDir();
     folder = join(dir, NAME);
     await copyAs(NAME, folder);
     built = await run("./build");
   }, TIMEOUT_MS);
-  afterAll(async () => {
-    await rm(dir, { recursive: true, force: true });
-  });
 
   /** Runs a program in the folder. */
   async function run(
@@ -77,7 +66,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   }
 
   it("records its adapter's version", async () => {
-    const args = [program, "module", "inspect", `out/${NAME}.wasm`];
+    const args = [PROGRAM, "module", "inspect", `out/${NAME}.wasm`];
 
     const { stdout } = await run(process.execPath, ...args);
 
@@ -102,7 +91,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
     await symlink(".", join(copy, "src/loop"));
 
     const args = ["module", "build", copy, "--output-dir", `${copy}-out`];
-    expect(await run(program, ...args)).toMatchObject({ code: 0 });
+    expect(await run(PROGRAM, ...args)).toMatchObject({ code: 0 });
 
     expect(
       await run("cmp", `out/${NAME}.wasm`, `${copy}-out/${NAME}.wasm`),
@@ -122,9 +111,9 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
 
   it("runs with module run", async () => {
     const args = ["module", "run", `out/${NAME}.wasm`, "--xr", "xr.yaml"];
-    const greeted = await run(program, ...args, "--config", "{greeting: hi}");
+    const greeted = await run(PROGRAM, ...args, "--config", "{greeting: hi}");
     const refused = await run(
-      program,
+      PROGRAM,
       ...[...args, "--no-manifest", "--config", "{labels: {team: 7}}"],
     );
 
@@ -140,7 +129,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   it("gives the module's response with module run --native", async () => {
     const flags = ["--xr", "xr.yaml", "--config", "{greeting: hi}"];
     const moduleRun = (...args: string[]) =>
-      run(program, "module", "run", ...args, ...flags);
+      run(PROGRAM, "module", "run", ...args, ...flags);
 
     const native = await moduleRun("--native", "node wasmfn/serve.js");
     const module = await moduleRun(`out/${NAME}.wasm`);
@@ -162,7 +151,7 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
       });
 
       const { code, stderr } = await run(
-        program,
+        PROGRAM,
         ...["module", "run", "--native", "node wasmfn/serve.js throws.ts"],
       );
 
@@ -232,13 +221,13 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
 
     expect(await run("node", ...build)).toMatchObject({ code: 0, stderr: "" });
 
-    const { stderr } = await run(program, "module", "run", "out/edited.wasm");
+    const { stderr } = await run(PROGRAM, "module", "run", "out/edited.wasm");
     expect(stderr).toContain("run returned an error: edited");
   });
 
   it("renders with its Composition", async () => {
     const { code, stdout } = await run(
-      program,
+      PROGRAM,
       ...["render", "xr.yaml", "composition.yaml", "--module-dir", "out"],
       ...["--xrd", "xrd.yaml"],
     );
@@ -283,8 +272,7 @@ describe(
   { timeout: TIMEOUT_MS },
   () => {
     it("builds and runs a project from before the template used the SDK", async () => {
-      const dir = await mkdtemp(join(tmpdir(), "legacy-typescript-"));
-      onTestFinished(() => rm(dir, { recursive: true }));
+      const dir = tempDir();
       const options = {
         cwd: dir,
         env: { ...process.env, ...SHARED_CACHE },
@@ -292,7 +280,7 @@ describe(
       await writeLegacyProject(dir);
 
       expect(
-        await execute(program, ["module", "build"], options),
+        await execute(PROGRAM, ["module", "build"], options),
       ).toMatchObject({
         code: 0,
         stderr: expect.stringContaining("own adapter, src/wasmfn.ts"),
@@ -305,7 +293,7 @@ describe(
         join(templateDir("typescript"), "xr.yaml"),
       ];
       const greeted = await execute(
-        program,
+        PROGRAM,
         [...args, "--config", "{greeting: hi}"],
         options,
       );
@@ -426,22 +414,8 @@ describe("integration/example-typescript/helpers", () => {
   );
 });
 
-interface CommandResult {
-  readonly code: number;
-  readonly stdout: string;
-  readonly stderr: string;
-}
-
-async function execute(
-  command: string,
-  args: readonly string[],
-  options: { cwd: string; env: NodeJS.ProcessEnv },
-): Promise<CommandResult> {
-  return await new Promise((resolve) => {
-    execFile(command, args, options, (error, stdout, stderr) => {
-      resolve({ code: Number(error?.code ?? 0), stdout, stderr });
-    });
-  });
+function execute(command: string, args: readonly string[], options) {
+  return runCommand([command, ...args], options);
 }
 
 /** Copies the template, and replaces `greeter` with `name`. */

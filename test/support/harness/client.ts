@@ -1,133 +1,66 @@
 import {
-  create,
-  fromBinary,
-  toBinary,
-  type JsonObject,
-} from "@bufbuild/protobuf";
-import { Client, credentials as channel } from "@grpc/grpc-js";
+  type ChannelCredentials,
+  type ChannelOptions,
+  Client,
+  credentials,
+} from "@grpc/grpc-js";
 
-import {
-  RunFunctionRequestSchema,
-  RunFunctionResponseSchema,
-  Severity,
-  type RunFunctionResponse,
-} from "../../../src/gen/run_function_pb.js";
+export const RUN_FUNCTION =
+  "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
 
-/** The fields of a Composition step and its XR from which a request is built. */
-export interface Step {
-  readonly module: JsonObject;
-  readonly compositionPolicy?: string;
-  /** The XR's spec. */
-  readonly spec?: JsonObject;
-  /** The XR's namespace. Default: team-a. */
-  readonly namespace?: string;
-  readonly limits?: JsonObject;
-  /** Step credentials by name, each a map from keys to string values. */
-  readonly credentials?: Readonly<
-    Record<string, Readonly<Record<string, string>>>
-  >;
+export interface CallOptions {
+  readonly path?: string;
+  /** Relative to the start of the call. By default, there is none. */
+  readonly deadlineMs?: number;
+  /** Cancels the call. */
+  readonly signal?: AbortSignal | undefined;
 }
 
-/** The function's response for a step. */
-export interface StepResponse {
-  /** The result messages in order. Warnings and fatal results are prefixed with their severity. */
-  readonly messages: readonly string[];
-  readonly response: RunFunctionResponse;
-  /** The raw response bytes. */
-  readonly bytes: Buffer;
-}
-
-/** Calls a function as Crossplane does. */
-export interface Caller {
-  /** @param deadlineMs the call's timeout; by default 2 minutes, as in Crossplane */
-  call(step: Step, deadlineMs?: number): Promise<StepResponse>;
+/** One connection to a function. Messages are raw bytes. */
+export interface FunctionClient {
+  /** For the methods of other services. */
+  readonly grpc: Client;
+  call(request: Uint8Array, options?: CallOptions): Promise<Buffer>;
   close(): void;
 }
 
-const METHOD = "/apiextensions.fn.proto.v1.FunctionRunnerService/RunFunction";
-const DEADLINE_MS = 120_000;
-
-/** @param address `host:port` */
-export function connect(address: string): Caller {
-  const client = new Client(address, channel.createInsecure());
-  return {
-    async call(step, deadlineMs = DEADLINE_MS) {
-      const request = requestOf(step);
-      const bytes = await new Promise<Buffer>((resolve, reject) => {
-        client.makeUnaryRequest(
-          METHOD,
-          (sent: Buffer) => sent,
-          (received) => received,
-          request,
-          { deadline: Date.now() + deadlineMs },
-          (error, reply) => {
-            if (error === null) resolve(reply ?? Buffer.alloc(0));
-            else reject(error);
-          },
-        );
-      });
-      const response = fromBinary(RunFunctionResponseSchema, bytes);
-      return { messages: messagesIn(response), response, bytes };
-    },
-    close: () => client.close(),
-  };
-}
-
-function requestOf({
-  module,
-  compositionPolicy,
-  limits,
-  spec = {},
-  namespace = "team-a",
-  credentials = {},
-}: Step): Buffer {
-  const request = create(RunFunctionRequestSchema, {
-    meta: { tag: "c0ffee" },
-    input: {
-      apiVersion: "wasm.fn.crossplane.io/v1",
-      kind: "Input",
-      module,
-      ...(limits && { limits }),
-      ...(compositionPolicy === undefined ? {} : { compositionPolicy }),
-    },
-    observed: {
-      composite: {
-        resource: {
-          apiVersion: "example.org/v1",
-          kind: "XApp",
-          metadata: { name: "app", namespace },
-          spec,
-        },
-      },
-    },
-    credentials: Object.fromEntries(
-      Object.entries(credentials).map(([name, data]) => [name, secret(data)]),
-    ),
+export function connectFunction(
+  address: string,
+  security: ChannelCredentials = credentials.createInsecure(),
+  options: ChannelOptions = {},
+): FunctionClient {
+  const grpc = new Client(address, security, {
+    "grpc.max_receive_message_length": -1,
+    // An earlier server may have had the same port.
+    "grpc.use_local_subchannel_pool": 1,
+    ...options,
   });
-  return Buffer.from(toBinary(RunFunctionRequestSchema, request));
-}
-
-function secret(data: Readonly<Record<string, string>>) {
-  const bytes = Object.entries(data).map(([key, text]): [string, Buffer] => [
-    key,
-    Buffer.from(text),
-  ]);
   return {
-    source: {
-      case: "credentialData" as const,
-      value: { data: Object.fromEntries(bytes) },
-    },
+    grpc,
+    call: (request, call) => callFunction(grpc, request, call),
+    close: () => grpc.close(),
   };
 }
 
-function messagesIn({ results }: RunFunctionResponse): string[] {
-  return results.map(
-    ({ severity, message }) => `${PREFIXES[severity] ?? "?"}${message}`,
-  );
+export function callFunction(
+  client: Client,
+  request: Uint8Array,
+  { path = RUN_FUNCTION, deadlineMs = Infinity, signal }: CallOptions = {},
+): Promise<Buffer> {
+  return new Promise((resolve, reject) => {
+    const cancel = (): void => call.cancel();
+    const call = client.makeUnaryRequest(
+      path,
+      (bytes: Uint8Array) => Buffer.from(bytes),
+      (bytes) => bytes,
+      request,
+      { deadline: Date.now() + deadlineMs },
+      (error, response) => {
+        signal?.removeEventListener("abort", cancel);
+        if (error === null) resolve(response ?? Buffer.alloc(0));
+        else reject(error);
+      },
+    );
+    signal?.addEventListener("abort", cancel);
+  });
 }
-
-const PREFIXES: Readonly<Record<number, string>> = {
-  [Severity.NORMAL]: "",
-  [Severity.WARNING]: "WARNING: ",
-  [Severity.FATAL]: "FATAL: ",
-};

@@ -1,4 +1,5 @@
-import { Command, CommanderError } from "commander";
+import { expect } from "vitest";
+import type { Command } from "commander";
 import pLimit from "p-limit";
 
 import { addModuleCommand } from "../../../src/cli/module.js";
@@ -6,10 +7,15 @@ import { addPinCommand } from "../../../src/cli/pin.js";
 import { createHost } from "../../../src/cli/process.js";
 import { addRenderCommand } from "../../../src/cli/render.js";
 import { addValidateCommand } from "../../../src/cli/validate.js";
-import { captureWrites } from "../output/captured-writes.js";
 import { createTestPolicyEngine } from "../policy-engine.js";
 import { SHARED_CACHE } from "../shared-cache.js";
-import { useWorkspace } from "./workspace.js";
+import { project, useWorkspace } from "./workspace.js";
+import {
+  type CommandOptions,
+  type CommandResult,
+  withoutProgress,
+} from "./command.js";
+import { runCommander } from "./commander.js";
 
 /** Commands share the process's working directory, output streams and exit code. */
 const oneAtATime = pLimit(1);
@@ -20,16 +26,54 @@ const policies = {
   close: () => Promise.resolve(),
 };
 
-/**
- * A workspace whose `run` executes a command in this process, with the real engine. That saves the
- * program's startup time. `sh` still starts the built program.
- */
+/** Like `runCli`, with the real engine, but without the startup time of a process. */
+export function runInProcess(
+  args: readonly string[],
+  { cwd = ".", env, stdin }: CommandOptions = {},
+): Promise<CommandResult> {
+  const add = (program: Command) =>
+    addCommands(program, { PATH: process.env["PATH"], ...env });
+  return oneAtATime(async () => {
+    const previous = process.cwd();
+    process.chdir(cwd);
+    try {
+      const result = await runCommander(add, args, stdin);
+      return { ...result, stderr: withoutProgress(result.stderr) };
+    } finally {
+      process.chdir(previous);
+    }
+  });
+}
+
+/** A project whose `run` takes the arguments of the CLI, and runs it in this process. */
+export function inProcessProject(files: Record<string, unknown>) {
+  const { dir, write } = project(files);
+  async function expectExit(args: string, want = 0) {
+    const result = await runInProcess(splitArguments(args), {
+      cwd: dir,
+      env: SHARED_CACHE,
+    });
+    expect(result.code, result.stdout + result.stderr).toBe(want);
+    return result;
+  }
+  return {
+    dir,
+    write,
+    run: (args: string, want?: number) =>
+      expectExit(args, want).then(({ stdout, stderr }) => stdout + stderr),
+    stdoutOf: async (args: string) => (await expectExit(args)).stdout,
+  };
+}
+
+/** A workspace whose `run` stays in this process. `sh` still starts the built program. */
 export function useInProcessWorkspace() {
   const workspace = useWorkspace();
   const run = (args: string, env: NodeJS.ProcessEnv = {}, stdin = "") =>
-    oneAtATime(() =>
-      runCommand(splitArguments(args), workspace.at, env, stdin),
-    );
+    runInProcess(splitArguments(args), {
+      cwd: workspace.at("."),
+      env: { ...workspace.env(), ...env },
+      stdin,
+    });
 
   /** Runs `module compare`, and returns its lines with ` | ` between the columns. */
   async function compare(args: string) {
@@ -49,35 +93,7 @@ function splitArguments(line: string): string[] {
   return words.map((word) => word.replace(/^'(.*)'$/u, "$1"));
 }
 
-async function runCommand(
-  argv: string[],
-  at: (name: string) => string,
-  env: NodeJS.ProcessEnv,
-  stdin: string,
-) {
-  const program = createProgram({
-    PATH: process.env["PATH"],
-    ...SHARED_CACHE,
-    DOCKER_CONFIG: at("."),
-    ...env,
-  });
-  const cwd = process.cwd();
-  const { written, restore } = captureWrites(stdin);
-  try {
-    process.chdir(at("."));
-    await program.parseAsync(argv, { from: "user" });
-    return { code: process.exitCode ?? 0, ...written };
-  } catch (thrown) {
-    if (thrown instanceof CommanderError) return { code: 2, ...written };
-    throw thrown;
-  } finally {
-    process.exitCode = undefined;
-    process.chdir(cwd);
-    restore();
-  }
-}
-
-function createProgram(env: NodeJS.ProcessEnv): Command {
+function addCommands(program: Command, env: NodeJS.ProcessEnv): void {
   const host = {
     ...createHost({
       env,
@@ -86,7 +102,6 @@ function createProgram(env: NodeJS.ProcessEnv): Command {
     }),
     createPolicyEngine: () => policies,
   };
-  const program = new Command("function-wasm").exitOverride();
   addRenderCommand(program, {
     ...host,
     openLocalHost: () => Promise.resolve(host),
@@ -94,5 +109,4 @@ function createProgram(env: NodeJS.ProcessEnv): Command {
   addValidateCommand(program, host);
   addPinCommand(program, host);
   addModuleCommand(program, host);
-  return program;
 }

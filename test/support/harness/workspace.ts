@@ -1,183 +1,82 @@
-import { execFile } from "node:child_process";
-import { createHash } from "node:crypto";
+/** Temporary directories, with helpers to write files and to run commands in them. */
 import {
   mkdirSync,
   mkdtempSync,
-  readFileSync,
+  realpathSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
-import { afterAll, beforeAll } from "vitest";
+import { beforeAll, expect } from "vitest";
 
-import { root } from "../committed-files.js";
-import { goGuest } from "../go-guests.js";
-import { withoutProgress } from "../module-run.js";
 import { SHARED_CACHE } from "../shared-cache.js";
+import { installCli, runCommand, shell } from "./command.js";
 
-export const TIME = "2026-12-24T10:11:12.345Z";
-export const REDACTED_BASE64 = Buffer.from("(left out)").toString("base64");
+const created: string[] = [];
 
-/**
- * Creates a temporary directory for a test suite, with helpers to write files and run the program
- * in it.
- */
+/** Creates an empty directory, which is removed after the file's last test. */
+export function tempDir(prefix = "test-"): string {
+  const dir = realpathSync(mkdtempSync(join(tmpdir(), prefix)));
+  created.push(dir);
+  return dir;
+}
+
+export function removeTempDirs(): void {
+  for (const dir of created.splice(0))
+    rmSync(dir, { recursive: true, force: true });
+}
+
+/** Encodes text as Windows PowerShell's `>` does. */
+export const utf16 = (text: string) =>
+  Buffer.from(`\ufeff${text.replaceAll("\n", "\r\n")}`, "utf16le");
+
+/** A directory for one test, in which commands have the user's toolchains. */
+export function project(files: Record<string, unknown>, env = {}) {
+  const dir = tempDir("project-");
+  function write(more: Record<string, unknown>) {
+    for (const [file, content] of Object.entries(more))
+      writeContent(join(dir, file), content);
+  }
+  /** Returns the output of a shell command that must exit with `want`. */
+  async function run(command: string, want = 0): Promise<string> {
+    const { code, output } = await shell(command, dir, env);
+    expect(code, output).toBe(want);
+    return output;
+  }
+  write(files);
+  return { dir, run, write };
+}
+
+/** A directory for a suite, in which commands have `function-wasm` and none of the user's settings. */
 export function useWorkspace() {
   let dir = "";
-  const at = (name: string) => join(dir, name);
-  function write(name: string, content: object | string, mode = 0o644): void {
-    const isRaw = typeof content === "string" || content instanceof Uint8Array;
-    mkdirSync(dirname(at(name)), { recursive: true });
-    writeFileSync(at(name), isRaw ? content : JSON.stringify(content), {
-      mode,
-    });
-  }
   beforeAll(() => {
-    dir = mkdtempSync(join(tmpdir(), "rolling-out-"));
-    write(
-      "bin/function-wasm",
-      `#!/bin/sh\nexec '${process.execPath}' '${join(root, "dist/main.js")}' "$@"\n`,
-      0o755,
-    );
+    dir = tempDir();
+    installCli(dir);
   });
-  afterAll(() => {
-    rmSync(dir, { recursive: true });
+  const at = (name: string) => join(dir, name);
+  const env = () => ({
+    PATH: `${at("bin")}:${process.env["PATH"]}`,
+    ...SHARED_CACHE,
+    DOCKER_CONFIG: dir,
   });
-
   const sh = (line: string) =>
-    new Promise<{ code: unknown; stdout: string; stderr: string }>(
-      (resolve) => {
-        const env = {
-          PATH: `${at("bin")}:${process.env["PATH"] ?? ""}`,
-          ...SHARED_CACHE,
-          DOCKER_CONFIG: dir,
-        };
-        execFile(
-          "sh",
-          ["-c", line],
-          { cwd: dir, env },
-          (error, stdout, stderr) => {
-            resolve({
-              code: error === null ? 0 : error.code,
-              stdout,
-              stderr: withoutProgress(stderr),
-            });
-          },
-        );
-      },
-    );
-
+    runCommand(["sh", "-c", line], { cwd: dir, env: env() });
   return {
-    ...{ at, write, sh },
+    at,
+    env,
+    sh,
     run: (args: string) => sh(`function-wasm ${args}`),
-    /** Builds a version of `test/guests/go-buckets`. */
-    build: async (name: string, version: 1 | 2) =>
-      write(name, await goGuest("go-buckets", `-X main.version=${version}`)),
-    /**
-     * Writes a recording as a server would. Each request ran `old.wasm` unless it names another
-     * module.
-     */
-    record: (file: string, ...requests: readonly Recorded[]) => {
-      const lines = requests.map(
-        ({
-          name = "team-a/logs",
-          spec,
-          input,
-          observed,
-          request,
-          module = "old.wasm",
-          ...about
-        }) => {
-          const hash = createHash("sha256").update(readFileSync(at(module)));
-          return JSON.stringify({
-            ...{
-              kind: "RecordedRequest",
-              version: 1,
-              time: TIME,
-              outcome: "ok",
-            },
-            ...{ resource: `XBucket/${name}`, leftOut: [], ...about },
-            module: {
-              type: "Path",
-              location: module,
-              digest: `sha256:${hash.digest("hex")}`,
-            },
-            request: {
-              observed: {
-                composite: { resource: xr(name, spec) },
-                resources: observed,
-              },
-              input: inputOf({
-                module: { type: "Path", path: module },
-                ...input,
-              }),
-              ...request,
-            },
-          });
-        },
-      );
-      write(file, `${lines.join("\n")}\n`);
-    },
+    write: (name: string, content: unknown, mode?: number) =>
+      writeContent(at(name), content, mode),
   };
 }
 
-export interface Recorded {
-  readonly name?: string;
-  readonly spec?: object;
-  readonly input?: object;
-  readonly observed?: object;
-  readonly request?: object;
-  readonly module?: string;
-  readonly time?: string;
-  readonly step?: string;
-  readonly generation?: number;
-  readonly outcome?: string;
-  readonly leftOut?: readonly string[];
+/** Creates missing directories, and writes an object as JSON. */
+function writeContent(file: string, content: unknown, mode?: number): void {
+  const isRaw = typeof content === "string" || content instanceof Uint8Array;
+  mkdirSync(dirname(file), { recursive: true });
+  writeFileSync(file, isRaw ? content : JSON.stringify(content), { mode });
 }
-
-export function xr(path: string, spec = {}, metadata = {}) {
-  const [namespace = "", name = ""] = path.split("/");
-  return {
-    apiVersion: "example.org/v1",
-    kind: "XBucket",
-    metadata: { namespace, name, uid: `uid-${name}`, ...metadata },
-    spec: { region: "us-east-1", ...spec },
-  };
-}
-
-export function inputOf(fields = {}) {
-  return {
-    apiVersion: "wasm.fn.crossplane.io/v1",
-    kind: "Input",
-    module: { type: "Path", path: "old.wasm" },
-    ...fields,
-  };
-}
-
-/** A Composition with one step per named Input. Null creates a step for another function. */
-export function composition(inputs: Record<string, object | null>, step = {}) {
-  return {
-    apiVersion: "apiextensions.crossplane.io/v1",
-    kind: "Composition",
-    metadata: { name: "buckets" },
-    spec: {
-      compositeTypeRef: { apiVersion: "example.org/v1", kind: "XBucket" },
-      pipeline: Object.entries(inputs).map(([name, input]) => ({
-        step: name,
-        functionRef: { name: input ? "function-wasm" : "function-other" },
-        ...(input && { input: inputOf(input), ...step }),
-      })),
-    },
-  };
-}
-
-export const TMP_MANIFEST = {
-  abi: 1,
-  name: "buckets",
-  version: "1.0.0",
-  requires: { filesystem: { privateTmp: true } },
-};
-export const TMP_FOR_ALL = `@id("tmp-for-all") permit (principal, action == Action::"usePrivateTmp", resource);\n`;
-export const NOT_FOR_C = `${TMP_FOR_ALL}@id("not-for-c") forbid (principal, action == Action::"usePrivateTmp", resource) when { principal.namespace == "team-c" };\n`;

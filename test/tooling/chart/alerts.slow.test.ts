@@ -1,15 +1,15 @@
 /** Checks the alert rules, the dashboard's queries and the /metrics output with promtool. */
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import { missingTool } from "../../support/tools.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const rulesFile = fileURLToPath(
   new URL(
@@ -228,10 +228,7 @@ const firings: readonly Firing[] = [
 
 let dir: string;
 beforeEach(() => {
-  dir = mkdtempSync(join(tmpdir(), "promtool-"));
-});
-afterEach(() => {
-  rmSync(dir, { recursive: true, force: true });
+  dir = tempDir();
 });
 
 describe.skipIf(missingTool("promtool"))("promtool", () => {

@@ -1,14 +1,13 @@
 /** Renders the chart, and runs its pod as local processes with a directory for each volume. */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
-import { onTestFinished } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import { root } from "../../support/committed-files.js";
-import type { Program, Programs } from "../../support/harness/servers.js";
+import type { Program, Programs } from "../../support/harness/programs.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 export const CHART = join(root, "charts/function-wasm");
 export const PACKAGE = `registry.example.org/function-wasm@sha256:${"a".repeat(64)}`;
@@ -55,8 +54,7 @@ export function parseManifests(text: string) {
 
 /** A directory that is removed after the test. */
 export function temporaryDir(): string {
-  const dir = mkdtempSync(join(tmpdir(), "chart-test-"));
-  onTestFinished(() => rmSync(dir, { recursive: true }));
+  const dir = tempDir();
   return dir;
 }
 

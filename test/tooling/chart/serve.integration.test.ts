@@ -31,7 +31,7 @@ import {
   createSigner,
   keysFile,
 } from "../../admission/signed-manifests/signing.js";
-import { type Program, usePrograms } from "../../support/harness/servers.js";
+import { type Program, usePrograms } from "../../support/harness/programs.js";
 import { createPod, type PodContext } from "./helm.js";
 
 const HELLO = ["hello world"];

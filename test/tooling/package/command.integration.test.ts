@@ -12,7 +12,7 @@ import {
   startDockerRegistry,
 } from "../../support/harness/registry/docker-registry.js";
 import { missingTool } from "../../support/tools.js";
-import { makeDir } from "../../loader/store/fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const LOGIN = Object.values(DOCKER_REGISTRY_LOGIN).join(":");
 
@@ -28,7 +28,7 @@ describe.skipIf(["docker-registry", "helm", "skopeo"].some(missingTool))(
     });
     afterAll(() => registry.stop());
     beforeEach(() => {
-      dir = makeDir();
+      dir = tempDir();
       writeFileSync(join(dir, "image.tar"), imageArchive(smallImage()));
       const auths = { [registry.authority]: { auth: btoa(LOGIN) } };
       writeFileSync(join(dir, "config.json"), JSON.stringify({ auths }));

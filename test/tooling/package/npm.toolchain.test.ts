@@ -3,23 +3,21 @@ import {
   chmod,
   copyFile,
   mkdir,
-  mkdtemp,
   readdir,
   readFile,
   realpath,
-  rm,
 } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { promisify } from "node:util";
 
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { checkCommand } from "../../../scripts/lib/npm/installed-command.mjs";
 import { committedFiles, root, textOf } from "../../support/committed-files.js";
 import { missingPythonTools } from "../../support/python-project.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 import { linkInstalled } from "../../support/typescript-example.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const execute = promisify(execFile);
 
@@ -65,12 +63,10 @@ const installMethods = [
 let dir: string;
 
 beforeEach(async () => {
-  dir = await mkdtemp(path.join(tmpdir(), "npm-test-"));
+  dir = tempDir();
   // When the tests run as root, the command runs as another user.
   await chmod(dir, 0o755);
 });
-
-afterEach(() => rm(dir, { recursive: true, force: true }));
 
 describe("integration/package", () => {
   it.each(installMethods)(

@@ -1,6 +1,5 @@
 import { execFile } from "node:child_process";
-import { mkdtemp, readdir, readFile, rm, stat } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { readdir, readFile, stat } from "node:fs/promises";
 import path from "node:path";
 import { promisify } from "node:util";
 
@@ -14,13 +13,14 @@ import {
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
 import type { Image } from "../../../scripts/lib/xpkg/image.mjs";
 import { readImageArchive } from "../../../scripts/lib/xpkg/image-archive.mjs";
-import { shell } from "../../support/shell.js";
+import { shell } from "../../support/harness/command.js";
 import { missingTool } from "../../support/tools.js";
-import { connect } from "../../support/harness/client.js";
+import { connect } from "../../support/harness/steps.js";
+import { tempDir } from "../../support/harness/workspace.js";
+import { root } from "../../support/committed-files.js";
 
 /** A UID that is in neither the host's nor the image's passwd file. */
 const UID = 31_337;
-const root = path.resolve(import.meta.dirname, "../../..");
 
 /** Builds the image and the package, and runs them without Docker or Kubernetes. */
 describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
@@ -32,7 +32,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
     const containers: Container[] = [];
 
     beforeAll(async () => {
-      dir = await mkdtemp(path.join(tmpdir(), "package-test-"));
+      dir = tempDir();
       const archive = path.join(dir, "image.tar");
       const xpkg = path.join(dir, "f.xpkg");
       await script("build-image", "--output", archive);
@@ -45,7 +45,6 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
 
     afterAll(async () => {
       for (const container of containers) await container.end("SIGKILL");
-      await rm(dir, { recursive: true, force: true });
     });
 
     it("contains only runtime files, without development packages", async () => {

@@ -1,9 +1,8 @@
 import { spawnSync } from "node:child_process";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { labelsOf } from "../../../scripts/lib/xpkg/image.mjs";
 import {
@@ -17,8 +16,8 @@ import {
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
 import { missingTool } from "../../support/tools.js";
 import { smallImage } from "../scripts/xpkg-images.js";
-
-const root = path.resolve(import.meta.dirname, "../../..");
+import { tempDir } from "../../support/harness/workspace.js";
+import { root } from "../../support/committed-files.js";
 
 interface Inspected {
   readonly Digest: string;
@@ -34,7 +33,7 @@ describe.skipIf(missingTool("skopeo"))("integration/package/skopeo", () => {
   const pathTo = (name: string) => path.join(dir, name);
 
   beforeAll(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "skopeo-test-"));
+    dir = tempDir();
     for (const name of ["amd64", "arm64"])
       writeFileSync(pathTo(`${name}.tar`), imageArchive(smallImage(name)));
     const amd64 = ["--image", pathTo("amd64.tar")];
@@ -46,10 +45,6 @@ describe.skipIf(missingTool("skopeo"))("integration/package/skopeo", () => {
       ...[...amd64, "--image", pathTo("arm64.tar")],
       ...["--oci-layout", pathTo("both")],
     );
-  });
-
-  afterAll(() => {
-    rmSync(dir, { recursive: true, force: true });
   });
 
   it("reads the package as a Docker archive", () => {

@@ -1,12 +1,12 @@
-import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { chmodSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { text } from "node:stream/consumers";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+
+import { tempDir } from "../../support/harness/workspace.js";
+import { runCommand } from "../../support/harness/command.js";
 
 const advisory = {
   id: 1,
@@ -26,12 +26,11 @@ let dir: string;
 let registry: Server;
 
 beforeEach(() => {
-  dir = mkdtempSync(path.join(tmpdir(), "audit-test-"));
+  dir = tempDir();
 });
 
 afterEach(() => {
   registry.close();
-  rmSync(dir, { recursive: true, force: true });
 });
 
 describe("scripts/audit", () => {
@@ -111,18 +110,16 @@ function writeCargo(known: number | null): void {
 
 async function audit(): Promise<{ code: number; output: string }> {
   const { port } = registry.address() as AddressInfo;
-  const child = spawn(process.execPath, ["scripts/audit.mjs"], {
-    env: {
-      ...process.env,
-      PATH: `${dir}:${process.env["PATH"] ?? ""}`,
-      npm_config_registry: `http://127.0.0.1:${port}/`,
-      npm_config_cache: path.join(dir, "cache"),
+  const { code, stdout, stderr } = await runCommand(
+    [process.execPath, "scripts/audit.mjs"],
+    {
+      env: {
+        ...process.env,
+        PATH: `${dir}:${process.env["PATH"] ?? ""}`,
+        npm_config_registry: `http://127.0.0.1:${port}/`,
+        npm_config_cache: path.join(dir, "cache"),
+      },
     },
-  });
-  const [output, errors, [code]] = await Promise.all([
-    text(child.stdout),
-    text(child.stderr),
-    once(child, "close") as Promise<[number]>,
-  ]);
-  return { code, output: output + errors };
+  );
+  return { code, output: stdout + stderr };
 }

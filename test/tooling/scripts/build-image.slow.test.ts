@@ -2,16 +2,14 @@ import { Buffer } from "node:buffer";
 import {
   chmodSync,
   mkdirSync,
-  mkdtempSync,
   readFileSync,
   rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import os from "node:os";
 import path from "node:path";
 import { gunzipSync } from "node:zlib";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { NATIVE_FILES } from "../../../scripts/lib/xpkg/app-files.mjs";
 import { architectureOf } from "../../../scripts/lib/xpkg/elf.mjs";
@@ -27,13 +25,14 @@ import {
   readTar,
 } from "../../../scripts/lib/xpkg/tar-reader.mjs";
 import { smallImage } from "./xpkg-images.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const AMD64 = 0x3e;
 
 let root: string;
 
 beforeEach(() => {
-  root = mkdtempSync(path.join(os.tmpdir(), "xpkg-image-test-"));
+  root = tempDir();
   const locked = {
     name: "function-wasm",
     version: "1.2.3",
@@ -54,10 +53,6 @@ beforeEach(() => {
   write("build/native/wasmtime-compile", elf(AMD64), 0o755);
   write("build/native/wasmtime-node.node", elf(AMD64));
   write("build/native/stamp", "stamp");
-});
-
-afterEach(() => {
-  rmSync(root, { recursive: true, force: true });
 });
 
 describe("scripts/build-image", () => {

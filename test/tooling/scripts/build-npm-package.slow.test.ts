@@ -1,13 +1,13 @@
 import { Buffer } from "node:buffer";
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import os from "node:os";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { gunzipSync } from "node:zlib";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { npmPackage } from "../../../scripts/lib/npm/npm-package.mjs";
 import { NATIVE_FILES } from "../../../scripts/lib/xpkg/app-files.mjs";
 import { readTar } from "../../../scripts/lib/xpkg/tar-reader.mjs";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const [compiler = "", addon = ""] = NATIVE_FILES;
 const AMD64 = 0x3e;
@@ -26,7 +26,7 @@ let root: string;
 let extensions: string;
 
 beforeEach(() => {
-  root = mkdtempSync(path.join(os.tmpdir(), "npm-package-test-"));
+  root = tempDir();
   write(
     "package.json",
     JSON.stringify({
@@ -73,10 +73,6 @@ beforeEach(() => {
       name,
     );
   }
-});
-
-afterEach(() => {
-  rmSync(root, { recursive: true, force: true });
 });
 
 describe("scripts/build-npm-package", () => {

@@ -2,18 +2,15 @@ import { Buffer } from "node:buffer";
 import { spawnSync } from "node:child_process";
 import {
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
-  rmSync,
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import os from "node:os";
 import path from "node:path";
 import { gunzipSync, gzipSync } from "node:zlib";
 import { parseAllDocuments } from "yaml";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
 import {
@@ -30,17 +27,13 @@ import { packageStream } from "../../../scripts/lib/xpkg/package-stream.mjs";
 import { readTar } from "../../../scripts/lib/xpkg/tar-reader.mjs";
 import { tarOf } from "../../../scripts/lib/xpkg/tar-writer.mjs";
 import { smallImage, smallPackage } from "./xpkg-images.js";
-
-const root = path.resolve(import.meta.dirname, "../../..");
+import { tempDir } from "../../support/harness/workspace.js";
+import { root } from "../../support/committed-files.js";
 
 let scratch: string;
 
 beforeEach(() => {
-  scratch = mkdtempSync(path.join(os.tmpdir(), "xpkg-build-test-"));
-});
-
-afterEach(() => {
-  rmSync(scratch, { recursive: true, force: true });
+  scratch = tempDir();
 });
 
 describe("scripts/build-xpkg", () => {

@@ -1,8 +1,7 @@
 import { Buffer } from "node:buffer";
-import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
-import os from "node:os";
+import { symlinkSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { checkXpkg } from "../../../scripts/lib/xpkg/check.mjs";
 import {
@@ -24,6 +23,7 @@ import {
 import { packageProblems } from "../../../scripts/lib/xpkg/package-rules.mjs";
 import { tarOf } from "../../../scripts/lib/xpkg/tar-writer.mjs";
 import { smallImage, smallPackage, STREAM } from "./xpkg-images.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const NO_LABEL =
   "the image must have one label io.crossplane.xpkg:<digest> that is base, and has";
@@ -33,11 +33,7 @@ const ANNOTATION =
 let scratch: string;
 
 beforeEach(() => {
-  scratch = mkdtempSync(path.join(os.tmpdir(), "xpkg-check-test-"));
-});
-
-afterEach(() => {
-  rmSync(scratch, { recursive: true, force: true });
+  scratch = tempDir();
 });
 
 describe("scripts/check-xpkg of an archive", () => {

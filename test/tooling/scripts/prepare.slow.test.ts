@@ -5,7 +5,7 @@ import path from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { root } from "../../support/committed-files.js";
-import { makeDir } from "../../loader/store/fixtures.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 /** Runs the script as `npm ci` does, with only `bin` on the PATH. */
 function prepare(bin) {
@@ -18,7 +18,7 @@ function prepare(bin) {
 
 describe("scripts/prepare", () => {
   it("downloads the crates, so that the build needs no network", () => {
-    const bin = makeDir();
+    const bin = tempDir();
     const calls = path.join(bin, "calls");
     writeFileSync(
       path.join(bin, "cargo"),
@@ -31,6 +31,6 @@ describe("scripts/prepare", () => {
   });
 
   it("succeeds without Rust", () => {
-    expect(prepare(makeDir())).toMatchObject({ status: 0, stderr: "" });
+    expect(prepare(tempDir())).toMatchObject({ status: 0, stderr: "" });
   });
 });

@@ -1,9 +1,9 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import os from "node:os";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { releaseNotes } from "../../../scripts/lib/release-notes.mjs";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const CHANGELOG = `# Changelog
 
@@ -23,13 +23,9 @@ const CHANGELOG = `# Changelog
 let root: string;
 
 beforeEach(() => {
-  root = mkdtempSync(path.join(os.tmpdir(), "release-notes-test-"));
+  root = tempDir();
   writeFileSync(path.join(root, "package.json"), '{"version":"1.2.0"}');
   writeFileSync(path.join(root, "CHANGELOG.md"), CHANGELOG);
-});
-
-afterEach(() => {
-  rmSync(root, { recursive: true, force: true });
 });
 
 describe("scripts/release-notes", () => {

@@ -2,29 +2,24 @@ import {
   chmodSync,
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readFileSync,
   rmSync,
   statSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import os from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { type Machine, setup } from "../../../scripts/lib/setup.mjs";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const OLD = new Date("2020-01-01T00:00:00Z");
 
 let scratch: string;
 
 beforeEach(() => {
-  scratch = mkdtempSync(path.join(os.tmpdir(), "setup-test-"));
-});
-
-afterEach(() => {
-  rmSync(scratch, { recursive: true, force: true });
+  scratch = tempDir();
 });
 
 describe("scripts/setup", () => {

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 
 import { root, textOf } from "../../support/committed-files.js";
-import { project } from "../../support/project.js";
+import { project } from "../../support/harness/workspace.js";
 
 const SUMMARY = `node "${root}/scripts/test-summary.mjs" .`;
 

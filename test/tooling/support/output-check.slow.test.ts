@@ -1,8 +1,5 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { join, resolve } from "node:path";
-import { text } from "node:stream/consumers";
+import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
@@ -11,8 +8,8 @@ import {
   readRecorded,
   type RecordedOutput,
 } from "../../support/output/output-check.js";
-
-const root = resolve(import.meta.dirname, "../../..");
+import { root } from "../../support/committed-files.js";
+import { runCommand } from "../../support/harness/command.js";
 
 let dir: string;
 beforeEach(() => {
@@ -113,7 +110,7 @@ async function runSuite(
   bodies: Readonly<Record<string, string>>,
   ...args: string[]
 ): Promise<{ code: number | null; output: string }> {
-  const support = (name: string) => join(root, "test/support", name);
+  const support = (name: string) => join(root, "test/support/output", name);
   const config = {
     setupFiles: [support("record-output.ts")],
     globalSetup: [support("output-check.ts")],
@@ -134,17 +131,15 @@ async function runSuite(
        it("is a test", async () => { ${body} });`,
     );
   }
-  const child = spawn(
-    process.execPath,
-    [join(root, "node_modules/vitest/vitest.mjs"), "run", ...args],
-    { cwd: dir, stdio: ["ignore", "pipe", "pipe"] },
+  const { code, stdout, stderr } = await runCommand(
+    [
+      process.execPath,
+      join(root, "node_modules/vitest/vitest.mjs"),
+      "run",
+      ...args,
+    ],
+    { cwd: dir, env: process.env },
   );
-  const closed = once(child, "close");
-  const [stdout, stderr] = await Promise.all([
-    text(child.stdout),
-    text(child.stderr),
-  ]);
-  const [code] = (await closed) as [number | null];
   return { code, output: stdout + stderr };
 }
 

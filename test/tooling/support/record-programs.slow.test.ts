@@ -9,20 +9,18 @@ import {
 import { once } from "node:events";
 import {
   chmodSync,
-  mkdtempSync,
   openSync,
   readFileSync,
-  rmSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { OUTPUT_DIR_VARIABLE } from "../../support/output/suite-output.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const RECORD_PROGRAMS = new URL(
   "../../support/output/record-programs.ts",
@@ -39,10 +37,7 @@ setTimeout(() => process.stderr.write(word + " " + word), 20);
 
 let dir: string;
 beforeAll(() => {
-  dir = mkdtempSync(join(tmpdir(), "record-test-"));
-});
-afterAll(() => {
-  rmSync(dir, { recursive: true, force: true });
+  dir = tempDir();
 });
 
 const printerArgs = (word: string) => ["--eval", PRINTER, word];

@@ -1,13 +1,13 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
 import { expect, it } from "vitest";
 
-const root = fileURLToPath(new URL("../../../..", import.meta.url));
+import { tempDir } from "../../../support/harness/workspace.js";
+import { root } from "../../../support/committed-files.js";
+
 const support = new URL("../../../support/policy-engine.ts", import.meta.url);
 
 const DECISIONS = 4_000;
@@ -56,14 +56,12 @@ console.log(permitted);
 `;
 
 it("the policy engine makes thousands of distinct decisions without crashing the process", async () => {
-  const dir = mkdtempSync(join(tmpdir(), "many-decisions-test-"));
+  const dir = tempDir();
   const file = join(dir, "program.mjs");
   writeFileSync(file, PROGRAM);
 
   // Run twice, because the crash does not occur every time.
   const results = await Promise.all([run(file), run(file)]);
-
-  rmSync(dir, { recursive: true });
 
   for (const process of results) {
     expect(process).toEqual({

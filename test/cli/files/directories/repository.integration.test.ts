@@ -4,9 +4,8 @@ import { readFileSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
-import { codeBlock } from "../../../cluster/code-blocks.js";
+import { codeBlock } from "../../../support/code-blocks.js";
 import { guest } from "../../../support/guests.js";
-import { utf16 } from "../../../support/project.js";
 import { startScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import {
   PushRegistry,
@@ -14,7 +13,8 @@ import {
   Store,
 } from "../../../loader/oci/push-registry.js";
 import { useInProcessWorkspace } from "../../../support/harness/in-process.js";
-import { composition } from "../../../support/harness/workspace.js";
+import { utf16 } from "../../../support/harness/workspace.js";
+import { composition } from "../../../support/buckets.js";
 
 const BASE = "repo/base/composition.yaml";
 

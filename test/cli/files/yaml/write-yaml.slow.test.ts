@@ -2,8 +2,8 @@ import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { writeYaml } from "../../../../src/cli/files/yaml/write-yaml.js";
-import { project } from "../../../support/project.js";
 import { missingTool } from "../../../support/tools.js";
+import { project } from "../../../support/harness/workspace.js";
 
 const numberLike = fc
   .tuple(

@@ -3,8 +3,8 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { project, utf16 } from "../../../support/project.js";
 import { runModule } from "../run-module.js";
+import { project, utf16 } from "../../../support/harness/workspace.js";
 
 const SDK = "github.com/crossplane/function-sdk-go";
 const MAIN = `package main\n\nimport "${SDK}"\n\nfunc main() { function.Serve(nil) }\n`;

@@ -10,7 +10,6 @@ import {
   RECIPE_FILES,
   recipeComposition,
 } from "../../../support/migration-recipes.js";
-import { CLI, project } from "../../../support/project.js";
 import {
   missingPythonTools,
   PYTHON_EXTENSIONS,
@@ -19,6 +18,8 @@ import { SHARED_CACHE } from "../../../support/shared-cache.js";
 import { writeTemplate } from "../../../support/templates.js";
 import { missingTool } from "../../../support/tools.js";
 import { linkInstalled } from "../../../support/typescript-example.js";
+import { CLI } from "../../../support/harness/command.js";
+import { project } from "../../../support/harness/workspace.js";
 
 const BUILD = `${CLI} module build`;
 const NEW_FILES = "git ls-files --others --directory";

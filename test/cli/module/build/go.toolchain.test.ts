@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { textOf } from "../../../support/committed-files.js";
-import { CLI, project, utf16 } from "../../../support/project.js";
 import { missingTool } from "../../../support/tools.js";
+import { CLI } from "../../../support/harness/command.js";
+import { project, utf16 } from "../../../support/harness/workspace.js";
 
 const BUILD = `${CLI} module build`;
 const SDK = "github.com/crossplane/function-sdk-go";

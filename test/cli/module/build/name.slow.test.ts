@@ -5,8 +5,8 @@ import { describe, expect, it } from "vitest";
 
 import LANGUAGES from "../../../../src/cli/module/init/languages.json" with { type: "json" };
 import { textOf } from "../../../support/committed-files.js";
-import { project } from "../../../support/project.js";
 import { runModule } from "../run-module.js";
+import { project } from "../../../support/harness/workspace.js";
 
 /** The part of a build script that sets `$name`. The rest needs a toolchain. */
 const NAMING = /^name=.*\n.*\n/mu;

@@ -2,8 +2,8 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { project } from "../../../support/project.js";
 import { runModule } from "../run-module.js";
+import { project } from "../../../support/harness/workspace.js";
 
 const SCRIPT = `# wasmfn/build.go
 out=\${WASMFN_OUTPUT_DIR:-out}

@@ -6,16 +6,17 @@ import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
 import { guest } from "../../../support/guests.js";
 import { missingTool } from "../../../support/tools.js";
+import { useInProcessWorkspace } from "../../../support/harness/in-process.js";
 import {
-  composition,
-  REDACTED_BASE64,
   NOT_FOR_C,
-  type Recorded,
+  REDACTED_BASE64,
   TIME,
   TMP_MANIFEST,
+  composition,
+  type Recorded,
+  withBuckets,
   xr,
-} from "../../../support/harness/workspace.js";
-import { useInProcessWorkspace } from "../../../support/harness/in-process.js";
+} from "../../../support/buckets.js";
 
 const WITH_SECRETS = {
   observed: { db: { connectionDetails: { password: REDACTED_BASE64 } } },
@@ -60,7 +61,7 @@ describe.skipIf(missingTool("go"))("integration/module compare", () => {
     record,
     run,
     write,
-  } = useInProcessWorkspace();
+  } = withBuckets(useInProcessWorkspace());
   beforeAll(async () => {
     await build("old.wasm", 1);
     await build("new.wasm", 2);

@@ -1,4 +1,3 @@
-import { execFile } from "node:child_process";
 import { generateKeyPairSync } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -7,14 +6,14 @@ import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
 import { customSection } from "../../../../bench/guests.js";
-import { root } from "../../../support/committed-files.js";
 import {
   type DockerRegistry,
   startDockerRegistry,
 } from "../../../support/harness/registry/docker-registry.js";
 import { guest } from "../../../support/guests.js";
 import { missingTool } from "../../../support/tools.js";
-import { usePrograms } from "../../../support/harness/servers.js";
+import { usePrograms } from "../../../support/harness/programs.js";
+import { runCli } from "../../../support/harness/command.js";
 
 const SIGN = ["--compiled-code-key", "ci.pem"];
 const CHECK = ["--check", "--compiled-code-public-key", "ci.pub"];
@@ -54,18 +53,8 @@ describe.skipIf(missingTool("docker-registry"))(
     }
     beforeEach(writeKeys);
 
-    function run(args: readonly string[], stdin = "") {
-      return new Promise<{ code: unknown; stdout: string; stderr: string }>(
-        (resolve) =>
-          execFile(
-            process.execPath,
-            [join(root, "dist/main.js"), "module", ...args],
-            { cwd: programs.dir(), env: {} },
-            (error, stdout, stderr) =>
-              resolve({ code: error?.code ?? 0, stdout, stderr }),
-          ).stdin?.end(stdin),
-      );
-    }
+    const run = (args: readonly string[], stdin = "") =>
+      runCli(["module", ...args], { cwd: programs.dir(), stdin });
 
     /** Pushes a module and returns its reference, including the digest. */
     async function push(name: string, variant = name): Promise<string> {

@@ -5,15 +5,16 @@ import { textOf } from "../../../support/committed-files.js";
 import { cannedModule } from "../../../support/canned-module.js";
 import { guest } from "../../../support/guests.js";
 
+import { useInProcessWorkspace } from "../../../support/harness/in-process.js";
 import {
-  composition,
-  inputOf,
   NOT_FOR_C,
   TMP_FOR_ALL,
   TMP_MANIFEST,
+  composition,
+  inputOf,
+  withBuckets,
   xr,
-} from "../../../support/harness/workspace.js";
-import { useInProcessWorkspace } from "../../../support/harness/in-process.js";
+} from "../../../support/buckets.js";
 
 const WITH_TMP = {
   module: { type: "Path", path: "old.wasm", manifestPath: "tmp.yaml" },
@@ -29,7 +30,7 @@ const moduleOf = (team: string) => ({
   ref: `registry.example.org/${team}/buckets@sha256:${"a".repeat(64)}`,
 });
 
-const { record, run, write } = useInProcessWorkspace();
+const { record, run, write } = withBuckets(useInProcessWorkspace());
 beforeAll(async () => {
   write("old.wasm", await guest("v1/hello"));
   write("other.wasm", await guest("v1/empty"));

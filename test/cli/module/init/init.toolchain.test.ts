@@ -5,21 +5,17 @@ import {
   readdirSync,
   readFileSync,
   renameSync,
-  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import { dirname, join, relative } from "node:path";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 
-import {
-  committedFiles,
-  root,
-  textOf,
-} from "../../../support/committed-files.js";
+import { committedFiles, textOf } from "../../../support/committed-files.js";
 import { exampleFiles } from "../../../support/database-example.js";
+import { tempDir } from "../../../support/harness/workspace.js";
+import { PROGRAM } from "../../../support/harness/command.js";
 
 const LANGUAGES = ["go", "rust", "typescript", "python"];
 const UNCHANGED = /^module init: all files already exist.*\n$/u;
@@ -28,17 +24,13 @@ describe("integration/module init", () => {
   let dir = "";
 
   beforeAll(() => {
-    dir = mkdtempSync(join(tmpdir(), "module-init-"));
-  });
-  afterAll(() => {
-    rmSync(dir, { recursive: true });
+    dir = tempDir();
   });
 
   function init(...args: readonly string[]) {
-    const program = join(root, "dist/main.js");
     const { status, stderr, stdout } = spawnSync(
       process.execPath,
-      [program, "module", "init", ...args],
+      [PROGRAM, "module", "init", ...args],
       { cwd: dir, encoding: "utf8" },
     );
     return { code: status, stderr, stdout };

@@ -4,8 +4,9 @@ import { describe, expect, it } from "vitest";
 
 import { root } from "../../../support/committed-files.js";
 import { guest } from "../../../support/guests.js";
-import { CLI, project } from "../../../support/project.js";
 import { missingTool } from "../../../support/tools.js";
+import { CLI } from "../../../support/harness/command.js";
+import { project } from "../../../support/harness/workspace.js";
 
 const INIT = `${CLI} module init`;
 const PYTHON = {

@@ -532,9 +532,12 @@ compositionPolicy: |
   it("refuses --manifest with --no-manifest", async () => {
     await expect(
       inspect(["./a.wasm", "--manifest=x.yaml", "--no-manifest"]),
-    ).rejects.toThrow(
-      "option '--manifest' cannot be used with option '--no-manifest'",
-    );
+    ).resolves.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(
+        "option '--manifest' cannot be used with option '--no-manifest'",
+      ),
+    });
   });
 
   it("warns about a Docker config entry without a secret", async () => {

@@ -8,7 +8,6 @@ import {
 } from "node:fs/promises";
 import { join } from "node:path";
 
-import { CommanderError } from "commander";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 
 import { customSection } from "../../../../sdk/typescript/builder/sections.js";
@@ -768,9 +767,12 @@ requires:
 
     await expect(
       push([join(dir, "a.wasm"), target("v1"), ...options]),
-    ).rejects.toThrow(
-      "option '--manifest' cannot be used with option '--no-manifest'",
-    );
+    ).resolves.toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining(
+        "option '--manifest' cannot be used with option '--no-manifest'",
+      ),
+    });
     expect(registry.requestLines).toEqual([]);
   });
 
@@ -779,7 +781,10 @@ requires:
     { name: "an unknown output format", argv: ["a.wasm", "b", "--output=xml"] },
     { name: "a server-only flag", argv: ["a.wasm", "b", "--address=:1"] },
   ])("reports $name as a usage error", async ({ argv }) => {
-    await expect(push(argv)).rejects.toThrow(CommanderError);
+    expect(await push(argv)).toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/^error: /u),
+    });
   });
 });
 

@@ -1,15 +1,14 @@
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
+import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
 import { echoWithoutMeta } from "../../../support/canned-module.js";
-import { moduleRun } from "../../../support/module-run.js";
+import { tempDir } from "../../../support/harness/workspace.js";
+import { moduleRun } from "../../../support/harness/command.js";
 
 it("module run keeps a byte order mark at the start of a string", async () => {
-  const dir = await mkdtemp(join(tmpdir(), "byte-order-mark-"));
-  onTestFinished(() => rm(dir, { recursive: true }));
+  const dir = tempDir();
   // The echo module returns its Input as the context.
   const module = join(dir, "echo.wasm");
   await writeFile(module, await echoWithoutMeta());

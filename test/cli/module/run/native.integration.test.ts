@@ -12,7 +12,8 @@ import {
   RunFunctionResponseSchema,
 } from "../../../../src/gen/run_function_pb.js";
 import { root } from "../../../support/committed-files.js";
-import { CLI, project } from "../../../support/project.js";
+import { CLI, PROGRAM } from "../../../support/harness/command.js";
+import { project } from "../../../support/harness/workspace.js";
 
 /** Saves what it receives, and then does what its first argument says. */
 const SERVER = `
@@ -152,15 +153,11 @@ describe("module run --native", () => {
   it("names the address that it waits for if the command drops its flags", async () => {
     const { dir } = setUp();
     const args = ["module", "run", "--native", "sleep 600; true"];
-    const child = spawn(
-      process.execPath,
-      [join(root, "dist/main.js"), ...args],
-      {
-        cwd: dir,
-        env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
-        stdio: ["ignore", "ignore", "pipe"],
-      },
-    );
+    const child = spawn(process.execPath, [PROGRAM, ...args], {
+      cwd: dir,
+      env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
+      stdio: ["ignore", "ignore", "pipe"],
+    });
     const closed = once(child, "close");
     let stderr = "";
     child.stderr.on("data", (chunk) => (stderr += chunk));
@@ -178,15 +175,11 @@ describe("module run --native", () => {
   it("stops the server when it is interrupted", async () => {
     const { dir, isServerRunning } = setUp();
     const args = ["module", "run", "--native", "sh start.sh hang"];
-    const child = spawn(
-      process.execPath,
-      [join(root, "dist/main.js"), ...args],
-      {
-        cwd: dir,
-        env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
-        stdio: "ignore",
-      },
-    );
+    const child = spawn(process.execPath, [PROGRAM, ...args], {
+      cwd: dir,
+      env: { ...process.env, XDG_CACHE_HOME: join(dir, "cache") },
+      stdio: "ignore",
+    });
     const closed = once(child, "close");
     await expect.poll(() => existsSync(join(dir, "pid"))).toBe(true);
 

@@ -1,32 +1,21 @@
-import { spawn } from "node:child_process";
-import { once } from "node:events";
-import {
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, readdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { fileURLToPath } from "node:url";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { beforeAll, describe, expect, it } from "vitest";
 import { parseAllDocuments } from "yaml";
 
 import { echoWithoutMeta } from "../../../support/canned-module.js";
 import { guest } from "../../../support/guests.js";
-
-const PROGRAM = fileURLToPath(
-  new URL("../../../../dist/main.js", import.meta.url),
-);
+import { tempDir } from "../../../support/harness/workspace.js";
+import { runInProcess } from "../../../support/harness/in-process.js";
+import { runCli, startCli } from "../../../support/harness/command.js";
 
 describe("integration/module run", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
 
   beforeAll(async () => {
-    dir = mkdtempSync(join(tmpdir(), "module-run-"));
+    dir = tempDir();
     for (const name of ["hello", "log", "abort", "echo", "requirements"])
       writeFileSync(at(`${name}.wasm`), await guest(`v1/${name}`));
     writeFileSync(
@@ -34,42 +23,12 @@ describe("integration/module run", () => {
       "apiVersion: example.org/v1\nkind: XApp\nmetadata: {name: app}\nspec: {region: eu}\n",
     );
   });
-  afterAll(() => {
-    rmSync(dir, { recursive: true });
+
+  const options = (env = {}) => ({
+    env: { XDG_CACHE_HOME: at("cache"), ...env },
   });
-
-  function start(...args: readonly string[]) {
-    return startProgram("module", "run", ...args);
-  }
-
-  function startProgram(...args: readonly string[]) {
-    return startIn({}, ...args);
-  }
-
-  function startIn(env: NodeJS.ProcessEnv, ...args: readonly string[]) {
-    const child = spawn(process.execPath, [PROGRAM, ...args], {
-      stdio: ["ignore", "pipe", "pipe"],
-      env: { PATH: process.env["PATH"], XDG_CACHE_HOME: at("cache"), ...env },
-    });
-    const output = { stdout: "", stderr: "" };
-    for (const name of ["stdout", "stderr"] as const)
-      child[name].setEncoding("utf8").on("data", (text: string) => {
-        output[name] += text;
-      });
-    return { child, output };
-  }
-
-  async function run(...args: readonly string[]) {
-    return await waitForExit(start(...args));
-  }
-
-  async function waitForExit({
-    child,
-    output,
-  }: ReturnType<typeof startProgram>) {
-    const [code] = (await once(child, "close")) as [number];
-    return { code, ...output };
-  }
+  const run = (...args: string[]) =>
+    runInProcess(["module", "run", ...args], options());
 
   it("prints the module's results, and caches its compiled code", async () => {
     const first = await run(at("hello.wasm"), "--xr", at("xr.yaml"));
@@ -90,18 +49,18 @@ describe("integration/module run", () => {
   it("leaves no temporary files when there is no cache directory", async () => {
     const TMPDIR = at("tmp");
     mkdirSync(TMPDIR);
-    const { code } = await waitForExit(
-      startIn(
-        { TMPDIR, XDG_CACHE_HOME: undefined },
-        ...["module", "run", at("hello.wasm")],
-      ),
-    );
+    const { code } = await runCli(["module", "run", at("hello.wasm")], {
+      env: { TMPDIR },
+    });
 
     expect({ code, left: readdirSync(TMPDIR) }).toEqual({ code: 0, left: [] });
   });
 
   it("exits with 1 and prints the trap when the module crashes", async () => {
-    const { code, stderr } = await run(at("abort.wasm"));
+    const { code, stderr } = await runCli(
+      ["module", "run", at("abort.wasm")],
+      options(),
+    );
 
     expect(code).toBe(1);
     expect(stderr).toMatch(/^module run: .*abort/mu);
@@ -189,11 +148,12 @@ spec:
         module: {type: Path, path: hello.wasm}
 `,
     );
-    const { code, stdout } = await waitForExit(
-      startProgram(
+    const { code, stdout } = await runCli(
+      [
         ...["render", at("xr.yaml"), at("composition.yaml")],
         ...["--module-dir", dir, "--include-function-results"],
-      ),
+      ],
+      options(),
     );
 
     expect({ code, stdout }).toEqual({
@@ -223,8 +183,8 @@ spec:
           ? ["render", at("xr.yaml"), at("log.yaml"), "--module-dir", dir]
           : ["module", "run", at("log.wasm")];
 
-      const plain = await waitForExit(startIn({ DEBUG: "true" }, ...args));
-      const debug = await waitForExit(startProgram(...args, "--debug"));
+      const plain = await runInProcess(args, options({ DEBUG: "true" }));
+      const debug = await runInProcess([...args, "--debug"], options());
 
       expect(plain.stderr).toContain("info: rendered");
       expect(plain.stderr).not.toContain("details");
@@ -234,15 +194,17 @@ spec:
 
   it("runs again when the module changes", async () => {
     writeFileSync(at("watched.wasm"), await guest("v1/log"));
-    const { child, output } = start(at("watched.wasm"), "--watch");
-    const closed = once(child, "close");
+    const { child, output, ended } = startCli(
+      ["module", "run", at("watched.wasm"), "--watch"],
+      options(),
+    );
     try {
       await expect.poll(() => output.stderr).not.toBe("");
       writeFileSync(at("watched.wasm"), await guest("v1/hello"));
       await expect.poll(() => output.stdout).toContain("hello world");
     } finally {
       child.kill("SIGTERM");
-      await closed;
+      await ended;
     }
   });
 

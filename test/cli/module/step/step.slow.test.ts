@@ -133,9 +133,10 @@ describe("cli/module/step --from", () => {
   });
 
   it("refuses a field outside spec and status", async () => {
-    await expect(step(null, "--from=metadata.name")).rejects.toThrow(
-      /--from.*expected spec/u,
-    );
+    await expect(step(null, "--from=metadata.name")).resolves.toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(/--from.*expected spec/u),
+    });
   });
 });
 
@@ -151,9 +152,12 @@ describe("cli/module/step --response-cache", () => {
   });
 
   it.each(["0", "0s", "1d", "60"])("refuses the duration %s", async (text) => {
-    await expect(step(null, "--response-cache", text)).rejects.toThrow(
-      /--response-cache.*expected a positive Go duration/u,
-    );
+    await expect(step(null, "--response-cache", text)).resolves.toMatchObject({
+      code: 2,
+      stderr: expect.stringMatching(
+        /--response-cache.*expected a positive Go duration/u,
+      ),
+    });
   });
 });
 

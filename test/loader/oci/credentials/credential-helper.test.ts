@@ -1,27 +1,12 @@
-import {
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import {
-  afterEach,
-  beforeEach,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-  vi,
-} from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import {
   type HelperResult,
   runHelper,
 } from "../../../../src/loader/oci/credentials/credential-helper.js";
 import { INVALID_TOKEN } from "../auth/messages.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const HUB = "https://index.docker.io/v1/";
 const U_P = {
@@ -35,10 +20,7 @@ const EXPECTED_JSON = "expected JSON with Username and Secret on stdout";
 
 describe("loader/oci/credentials/credential-helper", () => {
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-helper-"));
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
+    dir = tempDir();
   });
 
   it("runs `docker-credential-<name> get` with the server URL on stdin", async () => {

@@ -1,15 +1,12 @@
 import {
   existsSync,
   mkdirSync,
-  mkdtempSync,
   readFileSync,
   renameSync,
-  rmSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type {
   Credential,
   StepCredential,
@@ -21,6 +18,7 @@ import {
 import type { LogFields, Logger } from "../../../../src/common/ports.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { recordingLogger } from "../../../support/output/recorded-log.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const U_P_AUTH = btoa("u:hunter2");
 const X_Y_AUTH = btoa("x:hunter2-y");
@@ -34,12 +32,9 @@ let warnings: [LogFields, string][];
 
 describe("loader/oci/credentials/credentials", () => {
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-credentials-"));
+    dir = tempDir();
     nowMs = 5_000;
     warnings = [];
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
   });
 
   describe("runtime credentials", () => {

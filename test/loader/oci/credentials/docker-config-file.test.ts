@@ -1,7 +1,6 @@
 import { execFileSync } from "node:child_process";
 import fs, {
   mkdirSync,
-  mkdtempSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -9,23 +8,15 @@ import fs, {
   writeFileSync,
 } from "node:fs";
 import { syncBuiltinESMExports } from "node:module";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import {
-  afterEach,
-  beforeEach,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-  vi,
-} from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 import {
   createDockerConfigFile,
   credentialFileLocations,
   dockerConfigFileOf,
 } from "../../../../src/loader/oci/credentials/docker-config-file.js";
 import { createIsPlainHttp } from "../../../../src/loader/reference/registry-scheme.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 let dir: string;
 let file: string;
@@ -42,13 +33,10 @@ const NOT_REGULAR = "it is not a regular file";
 
 describe("loader/oci/credentials/docker-config-file", () => {
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-docker-config-"));
+    dir = tempDir();
     file = path.join(dir, "config.json");
     nowMs = 5_000;
     warnings = [];
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
   });
 
   it.each([

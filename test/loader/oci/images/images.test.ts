@@ -10,8 +10,9 @@ import type { Puller, Registry } from "../../../../src/loader/oci/registry.js";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
 import { openScope } from "../../loading.js";
-import { manualClock, makeDir, recordingLogger } from "../../store/fixtures.js";
+import { manualClock, recordingLogger } from "../../store/fixtures.js";
 import { digestOf } from "../../store/store-content.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 const PULLER: Puller = {
@@ -39,7 +40,7 @@ describe("loader/oci/images/images", () => {
   ])(
     "caches only the digests and sizes, not the annotations, of a manifest with $name",
     async ({ type, form }) => {
-      const cacheDir = makeDir();
+      const cacheDir = tempDir();
       const manifest = fetched(annotated(type));
       const image = {
         digest: manifest.digest,
@@ -65,7 +66,7 @@ describe("loader/oci/images/images", () => {
   );
 
   it("parses an invalid manifest only once for all callers", async () => {
-    const images = open(makeDir());
+    const images = open(tempDir());
     const manifest = fetched("{}");
     const read = () => refusalOf(images.add(manifest, PULLER, openScope()));
 
@@ -78,7 +79,7 @@ describe("loader/oci/images/images", () => {
   });
 
   it("parses an invalid manifest again when its Content-Type changes", async () => {
-    const images = open(makeDir());
+    const images = open(tempDir());
     const { mediaType, ...untyped } = JSON.parse(
       annotated("application/wasm"),
     ) as {
@@ -97,7 +98,7 @@ describe("loader/oci/images/images", () => {
   });
 
   it("does not retain a large Content-Type header when caching a parse error", async () => {
-    const images = open(makeDir());
+    const images = open(tempDir());
     const refuse = (i: number) =>
       refusalOf(
         images.add(
@@ -116,7 +117,7 @@ describe("loader/oci/images/images", () => {
   });
 
   it("hides a cached parse error from a caller that was redirected", async () => {
-    const images = open(makeDir());
+    const images = open(tempDir());
     const manifest = fetched('{"crown":"hunter2","crown":"hunter2"}');
     await refusalOf(images.add(manifest, PULLER, openScope()));
 

@@ -1,5 +1,4 @@
-import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { writeFileSync } from "node:fs";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
@@ -28,6 +27,7 @@ import {
   Store,
   TOKEN,
 } from "../push-registry.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 /** Larger than one stream chunk. */
 const MODULE = Buffer.alloc(200_000, "module ");
@@ -66,7 +66,7 @@ let pausesMs: number[];
 
 describe("loader/oci/push/upload", () => {
   beforeEach(async () => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-push-"));
+    dir = tempDir();
     writeFileSync(path.join(dir, "fn.wasm"), MODULE);
     store = new Store();
     registry = await new PushRegistry(store, TOKEN).listen();
@@ -77,7 +77,6 @@ describe("loader/oci/push/upload", () => {
   afterEach(async () => {
     await registry.close();
     await elsewhere.close();
-    rmSync(dir, { recursive: true });
   });
 
   it("pushes the blobs and the tagged manifest, then reads the manifest back", async () => {

@@ -1,14 +1,11 @@
 import {
   type BigIntStats,
   lstatSync,
-  mkdtempSync,
-  rmSync,
   truncateSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import {
   createDigestCache,
   type DigestCache,
@@ -18,6 +15,7 @@ import {
   type CancellableScope,
 } from "../../../../src/common/request-scope.js";
 import { nextFileRead } from "../../../support/file-reads.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const HOUR_MS = 3_600_000;
 /** Large enough that a test can act while the file is being hashed. */
@@ -35,7 +33,7 @@ let hashed: number[];
 
 describe("loader/sources/path/digest-cache", () => {
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-digests-"));
+    dir = tempDir();
     file = path.join(dir, "a.wasm");
     nowMs = Date.now() + HOUR_MS;
     hashed = [];
@@ -43,9 +41,6 @@ describe("loader/sources/path/digest-cache", () => {
       { nowMs: () => nowMs, monotonicMs: () => nowMs },
       (seconds) => hashed.push(seconds),
     );
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
   });
 
   it("reads an unchanged file once", async () => {

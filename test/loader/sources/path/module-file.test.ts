@@ -1,27 +1,18 @@
 import { createHash } from "node:crypto";
-import {
-  mkdirSync,
-  mkdtempSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
-import { tmpdir } from "node:os";
+import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { findModuleFile } from "../../../../src/loader/index.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
 import { openScope } from "../../loading.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const MAX_BYTES = 8;
 
 let dir: string;
 
 beforeEach(() => {
-  dir = mkdtempSync(path.join(tmpdir(), "module-file-"));
-});
-afterEach(() => {
-  rmSync(dir, { recursive: true });
+  dir = tempDir();
 });
 
 describe("loader/sources/path/module-file", () => {

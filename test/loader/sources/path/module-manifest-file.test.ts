@@ -2,8 +2,6 @@ import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
   mkdirSync,
-  mkdtempSync,
-  realpathSync,
   renameSync,
   rmSync,
   statSync,
@@ -12,7 +10,6 @@ import {
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import {
@@ -30,6 +27,7 @@ import type {
 } from "../../../../src/common/ports.js";
 import { scopeFromSignal } from "../../../../src/common/request-scope.js";
 import { LINK_OUTSIDE, NUL_IN_PATH, PATH_OUTSIDE } from "./messages.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 65_536;
@@ -45,9 +43,7 @@ const tooLarge = (manifestPath: string, sizeBytes: number) =>
 
 describe("loader/sources/path/module-manifest-file", () => {
   beforeEach(() => {
-    root = realpathSync(
-      mkdtempSync(path.join(tmpdir(), "function-wasm-manifest-")),
-    );
+    root = tempDir();
     dir = path.join(root, "modules");
     mkdirSync(dir);
   });

@@ -3,22 +3,21 @@ import {
   linkSync,
   lstatSync,
   mkdirSync,
-  mkdtempSync,
   renameSync,
   rmSync,
   symlinkSync,
   utimesSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import {
   createPathCache,
   type PathCache,
 } from "../../../../src/loader/sources/path/path-cache.js";
 import type { ModuleFile } from "../../../../src/common/ports.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 let dir: string;
 let nowMs: number;
@@ -26,7 +25,7 @@ let cache: PathCache;
 
 describe("loader/sources/path/path-cache", () => {
   beforeEach(() => {
-    dir = mkdtempSync(path.join(tmpdir(), "function-wasm-memory-"));
+    dir = tempDir();
     nowMs = 1_000_000;
     cache = createPathCache({ nowMs: () => 0, monotonicMs: () => nowMs });
     writeFileSync(at("a.wasm"), "a");
@@ -35,9 +34,6 @@ describe("loader/sources/path/path-cache", () => {
     writeFileSync(at("v1/a.wasm"), "one");
     writeFileSync(at("v2/a.wasm"), "two");
     symlinkSync("v1", at("data"));
-  });
-  afterEach(() => {
-    rmSync(dir, { recursive: true });
   });
 
   it("returns no entry for an unknown path", () => {

@@ -3,8 +3,6 @@ import { createHash } from "node:crypto";
 import {
   chmodSync,
   mkdirSync,
-  mkdtempSync,
-  realpathSync,
   renameSync,
   rmSync,
   symlinkSync,
@@ -13,7 +11,6 @@ import {
   writeFileSync,
 } from "node:fs";
 import { createServer } from "node:net";
-import { tmpdir } from "node:os";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -25,6 +22,7 @@ import { createPathSource } from "../../../../src/loader/sources/path/path.js";
 import type { Clock, ModuleFile } from "../../../../src/common/ports.js";
 import { scopeFromSignal } from "../../../../src/common/request-scope.js";
 import { LINK_OUTSIDE, NUL_IN_PATH, PATH_OUTSIDE } from "./messages.js";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 1000;
@@ -36,9 +34,7 @@ let dir: string;
 
 describe("loader/sources/path/path", () => {
   beforeEach(() => {
-    root = realpathSync(
-      mkdtempSync(path.join(tmpdir(), "function-wasm-path-")),
-    );
+    root = tempDir();
     dir = path.join(root, "modules");
     mkdirSync(dir);
   });

@@ -14,7 +14,7 @@ import {
   startRegistryProcess,
   type RegistryProcess,
 } from "./docker-registry-process.js";
-import { freePort } from "../../free-port.js";
+import { freePort } from "../free-port.js";
 import { missingTool } from "../../tools.js";
 
 /** The only login that a registry with `auth` accepts. */

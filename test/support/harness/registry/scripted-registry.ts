@@ -3,7 +3,7 @@ import { createServer, type RequestListener } from "node:http";
 import { createServer as createTlsServer } from "node:https";
 import type { Socket } from "node:net";
 
-import { freePort } from "../../free-port.js";
+import { freePort } from "../free-port.js";
 import {
   basicGuard,
   bearerGuard,

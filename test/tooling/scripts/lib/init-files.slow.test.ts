@@ -2,18 +2,17 @@ import { execFileSync } from "node:child_process";
 import {
   chmodSync,
   mkdirSync,
-  mkdtempSync,
   readdirSync,
   readFileSync,
   rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { copyInitFiles } from "../../../../scripts/lib/init-files.mjs";
+import { tempDir } from "../../../support/harness/workspace.js";
 
 const EXAMPLE_FILES = [
   "database-minimal/.github/module.yaml",
@@ -33,7 +32,7 @@ const EXAMPLE_FILES = [
 let root: string;
 
 beforeEach(() => {
-  root = mkdtempSync(path.join(tmpdir(), "init-files-"));
+  root = tempDir();
   write("examples/database/.github/module.yaml");
   write("examples/go/main.go");
   write("examples/python/.gitignore");
@@ -47,10 +46,6 @@ beforeEach(() => {
   write("sdk/typescript/template/build");
   chmodSync(path.join(root, "sdk/typescript/template/build"), 0o700);
   write("examples/c/greeter.c");
-});
-
-afterEach(() => {
-  rmSync(root, { recursive: true, force: true });
 });
 
 describe("scripts/lib/init-files", () => {

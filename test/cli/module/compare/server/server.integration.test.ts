@@ -16,11 +16,12 @@ import { type Script, serveFunction } from "../../../function-server.js";
 import { serve } from "../compared-server.js";
 import { useInProcessWorkspace } from "../../../../support/harness/in-process.js";
 import {
+  REDACTED_BASE64,
   composition,
   inputOf,
-  REDACTED_BASE64,
+  withBuckets,
   xr,
-} from "../../../../support/harness/workspace.js";
+} from "../../../../support/buckets.js";
 
 const OWN_INPUT = {
   apiVersion: "example.org/v1",
@@ -78,7 +79,9 @@ function unedited(...steps: [string, string, object?][]) {
 describe.skipIf(missingTool("go"))(
   "integration/module compare with a server",
   () => {
-    const { build, compare, record, run, write } = useInProcessWorkspace();
+    const { build, compare, record, run, write } = withBuckets(
+      useInProcessWorkspace(),
+    );
     beforeAll(async () => {
       await build("old.wasm", 1);
       write("xr.yaml", xr("a/b", { sizes: OWN_INPUT }));

@@ -5,7 +5,7 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { Severity } from "../../../../../src/gen/run_function_pb.js";
 import { serve } from "../compared-server.js";
 import { useInProcessWorkspace } from "../../../../support/harness/in-process.js";
-import { xr } from "../../../../support/harness/workspace.js";
+import { xr } from "../../../../support/buckets.js";
 
 let passwords = 0;
 function password() {

@@ -13,12 +13,13 @@ import { xrdJson } from "../../../render/fixtures.js";
 import { serve } from "../compared-server.js";
 import { useInProcessWorkspace } from "../../../../support/harness/in-process.js";
 import {
-  composition,
-  inputOf,
   REDACTED_BASE64,
   TIME,
+  composition,
+  inputOf,
+  withBuckets,
   xr,
-} from "../../../../support/harness/workspace.js";
+} from "../../../../support/buckets.js";
 
 const BUCKET = { apiVersion: "storage.example.org/v1", kind: "Bucket" };
 const INPUT = {
@@ -38,7 +39,9 @@ const CREDENTIALS = [
   },
 ];
 
-const { at, compare, record, run, write } = useInProcessWorkspace();
+const { at, compare, record, run, write } = withBuckets(
+  useInProcessWorkspace(),
+);
 
 const buckets = (...names) => ({
   desired: {

@@ -2,19 +2,17 @@ import { execFileSync } from "node:child_process";
 import { Buffer } from "node:buffer";
 import {
   mkdirSync,
-  mkdtempSync,
   readFileSync,
-  rmSync,
   statSync,
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import os from "node:os";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import { readTar } from "../../../../../scripts/lib/xpkg/tar-reader.mjs";
 import { tarOf } from "../../../../../scripts/lib/xpkg/tar-writer.mjs";
+import { tempDir } from "../../../../support/harness/workspace.js";
 
 const LONG_DIR = "d".repeat(90);
 const LONG_PATH = `${LONG_DIR}/${"f".repeat(90)}`;
@@ -35,11 +33,7 @@ const EMPTY = { path: "header", mode: 0o644, bytes: Buffer.alloc(0) };
 let scratch: string;
 
 beforeEach(() => {
-  scratch = mkdtempSync(path.join(os.tmpdir(), "xpkg-tar-test-"));
-});
-
-afterEach(() => {
-  rmSync(scratch, { recursive: true, force: true });
+  scratch = tempDir();
 });
 
 describe("scripts/lib/xpkg/tar", () => {

@@ -1,4 +1,4 @@
-import { textOf } from "../support/committed-files.js";
+import { textOf } from "./committed-files.js";
 
 /** The contents of a Markdown text's fenced code blocks in one language. */
 export function codeBlocks(markdown: string, language: string): string[] {

@@ -1,6 +1,6 @@
 import { randomInt } from "node:crypto";
 
-import { probePort } from "../../src/cli/module/run/native-server.js";
+import { probePort } from "../../../src/cli/module/run/native-server.js";
 
 /** The ranges end below 32768, where ephemeral ports start. */
 const FIRST_PORT = 12_000;
