@@ -36,6 +36,11 @@ const noLiteralSpread = {
   message:
     "spreading a literal does nothing: write its elements or properties in place",
 };
+const noWarningPrefix = {
+  selector:
+    ":matches(TemplateElement[value.raw=/(^| )warning: /], Literal[value=/^warning: /]):not(FunctionDeclaration[id.name='warningText'] *)",
+  message: "use warningText (src/cli/common/diagnostics.ts)",
+};
 const upperBound =
   "CallExpression[callee.property.name=/^toBeLessThan/] > MemberExpression.callee > CallExpression.object";
 const noElapsedTimeBound = {
@@ -181,6 +186,7 @@ export default defineConfig(
         noDefaultExport,
         noLiteralSpread,
         noWallClock,
+        noWarningPrefix,
       ],
       "@typescript-eslint/no-restricted-imports": [
         "error",

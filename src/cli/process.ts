@@ -15,6 +15,7 @@ import {
 import { createLogger, openLogOutput } from "../function/index.js";
 import type { createSighupHandlers } from "./sighup.js";
 import type { Clock } from "../common/ports.js";
+import { warningText } from "./common/diagnostics.js";
 
 /** The process state that every command receives. */
 export interface ProcessContext {
@@ -38,7 +39,7 @@ export function createHost({
     createPolicyEngine: () =>
       createPolicyEngine({ monotonicMs: () => clock.monotonicMs() }),
     warn: printOnce((message) => {
-      process.stderr.write(`function-wasm: warning: ${message}\n`);
+      process.stderr.write(`function-wasm: ${warningText(message)}\n`);
     }),
     createLogger(debug) {
       const output = openLogOutput(process.stderr.fd, ({ lines, errno }) => {

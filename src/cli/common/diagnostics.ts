@@ -1,4 +1,4 @@
-/** The warnings and notes of the commands that preview a pipeline. */
+/** The warnings and notes of all commands. Those that preview a pipeline also have codes. */
 import type { Print } from "./exit-code.js";
 import { printOnce } from "./print-once.js";
 
@@ -58,11 +58,21 @@ export function createDiagnostics(print: Print): Diagnostics {
   return {
     warn({ code, message }) {
       codes.add(code);
-      printNew(`warning: ${message} [${code}]`);
+      printNew(warningText(`${message} [${code}]`));
     },
     note: printNew,
     codes,
   };
+}
+
+/** Marks a line as a warning: something that the user should fix. */
+export function warningText(message: string): string {
+  return `warning: ${message}`;
+}
+
+/** Marks a line as information that needs no action. */
+export function noteText(message: string): string {
+  return `note: ${message}`;
 }
 
 /** Makes a warning of each message. */

@@ -22,6 +22,7 @@ import { hasAdapter, planUpgrade } from "./init/upgrade.js";
 import { exists, shownPath } from "./shared/project-files.js";
 import { shellWord } from "./shared/shell-word.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
+import { warningText } from "../common/diagnostics.js";
 
 interface InitOptions {
   readonly lang?: string;
@@ -186,7 +187,7 @@ async function initExisting(
     );
   if (hadAdapter && upgrade.changes.length > 0)
     print(`${adapter} is now version ${upgrade.version}; rebuild the module`);
-  for (const warning of upgrade.warnings) print(`warning: ${warning}`);
+  for (const warning of upgrade.warnings) print(warningText(warning));
   for (const note of notes) print(note);
   const fix = changes.length > 0 ? await fixForChecks(folder, language) : null;
   if (fix !== null) print(`to keep the project's checks passing, run: ${fix}`);

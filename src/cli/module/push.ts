@@ -55,6 +55,7 @@ import { createdDate } from "./push/reproducible-date.js";
 import { FileError } from "../files/error.js";
 import { excludeOption } from "../files/directories/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
+import { warningText } from "../common/diagnostics.js";
 
 /** Adds `module push`, which validates a module and publishes it. */
 export function addPushCommand(group: Command, host: ModuleHost): void {
@@ -236,7 +237,9 @@ function warnIfTooLarge(
   const maxMiB = maxCompilableMiB(config);
   if (sizeMiB <= maxMiB) return;
   print(
-    `warning: the module has ${Math.ceil(sizeMiB)} MiB, and a server with the default memory limit of ${DEFAULT_LIMIT_GIB}Gi may not compile more than ${maxMiB} MiB. Publish precompiled code with --compiled-code-key, raise the server's resources.limits.memory, or make the module smaller`,
+    warningText(
+      `the module has ${Math.ceil(sizeMiB)} MiB, and a server with the default memory limit of ${DEFAULT_LIMIT_GIB}Gi may not compile more than ${maxMiB} MiB. Publish precompiled code with --compiled-code-key, raise the server's resources.limits.memory, or make the module smaller`,
+    ),
   );
 }
 
@@ -299,5 +302,5 @@ async function requireCurrentManifest(
   const message = `${mismatch.message}, or choose one with --manifest`;
   if (mismatch.isStale)
     throw new FileError("file-invalid", `the manifest is stale: ${message}`);
-  print(`warning: ${message}`);
+  print(warningText(message));
 }

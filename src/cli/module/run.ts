@@ -51,7 +51,7 @@ import {
 } from "./run/request.js";
 import { requestOutput, saveWarmUpRequest } from "../pipeline/save-request.js";
 import { reportModulePreview, type Round } from "./run/preview.js";
-import { createDiagnostics } from "../common/diagnostics.js";
+import { createDiagnostics, warningText } from "../common/diagnostics.js";
 import {
   addPreviewOptions,
   enforceFailOnWarning,
@@ -188,7 +188,7 @@ async function runCommand(
       await requireModuleFile(wasmFile, settings.maxModuleBytes);
     if (options.manifest === undefined) {
       const mismatch = await findManifestMismatch(wasmFile);
-      if (mismatch !== null) print(`warning: ${mismatch.message}`);
+      if (mismatch !== null) print(warningText(mismatch.message));
     }
     const inputs = inputFiles(wasmFile, options);
     if (options.watch) refuseStdin("--watch", inputs);

@@ -3,6 +3,7 @@ import { relative } from "node:path";
 
 import { escaped } from "../../common/errors.js";
 import type { NamedModule } from "./named-modules.js";
+import { warningText } from "../common/diagnostics.js";
 
 export interface Finding {
   readonly module: NamedModule;
@@ -43,5 +44,5 @@ export function printError(line: string): void {
 }
 
 export function printWarning(text: string): void {
-  printError(`warning: ${text}`);
+  printError(warningText(text));
 }

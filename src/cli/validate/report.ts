@@ -6,6 +6,7 @@ import type { ValidationError, Verdict } from "./finding.js";
 import { locateFinding } from "./finding-location.js";
 import type { FoundInput } from "../files/objects/steps.js";
 import type { Warning } from "./warning.js";
+import { warningText } from "../common/diagnostics.js";
 
 /** An output format of `validate`. Every returned line ends with a newline. */
 export interface Report {
@@ -36,7 +37,7 @@ export interface Count {
 }
 
 const errorLine = (text: string) => `validate: ${text}\n`;
-const warningLine = (text: string) => errorLine(`warning: ${text}`);
+const warningLine = (text: string) => errorLine(warningText(text));
 
 /**
  * The human-readable report: one line per admitted Input or validation error, then its warnings and
@@ -53,7 +54,7 @@ export const textReport: Report = {
       ...(errors.length > 0
         ? refusals
         : [`${locationOf(target)}: OK (${details(verdict)})`]),
-      ...warnings.map(({ message }) => `  warning: ${message}`),
+      ...warnings.map(({ message }) => `  ${warningText(message)}`),
       ...namesLine("credentials", grants?.credentials),
       ...namesLine("env", grants?.env),
     ];

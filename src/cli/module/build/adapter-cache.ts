@@ -15,6 +15,7 @@ import type { Print } from "../../common/exit-code.js";
 import { adapterOf, isAdapterSource } from "../init/adapter.js";
 import { type NewFile, readTemplate } from "../init/template.js";
 import { withLock } from "./lock.js";
+import { warningText } from "../../common/diagnostics.js";
 
 /** An adapter is evicted after 30 days without a build. */
 const KEEP_MS = 30 * 24 * 3_600_000;
@@ -46,7 +47,7 @@ export function createAdapterCache(
       await withLock(directory, print, () => evictUnused(directory, clock));
       return directory;
     } catch (thrown) {
-      print(`warning: ${unusableCacheWarning(thrown)}`);
+      print(warningText(unusableCacheWarning(thrown)));
       temporary = await mkdtemp(join(tmpdir(), "function-wasm-"));
       return temporary;
     }

@@ -19,6 +19,7 @@ import { languageOf } from "./paths.js";
 import type { BuildPlan } from "./plan.js";
 import { planPython } from "./python.js";
 import { planTypeScript } from "./typescript.js";
+import { warningText } from "../../common/diagnostics.js";
 
 /** What the builds of one command share. */
 export interface BuildSession {
@@ -69,7 +70,9 @@ export async function buildFunction(
   );
   if (await hasAdapter(plan.root, language))
     print(
-      `warning: ignoring the copy of the adapter in ${shownPath(plan.root)}, which only its own ./build uses`,
+      warningText(
+        `ignoring the copy of the adapter in ${shownPath(plan.root)}, which only its own ./build uses`,
+      ),
     );
   for (const note of plan.notes) print(note);
 

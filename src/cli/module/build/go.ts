@@ -24,6 +24,7 @@ import {
   warmUpSource,
 } from "./go-entry.js";
 import type { BuildPlan } from "./plan.js";
+import { warningText } from "../../common/diagnostics.js";
 
 /** The runtime's limit. */
 const MAX_WARM_UP_BYTES = 1024 * 1024;
@@ -61,9 +62,10 @@ export async function planGo(folder: string): Promise<BuildPlan> {
     settings: settings.map((file) => relative(folder, file)),
     notes: [
       ...entry.notes,
-      ...ignored.map(
-        (file) =>
-          `warning: ignoring ${shownPath(file)}: this build reads ${MANIFEST_NAME} in ${shownPath(folder)}, and other settings in the main package`,
+      ...ignored.map((file) =>
+        warningText(
+          `ignoring ${shownPath(file)}: this build reads ${MANIFEST_NAME} in ${shownPath(folder)}, and other settings in the main package`,
+        ),
       ),
     ],
     async run(job) {

@@ -4,6 +4,7 @@ import { setTimeout } from "node:timers/promises";
 import { errnoOf } from "../../../common/errors.js";
 import type { Print } from "../../common/exit-code.js";
 import { shownPath } from "../shared/project-files.js";
+import { warningText } from "../../common/diagnostics.js";
 
 const RETRY_INTERVAL_MS = 200;
 /** The lock of a killed build expires after this time. */
@@ -36,7 +37,9 @@ async function acquire(
         lockfilePath: join(directory, ".lock"),
         stale: STALE_MS,
         onCompromised: () =>
-          print(`warning: another build may be using ${shownPath(directory)}`),
+          print(
+            warningText(`another build may be using ${shownPath(directory)}`),
+          ),
       });
     } catch (thrown) {
       if (errnoOf(thrown) !== "ELOCKED") throw thrown;

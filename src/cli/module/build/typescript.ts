@@ -12,6 +12,7 @@ import {
 import { exists } from "../shared/project-files.js";
 import { type BuildJob, type BuildPlan, withEntrySource } from "./plan.js";
 import { runBuilder } from "./run-builder.js";
+import { warningText } from "../../common/diagnostics.js";
 
 /** @throws FileError */
 export async function planTypeScript(folder: string): Promise<BuildPlan> {
@@ -47,7 +48,7 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
 function missingArguments(found: Candidate, folder: string): string[] {
   const { statement, value } = referenceTo(found);
   return withEntrySource(
-    [`warning: the module passes no arguments to new ${found.name}()`],
+    [warningText(`the module passes no arguments to new ${found.name}()`)],
     join(folder, ENTRY),
     `${statement}\n\nexport default ${value};\n`,
   );

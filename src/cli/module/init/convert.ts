@@ -17,6 +17,7 @@ import { pythonFunction } from "./python-function.js";
 import { rustProject } from "./rust-project.js";
 import { typeScriptConversion } from "./typescript-function.js";
 import { hasAdapter } from "./upgrade.js";
+import { warningText } from "../../common/diagnostics.js";
 
 const CONVERSIONS: Readonly<Record<string, Conversion>> = {
   go: { markers: ["go.mod"], additions: missingInGoFunction },
@@ -78,7 +79,7 @@ export async function convert(
       (await hasAdapter(folder, language)) &&
       (await exists(join(folder, BUILD_SCRIPT)));
     if (!(thrown instanceof FileError) || !isConverted) throw thrown;
-    return { name: "<name>", files: [], notes: [`warning: ${thrown.message}`] };
+    return { name: "<name>", files: [], notes: [warningText(thrown.message)] };
   }
 }
 
@@ -96,7 +97,7 @@ async function withName(
   return {
     name,
     files: files.map((file) => (file === script ? named : file)),
-    notes: [...notes, `warning: ${overrideWarning(name)}`],
+    notes: [...notes, warningText(overrideWarning(name))],
   };
 }
 

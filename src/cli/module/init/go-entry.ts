@@ -20,6 +20,7 @@ import {
   type GoModule,
 } from "./go-main.js";
 import type { NewFile } from "./template.js";
+import { warningText } from "../../common/diagnostics.js";
 
 export const MODULE_FILE = "module.go";
 export const WARM_UP_FILE = "warmup.json";
@@ -93,7 +94,9 @@ async function entryForMain(
   if (older !== undefined) {
     // As in the template, the project's other `main` is then only for native builds.
     const hasOwnMain = /^func main\(/mu.test(sources.get(older) ?? "");
-    const warning = `warning: ${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older} and build, and repeat this command`;
+    const warning = warningText(
+      `${older} does not run main, so flags and other setup there have no effect; to run it, delete ${older} and build, and repeat this command`,
+    );
     return {
       file: { ...file, path: older },
       notes: hasOwnMain ? [] : [warning],
@@ -142,14 +145,17 @@ export function instantiation(
   const existing = sources.get(moduleGo) ?? value;
   const missing = missingFields(type, fields, existing, own).map(describe);
   const reminders = missing.map((field) => `\t// TODO: set ${field}.\n`);
-  const notes = missing.map(
-    (field) =>
-      `warning: ${MODULE_FILE} does not set ${field}; it does not run main, so set it there`,
+  const notes = missing.map((field) =>
+    warningText(
+      `${MODULE_FILE} does not set ${field}; it does not run main, so set it there`,
+    ),
   );
   // Warn even if no field is missing, because main may do other setup.
   if (!sources.has(moduleGo))
     notes.unshift(
-      `warning: found no call of the SDK's Serve in this program, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
+      warningText(
+        `found no call of the SDK's Serve in this program, so the module does not run main: repeat its setup, such as flag defaults and feature gates, in ${MODULE_FILE}`,
+      ),
     );
   return { value, reminders: reminders.join(""), notes };
 }

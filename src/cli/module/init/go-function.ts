@@ -9,6 +9,7 @@ import { entryPoint, WARM_UP_FILE } from "./go-entry.js";
 import { GO_SDK, type GoModule, readGoSources } from "./go-main.js";
 import { readSourceText } from "./source-text.js";
 import { readTemplate } from "./template.js";
+import { warningText } from "../../common/diagnostics.js";
 
 /** The template's files that a conversion adds, besides the adapter's sources. */
 const ADDED = /^(?:build$|wasmfn\.yaml$)/u;
@@ -44,7 +45,9 @@ export async function missingInGoFunction(folder: string): Promise<Additions> {
     sources.get(entry.file.path)?.includes("wasmfn.WarmUp(") === false;
   if (lacksWarmUp && (await exists(join(folder, warmUp))))
     notes.push(
-      `warning: ./build ignores ${WARM_UP_FILE} until module.go embeds it and passes it to wasmfn.WarmUp`,
+      warningText(
+        `./build ignores ${WARM_UP_FILE} until module.go embeds it and passes it to wasmfn.WarmUp`,
+      ),
     );
   return { name, files, notes };
 }

@@ -11,6 +11,7 @@ import {
 } from "./conversion.js";
 import { readSourceText } from "./source-text.js";
 import { type NewFile, readTemplate } from "./template.js";
+import { warningText } from "../../common/diagnostics.js";
 
 /** The template's files that turn a function into a module, besides the adapter's sources. */
 const ADDED = /^(?:module\.py$|build$|wasmfn\.yaml$)/u;
@@ -221,7 +222,9 @@ function droppedArguments(
   const calls = new RegExp(`(?<!class )\\b${callee}\\((?!\\s*\\))`, "gu");
   return [...code.matchAll(calls)].map(({ index }) => {
     const line = code.slice(0, index).split("\n").length;
-    return `warning: ${file}:${line} passes arguments to ${name}, but module.py passes none: add constant arguments there, and read variables in RunFunction`;
+    return warningText(
+      `${file}:${line} passes arguments to ${name}, but module.py passes none: add constant arguments there, and read variables in RunFunction`,
+    );
   });
 }
 

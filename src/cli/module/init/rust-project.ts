@@ -5,6 +5,7 @@ import { exists } from "../shared/project-files.js";
 import { BUILD_SCRIPT } from "./build-script.js";
 import type { Additions, Conversion } from "./conversion.js";
 import { readTemplate } from "./template.js";
+import { warningText } from "../../common/diagnostics.js";
 
 const CARGO_TOML = "Cargo.toml";
 
@@ -21,9 +22,10 @@ async function additions(folder: string): Promise<Additions> {
     ({ path }) => path === BUILD_SCRIPT && !hasScript,
   );
   const wanted = template.find(({ path }) => path === CARGO_TOML)?.text ?? "";
-  const notes = missingDependencies(wanted, cargoToml).map(
-    (line) =>
-      `warning: the adapter needs this line under [dependencies] in ${CARGO_TOML}: ${line}`,
+  const notes = missingDependencies(wanted, cargoToml).map((line) =>
+    warningText(
+      `the adapter needs this line under [dependencies] in ${CARGO_TOML}: ${line}`,
+    ),
   );
   return { name, files, notes };
 }

@@ -19,6 +19,7 @@ import {
 } from "../versions.js";
 import { isFatalResult } from "../diff/responses.js";
 import { valueLines } from "./value-lines.js";
+import { noteText } from "../../../common/diagnostics.js";
 
 interface Comparison {
   readonly versions: Versions;
@@ -86,7 +87,7 @@ function textReport(comparison: Comparison): string {
     ...unreached.map(lineOf),
     ...(generated.length === 0 ? [] : [`${ACCEPTED}:`]),
     ...generated.map(lineOf),
-    ...notesOf(comparison).map((note) => `note: ${note}`),
+    ...notesOf(comparison).map(noteText),
     summaryOf(comparison),
   ]
     .map((line) => `${escapeForTerminal(line)}\n`)
@@ -209,7 +210,7 @@ function markdownReport(comparison: Comparison): string {
     )
     .sort((a, b) => urgencyOf(a) - urgencyOf(b));
   const items = [
-    ...notesOf(comparison).map((note) => `- note: ${code(note)}\n`),
+    ...notesOf(comparison).map((note) => `- ${noteText(code(note))}\n`),
     ...generatedRows(findings).map(
       ([left, right]) => `- ${ACCEPTED}: ${code(left)} ${code(right)}\n`,
     ),
