@@ -43,7 +43,7 @@ requires:
 `;
 
 /** End-to-end admission tests, with real policies, modules and a gRPC client. */
-describe("smoke/admission", () => {
+describe("admission", () => {
   let dir: string;
   let policyFile: string;
   let server: ServerProcess;

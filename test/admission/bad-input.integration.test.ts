@@ -37,7 +37,7 @@ const services = ["v1", "v1beta1"].map(
 const [v1Path = ""] = services;
 
 /** For any bad input, the caller gets a one-line error and the next caller is still served. */
-describe("integration/server/bad-input", () => {
+describe("admission/bad-input", () => {
   let dir: string;
   let moduleDir: string;
   let server: ServerProcess;

@@ -47,7 +47,7 @@ async function guestfnComponent(): Promise<Uint8Array> {
   return await wrapText(await read("wrapped.wat"), world);
 }
 
-describe("integration/guestfn", () => {
+describe("admission/guestfn", () => {
   let engine: TestEngine;
   let registry: ScriptedRegistry;
   let loader: Loader;

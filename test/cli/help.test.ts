@@ -47,7 +47,7 @@ function unknownOptions(example: string): string[] {
   return used.filter((option) => !known.includes(option));
 }
 
-describe("repo/help", () => {
+describe("cli/help", () => {
   it.each(rows)("$name has a one-line summary", ({ command }) => {
     const list = helpOf(command.parent ?? command).split("\n");
     const line = list.find((text) => text.startsWith(`  ${command.name()} `));

@@ -5,7 +5,7 @@ import { runCli } from "../support/harness/command.js";
 /** Runs the built program. */
 const run = (...argv: string[]) => runCli(argv);
 
-describe("integration/command-line", () => {
+describe("cli/program", () => {
   it("suggests the closest command for a typo", async () => {
     expect(await run("validat", "f.yaml", "--xr", "x.yaml")).toEqual({
       code: 2,

@@ -8,7 +8,7 @@ const { scripts } = JSON.parse(textOf("package.json")) as {
   scripts: Record<string, string>;
 };
 
-describe("repo/commands", () => {
+describe("docs/commands", () => {
   it.each(["demo", "test"])(
     "npm run %s is in the README, and runs the setup script first",
     (name) => {

@@ -50,7 +50,7 @@ const SLOW_MS = 900_000;
  * Follows docs/cookbook.md as a reader does, in one project. The registry and the API are servers
  * on loopback that the test starts.
  */
-describe.skipIf(!haveDockerRegistry())("integration/cookbook", () => {
+describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
   const followed = new Set<string>();
   let dir = "";
   let project = "";

@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { committedFiles, textOf } from "../support/committed-files.js";
 import { PROGRAM } from "../support/harness/command.js";
 
-describe("repo/documented-options", () => {
+describe("docs/documented-options", () => {
   it("every function-wasm command and option in the documentation exists", () => {
     const options = new Map<string, Set<string>>();
     for (const file of committedFiles().filter((name) => name.endsWith(".md")))

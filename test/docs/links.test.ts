@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { committedFiles, root, textOf } from "../support/committed-files.js";
 
-describe("repo/links", () => {
+describe("docs/links", () => {
   it("derives heading anchors as GitHub does", () => {
     const markdown =
       "# The `a.b` (c): d, [e](f.md)\n## Same\n```sh\n# not one\n```\n## Same\n";

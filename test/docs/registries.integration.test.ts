@@ -45,7 +45,7 @@ interface DocumentedStep {
 
 /** End to end: pushes a module to a private registry, then runs it as Crossplane would. */
 describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
-  "integration/loader/publish-and-run",
+  "docs/registries",
   () => {
     const programs = usePrograms("suite", [password]);
     let registry: DockerRegistry;

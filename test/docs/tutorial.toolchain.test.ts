@@ -23,7 +23,7 @@ const PARTS =
 /** A listing that starts with a file name in a comment is that whole file. */
 const FILE_COMMENT = /^(?:\/\/|#) (\S+\.(?:ts|yaml))\n/u;
 
-describe.skipIf(!haveDockerRegistry())("integration/tutorial", () => {
+describe.skipIf(!haveDockerRegistry())("docs/tutorial", () => {
   let dir = "";
   let registry: DockerRegistry;
 

@@ -22,7 +22,7 @@ const FATAL = Buffer.from("\x1a\x10\x08\x01\x12\x0cNetworkError", "latin1");
 const EMPTY = Buffer.alloc(0);
 
 /** Modules that hide the reason for a failed request, as `fetch` does. */
-describe("integration/egress failures", () => {
+describe("egress/failure", () => {
   let dir: string;
   let servers: EgressServers;
   beforeAll(async () => {

@@ -25,7 +25,7 @@ permit (principal, action == Action::"grantEgress", resource);
 permit (principal, action == Action::"dialAddress", resource);
 `;
 
-describe("integration/egress-flags", () => {
+describe("egress/flags", () => {
   const programs = usePrograms("suite", ["hunter2"]);
   const servers = createServers();
   const at = (name: string) => join(programs.dir(), name);

@@ -15,7 +15,7 @@ permit (principal, action == Action::"dialAddress", resource) when { context.ip.
 const CHART_DEFAULTS = ["--memory-budget", "4096"];
 const HINT = ": the operator can raise the limit with --egress-max-requests";
 
-describe("integration/egress-request-limit", () => {
+describe("egress/request-limit", () => {
   const programs = usePrograms("suite");
   const servers = createServers();
   const at = (name: string) => join(programs.dir(), name);

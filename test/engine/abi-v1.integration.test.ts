@@ -8,7 +8,7 @@ import {
 import { desired, messages, refusal, startEngine } from "../support/engine.js";
 import type { TestEngine } from "../support/engine.js";
 
-describe("integration/engine/abi-v1", () => {
+describe("engine/abi-v1", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -13,7 +13,7 @@ import {
 import { assembleText } from "../support/guests.js";
 import { manyMemories } from "../support/hostile-modules.js";
 
-describe("integration/engine/abi-v2", () => {
+describe("engine/abi-v2", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -51,7 +51,7 @@ async function counted(): Promise<Record<string, number>> {
   );
 }
 
-describe("integration/engine/metrics", () => {
+describe("engine/metrics", () => {
   it("counts one compile and one load for two runs of a module", async () => {
     const engine = await start();
 

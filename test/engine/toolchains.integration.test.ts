@@ -22,7 +22,7 @@ const sources = join(root, "test/guests/toolchains");
 const TIMEOUT_MS = 600_000;
 
 /** Ordinary programs, built with real toolchains. */
-describe("integration/engine/toolchains", { timeout: TIMEOUT_MS }, () => {
+describe("engine/toolchains", { timeout: TIMEOUT_MS }, () => {
   const rigs = useRigs();
   let dir: string;
   let engine: TestEngine;

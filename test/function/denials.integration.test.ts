@@ -43,7 +43,7 @@ const FLOOD_LOG =
   "(call $log (i32.const 1) (i32.const 0) (i32.const 0))".repeat(1_100);
 
 /** Modules that ignore an error, and return an empty response. */
-describe("integration/server/denials", () => {
+describe("function/denials", () => {
   let dir: string;
   let servers: EgressServers;
   let server: ServerProcess;

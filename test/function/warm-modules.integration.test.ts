@@ -15,7 +15,7 @@ import { usePrograms, type Program } from "../support/harness/programs.js";
 const DIGEST = `sha256:${"a".repeat(64)}`;
 
 /** --warm-modules loads modules into memory before the first request. */
-describe("integration/loader/warm", () => {
+describe("function/warm-modules", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
   let moduleDir: string;

@@ -27,7 +27,7 @@ const isSkipped = (["docker-registry", "oras", "skopeo"] as const).some(
 );
 
 /** Copies a signed module and its precompiled code with the commands from docs/air-gapped.md. */
-describe.skipIf(isSkipped)("integration/loader/air-gap", () => {
+describe.skipIf(isSkipped)("loader/air-gap", () => {
   const programs = usePrograms("suite");
   const servers = createServers();
   const at = (name: string) => join(programs.dir(), name);

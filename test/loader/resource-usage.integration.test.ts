@@ -23,7 +23,7 @@ const MAX_FETCH_RSS_BYTES = 160 * MIB;
 /**
  * The requests, reads and memory that loading a module takes, measured from outside the process.
  */
-describe("integration/loader/resource-usage", () => {
+describe("loader/resource-usage", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
 

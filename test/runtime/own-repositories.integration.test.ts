@@ -35,7 +35,7 @@ function largeModule(code = "", request = undefined) {
     (@custom "padding-${modules++}" "${"x".repeat(2 * 1024 * 1024)}"))`);
 }
 
-describe("integration/loader/own-repositories", () => {
+describe("runtime/own-repositories", () => {
   const programs = usePrograms("test");
   let registry;
   beforeEach(async () => {

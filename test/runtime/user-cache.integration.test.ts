@@ -13,7 +13,7 @@ import { tempDir } from "../support/harness/workspace.js";
 import { startCli } from "../support/harness/command.js";
 
 /** Outside a cluster, all commands share the compiled code in the user's cache. */
-describe("integration/user-cache", () => {
+describe("runtime/user-cache", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
   beforeEach(async () => {

@@ -10,7 +10,7 @@ import { root, textOf } from "../support/committed-files.js";
 
 const REMEDY = "run `npx tsx scripts/adapters.ts`";
 
-describe("repo/adapters", () => {
+describe("sdk/adapters", () => {
   it.each(LANGUAGES)("records the current %s adapter", async (language) => {
     const record = adapters.get(language);
     const files = await readAdapterFiles(root, language);

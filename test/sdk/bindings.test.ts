@@ -9,7 +9,7 @@ import { textOf } from "../support/committed-files.js";
  * `prost_build::Config::new().btree_map(["."]).compile_protos(…)` and rustfmt, and keep the file's
  * header.
  */
-describe("repo/example-bindings", () => {
+describe("sdk/bindings", () => {
   it("the Rust bindings have every field and enum value of the protocol, with its number", () => {
     const numbers = [
       ...contract.messages.flatMap(({ name, fields }) =>

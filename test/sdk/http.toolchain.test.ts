@@ -50,7 +50,7 @@ const NO_RULE = 'sandbox.egress: no rule for host "localhost"';
 type Language = "go" | "rust";
 
 /** The HTTP clients of the Go and Rust templates, in built modules under `serve`. */
-describe("integration/examples-http", () => {
+describe("sdk/http", () => {
   let dir: string;
   let servers: EgressServers;
   let server: ServerProcess;

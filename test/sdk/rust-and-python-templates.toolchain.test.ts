@@ -75,7 +75,7 @@ const examples = [
 ] as const;
 
 /** Copies, builds, tests and runs each template as a new module author would. */
-describe("integration/examples-rust-python", { timeout: TIMEOUT_MS }, () => {
+describe("sdk/rust-and-python-templates", { timeout: TIMEOUT_MS }, () => {
   let parent = "";
   beforeAll(() => {
     parent = tempDir();

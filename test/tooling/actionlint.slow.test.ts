@@ -5,7 +5,7 @@ import { describe, expect, it } from "vitest";
 import { missingTool } from "../support/tools.js";
 import { committedFiles, root } from "../support/committed-files.js";
 
-describe("repo/workflows", () => {
+describe("tooling/actionlint", () => {
   it.skipIf(missingTool("actionlint"))("passes actionlint", () => {
     const workflows = committedFiles().filter((file) =>
       file.includes(".github/workflows/"),

@@ -51,7 +51,7 @@ const rules: Rule[] = [
   },
 ];
 
-describe("repo/committed-files", () => {
+describe("tooling/committed-files", () => {
   it.each(rules)("no file contains $name, because $reason", (rule) => {
     const found = committedFiles()
       .filter((file) => rule.in?.test(file) ?? isText(file))

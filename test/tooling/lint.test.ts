@@ -18,7 +18,7 @@ const files = [
   "eslint.config.js",
 ];
 
-describe.each(files)("repo/lint of %s", (file) => {
+describe.each(files)("tooling/lint of %s", (file) => {
   let restrictedSyntax: Linter.RuleEntry;
   beforeAll(async () => {
     const eslint = new ESLint({ cwd: root });

@@ -4,7 +4,7 @@ import { committedFiles, textOf } from "../support/committed-files.js";
 
 const OLDEST_SAFE_WASMTIME = "48.0.11";
 
-describe("repo/native", () => {
+describe("tooling/native", () => {
   it.each(["wasmtime", "wasmtime-wasi", "wasmtime-wasi-http"])(
     "locks %s at 48.0.11 or a later 48.x, which fixes a sandbox escape, a crash and a memory leak between runs",
     (crate) => {

@@ -11,7 +11,7 @@ const jobs = Object.values(workflow.jobs);
 const steps = jobs.flatMap((job) => job.steps ?? []);
 const scripts = steps.flatMap(({ run }) => run ?? []);
 
-describe("repo/release", () => {
+describe("tooling/release", () => {
   it("grants permissions per job, and write access only to the last job", () => {
     expect(workflow.permissions).toEqual({});
     expect(jobs.map(({ permissions }) => permissions)).toEqual([

@@ -30,7 +30,7 @@ function filesOf(script, moreArgs = []) {
   return JSON.parse(stdout).map(({ file }) => path.relative(root, file));
 }
 
-describe("repo/suites", () => {
+describe("tooling/suites", () => {
   let fast: string[];
   beforeAll(() => {
     fast = filesOf("test");

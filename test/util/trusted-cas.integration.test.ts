@@ -15,7 +15,7 @@ const UNTRUSTED = "CA in --registry-ca";
 const EXPIRED = "expired or not yet valid";
 
 /** Registries and egress share one trust store. `oras` accepts and refuses the same chains. */
-describe("integration/private CAs", () => {
+describe("util/trusted-cas CAs", () => {
   const servers = createServers();
   const pems = new Map<string, string>();
   let key: string;

@@ -47,7 +47,7 @@ function deliver(manifest: string): void {
 
 const step = (name: string) => ({ module: { type: "Path", path: name } });
 
-describe("integration/signed-manifests", () => {
+describe("admission/signed-manifests", () => {
   let flags: string[];
   beforeEach(async () => {
     for (const name of ["modules", "inbox"]) mkdirSync(at(name));

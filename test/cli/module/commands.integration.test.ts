@@ -25,7 +25,7 @@ requires:
 const PINNED = /^(?<pinned>\S+@sha256:[0-9a-f]{64})$/m;
 
 /** Runs the commands against a registry with authentication and a private CA. */
-describe.skipIf(!haveDockerRegistry())("integration/module-commands", () => {
+describe.skipIf(!haveDockerRegistry())("cli/module/commands", () => {
   let registry: DockerRegistry;
   let dir: string;
 

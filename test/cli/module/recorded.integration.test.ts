@@ -28,7 +28,7 @@ const OTHER = {
   since: "a later version",
 };
 
-describe("integration/module recorded", () => {
+describe("cli/module/recorded", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
   beforeEach(() => {

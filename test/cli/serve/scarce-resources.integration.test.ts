@@ -11,7 +11,7 @@ import { usePrograms } from "../../support/harness/programs.js";
 
 const programs = usePrograms("test");
 
-describe("integration/server in a pod with scarce resources", () => {
+describe("cli/serve/scarce-resources in a pod with scarce resources", () => {
   it("prints a one-line error when there are too few file descriptors to start", async () => {
     const { pid } = await programs.start();
     let descriptors = readdirSync(`/proc/${pid}/fd`).length;

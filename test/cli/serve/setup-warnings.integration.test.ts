@@ -26,7 +26,7 @@ if (require("node:worker_threads").isMainThread) {
 }`;
 const POLICY = 'forbid (principal, action, resource == Kind::"core/secrets");';
 
-describe("integration/server/setup-warnings", () => {
+describe("cli/serve/setup-warnings", () => {
   const programs = usePrograms("suite");
   const path = (name) => join(programs.dir(), name);
   const start = (flags, nodeFlags = "") =>

@@ -38,7 +38,7 @@ syncBuiltinESMExports();`;
 type Ending = readonly string[] | status;
 
 /** Sends SIGTERM to the built program while a module loops forever. */
-describe.concurrent("integration/server/shutdown", () => {
+describe.concurrent("cli/serve/shutdown", () => {
   let dir: string;
   beforeAll(async () => {
     dir = tempDir();

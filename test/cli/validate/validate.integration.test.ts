@@ -17,7 +17,7 @@ import {
 import { root } from "../../support/committed-files.js";
 import { runInProcess } from "../../support/harness/in-process.js";
 
-describe("integration/validate", () => {
+describe("cli/validate", () => {
   /** The command runs without HOME, so `--resolve` uses a temporary cache. */
   const NO_CACHE = expect.stringMatching(/^.*the cache is unusable.*\n$/u);
   let dir: string;

@@ -24,7 +24,7 @@ import { tempDir } from "../../support/harness/workspace.js";
 import { PROGRAM } from "../../support/harness/command.js";
 
 /** Builds each example from source, and runs it with the built program's `serve` and `render`. */
-describe("integration/examples", () => {
+describe("docs/examples", () => {
   let dir: string;
   let server: ServerProcess;
 

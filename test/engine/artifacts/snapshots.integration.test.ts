@@ -33,7 +33,7 @@ import { tempDir } from "../../support/harness/workspace.js";
 const TIMEOUT_MS = 600_000;
 
 describe.skipIf(missingTool("go"))(
-  "integration/engine/snapshots",
+  "engine/artifacts/snapshots",
   { timeout: TIMEOUT_MS },
   () => {
     const rigs = useRigs();

@@ -28,7 +28,7 @@ const otherKey = Buffer.from("hunter2 other".padEnd(32));
  * Artifacts are native code, so the engine must never run one that its own compiler did not
  * produce.
  */
-describe("security/artifacts", () => {
+describe("engine/artifacts/tampering", () => {
   let cacheDir: string;
   beforeEach(() => {
     const dir = tempDir();

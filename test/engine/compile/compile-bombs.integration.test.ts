@@ -23,7 +23,7 @@ import {
 } from "../../support/hostile-modules.js";
 
 /** Modules that are disproportionately expensive to parse or compile. */
-describe("security/compile-bombs", () => {
+describe("engine/compile/compile-bombs", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

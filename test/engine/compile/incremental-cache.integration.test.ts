@@ -14,7 +14,7 @@ import { usePrograms } from "../../support/harness/programs.js";
 
 type Source = (wasm: Uint8Array) => Promise<Step["module"]> | Step["module"];
 
-describe("integration/loader/incremental", () => {
+describe("engine/compile/incremental-cache", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
 

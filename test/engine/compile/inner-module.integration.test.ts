@@ -54,7 +54,7 @@ async function observe(
   };
 }
 
-describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
+describe.skipIf(missingTool("go"))("engine/compile/inner-module Go", () => {
   const artifactKey = new Uint8Array(32);
   let component: Uint8Array;
   let engine: TestEngine;
@@ -235,7 +235,7 @@ describe.skipIf(missingTool("go"))("integration/engine/inner-module Go", () => {
   }, 600_000);
 });
 
-describe("integration/engine/inner-module", () => {
+describe("engine/compile/inner-module", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

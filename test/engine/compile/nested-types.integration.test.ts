@@ -19,7 +19,7 @@ import { nestTypes } from "../../support/wasm-binary.js";
  * Parsers recurse into nested types, so a module of a few kilobytes can overflow a thread's stack
  * and crash its process.
  */
-describe("security/nested-types", () => {
+describe("engine/compile/nested-types", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

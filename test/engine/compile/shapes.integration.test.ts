@@ -23,7 +23,7 @@ import { nestComponents } from "../../support/wasm-binary.js";
  * An unsupported module is refused at load time, with an error that states what was found and what
  * was expected.
  */
-describe("security/shapes", () => {
+describe("engine/compile/shapes", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -104,7 +104,7 @@ const lastModule = (content) => `
 const LINKED = "crash-second < function 9";
 const UNCHANGED = "crash-second < function 5";
 
-describe("integration/engine/static-linking", () => {
+describe("engine/compile/static-linking", () => {
   let engine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -25,7 +25,7 @@ function mappedFrom(dir: string): number {
   return maps.filter((line) => line.includes(dir)).length;
 }
 
-describe("integration/engine/load", () => {
+describe("engine/load", () => {
   let engine: TestEngine;
   beforeEach(async () => {
     engine = await startEngine();

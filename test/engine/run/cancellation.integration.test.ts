@@ -12,7 +12,7 @@ import {
 const RUNS = 20;
 
 /** Cancelling a request must free its run slot for a waiting call, whatever the guest is doing. */
-describe("security/cancellation", () => {
+describe("engine/run/cancellation", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine({ maxConcurrentRuns: 2, engineWorkers: 1 });

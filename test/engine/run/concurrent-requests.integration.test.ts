@@ -25,7 +25,7 @@ function failure(error: string) {
 }
 
 /** The guest starts a request to /a, then one to /b, and traps as soon as the second has ended. */
-describe("integration/engine/concurrent wasi:http requests", () => {
+describe("engine/run/concurrent-requests wasi:http requests", () => {
   let engine: TestEngine;
   let guest: Uint8Array;
   beforeAll(async () => {

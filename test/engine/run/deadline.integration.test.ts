@@ -76,7 +76,7 @@ const endless = [
 ];
 
 /** The `deadline` benchmark measures how long a run overshoots its limit. */
-describe("integration/engine/deadline", () => {
+describe("engine/run/deadline", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -28,7 +28,7 @@ const HTTP_GUESTS = [
  * Tests how a guest's HTTP request reaches the egress client and how the response returns, for each
  * ABI.
  */
-describe("integration/engine/egress", () => {
+describe("engine/run/egress", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -7,7 +7,7 @@ import {
 } from "../../support/engine.js";
 
 /** Each guest, one per ABI, responds with its whole environment. */
-describe("integration/engine/env", () => {
+describe("engine/run/env", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

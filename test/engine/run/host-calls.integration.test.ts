@@ -12,7 +12,7 @@ import {
 /**
  * Tests `wasmfn.log` and `wasmfn.http` (ABI v1) and `log` (ABI v2), including with hostile guests.
  */
-describe("integration/engine/host-calls", () => {
+describe("engine/run/host-calls", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

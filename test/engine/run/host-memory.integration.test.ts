@@ -76,7 +76,7 @@ afterAll(async () => {
 });
 
 describe.each(["p2", "p3"] as const)(
-  "security/host-memory wasi:http %s",
+  "engine/run/host-memory wasi:http %s",
   (wasi) => {
     const call = async (body: string, egress?: RunEgress) =>
       await engine.call(await httpComponent(wasi, body, authority), {
@@ -188,7 +188,7 @@ describe.each(["p2", "p3"] as const)(
   },
 );
 
-describe("security/host-memory", () => {
+describe("engine/run/host-memory", () => {
   it("fails a run that retains too many bodies of unsent requests", async () => {
     const module = await httpComponent("p2", repeat(20, steps.holdUnsentBody));
 
@@ -241,7 +241,7 @@ describe("security/host-memory", () => {
   });
 });
 
-describe("security/host-memory wasmfn.http", () => {
+describe("engine/run/host-memory wasmfn.http", () => {
   const call = async (request: object, times = 1) => {
     const response = await engine.call(await httpModule(times), {
       request: Buffer.from(

@@ -23,7 +23,7 @@ import { watchResident } from "../../support/resident.js";
  * A component's instances are created before its first instruction runs, so epoch interruption
  * cannot limit them.
  */
-describe("security/instances", () => {
+describe("engine/run/instances", () => {
   let engine: TestEngine;
   let quick: ModuleLease;
   beforeEach(async () => {
@@ -166,7 +166,7 @@ describe("security/instances", () => {
   });
 });
 
-describe("security/instances pool", () => {
+describe("engine/run/instances pool", () => {
   let engine: TestEngine;
   beforeEach(async () => {
     // A pool for one run, with room for two memories and eight core instances.

@@ -10,7 +10,7 @@ import {
 } from "../../support/engine.js";
 
 /** No state from one run may be visible to the next. */
-describe("smoke/isolation", () => {
+describe("engine/run/isolation", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine({ maxConcurrentRuns: 4 });

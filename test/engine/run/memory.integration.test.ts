@@ -14,7 +14,7 @@ import { watchResident } from "../../support/resident.js";
 
 const pageBytes = 65536;
 
-describe("security/memory", () => {
+describe("engine/run/memory", () => {
   let engine: TestEngine;
   beforeEach(async () => {
     engine = await startEngine();

@@ -39,28 +39,26 @@ async function runScenario(
   return messages(response).flatMap((message) => message.trimEnd().split("\n"));
 }
 
-describe.skipIf(missingTool("clang"))(
-  "integration/engine/private-tmp C",
-  () => {
-    let dir: string;
-    let engine: TestEngine;
-    let lease: ModuleLease;
-    beforeAll(async () => {
-      dir = tempDir();
-      const module = join(dir, "files.wasm");
-      await promisify(execFile)("clang", [
-        ...["--target=wasm32-wasi", "-mexec-model=reactor", "-Os"],
-        ...["-Wall", "-Wextra", "-Werror", "-o", module, source],
-      ]);
-      engine = await startEngine();
-      lease = await engine.load(await readFile(module));
-    }, TIMEOUT_MS);
-    afterAll(async () => {
-      await engine.close();
-    });
+describe.skipIf(missingTool("clang"))("engine/run/private-tmp C", () => {
+  let dir: string;
+  let engine: TestEngine;
+  let lease: ModuleLease;
+  beforeAll(async () => {
+    dir = tempDir();
+    const module = join(dir, "files.wasm");
+    await promisify(execFile)("clang", [
+      ...["--target=wasm32-wasi", "-mexec-model=reactor", "-Os"],
+      ...["-Wall", "-Wextra", "-Werror", "-o", module, source],
+    ]);
+    engine = await startEngine();
+    lease = await engine.load(await readFile(module));
+  }, TIMEOUT_MS);
+  afterAll(async () => {
+    await engine.close();
+  });
 
-    it("supports file and directory operations", async () => {
-      expect(await runScenario(engine, lease, "use")).toMatchInlineSnapshot(`
+  it("supports file and directory operations", async () => {
+    expect(await runScenario(engine, lease, "use")).toMatchInlineSnapshot(`
         [
           "/tmp:",
           "/tmp/a.txt: hello, world",
@@ -86,13 +84,13 @@ describe.skipIf(missingTool("clang"))(
           "/tmp:",
         ]
       `);
-    });
+  });
 
-    // Covers wasmtime's advisories GHSA-vqjp-4c8c-hfgg, GHSA-2r75-cxrj-cmph, GHSA-4ch3 and
-    // GHSA-m9f7: a trailing slash after a link, followed links, renames across directories, and
-    // writes through a read-only descriptor.
-    it("gives no access to the host's files", async () => {
-      expect(await runScenario(engine, lease, "escape")).toMatchInlineSnapshot(`
+  // Covers wasmtime's advisories GHSA-vqjp-4c8c-hfgg, GHSA-2r75-cxrj-cmph, GHSA-4ch3 and
+  // GHSA-m9f7: a trailing slash after a link, followed links, renames across directories, and
+  // writes through a read-only descriptor.
+  it("gives no access to the host's files", async () => {
+    expect(await runScenario(engine, lease, "escape")).toMatchInlineSnapshot(`
         [
           "/etc/passwd: Operation not permitted",
           "../etc/passwd: Operation not permitted",
@@ -121,59 +119,58 @@ describe.skipIf(missingTool("clang"))(
           "/tmp: file dir/",
         ]
       `);
-    });
+  });
 
-    it("is empty in each run, also after a trap", async () => {
-      const error = await refusal(runScenario(engine, lease, "trap"));
-      const left = await runScenario(engine, lease, "use");
+  it("is empty in each run, also after a trap", async () => {
+    const error = await refusal(runScenario(engine, lease, "trap"));
+    const left = await runScenario(engine, lease, "use");
 
-      expect(error.code).toBe("run-trap");
-      expect(left[0]).toBe("/tmp:");
-      expect(await runScenario(engine, lease, "list")).toEqual(["/tmp:"]);
-    });
+    expect(error.code).toBe("run-trap");
+    expect(left[0]).toBe("/tmp:");
+    expect(await runScenario(engine, lease, "list")).toEqual(["/tmp:"]);
+  });
 
-    it.each([
-      { memoryMiB: 32, wantMiB: 16 },
-      { memoryMiB: 512, wantMiB: 64 },
-    ])(
-      "limits /tmp to $wantMiB MiB under a memory limit of $memoryMiB MiB",
-      async ({ memoryMiB, wantMiB }) => {
-        const memoryBytes = memoryMiB * MiB;
-        const before = residentBytes();
+  it.each([
+    { memoryMiB: 32, wantMiB: 16 },
+    { memoryMiB: 512, wantMiB: 64 },
+  ])(
+    "limits /tmp to $wantMiB MiB under a memory limit of $memoryMiB MiB",
+    async ({ memoryMiB, wantMiB }) => {
+      const memoryBytes = memoryMiB * MiB;
+      const before = residentBytes();
 
-        const lines = await runScenario(engine, lease, "fill", { memoryBytes });
-
-        expect(lines).toEqual([
-          "10 GB: No space left on device",
-          "a hole of 10 GB: No space left on device",
-          "10 GB by MiB: No space left on device",
-          `${wantMiB} MiB`,
-          "unlink: ok",
-          "later: ok",
-        ]);
-        expect(residentBytes() - before).toBeLessThan(150 * MiB);
-      },
-    );
-
-    it("is limited to 1,024 files, and lists all of them", async () => {
-      expect(await runScenario(engine, lease, "many")).toEqual([
-        "a million files: No space left on device",
-        "1024 files",
-        "a directory: No space left on device",
-        "1024 removed",
-        "/tmp:",
-      ]);
-    });
-
-    it("does not exist unless it is granted", async () => {
-      const lines = await runScenario(engine, lease, "use", {
-        privateTmp: false,
-      });
+      const lines = await runScenario(engine, lease, "fill", { memoryBytes });
 
       expect(lines).toEqual([
-        "/tmp: No such file or directory",
-        "fopen: No such file or directory",
+        "10 GB: No space left on device",
+        "a hole of 10 GB: No space left on device",
+        "10 GB by MiB: No space left on device",
+        `${wantMiB} MiB`,
+        "unlink: ok",
+        "later: ok",
       ]);
+      expect(residentBytes() - before).toBeLessThan(150 * MiB);
+    },
+  );
+
+  it("is limited to 1,024 files, and lists all of them", async () => {
+    expect(await runScenario(engine, lease, "many")).toEqual([
+      "a million files: No space left on device",
+      "1024 files",
+      "a directory: No space left on device",
+      "1024 removed",
+      "/tmp:",
+    ]);
+  });
+
+  it("does not exist unless it is granted", async () => {
+    const lines = await runScenario(engine, lease, "use", {
+      privateTmp: false,
     });
-  },
-);
+
+    expect(lines).toEqual([
+      "/tmp: No such file or directory",
+      "fopen: No such file or directory",
+    ]);
+  });
+});

@@ -4,7 +4,7 @@ import type { RunEgress } from "../../../src/common/ports.js";
 import { MiB, startEngine, type TestEngine } from "../../support/engine.js";
 import { assembleText } from "../../support/guests.js";
 
-describe("integration/engine/repeated runs", () => {
+describe("engine/run/repeated-runs runs", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine({ maxTotalRunMemoryBytes: 1024 * MiB });

@@ -9,7 +9,7 @@ import {
   type TestEngine,
 } from "../../support/engine.js";
 
-describe("security/responses", () => {
+describe("engine/run/responses", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -12,7 +12,7 @@ import {
   type TestEngineOptions,
 } from "../../support/engine.js";
 
-describe("smoke/scheduling", () => {
+describe("engine/run/scheduling", () => {
   let engine: TestEngine;
   async function start(options: TestEngineOptions): Promise<void> {
     engine = await startEngine(options);

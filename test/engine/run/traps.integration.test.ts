@@ -127,7 +127,7 @@ const otherTraps = [
   },
 ];
 
-describe("security/traps", () => {
+describe("engine/run/traps", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

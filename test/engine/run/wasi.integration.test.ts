@@ -15,7 +15,7 @@ import { assembleText } from "../../support/guests.js";
 /**
  * The WASI environment of a guest without any grants. Each guest responds with what it observed.
  */
-describe("integration/engine/wasi", () => {
+describe("engine/run/wasi", () => {
   let engine: TestEngine;
   beforeAll(async () => {
     engine = await startEngine();

@@ -15,7 +15,7 @@ import { tempDir } from "../../support/harness/workspace.js";
 import { PROGRAM } from "../../support/harness/command.js";
 
 /** When the built program cannot write its log, it may drop lines but must keep serving. */
-describe("integration/server/lost-log", () => {
+describe("function/log/lost-log", () => {
   let dir: string;
   beforeAll(async () => {
     dir = tempDir();

@@ -93,7 +93,7 @@ const FATAL = `(module
     (i64.const 0x10_0000_0008)))`;
 
 /** Tests the built program with `--record-dir`. */
-describe("integration/server/recording", () => {
+describe("function/recording", () => {
   let dir = "";
   let recordDir = "";
   beforeAll(async () => {

@@ -30,7 +30,7 @@ import {
 import { tempDir } from "../../support/harness/workspace.js";
 
 /** Tests the built program's responses for deterministic output and TTL. */
-describe("integration/server/responses", () => {
+describe("function/response/responses", () => {
   let dir: string;
   let server: ServerProcess;
   let client: FunctionClient;

@@ -45,7 +45,7 @@ beforeAll(async () => {
     });
 });
 
-describe("integration/restricted profile", () => {
+describe("function/restricted/commands", () => {
   it.each([
     {
       name: "accepts a module that only adds a resource",

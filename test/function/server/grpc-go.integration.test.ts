@@ -33,7 +33,7 @@ import { tempDir } from "../../support/harness/workspace.js";
 const MB = 1024 * 1024;
 
 /** Calls the built program with grpc-go, the client that Crossplane uses. */
-describe.skipIf(missingTool("go"))("integration/grpc-go", () => {
+describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
   let dir: string;
   let client: string;
   const servers: ServerProcess[] = [];

@@ -26,7 +26,7 @@ const maker = createCertificateMaker();
 const made = (file: string) => join(maker.directory, file);
 
 /** Tests the built program with authenticated and unauthenticated clients on one IP address. */
-describe.skipIf(missingTool("openssl"))("integration/server/handshakes", () => {
+describe.skipIf(missingTool("openssl"))("function/server/handshakes", () => {
   beforeAll(() => {
     for (const set of ["old", "new", "foreign"]) {
       const authority = `${set}-ca`;

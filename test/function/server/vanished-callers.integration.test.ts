@@ -30,7 +30,7 @@ const modules = [
 ] as const;
 
 /** Tests a caller that disconnects while its module loops forever in the only run slot. */
-describe("integration/server/vanished-callers", () => {
+describe("function/server/vanished-callers", () => {
   const programs = usePrograms("suite");
 
   it("cancels a run when its connection silently drops all traffic", async () => {

@@ -38,7 +38,7 @@ const maker = createCertificateMaker();
 const made = (file: string) => join(maker.directory, file);
 
 /** Tests the built program's certificates and connections. */
-describe.skipIf(missingTool("openssl"))("integration/server/tls", () => {
+describe.skipIf(missingTool("openssl"))("function/tls", () => {
   beforeAll(() => {
     for (const set of ["old", "new"]) {
       maker.authority(`${set}-ca`);

@@ -23,7 +23,7 @@ const UNUSED = `sha256:${"0".repeat(64)}`;
 const TEMPORARY = /^\.tmp-/u;
 
 /** The disk cache across crashes, restarts and concurrent servers. */
-describe("integration/loader/cache", () => {
+describe("loader/cache", () => {
   const programs = usePrograms("test");
   let registry: ScriptedRegistry;
   let moduleDir: string;

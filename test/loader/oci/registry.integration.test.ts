@@ -43,7 +43,7 @@ const ENV_DUMP = "DATABASE_URL=postgres://u:hunter2@db;";
 
 /** The built server against a real private registry whose certificate comes from a private CA. */
 describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
-  "integration/loader/registry",
+  "loader/oci/registry",
   () => {
     let registry: DockerRegistry;
     let publisher: Publisher;

@@ -56,7 +56,7 @@ interface Children {
 
 /** Precompiled code published as a referrer in a real registry. */
 describe.skipIf(!haveDockerRegistry())(
-  "integration/loader/compiled-code",
+  "loader/precompiled/compiled-code",
   () => {
     const programs = usePrograms("test");
     const ci = generateKeyPairSync("ed25519");

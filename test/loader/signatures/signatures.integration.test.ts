@@ -27,7 +27,7 @@ const signed = signedRepositories();
 const keyOf = (name: string) => signed.get(name)?.publicKey ?? "";
 
 /** Signatures made by real cosign releases, served by a real registry. */
-describe.skipIf(!haveDockerRegistry())("integration/loader/signatures", () => {
+describe.skipIf(!haveDockerRegistry())("loader/signatures", () => {
   const programs = usePrograms("test");
   let registry: DockerRegistry;
 

@@ -23,7 +23,7 @@ requires:
 const CREDENTIALS = { db: { url: "postgres://u:hunter2@db" } };
 
 /** HTTP sources, with the scripted registry acting as a plain web server. */
-describe("smoke/http-modules", () => {
+describe("loader/sources/http", () => {
   const programs = usePrograms("suite");
   let server: ScriptedRegistry;
   let program: Program;

@@ -12,7 +12,7 @@ const LOGIN = { username: "robot", password: "hunter2" };
 const HOOK_POLICY = `permit (principal, action == Action::"pullModule", resource);
 permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap");`;
 
-describe("smoke/oci-modules", () => {
+describe("loader/sources/oci", () => {
   const programs = usePrograms("suite");
   let registry: ScriptedRegistry;
   let program: Program;

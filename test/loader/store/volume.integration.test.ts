@@ -43,7 +43,7 @@ function mounted(...mount: readonly string[]): readonly string[] {
 
 /** The cache directory on volumes configured as in Kubernetes pods. */
 describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
-  "integration/loader/volume",
+  "loader/store/volume",
   () => {
     const programs = usePrograms("test");
     let volume: string;

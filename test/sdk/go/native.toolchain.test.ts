@@ -8,7 +8,7 @@ import { missingTool } from "../../support/tools.js";
 import { moduleRun } from "../../support/harness/command.js";
 import { tempDir } from "../../support/harness/workspace.js";
 
-describe.skipIf(missingTool("go"))("integration/go-native", () => {
+describe.skipIf(missingTool("go"))("sdk/go/native", () => {
   it("the Go template serves natively, with the step's config as its input", async () => {
     const folder = join(root, "examples/go");
 

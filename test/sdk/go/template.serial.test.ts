@@ -8,7 +8,7 @@ import { buildExample, expectGreeting } from "../../support/examples.js";
 import { missingTool } from "../../support/tools.js";
 import { tempDir } from "../../support/harness/workspace.js";
 
-describe.skipIf(missingTool("go"))("integration/examples-go", () => {
+describe.skipIf(missingTool("go"))("sdk/go/template", () => {
   it.each(["go-raw", "go"])(
     "%s returns the expected greeting from baseline code and from its snapshot",
     async (example) => {

@@ -29,7 +29,7 @@ const INIT = `${CLI} module init . --lang python`;
 const RUNNER =
   "class Runner:\n    async def RunFunction(self, req, _):\n        pass\n";
 
-describe("integration/python/build", { timeout: TIMEOUT_MS }, () => {
+describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
   let parent: string;
   beforeAll(() => {
     parent = tempDir();

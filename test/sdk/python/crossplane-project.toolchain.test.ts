@@ -17,7 +17,7 @@ const NATIVE = "--native '.venv-module/bin/python -m function.main'";
 
 /** The tests run in order, and each builds on the project that the previous one left. */
 describe.skipIf(missingPythonTools())(
-  "integration/python/crossplane-project",
+  "sdk/python/crossplane-project",
   { timeout: TIMEOUT_MS },
   () => {
     let project: string;

@@ -126,7 +126,7 @@ const STARTUP = [
   "    httpx.get(url, follow_redirects=False)",
 ];
 
-describe.skipIf(missingPythonTools())("integration/python/environment", () => {
+describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
   let dir: string;
   let project: string;
   let buildOutput: string;

@@ -16,7 +16,7 @@ const TEMPLATE = textOf("sdk/rust/template/src/lib.rs");
 const IGNORES_ERRORS = textOf("test/guests/examples/rust/denials_lib.rs");
 const TMP = "requires: {filesystem: {privateTmp: true}}\n";
 
-describe.skipIf(missingTool("rustc"))("integration/rust-denials", () => {
+describe.skipIf(missingTool("rustc"))("sdk/rust/denials", () => {
   let dir: string;
   const at = (file: string) => join(dir, "greeter", file);
 

@@ -83,7 +83,7 @@ const responses = some({
 );
 
 /** The template's codec in Node.js, against protobuf-es and the SDK's own codec. */
-describe("integration/typescript-codec", { timeout: 3_600_000 }, () => {
+describe("sdk/typescript/codec", { timeout: 3_600_000 }, () => {
   let guest;
 
   beforeAll(async () => {

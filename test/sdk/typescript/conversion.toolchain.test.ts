@@ -74,7 +74,7 @@ beforeAll(async () => {
   });
 });
 
-describe("integration/typescript-conversion: a function on the official SDK", () => {
+describe("sdk/typescript/conversion: a function on the official SDK", () => {
   let project = "";
   let before: Record<string, string>;
   let after: Record<string, string>;
@@ -580,7 +580,7 @@ describe("integration/typescript-conversion: a function on the official SDK", ()
   });
 });
 
-describe("integration/typescript-conversion: build errors", () => {
+describe("sdk/typescript/conversion: build errors", () => {
   it("names every unsupported import", async () => {
     const project = await writeProject({
       "function.ts": `import { execSync } from "node:child_process";
@@ -694,7 +694,7 @@ export const compose: ComposeFunction = () => {};`,
   }
 });
 
-describe("integration/typescript-conversion: finding the function", () => {
+describe("sdk/typescript/conversion: finding the function", () => {
   const handler = (head: string, members = "") =>
     `${head} {\n${members}  async RunFunction(req) {\n  }\n}\n`;
 

@@ -11,7 +11,7 @@ import { tempDir } from "../../support/harness/workspace.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 
-describe("integration/typescript: a workspace of another package manager", () => {
+describe("sdk/typescript/package-managers: a workspace of another package manager", () => {
   const parent = tempDir();
 
   it.each([

@@ -5,7 +5,7 @@ import { collate } from "../../../sdk/typescript/guest/parity/collation.js";
 import { timsort } from "../../../sdk/typescript/guest/parity/timsort.js";
 
 /** typescript-conversion.test.ts checks that a module uses these functions. */
-describe("integration/typescript-parity: algorithms that must match Node.js", () => {
+describe("sdk/typescript/parity: algorithms that must match Node.js", () => {
   const COMPARATORS = [
     (a, b) => a - b,
     (a, b) => (a > b ? 1 : -1),

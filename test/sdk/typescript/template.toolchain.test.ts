@@ -32,7 +32,7 @@ const NAME = "team-labels";
 const TIMEOUT_MS = 600_000;
 
 /** The template as `module init` writes it, with another name and location. */
-describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
+describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
   let dir: string;
   let folder: string;
   let built: CommandResult;
@@ -267,45 +267,39 @@ describe("integration/example-typescript", { timeout: TIMEOUT_MS }, () => {
   );
 });
 
-describe(
-  "integration/example-typescript/legacy",
-  { timeout: TIMEOUT_MS },
-  () => {
-    it("builds and runs a project from before the template used the SDK", async () => {
-      const dir = tempDir();
-      const options = {
-        cwd: dir,
-        env: { ...process.env, ...SHARED_CACHE },
-      };
-      await writeLegacyProject(dir);
+describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
+  it("builds and runs a project from before the template used the SDK", async () => {
+    const dir = tempDir();
+    const options = {
+      cwd: dir,
+      env: { ...process.env, ...SHARED_CACHE },
+    };
+    await writeLegacyProject(dir);
 
-      expect(
-        await execute(PROGRAM, ["module", "build"], options),
-      ).toMatchObject({
-        code: 0,
-        stderr: expect.stringContaining("own adapter, src/wasmfn.ts"),
-      });
-      const args = [
-        "module",
-        "run",
-        "out/greeter.wasm",
-        "--xr",
-        join(templateDir("typescript"), "xr.yaml"),
-      ];
-      const greeted = await execute(
-        PROGRAM,
-        [...args, "--config", "{greeting: hi}"],
-        options,
-      );
-
-      expect(greeted).toMatchObject({ code: 0 });
-      expect(greeted.stderr).toContain("info: greeted composite=world");
-      expect(greeted.stdout).toContain("greeting: hi, world");
+    expect(await execute(PROGRAM, ["module", "build"], options)).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("own adapter, src/wasmfn.ts"),
     });
-  },
-);
+    const args = [
+      "module",
+      "run",
+      "out/greeter.wasm",
+      "--xr",
+      join(templateDir("typescript"), "xr.yaml"),
+    ];
+    const greeted = await execute(
+      PROGRAM,
+      [...args, "--config", "{greeting: hi}"],
+      options,
+    );
 
-describe("integration/example-typescript/helpers", () => {
+    expect(greeted).toMatchObject({ code: 0 });
+    expect(greeted.stderr).toContain("info: greeted composite=world");
+    expect(greeted.stdout).toContain("greeting: hi, world");
+  });
+});
+
+describe("sdk/typescript/template", () => {
   const request = {
     observed: { composite: { resource: { spec: { replicas: "three" } } } },
     input: { zones: ["a", "b"], network: { mtu: 1500 }, size: null },

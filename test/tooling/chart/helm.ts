@@ -7,7 +7,6 @@ import { parseAllDocuments } from "yaml";
 
 import { root } from "../../support/committed-files.js";
 import type { Program, Programs } from "../../support/harness/programs.js";
-import { tempDir } from "../../support/harness/workspace.js";
 
 export const CHART = join(root, "charts/function-wasm");
 export const PACKAGE = `registry.example.org/function-wasm@sha256:${"a".repeat(64)}`;
@@ -50,12 +49,6 @@ export function parseManifests(text: string) {
   const pod = find("DeploymentRuntimeConfig").spec.deploymentTemplate.spec
     .template;
   return { objects, find, pod: pod.spec, podMetadata: pod.metadata };
-}
-
-/** A directory that is removed after the test. */
-export function temporaryDir(): string {
-  const dir = tempDir();
-  return dir;
 }
 
 /** The inputs that Crossplane and the cluster provide to a pod. */

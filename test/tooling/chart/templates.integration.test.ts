@@ -10,14 +10,8 @@ import { parse } from "yaml";
 import { committedFiles, root, textOf } from "../../support/committed-files.js";
 import { deploymentRuntimeConfigSchema } from "../package/deployment-runtime-config.js";
 import { missingTool } from "../../support/tools.js";
-import {
-  CHART,
-  helm,
-  PACKAGE,
-  render,
-  template,
-  temporaryDir,
-} from "./helm.js";
+import { CHART, helm, PACKAGE, render, template } from "./helm.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const SELECTOR = { matchLabels: { "pkg.crossplane.io/function": "wasm" } };
 
@@ -417,7 +411,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   });
 
   it("generates the manifests in examples/package: run `npm run examples`", async () => {
-    const dir = temporaryDir();
+    const dir = tempDir();
 
     await promisify(execFile)(
       process.execPath,
@@ -433,7 +427,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   });
 
   it("packages the chart with the release's version and Function package reference", async () => {
-    const dir = temporaryDir();
+    const dir = tempDir();
     const { version } = JSON.parse(textOf("package.json"));
 
     await promisify(execFile)(

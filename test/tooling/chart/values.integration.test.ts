@@ -7,14 +7,8 @@ import { parse } from "yaml";
 
 import { textOf } from "../../support/committed-files.js";
 import { missingTool } from "../../support/tools.js";
-import {
-  CHART,
-  PACKAGE,
-  parseManifests,
-  render,
-  template,
-  temporaryDir,
-} from "./helm.js";
+import { CHART, PACKAGE, parseManifests, render, template } from "./helm.js";
+import { tempDir } from "../../support/harness/workspace.js";
 
 const DEFAULTS = parse(textOf("charts/function-wasm/values.yaml"));
 /** The top-level values of the first released chart. */
@@ -65,7 +59,7 @@ function nulls(values: object, depth: number, prefix = "") {
 
 /** The chart as `helm upgrade --reuse-values` sees it: the old values replace values.yaml. */
 function chartWithOldValues(): string {
-  const dir = temporaryDir();
+  const dir = tempDir();
   cpSync(CHART, dir, { recursive: true });
   const values = {
     ...Object.fromEntries(FIRST_RELEASE.map((key) => [key, DEFAULTS[key]])),
@@ -76,7 +70,7 @@ function chartWithOldValues(): string {
 }
 
 function parentChart(values: object): string {
-  const dir = temporaryDir();
+  const dir = tempDir();
   const name = "function-wasm";
   cpSync(CHART, join(dir, "charts", name), { recursive: true });
   const dependencies = [{ name, version: "*", condition: `${name}.enabled` }];

@@ -68,7 +68,7 @@ beforeEach(async () => {
   await chmod(dir, 0o755);
 });
 
-describe("integration/package", () => {
+describe("tooling/package/npm", () => {
   it.each(installMethods)(
     "$name installs a command that builds, serves, renders and inspects",
     async ({ install }) => {

@@ -24,7 +24,7 @@ const UID = 31_337;
 
 /** Builds the image and the package, and runs them without Docker or Kubernetes. */
 describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
-  "integration/package",
+  "tooling/package/run",
   () => {
     let dir: string;
     let image: Image;

@@ -28,7 +28,7 @@ interface Inspected {
 }
 
 /** Reads the output of scripts/build-xpkg.mjs with an independent tool. */
-describe.skipIf(missingTool("skopeo"))("integration/package/skopeo", () => {
+describe.skipIf(missingTool("skopeo"))("tooling/package/skopeo", () => {
   let dir: string;
   const pathTo = (name: string) => path.join(dir, name);
 

@@ -53,7 +53,7 @@ const REGION =
 const NEEDS_PASSWORD =
   "could not be compared: needs observed.resources.db.connectionDetails, which is redacted or missing";
 
-describe.skipIf(missingTool("go"))("integration/module compare", () => {
+describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
   const {
     at,
     build,

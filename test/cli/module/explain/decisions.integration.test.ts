@@ -52,7 +52,7 @@ beforeAll(async () => {
   );
 });
 
-describe("integration/validate --requests", () => {
+describe("cli/module/explain/decisions --requests", () => {
   async function validate(args: string) {
     const ended = await run(`validate --module-dir . --output json ${args}`);
     const verdicts = ended.stdout
@@ -187,7 +187,7 @@ describe("integration/validate --requests", () => {
   });
 });
 
-describe("integration/module explain", () => {
+describe("cli/module/explain/decisions explain", () => {
   const explain = (args: string) =>
     run(`module explain --module-dir . ${args}`);
 

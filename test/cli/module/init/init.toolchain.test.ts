@@ -20,7 +20,7 @@ import { PROGRAM } from "../../../support/harness/command.js";
 const LANGUAGES = ["go", "rust", "typescript", "python"];
 const UNCHANGED = /^module init: all files already exist.*\n$/u;
 
-describe("integration/module init", () => {
+describe("cli/module/init", () => {
   let dir = "";
 
   beforeAll(() => {

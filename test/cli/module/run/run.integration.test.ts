@@ -10,7 +10,7 @@ import { tempDir } from "../../../support/harness/workspace.js";
 import { runInProcess } from "../../../support/harness/in-process.js";
 import { runCli, startCli } from "../../../support/harness/command.js";
 
-describe("integration/module run", () => {
+describe("cli/module/run", () => {
   let dir = "";
   const at = (name: string) => join(dir, name);
 

@@ -21,7 +21,7 @@ const MAX_RUN_MS = 280_000;
  * Checks that the soak test runs. Its timing targets need an idle machine, so they are relaxed
  * here.
  */
-describe.skipIf(missingTool("go"))("integration/soak", () => {
+describe.skipIf(missingTool("go"))("tooling/bench/soak", () => {
   // Takes minutes with a cold Go cache.
   beforeAll(buildGrpcGoClient, 300_000);
 

@@ -77,7 +77,7 @@ function unedited(...steps: [string, string, object?][]) {
 }
 
 describe.skipIf(missingTool("go"))(
-  "integration/module compare with a server",
+  "cli/module/compare/server compare with a server",
   () => {
     const { build, compare, record, run, write } = withBuckets(
       useInProcessWorkspace(),

@@ -18,7 +18,7 @@ const thing = (spec) => ({
   desired: { resources: { thing: { resource: { kind: "Thing", spec } } } },
 });
 
-describe("integration/module compare with varying fields", () => {
+describe("cli/module/compare/variation compare with varying fields", () => {
   const { compare, write } = useInProcessWorkspace();
   beforeAll(() => {
     for (const name of ["one", "two"])
