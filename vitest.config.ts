@@ -78,6 +78,14 @@ export default defineConfig(({ mode }) => ({
       "test/support/output/output-check.ts",
       "test/support/shared-cache.ts",
     ],
+    // scripts/coverage.ts adds the programs that tests start.
+    coverage: {
+      include: ["src/**/*.ts"],
+      exclude: ["src/gen"],
+      reporter: "json",
+      reportsDirectory: "build/coverage/tests",
+      reportOnFailure: true,
+    },
     reporters: [
       mode === "fast" ? "minimal" : "default",
       ...(report === undefined ? [] : [ciReporter(report)]),
