@@ -143,7 +143,9 @@ def _digests(environment: Environment, wanted: dependencies.Dependencies) -> lis
 def _install(environment: Environment, wanted: dependencies.Dependencies) -> None:
     print(f"installing dependencies in {environment.root}", file=sys.stderr)
     python, task = environment.python, installers.TASK
-    run(task, sys.executable, "-m", "venv", environment.root)
+    # venv takes seconds to find out that pip is already installed.
+    options = ["--without-pip"] if (environment.packages / "pip").is_dir() else []
+    run(task, sys.executable, "-m", "venv", *options, environment.root)
     (environment.root / ".gitignore").write_text("*\n")
     installers.install(python, wanted, *TOOLS)
     pins = [f"{name}=={version}" for name, version in module_versions().items()]
