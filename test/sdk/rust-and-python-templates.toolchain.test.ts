@@ -24,9 +24,8 @@ import {
   Severity,
   StateSchema,
 } from "../../src/gen/run_function_pb.js";
-import { WORKLOADS } from "../../src/runtime/profiles.js";
 import { root } from "../support/committed-files.js";
-import { MiB, startEngine } from "../support/engine.js";
+import { MiB } from "../support/engine.js";
 import {
   missingPythonTools,
   PYTHON_EXTENSIONS,
@@ -38,6 +37,7 @@ import { writeTemplate } from "../support/templates.js";
 import { SHARED_CACHE } from "../support/shared-cache.js";
 import { tempDir } from "../support/harness/workspace.js";
 import { CLI, runCommand } from "../support/harness/command.js";
+import { startSharedEngine } from "./engine.js";
 
 const TIMEOUT_MS = 900_000;
 
@@ -158,7 +158,7 @@ describe("sdk/rust-and-python-templates", { timeout: TIMEOUT_MS }, () => {
       });
 
       it("preserves unknown fields, and keeps the desired state on failure", async () => {
-        const engine = await startEngine(WORKLOADS.fewRuns);
+        const engine = await startSharedEngine();
         try {
           const bytes = await readFile(at(`out/${NAME}.wasm`));
           const module = await engine.load(bytes);

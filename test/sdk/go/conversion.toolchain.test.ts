@@ -18,6 +18,7 @@ import { local, requireFromModuleCache } from "../../support/go-project.js";
 import { missingTool } from "../../support/tools.js";
 import { PROGRAM, moduleRun } from "../../support/harness/command.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
 
 const FIXTURE = join(root, "test/guests/go-function");
 const LIBRARY = "example.com/function-wasm-test/server";
@@ -39,9 +40,7 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
   const at = (path: string) => join(dir, "a function", path);
   const build = () => run(at("build"), []);
   const call = (...args: string[]) =>
-    moduleRun([at("out/function-greeter.wasm"), ...args], {
-      XDG_CACHE_HOME: join(dir, "cache"),
-    });
+    moduleRun([at("out/function-greeter.wasm"), ...args], SHARED_CACHE);
   function edit(path: string, from: string, to: string): void {
     const text = readFileSync(at(path), "utf8");
     expect(text).toContain(from);
@@ -194,9 +193,10 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
 
       expect(built.code, built.output).toBe(0);
       expect(readFileSync(join(fn, "go.mod"), "utf8")).toBe(goMod);
-      const ran = await moduleRun([join(fn, "out/function-greeter.wasm")], {
-        XDG_CACHE_HOME: join(dir, "cache"),
-      });
+      const ran = await moduleRun(
+        [join(fn, "out/function-greeter.wasm")],
+        SHARED_CACHE,
+      );
       expect(ran).toMatchObject({
         code: 0,
         stdout: expect.stringContaining("default-region"),

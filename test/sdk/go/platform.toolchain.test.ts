@@ -20,6 +20,7 @@ import { project } from "../../support/harness/workspace.js";
 import { startNativeFunction } from "../../support/native-function.js";
 import { composition, xr } from "../../support/buckets.js";
 import { CLI } from "../../support/harness/command.js";
+import { SHARED_CACHE } from "../../support/shared-cache.js";
 
 const GUESTS = join(root, "test/guests");
 
@@ -87,7 +88,9 @@ async function followMigration({ dir, run, write }, server, module) {
     .replaceAll("registry.example.org", registry.authority)
     .match(/(?<=^function-wasm ).*/gmu);
   const cli = (args) =>
-    run(`XDG_CACHE_HOME=${dir}/cache DOCKER_CONFIG=${dir} ${CLI} ${args}`);
+    run(
+      `XDG_CACHE_HOME=${SHARED_CACHE.XDG_CACHE_HOME} DOCKER_CONFIG=${dir} ${CLI} ${args}`,
+    );
   write({
     "xrs.yaml": xr("a/public", {}),
     "observed.yaml": { apiVersion: "v1", kind: "List", items: [] },
@@ -145,7 +148,7 @@ describe.skipIf(missingTool("go") || !haveDockerRegistry())(
         "xrs/private.yaml": xr("a/private", { private: true }),
       });
       const server = await startContainer(join(dir, "container"));
-      const compare = `XDG_CACHE_HOME=${dir}/cache ${CLI} module compare ${server} ${module} --composition composition.yaml --function function-storage`;
+      const compare = `XDG_CACHE_HOME=${SHARED_CACHE.XDG_CACHE_HOME} ${CLI} module compare ${server} ${module} --composition composition.yaml --function function-storage`;
       const env = "--env WORKSPACE=payments";
 
       expect(await run(`${compare} --xrs xrs/public.yaml`, 1)).toMatch(

@@ -28,7 +28,6 @@ import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../../../src/gen/run_function_pb.js";
-import { WORKLOADS } from "../../../src/runtime/profiles.js";
 import { root } from "../../support/committed-files.js";
 import { describeBackgroundWork } from "../../support/background-work.js";
 import {
@@ -37,7 +36,6 @@ import {
   HOUR_MS,
   MiB,
   refusal,
-  startEngine,
   type TestEngine,
 } from "../../support/engine.js";
 import { missingPythonTools } from "../../support/python-project.js";
@@ -47,6 +45,7 @@ import { createCertificateAuthorities } from "../../support/harness/certificates
 import { PYTHON_CASES } from "../background-cases.js";
 import { DENIED_CASES, ORDINARY_CASES } from "./denial-cases.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { startSharedEngine } from "../engine.js";
 
 const TIMEOUT_MS = 900_000;
 const SOURCE = join(root, "test/guests/python-sdk");
@@ -71,10 +70,7 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     await writeFile(join(project, "crossplane/secret.yaml"), "hunter2");
     await succeed(`${CLI} module init . --lang python`);
     buildOutput = await succeed("./build", await onlyTheReleasePackage());
-    engine = await startEngine({
-      ...WORKLOADS.fewRuns,
-      timeoutLimitMs: HOUR_MS,
-    });
+    engine = await startSharedEngine();
     module = await engine.load(
       await readFile(join(project, "out/function-buckets.wasm")),
     );

@@ -13,19 +13,14 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import type { Denial } from "../../../src/common/denials.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
 import { RunFunctionResponseSchema } from "../../../src/gen/run_function_pb.js";
-import { WORKLOADS } from "../../../src/runtime/profiles.js";
-import {
-  HOUR_MS,
-  MiB,
-  startEngine,
-  type TestEngine,
-} from "../../support/engine.js";
+import { HOUR_MS, MiB, type TestEngine } from "../../support/engine.js";
 import {
   missingPythonTools,
   skipBytecodePass,
 } from "../../support/python-project.js";
 import { CLI, shell } from "../../support/harness/command.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { startSharedEngine } from "../engine.js";
 
 const FILES = {
   "shared/pyproject.toml": [
@@ -148,10 +143,7 @@ describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
     expect(built.code, built.output).toBe(0);
     buildOutput = built.output;
     wasm = await readFile(join(project, "out/fn.wasm"));
-    engine = await startEngine({
-      ...WORKLOADS.fewRuns,
-      timeoutLimitMs: HOUR_MS,
-    });
+    engine = await startSharedEngine();
     module = await engine.load(wasm);
   }, 900_000);
   afterAll(async () => {

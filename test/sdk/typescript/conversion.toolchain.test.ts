@@ -16,7 +16,6 @@ import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { realisticStates } from "../../../bench/realistic-state.js";
-import { WORKLOADS } from "../../../src/runtime/profiles.js";
 import {
   RunFunctionRequestSchema,
   RunFunctionResponseSchema,
@@ -34,7 +33,6 @@ import {
   HOUR_MS,
   MiB,
   refusal,
-  startEngine,
   type TestEngine,
 } from "../../support/engine.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
@@ -50,6 +48,7 @@ import {
   moduleRun,
   runCommand,
 } from "../../support/harness/command.js";
+import { startSharedEngine } from "../engine.js";
 
 const SDK = "@crossplane-org/function-sdk-typescript";
 const FIXTURE = join(root, "test/guests/typescript/function");
@@ -96,10 +95,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
     expect(built.code, buildOutput).toBe(0);
     after = await contents(project);
     wasm = join(project, "out/function-app.wasm");
-    engine = await startEngine({
-      ...WORKLOADS.fewRuns,
-      timeoutLimitMs: HOUR_MS,
-    });
+    engine = await startSharedEngine();
     lease = await engine.load(await readFile(wasm));
 
     // The project's own build must still work.
