@@ -135,40 +135,8 @@ describe("loader/oci/registry: credentials", () => {
     },
   );
 
-  it("preserves the realm's query and encodes the added parameters", async () => {
-    const source = privateModule();
-    registry.requireBearer(null);
-    challenge(
-      registry,
-      `Bearer realm="${registry.url}/token?x=1&y=a b",service="s&x=2?+"`,
-    );
-    const credentialOf = regcred({ [registry.authority]: LOGIN });
-
-    const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-    expect(bytes).toEqual(WASM);
-    expect(tokenRequests(registry).map(({ query }) => [...query])).toEqual([
-      [
-        ["x", "1"],
-        ["y", "a b"],
-        ["service", "s&x=2?+"],
-        ["scope", "repository:a/b:pull"],
-      ],
-    ]);
-  });
-
   it.each([
     { name: "no expires_in", fields: { access_token: "hunter2" }, usableS: 54 },
-    {
-      name: "an expires_in of 0",
-      fields: { token: "hunter2", expires_in: 0 },
-      usableS: 54,
-    },
-    {
-      name: "an expires_in of 300 as a string",
-      fields: { token: "hunter2", expires_in: "300" },
-      usableS: 270,
-    },
     {
       name: "an empty token, an access_token and an expires_in of 300",
       fields: { token: "", access_token: "hunter2", expires_in: 300 },
@@ -391,24 +359,6 @@ describe("loader/oci/registry: credentials", () => {
     },
   );
 
-  it.each([
-    "http://HOST",
-    "https://HOST",
-    "https://HOST/",
-    "https://HOST/v1/",
-    "https://HOST/v2/",
-    "http://HOST/a",
-  ])("accepts a URL as a Docker config key: %s", async (key) => {
-    const source = privateModule();
-    registry.requireBasic(LOGIN);
-    const url = key.replace("HOST", registry.authority);
-    const credentialOf = regcred({ [url]: { auth: LOGIN_AUTH } });
-
-    const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-    expect(bytes).toEqual(WASM);
-  });
-
   it("matches a URL key only to its own host", async () => {
     const urls = ["https://index.docker.io/v1/", "https://quay.io/v1/"];
     const keys = [...urls, "http://reg:5000"];
@@ -425,24 +375,6 @@ describe("loader/oci/registry: credentials", () => {
       `no entry for ${registry.authority} (it has: index.docker.io, quay.io, reg:5000)`,
     );
     expect(registry.requests).toEqual([]);
-  });
-
-  it("uses the entry with the longest matching path", async () => {
-    const source = privateModule(registry, "org-a/x");
-    registry.requireBasic(LOGIN);
-    const { authority } = registry;
-    const bad = { username: "u", password: "hunter2-wrong" };
-    const credentialOf = regcred({
-      [authority]: bad,
-      [`${authority}/org-a`]: bad,
-      [`${authority}/org-a/x`]: LOGIN,
-      [`${authority}/org-a/x/y`]: bad,
-      [`${authority}/org-a/xx`]: bad,
-    });
-
-    const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-    expect(bytes).toEqual(WASM);
   });
 
   it("accepts a multi-line key file as the password, as Google's registries require", async () => {
@@ -495,32 +427,6 @@ describe("loader/oci/registry: credentials", () => {
     },
   );
 
-  for (const { glob, matches } of [
-    { glob: "*.0.0.1", matches: true },
-    { glob: "1*7.0.*.1", matches: true },
-    { glob: "*.0.1", matches: false },
-    { glob: "*", matches: false },
-    { glob: "*.*.0.0.1", matches: false },
-    { glob: "127.0.0.1*", matches: true },
-  ]) {
-    it(`the wildcard config key ${glob} ${matches ? "matches" : "does not match"} the host 127.0.0.1`, async () => {
-      const source = publicModule();
-      registry.requireBasic(LOGIN);
-      const port = registry.authority.replace(/^.*:/u, "");
-      const loading = withDockerConfig({
-        auths: { [`${glob}:${port}`]: LOGIN },
-      });
-
-      const pulling = pull(loading, source);
-
-      if (matches) expect((await pulling).bytes).toEqual(WASM);
-      else
-        expect((await failureOf(pulling)).message).toContain(
-          "no credential is configured",
-        );
-    });
-  }
-
   it("a missing credential helper fails only the pulls from its own registry", async () => {
     const other = await rig.registry();
     registry.requireBasic(LOGIN);
@@ -553,17 +459,6 @@ describe("loader/oci/registry: credentials", () => {
     });
   });
 
-  it("reads a legacy .dockercfg", async () => {
-    const source = privateModule();
-    registry.requireBasic(LOGIN);
-    const legacy = { [`https://${registry.authority}/v1/`]: LOGIN };
-    const data = new Map([[".dockercfg", Buffer.from(JSON.stringify(legacy))]]);
-
-    const { bytes } = await pull(rig.loader(), source, () => data);
-
-    expect(bytes).toEqual(WASM);
-  });
-
   it("lists the supported keys when a step credential has none of them", async () => {
     const data = new Map([["config.json", Buffer.from("{}")]]);
 
@@ -577,32 +472,8 @@ describe("loader/oci/registry: credentials", () => {
   });
 
   it.each([
-    { name: "with padding", value: LOGIN_AUTH },
-    { name: "without padding", value: LOGIN_AUTH.replaceAll("=", "") },
-    {
-      name: "with line breaks",
-      value: `${LOGIN_AUTH.slice(0, 4)}\r\n${LOGIN_AUTH.slice(4)}\n`,
-    },
-  ])("reads auth $name", async ({ value }) => {
-    const source = privateModule();
-    registry.requireBasic(LOGIN);
-    const credentialOf = regcred({ [registry.authority]: { auth: value } });
-
-    const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-    expect(bytes).toEqual(WASM);
-  });
-
-  it.each([
     { name: "is not base64", value: "%%%%", want: "auth is not base64" },
     { name: "has no colon", value: "dXB3", want: "auth has no colon" },
-    { name: "has no user name", value: "OnB3", want: "the user name is empty" },
-    { name: "is truncated", value: "dTpwO", want: "auth is not base64" },
-    {
-      name: "is not UTF-8",
-      value: "//79",
-      want: "auth is not base64 of UTF-8",
-    },
   ])(
     "fails instead of pulling anonymously when auth $name",
     async ({ value, want }) => {

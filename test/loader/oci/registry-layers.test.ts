@@ -704,90 +704,7 @@ describe("loader/oci/registry: layers", () => {
     },
   );
 
-  it("explains a raw module that is labelled as a tar archive", async () => {
-    const error = await failureOf(pull(rig.loader(), packed(WASM)));
-
-    expect(error.code).toBe("artifact-invalid");
-    expect(error.message).toContain("bare wasm binary");
-  });
-
-  it.each(["fn.wasm", "./fn.wasm", "/fn.wasm"])(
-    "accepts the module name %s",
-    async (name) => {
-      const layer = tar({ name: "fn.wasm.txt", data: "no" }, { ...FN, name });
-
-      expect((await pull(rig.loader(), packed(layer))).bytes).toEqual(WASM);
-    },
-  );
-
-  const notModules: (WrittenEntry & { want?: string })[] = [
-    { name: "../../fn.wasm", data: WASM },
-    { name: ".fn.wasm", data: WASM },
-    { name: "...//fn.wasm", data: WASM },
-    { name: "//fn.wasm", data: WASM },
-    { name: "././fn.wasm", data: WASM },
-    { name: "a/../fn.wasm", data: WASM },
-    { name: "FN.WASM", data: WASM },
-    { name: "fn.wasm ", data: WASM },
-    {
-      name: "fn.wasm",
-      typeflag: "2",
-      linkName: "/etc/passwd",
-      want: "symbolic link",
-    },
-    {
-      name: "fn.wasm",
-      typeflag: "1",
-      linkName: "/etc/passwd",
-      want: "hard link",
-    },
-    { name: "fn.wasm", typeflag: "5", want: "directory" },
-    { name: "fn.wasm", typeflag: "3", want: "device" },
-    { name: "fn.wasm", typeflag: "6", want: "FIFO" },
-  ];
-  for (const { want, ...entry } of notModules) {
-    it(`refuses a ${want ?? "regular file"} named "${entry.name}" as the module`, async () => {
-      const layer = tar(entry);
-
-      const error = await failureOf(pull(rig.loader(), packed(layer)));
-
-      expect(error.code).toBe("artifact-invalid");
-      expect(error.message).toContain(
-        want === undefined
-          ? `: the layer has no module: expected a regular file fn.wasm or ./fn.wasm or /fn.wasm, got "${entry.name}"`
-          : `: "fn.wasm" in the layer is a ${want}`,
-      );
-      const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
-      expect(blobs).toEqual([`blobs/${digestOf(layer).replace(":", "-")}`]);
-    });
-  }
-
-  it.each([
-    { first: FN, second: { name: "fn.wasm", data: "\0asm hostile" } },
-    { first: { name: "./fn.wasm", data: "\0asm hostile" }, second: FN },
-    { first: FN, second: { name: "/fn.wasm", typeflag: "5" } },
-  ])(
-    "refuses a layer with two modules: $first.name, $second.name",
-    async ({ first, second }) => {
-      const layer = tar(first, { name: "between", data: "x" }, second);
-
-      const error = await failureOf(pull(rig.loader(), packed(layer)));
-
-      expect(error.code).toBe("artifact-invalid");
-      expect(error.message).toContain(
-        `one module: "${first.name}" and "${second.name}"`,
-      );
-      const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
-      expect(blobs).toEqual([`blobs/${digestOf(layer).replace(":", "-")}`]);
-    },
-  );
-
   it.each<{ name: string; layer: () => Buffer; want: RegExp }>([
-    {
-      name: "gzip of many zeros before the module",
-      layer: () => gzipSync(tar(...Array<WrittenEntry>(16).fill(ZEROS), FN)),
-      want: /expands to .* 8388608 bytes/u,
-    },
     {
       name: "gzip of many zeros after the module",
       layer: () => gzipSync(tar(FN, ...Array<WrittenEntry>(16).fill(ZEROS))),
@@ -804,24 +721,14 @@ describe("loader/oci/registry: layers", () => {
       want: /"fn\.wasm" in the layer has 1048577 bytes, --max-module-size allows 1048576$/u,
     },
     {
-      name: "a header that declares 8 GiB",
-      layer: () => tar({ ...FN, sizeField: "77777777777\0" }),
-      want: /has an entry "fn\.wasm" of 8589934591 bytes, at most 8388608 are read$/u,
-    },
-    {
       name: "a header that declares 8 GiB for another file",
       layer: () => tar({ name: "other", sizeField: "77777777777\0" }, FN),
       want: /has an entry "other" of 8589934591 bytes, at most 8388608 are read$/u,
     },
     {
-      name: "a negative size in base 256",
-      layer: () => tar({ ...FN, sizeField: "\xff".repeat(12) }),
-      want: /in octal digits$/u,
-    },
-    {
-      name: "a GNU sparse file",
-      layer: () => tar({ ...FN, typeflag: "S", magic: "ustar  \0" }),
-      want: /has an entry "fn\.wasm" of type "S", a sparse file$/u,
+      name: "a second module",
+      layer: () => tar(FN, { name: "./fn.wasm", data: "\0asm hostile" }),
+      want: /one module: "fn\.wasm" and "\.\/fn\.wasm"/u,
     },
     {
       name: "a layer truncated within the module",

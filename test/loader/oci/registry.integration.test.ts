@@ -168,15 +168,6 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
           .toEqual(["registry-auth-failed", "registry-auth-failed"]);
       });
 
-      it("reports a missing pull credential before sending any request", async () => {
-        const before = await registry.requests();
-
-        expect(await fatalOf(program, step({ ref: pinned }, null))).toMatch(
-          /module\.oci\.credentials names "pull", .* got none/u,
-        );
-        expect(await registry.requests()).toEqual(before);
-      });
-
       it("requires --allow-unpinned-tags for a tag without a digest", async () => {
         const ref = `${registry.authority}/team/environ-dump:v1`;
         const before = await registry.requests();

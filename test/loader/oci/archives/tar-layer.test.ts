@@ -114,6 +114,7 @@ describe("loader/oci/archives/tar-layer", () => {
       { name: ".//fn.wasm" },
       { name: "//fn.wasm" },
       { name: "../" + "./fn.wasm" },
+      { name: "././fn.wasm" },
       { name: "d/../fn.wasm" },
       { name: "fn.wasm/" },
       { name: "fn.wasm/." },
