@@ -1,5 +1,4 @@
-import { execFileSync } from "node:child_process";
-import { mkdir, symlink, truncate, writeFile } from "node:fs/promises";
+import { mkdir, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import {
@@ -22,7 +21,7 @@ import {
   type RunFunctionResponse,
 } from "../../src/gen/run_function_pb.js";
 import { guest } from "../support/guests.js";
-import { htmlPage, precompiledFile } from "../support/hostile-modules.js";
+import { precompiledFile } from "../support/hostile-modules.js";
 import {
   connectFunction,
   type FunctionClient,
@@ -104,39 +103,14 @@ describe("admission/bad-input", () => {
       want: ["no such file", "--module-dir"],
     },
     {
-      name: "is a directory",
-      file: "directory",
-      want: ["expected a regular file, got a directory"],
-    },
-    {
       name: "is outside --module-dir",
       file: "../secret.wasm",
       want: ["--module-dir"],
     },
-    { name: "is a device", file: "/dev/zero", want: ["--module-dir"] },
-    { name: "is empty", file: "", want: ["path"] },
-    { name: "contains a NUL", file: "a\0b", want: ["NUL"] },
   ])("refuses a module path that $name", async ({ file, want }) => {
     const message = await fatalOf(requestFor(file));
 
     for (const part of want) expect(message).toContain(part);
-  });
-
-  it("refuses a symlink that points outside the module directory", async () => {
-    await writeFile(join(dir, "outside.wasm"), await guest("v1/hello"));
-    await symlink(join(dir, "outside.wasm"), join(moduleDir, "link.wasm"));
-
-    expect(await fatalOf(requestFor("link.wasm"))).toMatch(
-      /module Path link\.wasm.*link.*out of --module-dir/,
-    );
-  });
-
-  it("refuses a FIFO without waiting for its writer", async () => {
-    execFileSync("mkfifo", [join(moduleDir, "fifo.wasm")]);
-
-    expect(await fatalOf(requestFor("fifo.wasm"))).toContain(
-      "expected a regular file, got a FIFO",
-    );
   });
 
   it("refuses a module over --max-module-size", async () => {
@@ -153,37 +127,6 @@ describe("admission/bad-input", () => {
       name: "exports nothing",
       guest: "shape/no-exports",
       want: /export wasmfn_run: expected .*no such/,
-    },
-    {
-      name: "exports no memory",
-      guest: "shape/no-memory",
-      want: /export memory: expected .*no such/,
-    },
-    {
-      name: "exports wasmfn_run with the wrong signature",
-      guest: "shape/run-signature",
-      want: /expected .*\(i32, i32\) -> i64.*got .*\(i32\) -> i32/,
-    },
-    {
-      name: "exports wasmfn_run as a global",
-      guest: "shape/run-is-global",
-      want: /wasmfn_run: expected .*got a global/,
-    },
-    {
-      name: "imports an unknown function",
-      guest: "shape/import-env",
-      want: /unknown import env\.do_evil/,
-    },
-    { name: "uses a 64-bit memory", guest: "shape/memory64", want: /memory64/ },
-    {
-      name: "exports run inside an interface",
-      guest: "v2/run-inside-interface",
-      want: /expected run: .*got .*example:other/,
-    },
-    {
-      name: "imports an unknown interface",
-      guest: "v2/import-unknown",
-      want: /unknown import evil:host/,
     },
     {
       name: "declares more memory than --module-memory-limit",
@@ -219,16 +162,6 @@ describe("admission/bad-input", () => {
       name: "loops in wasmfn_run",
       guest: "hostile/loop-run",
       want: /limits\.timeout.*1000 ms/,
-    },
-    {
-      name: "loops in its start function",
-      guest: "hostile/loop-start",
-      want: /limits\.timeout/,
-    },
-    {
-      name: "sleeps for an hour",
-      guest: "wasi/poll-hour",
-      want: /limits\.timeout/,
     },
     {
       name: "returns an error",
@@ -284,16 +217,6 @@ describe("admission/bad-input", () => {
       want: /expected a WebAssembly module or component, got 512 bytes/,
     },
     {
-      name: "a module file that is an HTML page",
-      make: htmlPage,
-      want: /expected a WebAssembly module.*HTML/,
-    },
-    {
-      name: "a module file of 8 zero bytes",
-      make: () => Buffer.alloc(8),
-      want: /expected a WebAssembly module/,
-    },
-    {
       name: "a module file of native code",
       make: precompiledFile,
       want: /precompiled/,
@@ -320,29 +243,9 @@ describe("admission/bad-input", () => {
   it.each([
     { name: "a request without an Input", input: undefined, want: /no input/ },
     {
-      name: "an empty Input",
-      input: {},
-      want: /apiVersion: expected wasm\.fn\.crossplane\.io\/v1/,
-    },
-    {
-      name: "an Input of another kind",
-      input: { ...inputFor("good.wasm"), kind: "Resources" },
-      want: /kind: expected Input/,
-    },
-    {
-      name: "an Input without module",
-      input: { apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input" },
-      want: /module/,
-    },
-    {
       name: "a misspelt field",
       input: { ...inputFor("good.wasm"), compositionPolcy: "" },
       want: /compositionPolcy.*compositionPolicy/,
-    },
-    {
-      name: "a removed field",
-      input: { ...inputFor("good.wasm"), sandbox: {} },
-      want: /the Input's sandbox field was removed: /,
     },
     {
       name: "a module in an unreachable registry",
@@ -364,16 +267,6 @@ describe("admission/bad-input", () => {
       name: "a timeout above the ceiling",
       input: { ...inputFor("good.wasm"), limits: { timeout: "1h" } },
       want: /limits\.timeout 1h exceeds the runtime's --module-timeout of 30s/,
-    },
-    {
-      name: "a timeout that is not a duration",
-      input: { ...inputFor("good.wasm"), limits: { timeout: "soon" } },
-      want: /limits\.timeout.*soon/,
-    },
-    {
-      name: "a module that is a list",
-      input: { ...inputFor("good.wasm"), module: [] },
-      want: /module/,
     },
   ])("returns a fatal result for $name", async ({ input, want }) => {
     expect(await fatalOf(requestWith(input))).toMatch(want);

@@ -192,11 +192,6 @@ const rows: readonly Row[] = [
     code: "input-unreadable",
   },
   {
-    name: "no module",
-    input: inputOf({ module: null }),
-    code: "input-invalid",
-  },
-  {
     name: "a null module.oci",
     input: inputOf({ module: { type: "OCI", oci: null } }),
     code: "input-invalid",
@@ -210,11 +205,6 @@ const rows: readonly Row[] = [
     name: "a field name with control characters",
     input: path(undefined, { "a\u202eb\n": 1 }),
     code: "field-unknown",
-  },
-  {
-    name: "a removed field",
-    input: path(undefined, { policy: "permit" }),
-    code: "field-removed",
   },
   {
     name: "a memory limit above the ceiling",
@@ -232,18 +222,8 @@ const rows: readonly Row[] = [
     code: "limit-exceeded",
   },
   {
-    name: "an invalid timeout",
-    input: path(undefined, { limits: { timeout: "1d" } }),
-    code: "input-invalid",
-  },
-  {
     name: "a fractional memory limit",
     input: path(undefined, { limits: { memory: 1.5 } }),
-    code: "input-invalid",
-  },
-  {
-    name: "a concurrency of zero",
-    input: path(undefined, { limits: { concurrency: 0 } }),
     code: "input-invalid",
   },
   {

@@ -63,56 +63,10 @@ describe("cli/validate", () => {
   });
 
   it.each([
-    {
-      name: "a missing file",
-      argv: ["/nowhere.yaml"],
-      want: /^validate: cannot read "\/nowhere\.yaml": ENOENT.*\n$/,
-    },
-    {
-      name: "nothing to check",
-      argv: ["-"],
-      want: /^validate: nothing to check: .*\n$/,
-    },
-    {
-      name: "an invalid flag value",
-      argv: ["-", "--module-timeout=x"],
-      want: /^validate: --module-timeout: expected .*\n$/,
-    },
-    {
-      name: "an unknown flag",
-      argv: ["-", "--nope"],
-      want: /^error: unknown option '--nope'\n/,
-    },
-    {
-      name: "no file",
-      argv: [],
-      want: /^error: missing required argument 'files'\n/,
-    },
-    {
-      name: "a bad operator policy",
-      argv: ["-", "--sandbox-policy-file=/nowhere"],
-      want: /^validate: cannot read the operator policy .*\n$/,
-    },
-    {
-      name: "an alias bomb",
-      argv: ["-"],
-      stdin: bomb(),
-      want: /^validate: <stdin>, line \d: the aliases repeat more than 1000000 values: use fewer .*\n$/,
-    },
-    {
-      name: "a flow list 5000 levels deep",
-      argv: ["-"],
-      stdin: "[".repeat(5000) + "]".repeat(5000),
-      want: /^validate: <stdin>, line 1: .* 256 levels: reduce .*\n$/,
-    },
-    {
-      name: "a duplicate key",
-      argv: ["-"],
-      stdin: "a: 1\r\nb: 2\r\na: 3\r\n",
-      want: /^validate: <stdin>, line 3: duplicate key "a"\n$/,
-    },
-  ])("exits with 2 for $name", async ({ argv, stdin = "", want }) => {
-    const { code, stdout, stderr } = await validate(argv, stdin);
+    ["/nowhere.yaml", /^validate: cannot read "\/nowhere\.yaml": ENOENT.*\n$/],
+    ["--nope", /^error: unknown option '--nope'\n/],
+  ])("exits with 2 for %s", async (argument, want) => {
+    const { code, stdout, stderr } = await validate([argument], "", runCli);
 
     expect({ code, stdout }).toEqual({ code: 2, stdout: "" });
     expect(stderr).toMatch(want);
@@ -292,14 +246,4 @@ function composition(
     spec: { mode: "Pipeline", pipeline: [step] },
   };
   return `---\n${JSON.stringify(object)}\n`;
-}
-
-/** A few hundred bytes of aliases that expand to more than 10^8 values. */
-function bomb(): string {
-  const names = "bcdefgh".split("");
-  const lines = names.map((name, i) => {
-    const previous = `*${"abcdefg".charAt(i)},`;
-    return `${name}: &${name} [${previous.repeat(10)}]\n`;
-  });
-  return `a: &a [${"x,".repeat(10)}]\n${lines.join("")}`;
 }

@@ -2427,7 +2427,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       { name: "an unknown output format", argv: ["f.yaml", "--output=xml"] },
       { name: "an unknown flag", argv: ["f.yaml", "--adress=:1"] },
       { name: "a missing file argument", argv: [] },
-    ])("throws a commander usage error for $name", async ({ argv }) => {
+    ])("is returned for $name", async ({ argv }) => {
       const { code } = await validate(argv);
 
       expect(code).toBe(2);

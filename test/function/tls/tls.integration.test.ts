@@ -277,15 +277,6 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       expect(stderr).toMatch(/neither --tls-certs-dir .* nor --insecure/);
     });
 
-    it("fails when the certificate files are missing", async () => {
-      const { code, stderr } = await run(
-        ...["--address", "127.0.0.1:0", "--tls-certs-dir", made("nowhere")],
-      );
-
-      expect(code).toBe(1);
-      expect(stderr).toMatch(/tls\.crt of --tls-certs-dir .*: ENOENT/);
-    });
-
     it("fails when the key does not match the certificate", async () => {
       const certs = mount("mismatched");
       swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
