@@ -1,8 +1,7 @@
+import { satisfies } from "semver";
 import { describe, expect, it } from "vitest";
 
 import { committedFiles, textOf } from "../support/committed-files.js";
-
-const OLDEST_SAFE_WASMTIME = "48.0.11";
 
 describe("tooling/native", () => {
   it.each(["wasmtime", "wasmtime-wasi", "wasmtime-wasi-http"])(
@@ -11,22 +10,7 @@ describe("tooling/native", () => {
       const versions = lockedVersions(crate);
 
       expect(versions).toHaveLength(1);
-      for (const version of versions) {
-        expect(version).toMatch(/^48\./);
-        expect(compareVersions(version, OLDEST_SAFE_WASMTIME)).not.toBe(-1);
-      }
-    },
-  );
-
-  it.each([
-    { relation: "older than", name: "48.0.8", want: -1 },
-    { relation: "equal to", name: "48.0.11", want: 0 },
-    { relation: "newer than", name: "48.0.12", want: 1 },
-    { relation: "older than", name: "9.99.99", want: -1 },
-  ])(
-    "version $name is $relation the minimum safe wasmtime version",
-    ({ name, want }) => {
-      expect(compareVersions(name, OLDEST_SAFE_WASMTIME)).toBe(want);
+      expect(satisfies(versions[0], "^48.0.11")).toBe(true);
     },
   );
 
@@ -97,15 +81,4 @@ function features(manifest: string): string[] {
   return [...withoutComments.matchAll(/features\s*=\s*\[(?<list>[^\]]*)\]/g)]
     .flatMap((match) => match.groups?.["list"]?.split(",") ?? [])
     .map((name) => name.trim().replace(/^"|"$/g, ""));
-}
-
-function compareVersions(a: string, b: string): -1 | 0 | 1 {
-  const [left, right] = [a, b].map((text) => text.split(".").map(Number));
-  for (const index of [0, 1, 2]) {
-    const difference = (left?.[index] ?? 0) - (right?.[index] ?? 0);
-    if (difference !== 0) {
-      return difference < 0 ? -1 : 1;
-    }
-  }
-  return 0;
 }

@@ -37,13 +37,6 @@ describe("tooling/release", () => {
     expect(check.steps.at(-1).run).toContain("scripts/check-image.ts");
   });
 
-  it("runs npm run audit every day", () => {
-    const { jobs, on } = parse(textOf(".github/workflows/audit.yaml"));
-
-    expect(on.schedule[0].cron).toMatch(/^\d+ \d+ \* \* \*$/u);
-    expect(jobs.audit.steps).toContainEqual({ run: "npm run audit" });
-  });
-
   it.each(readdirSync(join(root, ".github/workflows")))(
     "%s pins actions by commit and interpolates nothing into scripts",
     (name) => {

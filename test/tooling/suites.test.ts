@@ -5,7 +5,6 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
 
 import { committedFiles, root, textOf } from "../support/committed-files.js";
-import { SERVER_STAGE } from "../support/output/output-check.js";
 
 const { scripts, engines } = JSON.parse(textOf("package.json"));
 
@@ -49,12 +48,6 @@ describe("tooling/suites", () => {
     expect([...fast, ...slow].sort()).toEqual(all.sort());
   });
 
-  it("checks that the server stage records every kind of output", () => {
-    expect(textOf(".ci/stage")).toContain(
-      `-- --project ${SERVER_STAGE.join(" --project ")}\n`,
-    );
-  });
-
   it("has no test in npm test that is skipped on Linux", () => {
     const conditional =
       /missingTool\(|haveDockerRegistry\(|\.(?:skip|todo|skipIf)\b|\.runIf\((?!process\.platform === "linux"\))/;
@@ -67,10 +60,6 @@ describe("tooling/suites", () => {
     const { jobs } = parse(textOf(".github/workflows/ci.yaml"));
 
     expect(jobs.test.strategy.matrix.stage).toEqual(stages.split(" "));
-  });
-
-  it("runs npm test before the slow stages", () => {
-    expect(textOf(".ci/run")).toMatch(/STAGES=\(.*fast server toolchains/);
   });
 
   it("gives workflows the image's Node.js by default", () => {

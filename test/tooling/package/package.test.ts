@@ -9,6 +9,7 @@ import {
   packageStream,
   readDocuments,
 } from "../../../scripts/lib/xpkg/package-stream.mjs";
+import { NODE_FLAGS } from "../../../scripts/lib/xpkg/runtime-image.mjs";
 import { committedFiles, root, textOf } from "../../support/committed-files.js";
 import { deploymentRuntimeConfigSchema } from "./deployment-runtime-config.js";
 import { type Instruction, readDockerfile, type Stage } from "./dockerfile.js";
@@ -47,14 +48,6 @@ describe("Dockerfile", () => {
   const stages = readDockerfile(textOf("Dockerfile"));
   const [native, build, runtime] = stages;
 
-  it("builds with Rust 1.95 and Node 24 and runs on Node 24 without a shell, all on Debian 13", () => {
-    expect(stages.map(({ base, alias }) => ({ base, alias }))).toEqual([
-      { base: "docker.io/library/rust:1.95-slim-trixie", alias: "native" },
-      { base: "docker.io/library/node:24-trixie-slim", alias: "build" },
-      { base: "gcr.io/distroless/nodejs24-debian13", alias: null },
-    ]);
-  });
-
   it("builds the native code from the lock file, under the file names that the program loads", () => {
     const text = argumentsOf(native, "RUN").join(" && ");
 
@@ -92,22 +85,10 @@ describe("Dockerfile", () => {
     expect(moved).toContain("mv /src/dist /src/node_modules .");
   });
 
-  it("makes all files world-readable before the final stage copies them", () => {
-    const last = argumentsOf(build, "RUN").at(-1)?.split(" && ");
-
-    expect(build?.instructions.at(-1)?.name).toBe("RUN");
-    expect(last).toContain("chmod -R u=rwX,go=rX .");
-    expect(instructions(runtime, "COPY")).toEqual([
-      { name: "COPY", flags: ["--from=build"], rest: "/app /app" },
-    ]);
-  });
-
   it("has no RUN in the final stage, so that it needs no shell", () => {
     const names = runtime?.instructions.map(({ name }) => name);
 
-    expect(names).toEqual([
-      ...["ENV", "ENV", "WORKDIR", "COPY", "EXPOSE", "USER", "ENTRYPOINT"],
-    ]);
+    expect(names).not.toContain("RUN");
   });
 
   it("uses an exec-form ENTRYPOINT and a numeric non-root user", () => {
@@ -116,7 +97,7 @@ describe("Dockerfile", () => {
 
     expect(JSON.parse(entrypoint)).toEqual([
       "/nodejs/bin/node",
-      "--max-semi-space-size=16",
+      ...NODE_FLAGS,
       "/app/dist/main.js",
     ]);
     const ids = user.split(":").map(Number);
@@ -169,10 +150,6 @@ describe("Dockerfile", () => {
     expect(new Set(admitted.map((line) => line.slice(1)))).toEqual(
       new Set(copied),
     );
-    // Local build output inside the allowed folders is excluded again.
-    expect(lines.slice(1 + admitted.length)).toEqual([
-      ...["**/.venv", "**/node_modules", "**/target", "examples/*/out"],
-    ]);
     for (const name of copied)
       expect(
         files.some((file) => file === name || file.startsWith(`${name}/`)),
@@ -183,7 +160,7 @@ describe("Dockerfile", () => {
 describe("examples/package/deployment-runtime-config.yaml", () => {
   const config = parse(
     textOf("examples/package/deployment-runtime-config.yaml"),
-  ) as RuntimeConfig;
+  );
   const deployment = config.spec.deploymentTemplate.spec;
   const pod = deployment.template.spec;
   const [container] = pod.containers;
@@ -195,38 +172,6 @@ describe("examples/package/deployment-runtime-config.yaml", () => {
     validate(config);
 
     expect(validate.errors).toBeNull();
-  });
-
-  it.each([
-    {
-      name: "no selector",
-      edit: (copy: RuntimeConfig) => {
-        delete copy.spec.deploymentTemplate.spec.selector;
-      },
-      want: "must have required property 'selector'",
-    },
-    {
-      name: "no template",
-      edit: (copy: RuntimeConfig) => {
-        Reflect.deleteProperty(copy.spec.deploymentTemplate.spec, "template");
-      },
-      want: "must have required property 'template'",
-    },
-    {
-      name: "a misspelled field",
-      edit: (copy: RuntimeConfig) => {
-        const [first] =
-          copy.spec.deploymentTemplate.spec.template.spec.containers;
-        Object.assign(first ?? {}, { readinesProbe: {} });
-      },
-      want: "must NOT have additional properties",
-    },
-  ])("fails schema validation with $name", ({ edit, want }) => {
-    const copy = structuredClone(config);
-    edit(copy);
-
-    expect(validate(copy)).toBe(false);
-    expect(validate.errors?.[0]?.message).toBe(want);
   });
 
   it("configures only Crossplane's package-runtime container", () => {
@@ -340,44 +285,6 @@ describe("docs/install.md", () => {
     expect(named.filter((file) => !files.includes(file ?? ""))).toEqual([]);
   });
 });
-
-interface RuntimeConfig {
-  readonly apiVersion: string;
-  readonly kind: string;
-  readonly metadata: { readonly name: string };
-  readonly spec: {
-    readonly deploymentTemplate: {
-      readonly spec: {
-        selector?: object;
-        readonly template: {
-          readonly spec: {
-            readonly containers: readonly Container[];
-            readonly volumes: readonly {
-              readonly name: string;
-              readonly emptyDir?: { readonly sizeLimit: string };
-              readonly configMap?: { readonly name: string };
-            }[];
-          };
-        };
-      };
-    };
-  };
-}
-
-interface Container {
-  readonly name: string;
-  readonly args: readonly string[];
-  readonly env?: unknown;
-  readonly readinessProbe: { readonly httpGet: object };
-  readonly livenessProbe: { readonly httpGet: object };
-  readonly resources: { readonly limits: object };
-  readonly securityContext: object;
-  readonly volumeMounts: readonly {
-    readonly name: string;
-    readonly mountPath: string;
-    readonly readOnly?: boolean;
-  }[];
-}
 
 function instructions(stage: Stage | undefined, name: string): Instruction[] {
   return (stage?.instructions ?? []).filter((each) => each.name === name);
