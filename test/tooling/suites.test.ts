@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import { spawnSync } from "node:child_process";
 import path from "node:path";
 
@@ -46,6 +47,16 @@ describe("tooling/suites", () => {
 
     expect(stages).toMatch(/^ +without_warnings npm test$/m);
     expect([...fast, ...slow].sort()).toEqual(all.sort());
+  });
+
+  it("keeps each test in a folder of src/, or in sdk, docs, tooling or cluster", () => {
+    const misplaced = committedFiles().filter(
+      (file) =>
+        /^test\/(?!(?:cluster|docs|sdk|tooling)\/).*\.test\.ts$/.test(file) &&
+        !existsSync(path.join(root, path.dirname(file).replace("test", "src"))),
+    );
+
+    expect(misplaced).toEqual([]);
   });
 
   it("has no test in npm test that is skipped on Linux", () => {
