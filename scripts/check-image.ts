@@ -54,7 +54,7 @@ async function callModule(address: string): Promise<void> {
   try {
     const response = await client.call(
       stepRequest({ type: "Path", path: "echo.wasm" }),
-      AbortSignal.timeout(CALL_TIMEOUT_MS),
+      { signal: AbortSignal.timeout(CALL_TIMEOUT_MS) },
     );
     const fatal = fatalIn(response);
     if (fatal !== null) throw new Error(fatal);
