@@ -146,7 +146,7 @@ describe("function/metrics/grpc-metrics", () => {
   });
 
   it("counts the rewritten status, not grpc-js's original", async () => {
-    const stream = client.makeClientStreamRequest(
+    const stream = client.grpc.makeClientStreamRequest(
       v1,
       (value: Uint8Array) => Buffer.from(value),
       (value) => value,
@@ -200,7 +200,7 @@ describe("function/metrics/grpc-metrics", () => {
   it("counts each message of a stream", async () => {
     const watch = healthService["Watch"];
     if (watch === undefined) throw new Error("no Watch");
-    const stream = client.makeServerStreamRequest(
+    const stream = client.grpc.makeServerStreamRequest(
       watch.path,
       watch.requestSerialize,
       watch.responseDeserialize,
