@@ -6,6 +6,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { guest } from "../../support/guests.js";
 import { tempDir } from "../../support/harness/workspace.js";
 import { runInProcess } from "../../support/harness/in-process.js";
+import { CLI, shell } from "../../support/harness/command.js";
 
 const GREETER = {
   kind: "RecordedRequest",
@@ -93,6 +94,18 @@ describe("cli/module/recorded", () => {
       stderr:
         'module recorded: --module: no recorded request ran "greeter", expected ghcr.io/acme/greeter, other.wasm\n',
     });
+  });
+
+  it("reads an absolute path without a working directory", async () => {
+    writeFileSync(at("a.json"), JSON.stringify(GREETER));
+
+    const { code, output } = await shell(
+      `rmdir "$PWD" && ${CLI} module recorded ${dir}`,
+      tempDir(),
+    );
+
+    expect(code, output).toBe(0);
+    expect(JSON.parse(output)).toEqual(GREETER);
   });
 
   it("distinguishes an empty directory from a missing one", async () => {

@@ -34,6 +34,8 @@ export function excludeOption(): Option {
 
 /** Matches patterns relative to the searched directory or the working directory, or as absolute paths. */
 export function excluder(dir: string, patterns: readonly string[]): IsExcluded {
+  // Only patterns need the working directory, which may not exist.
+  if (patterns.length === 0) return () => false;
   const rules = ignore({ ignoreCase: false }).add(
     patterns.map((pattern) =>
       pattern.replace(`${resolve(dir)}/`, "/").replace(/^\.\//u, "/"),
