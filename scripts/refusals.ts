@@ -82,13 +82,9 @@ await runner.standalone();
 const reaching = await recordReached(runner);
 let caught = 0;
 for (const refusal of refusals) {
-  const modules = reaching(refusal);
-  const catcher = await findCatcher(runner, refusal, modules);
-  if (catcher !== null) caught++;
-  const survived = `${modules.length === 0 ? "not reached" : "survived"}: ${refusal.condition}`;
-  console.log(
-    `${refusal.id} ${catcher === null ? survived : `caught by ${catcher}`}`,
-  );
+  const verdict = await verdictFor(runner, refusal, reaching(refusal));
+  if (verdict.startsWith("caught")) caught++;
+  console.log(`${refusal.id} ${verdict}`);
 }
 console.log(`${caught} of ${refusals.length} refusals caught`);
 await runner.close();
@@ -158,12 +154,13 @@ async function recordReached(
     passing.filter(({ moduleId }) => reached.has(`${moduleId} ${id}`));
 }
 
-async function findCatcher(
+async function verdictFor(
   vitest: Vitest,
-  { id }: Refusal,
+  { condition, id }: Refusal,
   modules: readonly TestModule[],
-): Promise<string | null> {
+): Promise<string> {
   writeFileSync(DISABLED, id);
+  let verdict = modules.length === 0 ? "not reached" : "survived";
   for (const module of modules) {
     const file = module.project.createSpecification(module.moduleId);
     const outcome = await run(
@@ -171,11 +168,12 @@ async function findCatcher(
       file,
       HANG_MS + 5 * module.diagnostic().duration,
     );
-    if (outcome === "failed") return module.relativeModuleId;
+    if (outcome === "failed") return `caught by ${module.relativeModuleId}`;
+    // A busy machine can cause this too, so it does not count as caught.
     if (outcome !== "passed")
-      return `${module.relativeModuleId}, which hangs or crashes`;
+      verdict = `inconclusive, because ${module.relativeModuleId} did not finish`;
   }
-  return null;
+  return `${verdict}: ${condition}`;
 }
 
 async function run(

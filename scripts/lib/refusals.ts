@@ -12,11 +12,17 @@ export interface Refusal {
   readonly throwsIf: boolean;
 }
 
+/** Such a condition refuses no input: it only lets the exception of a bug pass through a `catch`. */
+const ERROR_CLASS_CHECK = /^(?:!\()?(?:cause|thrown) instanceof \w+\)?$/u;
+
 export function findRefusals(file: string, text: string): Refusal[] {
   const source = ts.createSourceFile(file, text, ts.ScriptTarget.Latest, true);
   const found: Refusal[] = [];
   function visit(node: ts.Node): void {
-    if (ts.isIfStatement(node)) {
+    if (
+      ts.isIfStatement(node) &&
+      !ERROR_CLASS_CHECK.test(node.expression.getText())
+    ) {
       const throwsIf = ts.isThrowStatement(lastOf(node.thenStatement));
       if (throwsIf || skipsThrow(node)) {
         const { expression } = node;
