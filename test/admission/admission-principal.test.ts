@@ -136,4 +136,21 @@ describe("admission/admission principal", () => {
         expect([policy, await isAdmitted(policy, xr)]).toEqual([policy, want]);
     },
   );
+
+  it("refuses a policy that has only comments", async () => {
+    const input = admission.readInput({
+      apiVersion: "wasm.fn.crossplane.io/v1",
+      kind: "Input",
+      module: { type: "Path", path: "a.wasm" },
+      compositionPolicy: "// none yet",
+    });
+
+    await expect(
+      admission.chooseSource(
+        input,
+        compositeFromJson(namespaced),
+        recordingLogger().logger,
+      ),
+    ).rejects.toThrow("it has no rule");
+  });
 });

@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 
-import { readStepEnv } from "../../src/admission/step-env.js";
+import { checkStepEnv, readStepEnv } from "../../src/admission/step-env.js";
+import { manifestWith } from "./manifest/fixtures.js";
 
 describe("admission/step-env", () => {
   it("sorts the variables by name, and reads an absent value as empty", () => {
@@ -81,5 +82,16 @@ describe("admission/step-env", () => {
         field: ["env"],
       }),
     );
+  });
+
+  it("refuses a variable that the module reads from a credential", () => {
+    const env = [
+      { name: "TOKEN", fromCredential: { name: "db", key: "token" } },
+    ];
+    const manifest = manifestWith({ requires: { env } });
+
+    expect(() =>
+      checkStepEnv([{ name: "TOKEN", value: "" }], manifest, "a"),
+    ).toThrow(/sets TOKEN, .* credential "db"/u);
   });
 });

@@ -67,22 +67,25 @@ describe("egress memory", () => {
   });
 
   it.each([
-    { name: "the request", limitBytes: 0, dials: 0 },
-    { name: "the response", limitBytes: 1024 * KiB, dials: 1 },
+    { name: "the queued request", limitBytes: 0, reads: 0, dials: 0 },
+    { name: "the sent request", limitBytes: 128 * KiB, reads: 1, dials: 0 },
+    { name: "the response", limitBytes: 1024 * KiB, reads: 1, dials: 1 },
   ])(
     "fails when $name does not fit the run's memory",
-    async ({ limitBytes, dials }) => {
+    async ({ limitBytes, reads, dials }) => {
+      const body = vi.fn(() => Promise.resolve(Buffer.alloc(0)));
       const rig = await rigs.http((_, response) =>
         response.end(Buffer.alloc(2048 * KiB)),
       );
 
       const result = await rig
         .open()
-        .send(buildRequest({ url }), never, budget(limitBytes).charge);
+        .send(buildRequest({ url, body }), never, budget(limitBytes).charge);
 
       expect(textOf(result)).toBe("sandbox.egress: the run is out of memory");
       expect(rig.outcomes).toEqual(["budget"]);
       expect(rig.dialled).toHaveLength(dials);
+      expect(body).toHaveBeenCalledTimes(reads);
     },
   );
 

@@ -17,6 +17,15 @@ describe("egress/failure summary", () => {
     rule({ host: "*.example.com", scheme: "https" }),
   ];
 
+  it("blames only the host if it has no rule at all", async () => {
+    const rig = await rigs.tcp((socket) => socket.end(), { rules });
+
+    expect(await rig.send({ url: "http://example.org/" })).toHaveProperty(
+      "summary",
+      "sandbox.egress: no rule for the host",
+    );
+  });
+
   it.each([
     {
       name: "an unsupported scheme",

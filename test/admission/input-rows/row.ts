@@ -1,3 +1,4 @@
+import type { InputCeilings } from "../../../src/admission/index.js";
 import {
   isJsonObject,
   type JsonObject,
@@ -20,6 +21,16 @@ export interface RefusedRow extends InputRow {
    */
   readonly wantMessage: string;
 }
+
+/** Operator limits that no test Input exceeds. */
+export const CEILINGS: InputCeilings = {
+  timeoutMs: Infinity,
+  timeoutText: "unlimited",
+  memoryBytes: Infinity,
+  memoryText: "everything",
+  moduleDirSet: true,
+  allowUnpinnedTags: false,
+};
 
 export const HEX = "0123456789abcdef".repeat(4);
 export const DIGEST = `sha256:${HEX}`;

@@ -954,6 +954,11 @@ describe("admission/manifest/config-schema", () => {
         want: "config.schema/items/$anchor: another schema has the same name",
       },
       {
+        name: "a nested $id that is not a URL",
+        schema: { items: { $id: "https://[" } },
+        want: 'config.schema/items/$id: expected a URL without fragment, got "https://["',
+      },
+      {
         name: "a duplicate $id",
         schema: { $id: "https://a.example/", items: { $id: "/" } },
         want: "config.schema/items/$id: another schema has the same $id",

@@ -570,6 +570,16 @@ describe("admission/manifest/read-manifest", () => {
       }),
     );
   });
+
+  it.each([
+    [{ fallbacks: ["htp"] }, "fallbacks[0]: expected one of"],
+    [{ snapshot: "never" }, "snapshot: expected on or off"],
+  ])("refuses to publish %j", (fields, want) => {
+    expect(readLayer({ abi: 2, ...fields }, "publish")).toHaveProperty(
+      "message",
+      expect.stringContaining(want),
+    );
+  });
 });
 
 function arbitraryManifest(): fc.Arbitrary<JsonValue> {

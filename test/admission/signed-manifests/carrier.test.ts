@@ -222,6 +222,13 @@ describe("admission/signed-manifests/carrier", () => {
   });
 
   it.each([
+    ["expected an object", "null"],
+    ["keyid: expected a string", carrier({ keyid: 1 })],
+  ])("refuses a value of another type: %s", (want, text) => {
+    expect(() => verifyCarrier(Buffer.from(text), keys)).toThrow(want);
+  });
+
+  it.each([
     [
       "D10",
       "no signature",

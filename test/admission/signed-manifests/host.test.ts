@@ -1,4 +1,5 @@
 import {
+  cpSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -304,6 +305,16 @@ describe("admission/signed-manifests/host", () => {
     await one.reload();
 
     expect(kindOf(one)).toBe("present");
+  });
+
+  it("refuses a valid record that was copied to a later generation", async () => {
+    writeFileSync(at("greeter"), signer.sign(greeter));
+    (await open()).close();
+    const record = path.join(dir, "state", "acme.local.wiki");
+    cpSync(`${record}@7.signed`, `${record}@8.signed`);
+
+    expect(kindOf(await open())).toBe("absent");
+    expect(counts.get("unusable")).toBe(1);
   });
 
   it("refuses a binding with a corrupt record without falling back to an older generation, and keeps other bindings", async () => {

@@ -24,6 +24,7 @@ describe("admission/signed-manifests/keys", () => {
 
   it.each([
     ["an object instead of a list", key, "the file: expected a list"],
+    ["a key that is null", [null], "[0]: expected an object"],
     ["a key without an id", [{ ...key, id: undefined }], "[0].id is required"],
     [
       "whitespace around an id",

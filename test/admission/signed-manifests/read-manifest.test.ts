@@ -688,4 +688,19 @@ describe("admission/signed-manifests/read-manifest", () => {
       { numRuns: 1_000, seed: 14 },
     );
   });
+
+  it.each([
+    [{ host: "prod" }, "host: expected an object"],
+    [{ endpoints: "run" }, "endpoints: expected a list"],
+    [{ binding: true }, "binding: expected a string"],
+    [{ binding: "\ud800" }, "half of a surrogate pair"],
+    [
+      { frontend: { ...frontend, surfaces: [{ ...surface, applies: 1 }] } },
+      "expected always, or an object",
+    ],
+  ])("names the expected type for %j", (fields, want) => {
+    const bytes = Buffer.from(JSON.stringify({ ...wiki, ...fields }));
+
+    expect(() => readSignedManifest(bytes)).toThrow(want);
+  });
 });

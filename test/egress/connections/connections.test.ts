@@ -90,6 +90,18 @@ describe("egress/connections", () => {
     expect(rig.outcomes).toEqual(["ok", "ok"]);
   });
 
+  it("does not retry when the response on a pooled connection is too large", async () => {
+    const rig = await rigs.http(({ url }, response) =>
+      response.end(url === "/large" ? Buffer.alloc(2 ** 25) : "reached"),
+    );
+    await rig.send({ url });
+
+    expect(textOf(await rig.send({ url: `${url}large` }))).toContain(
+      "the response is larger than",
+    );
+    expect(rig.dialled).toHaveLength(1);
+  });
+
   it("keeps a reused connection open when the run that opened it ends", async () => {
     const rig = await rigs.http(({ url }, response) => {
       if (url === "/slow") setTimeout(() => response.end("late"), 50);

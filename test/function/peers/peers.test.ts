@@ -197,3 +197,20 @@ describe("peers: records", () => {
     );
   });
 });
+
+describe("peers: malformed responses", () => {
+  it.each([null, { files: [] }, { compatibilityHash: "a", files: 1 }])(
+    "refuses the index %j",
+    (index) => {
+      expect(() => parseIndex(JSON.stringify(index))).toThrow("malformed");
+    },
+  );
+
+  it.each([
+    "{}",
+    '[{"name": "a", "content": 1, "ageMs": 0}]',
+    '[{"name": "a", "content": "", "ageMs": -1}]',
+  ])("refuses the records %s", (text) => {
+    expect(() => parseRecords(text)).toThrow("malformed");
+  });
+});

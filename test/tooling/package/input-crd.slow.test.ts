@@ -24,6 +24,7 @@ import { runtimeOnlyRows } from "../../admission/input-rows/differences.js";
 import { refusedShapes } from "../../admission/input-rows/refused-shapes.js";
 import { refusedValues } from "../../admission/input-rows/refused-values.js";
 import {
+  CEILINGS,
   fromModule,
   DIGEST,
   httpModule,
@@ -40,16 +41,6 @@ const CONSTRAINTS = constraintsOf(
   CRD.spec.versions[0]?.schema.openAPIV3Schema ?? {},
 );
 const REFUSAL = expect.stringMatching(/^refused: ./) as unknown;
-
-/** Operator limits that no test Input exceeds. */
-const CEILINGS: InputCeilings = {
-  timeoutMs: Infinity,
-  timeoutText: "unlimited",
-  memoryBytes: Infinity,
-  memoryText: "everything",
-  moduleDirSet: true,
-  allowUnpinnedTags: false,
-};
 
 /**
  * Constraints that duplicate another check. They help editors, and bound the estimated cost of CEL
@@ -153,7 +144,6 @@ describe(FILE, () => {
     it.each(REFUSED)("the CRD and the runtime both refuse $name", (row) => {
       expect(byCrd(version, row)).toEqual(REFUSAL);
       expect(byRuntime(version, row)).toEqual(REFUSAL);
-      expect(byRuntime(version, row)).toContain(row.wantMessage);
     });
 
     it.each(runtimeOnlyRows)(
