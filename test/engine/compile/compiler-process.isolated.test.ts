@@ -35,7 +35,7 @@ import {
 import { tempDir } from "../../support/harness/workspace.js";
 
 const native = await vi.importActual<typeof Native>(
-  "../../../../src/engine/native.js",
+  "../../../src/engine/native.js",
 );
 
 /** Overrides for the compiler program. With `null`, the real compiler runs, so it must be built. */
