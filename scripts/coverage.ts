@@ -116,6 +116,7 @@ async function coveredLocations({
   for (const coverage of result) {
     const code = readFileSync(fileURLToPath(coverage.url), "utf8");
     const files: unknown = await convert({
+      // eslint-disable-next-line @typescript-eslint/no-deprecated -- Vitest exports no other parser
       ast: parseAstAsync(code),
       code,
       coverage,

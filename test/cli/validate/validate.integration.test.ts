@@ -1,6 +1,5 @@
 import { mkdir, readdir, writeFile } from "node:fs/promises";
 import { join } from "node:path";
-import { text } from "node:stream/consumers";
 
 import { beforeAll, describe, expect, it } from "vitest";
 import { parse } from "yaml";
