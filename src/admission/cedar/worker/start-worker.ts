@@ -74,7 +74,8 @@ const noInlinedWasmCalls = "--no-turbo-inline-js-wasm-calls";
 const oneCompilerThread = "--wasm-num-compilation-tasks=1";
 
 /**
- * Optimizes a function only after it has run for longer. By default, one small policy makes V8
- * optimize Cedar's whole parser, which takes more CPU than the rest of the server's start.
+ * Gives Node 20 the tiering budget of Node 24. With its own, one small policy makes V8 optimize
+ * Cedar's whole parser, which takes more CPU than the rest of the server's start. A higher budget
+ * slows the decisions of a busy server.
  */
-const lateOptimization = "--wasm-tiering-budget=100000000";
+const lateOptimization = "--wasm-tiering-budget=13000000";
