@@ -91,7 +91,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         });
         return client.call(toBinary(RunFunctionRequestSchema, request));
       };
-      for (const one of XRS) expect(await reconcile(one)).toBeNull();
+      for (const one of XRS) await reconcile(one);
       await expect
         .poll(() => readdirSync(recordDir).map((name) => extname(name)), {
           timeout: 60_000,

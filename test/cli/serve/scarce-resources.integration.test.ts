@@ -28,7 +28,7 @@ describe("cli/serve/scarce-resources in a pod with scarce resources", () => {
     }
 
     expect(refusal).toMatch(
-      /in: function-wasm: cannot start the sandbox: EMFILE[^\n]*\n$/,
+      /"listening": function-wasm: cannot start the sandbox: EMFILE[^|]*$/,
     );
   });
 

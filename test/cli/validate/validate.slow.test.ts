@@ -2564,9 +2564,9 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     });
 
     it("refuses an invalid boolean flag value", async () => {
-      const outcome = await validateFile([], ["--allow-unpinned-tags=maybe"]);
+      const outcome = validateFile([], ["--allow-unpinned-tags=maybe"]);
 
-      expect(outcome.code).toMatchObject({
+      await expect(outcome).rejects.toMatchObject({
         code: "flag-invalid",
         message: `--allow-unpinned-tags: expected true or false, got "maybe"`,
       });
