@@ -4,6 +4,7 @@ import {
 } from "vitest/config";
 
 import { ciReporter } from "./scripts/lib/ci-reporter.js";
+import { NODE_FLAGS } from "./scripts/lib/xpkg/runtime-image.mjs";
 
 type Project = NonNullable<TestProjectInlineConfiguration["test"]>;
 
@@ -57,7 +58,8 @@ export default defineConfig(({ mode }) => ({
   test: {
     // Processes, not worker threads: the addon installs signal handlers.
     pool: "forks",
-    execArgv: ["--trace-warnings"],
+    // With the image's heap settings, tests measure the same memory on every Node.js.
+    execArgv: ["--trace-warnings", ...NODE_FLAGS],
     maxWorkers: 2,
     sequence: { groupOrder: 1 },
     // Timeouts only end a test that hangs, so they leave room for a busy machine.

@@ -104,13 +104,13 @@ describe("engine/compile/compile-bombs", () => {
   );
 
   it("loads a module with a 100 MB custom section within a memory bound", async () => {
-    const before = residentBytes();
     const module = await engine.write(largeCustomSection(100_000_000));
+    const before = residentBytes();
 
     const { outcome } = await timed(engine.engine.load(module, scope()));
 
     expect(outcome.status).toBe("fulfilled");
-    // Allows for the test's own copy of the bytes and one more during the check.
-    expect(residentBytes() - before).toBeLessThan(400 * MiB);
+    // Allows for one copy of the bytes during the check.
+    expect(residentBytes() - before).toBeLessThan(300 * MiB);
   });
 });

@@ -168,8 +168,9 @@ describe("engine/run/traps", () => {
         lease: await engine.load(row.guest),
       })),
     );
-    // The heap and the pool grow by tens of MiB before they level off.
-    for (let round = 0; round < 5; round++) await runTrapping(bad, 1_000);
+    // The heap and the pool grow by tens of MiB before they level off. On Node 24, that takes until
+    // the first full garbage collection, after about 17 rounds.
+    for (let round = 0; round < 25; round++) await runTrapping(bad, 1_000);
     const before = residentBytes();
 
     for (let round = 0; round < 10; round++) {
