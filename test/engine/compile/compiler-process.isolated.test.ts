@@ -479,7 +479,10 @@ describe("engine/compile/compiler-process start", () => {
     await run(jobOf());
 
     const environment = readFileSync(join(dir, "environment"), "utf8");
-    expect(environment).toBe("MALLOC_ARENA_MAX=2\n");
+    // Node.js itself adds this variable during `npm run coverage`.
+    expect(environment.replace(/^NODE_V8_COVERAGE=.*\n/mu, "")).toBe(
+      "MALLOC_ARENA_MAX=2\n",
+    );
   });
 
   /** Runs the real compiler under hard resource limits that it cannot raise. */
