@@ -1,5 +1,5 @@
 /**
- * A child process that compiles and loads a module. Started by artifact-store-processes.test.ts.
+ * A child process that compiles and loads a module. Started by artifact-store-processes.slow.test.ts.
  */
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,4 +1,4 @@
-/** A child process that uses the access store. Started by access-store-processes.test.ts. */
+/** A child process that uses the access store. Started by access-store-processes.slow.test.ts. */
 import path from "node:path";
 import type { AccessKey } from "../../../src/loader/store/access-name.js";
 import { createAccessStore } from "../../../src/loader/store/access-store.js";

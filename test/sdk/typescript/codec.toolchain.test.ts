@@ -13,7 +13,7 @@ import { root } from "../../support/committed-files.js";
 import { importFromTemplate } from "../../support/typescript-example.js";
 
 /**
- * The runtime's imports, implemented with protobuf-es. engine/struct-json.test.ts tests the real
+ * The runtime's imports, implemented with protobuf-es. test/engine/struct-json.integration.test.ts tests the real
  * ones.
  */
 const HOST = `

@@ -4,7 +4,7 @@ import { describe, expect, it } from "vitest";
 import { collate } from "../../../sdk/typescript/guest/parity/collation.js";
 import { timsort } from "../../../sdk/typescript/guest/parity/timsort.js";
 
-/** typescript-conversion.test.ts checks that a module uses these functions. */
+/** conversion.toolchain.test.ts checks that a module uses these functions. */
 describe("sdk/typescript/parity: algorithms that must match Node.js", () => {
   const COMPARATORS = [
     (a, b) => a - b,
