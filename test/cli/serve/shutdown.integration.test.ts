@@ -143,7 +143,7 @@ describe.concurrent("cli/serve/shutdown", () => {
     expect(code).toBe(0);
   });
 
-  // unit/cli/serve.test.ts checks the upper bound with a fake clock.
+  // serve.slow.test.ts checks the upper bound with a fake clock.
   it("cancels the remaining calls and exits after 25 s", async () => {
     const { ending, code, server } = await stopWhileSpinning(
       { timeout: "1h", deadlineMs: HOUR_MS },

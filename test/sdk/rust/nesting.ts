@@ -1,4 +1,4 @@
-/** Tests of the Rust template's nesting limit. They share the build of template.toolchain.test.ts. */
+/** Tests of the Rust template's nesting limit. They share the build of ../rust-and-python-templates.toolchain.test.ts. */
 import { readFile } from "node:fs/promises";
 
 import { create, fromBinary, toBinary } from "@bufbuild/protobuf";
