@@ -236,7 +236,8 @@ describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
     const { output } = await shell(
       `${CLI} module run --native '.venv-module/bin/python -m function.main' --config '{a: b}'`,
       project,
-      { TLS_SERVER_CERTS_DIR: "/tls/server" },
+      // Top-level code needs the variable, but the SDK would load certificates from a path.
+      { TLS_SERVER_CERTS_DIR: "" },
     );
 
     expect(output).toMatch(/function\/fn\.py", line 16, in RunFunction/u);

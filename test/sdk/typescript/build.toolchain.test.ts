@@ -260,7 +260,7 @@ describe("TypeScript build: diagnostics", () => {
         import "../laptop.json";
         import "./link.txt";
         import "../../shared/index.js";
-        ${ordinary.map((file) => `import "../../integration/${file}";`).join("")}
+        ${ordinary.map((file) => `import "../${file}";`).join("")}
         export const compose = (stage) => [dotenv, require("../stages/" + stage + ".json")];`,
     });
     await run(
