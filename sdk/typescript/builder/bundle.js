@@ -5,6 +5,7 @@ import path from "node:path";
 
 import * as esbuild from "esbuild";
 
+import { noteRewrittenDeclarations } from "./checks/declarations.js";
 import { refuseLocalFiles } from "./checks/local-files.js";
 import { noteRestoredNames } from "./checks/names.js";
 import {
@@ -77,6 +78,7 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
 
   const code = withShortPaths(await readFile(outfile, "utf8"), metafile);
   noteRestoredNames(code);
+  noteRewrittenDeclarations(code);
   const ownFiles = table.files.filter(isOwnFile);
   noteSilentDifferences(ownFiles);
   const serverVariables = await checkServer(entry, code, ownFiles);

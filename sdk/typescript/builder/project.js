@@ -54,6 +54,7 @@ export function codeOfFiles(bundle, isWanted) {
     .split(/^\/\/ /m)
     .slice(1)
     .filter((part) => isWanted(part.slice(0, part.indexOf("\n"))))
+    .map((part) => part.slice(part.indexOf("\n")))
     .join("");
 }
 

@@ -128,6 +128,33 @@ describe("TypeScript bundle", () => {
     );
   });
 
+  it("names mapped imports, ambient enums, early reads, source texts and import.meta", async () => {
+    const { messages } = await bundled({
+      "fn/tsconfig.json": tsconfig({ paths: { "@/*": ["./src/*"] } }),
+      "fn/src/ambient.d.ts":
+        "declare const enum Size { Small } declare const enum Unused {}",
+      "fn/src/cycle.ts":
+        'import { names } from "./main.js"; console.log(names);',
+      "fn/src/main.ts": `import "@/cycle.js";
+        const read = () => zones;
+        enum Tier { Free }
+        class Lazy { field = later; method() { return [later, Size.Small, import.meta.url]; } }
+        console.log(read(), read.toString(), Lazy, { later: Tier }.later);
+        export const names = [], zones = [], later = [];
+        console.log(later.toString());`,
+    });
+
+    expect(messages).toEqual(
+      matching([
+        /main\.ts: .*"paths"/u,
+        /ambient\.d\.ts: .* const enum Size/u,
+        /before their declarations.*: names, zones$/u,
+        /source text.*: read$/u,
+        /main\.ts:4: .*import\.meta/u,
+      ]),
+    );
+  });
+
   it("names each package that Node.js loads differently, and no other", async () => {
     const code = "export const value = Math.random();";
     const packages = {

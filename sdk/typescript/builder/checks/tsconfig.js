@@ -3,7 +3,11 @@ import { existsSync } from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
 
-import { createFilesMatcher, getTsconfig } from "get-tsconfig";
+import {
+  createFilesMatcher,
+  createPathsMatcher,
+  getTsconfig,
+} from "get-tsconfig";
 
 import {
   codeOfFiles,
@@ -46,10 +50,61 @@ export function warnAboutCompilerOptions({ inputs }, outfile) {
   );
   const printed = new Set();
   for (const file of files)
-    for (const text of differencesIn(file, bundle, others)) {
+    for (const text of [
+      ...differencesIn(file, bundle, others),
+      ...mappedImports(file, inputs[file]?.imports),
+    ]) {
       if (!printed.has(text)) console.warn(`warning: ${file}: ${text}`);
       printed.add(text);
     }
+  warnAboutAmbientEnums(bundle);
+}
+
+/**
+ * @param {string} bundle
+ * @returns {void}
+ */
+function warnAboutAmbientEnums(bundle) {
+  const declarations = [".", "src", "types"]
+    .flatMap((folder) => filesIn(folder, { recursive: folder !== "." }))
+    .filter((file) => file.endsWith(".d.ts"));
+  for (const file of declarations)
+    for (const [, name] of readText(file).matchAll(/\bconst enum (\w+)/g))
+      if (new RegExp(`\\b${name}\\.`).test(codeOfFiles(bundle, isOwnFile)))
+        console.warn(
+          `warning: ${file}: the build does not read this file, so the const enum ${name} is undefined. Move it to a .ts file.`,
+        );
+}
+
+/**
+ * @param {string} file
+ * @param {{ path: string, original?: string }[]} imports those of the file
+ * @returns {Generator<string>}
+ */
+function* mappedImports(file, imports = []) {
+  const nearest = findConfig(path.dirname(file));
+  if (nearest === undefined || nearest.config.compilerOptions?.noEmit) return;
+  const isMapped = imports.some(({ path: target, original = "." }) =>
+    mappedPaths(nearest, original).some((mapped) =>
+      path.resolve(target).startsWith(mapped.replace(/\.[cm]?js$/, ".")),
+    ),
+  );
+  if (isMapped)
+    yield `the build resolves imports with "paths" and "baseUrl" in tsconfig.json, which Node.js ignores. If a package has the name of such an import, Node.js loads that instead.`;
+}
+
+/**
+ * @param {TsConfigResult} config
+ * @param {string} specifier
+ * @returns {string[]}
+ */
+function mappedPaths(config, specifier) {
+  try {
+    return createPathsMatcher(config)?.(specifier) ?? [];
+  } catch {
+    // esbuild reports an invalid pattern.
+    return [];
+  }
 }
 
 /**
