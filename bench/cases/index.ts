@@ -12,6 +12,7 @@ import { egress } from "./egress.js";
 import { exportsCase } from "./exports.js";
 import { failingStep, loopingRelease, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
+import { goSecret } from "./go-secret.js";
 import { burstMemory, hostMemory, returnedMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
 import { languages } from "./languages.js";
@@ -44,6 +45,7 @@ export const cases: readonly Case[] = [
   ...languages,
   sparse,
   goCompile,
+  goSecret,
   platform,
   ...restarts,
   requestHash,

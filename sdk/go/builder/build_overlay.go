@@ -141,8 +141,14 @@ func (b *builder) finishStartup(o overlay, packages []goPackage) error {
 	if adapter < 0 {
 		return nil
 	}
-	source := fmt.Sprintf("package main\n\nimport wasmfnOverlay %q\n\nfunc init() { wasmfnOverlay.FinishStartup(%#v...) }\n",
-		packages[adapter].ImportPath, b.manifest.variables)
+	source := fmt.Sprintf(`package main
+
+import wasmfnOverlay %q
+
+var _ = wasmfnOverlay.RequestVariables(%#v...)
+
+func init() { wasmfnOverlay.FinishStartup() }
+`, packages[adapter].ImportPath, b.manifest.variables)
 	return b.replace(o, filepath.Join(packages[len(packages)-1].Dir, name), []byte(source))
 }
 

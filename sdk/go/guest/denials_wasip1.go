@@ -34,8 +34,10 @@ var deniedEvents = map[string]denial{
 func observe(event, subject string) {
 	switch event {
 	case "environment":
+		pauseBeforeReading(requestedVariables...)
 		usedEnvironment = true
 	case "variable":
+		pauseBeforeReading(subject)
 		usedVariables.Store(subject, true)
 		// The function tests whether it runs in a cluster. Libraries do that too, for example to label their logs.
 		if subject == clusterVariable && isInMainModule(callerPosition()) {

@@ -43,10 +43,10 @@ func hasTmp() bool {
 	return err == nil
 }
 
-// expectGrants is called at the end of startup.
-func expectGrants(variables []string) {
-	if snapshotWithGrants && !slices.ContainsFunc(variables, usedVariable) {
-		expectedVariables = variables
+// expectGrants is called when startup has ended or paused.
+func expectGrants() {
+	if !slices.ContainsFunc(requestedVariables, usedVariable) {
+		expectedVariables = requestedVariables
 	}
 }
 

@@ -14,6 +14,8 @@ import (
 func init() {
 	http.WasmfnRoundTrip = roundTripWith
 	syscall.WasmfnObserve(observe)
+	// The hooks record what startup reads, which makes this safe.
+	snapshotWithGrants = true
 }
 
 const (
@@ -24,14 +26,21 @@ const (
 	maxStartupYields = 100_000
 )
 
-// FinishStartup completes the background work that init and main began. ./build calls it after them, with the names of
-// the variables that the module manifest requests.
-func FinishStartup(requestedVariables ...string) {
+// FinishStartup completes the background work that init and main began. ./build calls it after them.
+func FinishStartup() {
+	if isPaused {
+		afterMain = finishBackgroundWork
+	} else {
+		finishBackgroundWork()
+	}
+	expectGrants()
+}
+
+func finishBackgroundWork() {
 	if !runUntilIdle() || !runStartupTimers() {
 		deny("threads", "a goroutine that began at startup never blocks, and a module has one thread: "+
 			"make it wait for a channel or a timer")
 	}
-	expectGrants(requestedVariables)
 }
 
 // runUntilIdle reports whether all other goroutines have ended or blocked. An HTTP request does not count as blocking.

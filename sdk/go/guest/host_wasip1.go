@@ -19,6 +19,7 @@ func wasmfnAlloc(size uint32) unsafe.Pointer {
 //go:wasmexport wasmfn_run
 func wasmfnRun(request unsafe.Pointer, size uint32) uint64 {
 	requestStrictRun()
+	continueStartup()
 	response, err := answer(unsafe.Slice((*byte)(request), size))
 	if err != nil {
 		// There is no response to carry the reason, so trap: the host shows the panic's text.

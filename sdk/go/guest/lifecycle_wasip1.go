@@ -41,6 +41,7 @@ func environGet(pointers, text unsafe.Pointer) uint32
 //
 //go:wasmexport wasmfn_resume
 func wasmfnResume() bool {
+	mayPause = false
 	if usedTmp && hasTmp() {
 		return false
 	}
@@ -61,6 +62,8 @@ func wasmfnResume() bool {
 		if _, isSet := os.LookupEnv(name); isSet || runtimeVariables[name] || os.Setenv(name, value) != nil {
 			return false
 		}
+		// The function has not read it.
+		usedVariables.Delete(name)
 	}
 	return true
 }

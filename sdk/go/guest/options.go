@@ -26,8 +26,8 @@ func WarmUp(request []byte) Option {
 	return func() { warmUpJSON = request }
 }
 
-// SnapshotWithGrants keeps the snapshot for calls that are granted environment variables or /tmp. A call still runs
-// without the snapshot if startup or the warm-up looked for something that the call is granted.
+// SnapshotWithGrants keeps the snapshot for calls that are granted environment variables or /tmp. That is the default,
+// except in a module that is built with plain `go build`.
 func SnapshotWithGrants() Option {
 	return func() { snapshotWithGrants = true }
 }

@@ -1,8 +1,6 @@
 package wasmfn
 
 import (
-	"os"
-
 	fnv1 "github.com/crossplane/function-sdk-go/proto/v1"
 )
 
@@ -30,24 +28,6 @@ func Args(args ...string) Option {
 // Debug enables debug logs. They cost time in every call, and may contain secrets.
 func Debug() Option {
 	return func() { debugLogs = true }
-}
-
-// StartMain runs main until it calls Serve. ./build calls it after all other init functions.
-func StartMain() {
-	if mainFunc == nil {
-		return
-	}
-	os.Args = append([]string{"function"}, mainArgs...)
-	returned := make(chan struct{})
-	go func() {
-		mainFunc()
-		close(returned)
-	}()
-	select {
-	case <-serving:
-	case <-returned:
-		panic("main returned without calling Serve: check wasmfn.Args in module.go")
-	}
 }
 
 // Serve replaces the SDK's Serve in a module; see overlay.go. The runtime is the server, so the options are ignored. It

@@ -16,7 +16,7 @@ var warmUp []byte
 // The host starts a module, which runs this, and never calls its main. Read environment variables and /tmp in
 // RunFunction, not here, so that calls that are granted them can start from the snapshot.
 func init() {
-	wasmfn.Run(&Function{log: wasmfn.Logger()}, wasmfn.WarmUp(warmUp), wasmfn.SnapshotWithGrants())
+	wasmfn.Run(&Function{log: wasmfn.Logger()}, wasmfn.WarmUp(warmUp))
 }
 
 func main() {}

@@ -1,4 +1,4 @@
-// A function that handles every error. A request names a case, and so do the variables STARTUP and WARM_UP.
+// A function that handles every error. A request names a case, and so do the variables STARTUP, MAIN and WARM_UP.
 package main
 
 import (
@@ -16,6 +16,9 @@ func init() {
 	wasmfn.Respond = respond
 	if name := os.Getenv("STARTUP"); name != "" {
 		go func() { kept = run(name) }()
+	}
+	if name := os.Getenv("MAIN"); name != "" {
+		wasmfn.RunMain(func() { kept = run(name) })
 	}
 }
 

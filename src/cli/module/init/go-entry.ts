@@ -160,10 +160,7 @@ export function instantiation(
   return { value, reminders: reminders.join(""), notes };
 }
 
-/**
- * Generates `module.go`. Unlike the file in a new project, it does not opt in to being snapshotted
- * when the module has grants.
- */
+/** Generates `module.go`. */
 function moduleFile(
   path: string,
   modulePath: string,

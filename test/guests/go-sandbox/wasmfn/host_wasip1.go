@@ -11,9 +11,22 @@ import (
 var Respond func(request string) string
 
 var (
-	snapshotWithGrants = true
+	snapshotWithGrants bool
 	pinned             [][]byte
+	mainFunc           func()
+	mainArgs           []string
+	serving            = make(chan struct{})
 )
+
+// RunMain runs setup as the part of main that precedes Serve.
+func RunMain(setup func()) {
+	mainFunc = func() {
+		setup()
+		close(serving)
+		select {}
+	}
+	StartMain()
+}
 
 // warmUpRequest returns a request with only meta.tag.
 func warmUpRequest() ([]byte, error) {
@@ -35,6 +48,7 @@ func wasmfnAlloc(size uint32) *byte {
 
 //go:wasmexport wasmfn_run
 func wasmfnRun(request *byte, size uint32) uint64 {
+	continueStartup()
 	// RunFunctionResponse.results[0] = {severity: NORMAL, message}
 	response := field(0x1a, "\x08\x03"+field(0x12, Respond(unsafe.String(request, size))))
 	return uint64(uintptr(unsafe.Pointer(unsafe.StringData(response))))<<32 | uint64(len(response))
