@@ -12,7 +12,6 @@ import {
   checkFunctionModules,
   checkTargets,
   findRoutes,
-  parseTarget,
   type Route,
   type Target,
 } from "./pipeline/functions.js";
@@ -43,6 +42,7 @@ import { requestOutput, saveStepRequest } from "./pipeline/save-request.js";
 import {
   addRequestOptions,
   functionModuleOption,
+  targetOption,
   requestFiles,
 } from "./pipeline/request-options.js";
 import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
@@ -97,11 +97,7 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
       "set or override an annotation on every Function; repeatable",
       appendPairs,
     )
-    .option(
-      "--target <[name=]host:port>",
-      "call one function, or else every function, at this address, overriding the Functions file; repeatable",
-      appendTarget,
-    )
+    .addOption(targetOption())
     .option(
       "-r, --include-function-results",
       "print the results that functions return",
@@ -339,20 +335,6 @@ function appendPairs(text: string, previous: readonly Pair[] = []): Pair[] {
   return text
     .split(",")
     .reduce<Pair[]>((pairs, pair) => appendPair(pair, pairs), [...previous]);
-}
-
-function appendTarget(
-  text: string,
-  previous: readonly Target[] = [],
-): Target[] {
-  const separator = text.lastIndexOf("=");
-  const address = parseTarget(text.slice(separator + 1));
-  if (address === null || separator === 0)
-    throw new InvalidArgumentError(
-      "expected host:port or dns:///host:port, after an optional function name and =",
-    );
-  const name = separator === -1 ? null : text.slice(0, separator);
-  return [...previous, { name, address }];
 }
 
 function timeout(text: string): Timeout {

@@ -208,6 +208,13 @@ export interface RunLimits {
   readonly concurrency: number | null;
 }
 
+/** How much of its limits a run used. */
+export interface RunUsage {
+  readonly computeMs: number;
+  /** The peak size of its linear memories, tables and `/tmp`. */
+  readonly memoryBytes: number;
+}
+
 /** A parse result. Invalid input is returned as an error, not thrown. */
 export type Parsed<T> =
   | { readonly kind: "ok"; readonly value: T }
@@ -545,8 +552,13 @@ export interface Metrics {
   runQueued(seconds: number): void;
   /** Sets the number of runs that currently hold a slot. */
   runsInFlight(count: number): void;
-  /** Records the outcome and duration of a sandbox run. */
-  runEnded(outcome: RunOutcome, seconds: number, source: ModuleSource): void;
+  /** Records the outcome, duration and peak memory of a sandbox run. */
+  runEnded(
+    outcome: RunOutcome,
+    seconds: number,
+    source: ModuleSource,
+    memoryBytes: number,
+  ): void;
   /** Records a wait. `holder` is the name of the group that held most of the resource. */
   waitedFor(resource: SharedResource, holder: string, seconds: number): void;
   /** Records `count` denied memory allocations. */

@@ -9,3 +9,4 @@
  * policies grant them (src/admission).
  */
 export { createEgress, type Egress, type EgressOptions } from "./egress.js";
+export { missingRule } from "./rules.js";

@@ -1,7 +1,7 @@
 import { escaped } from "../common/errors.js";
-import type { EgressRule } from "../common/ports.js";
+import type { EgressRequest, EgressRule } from "../common/ports.js";
 import { type EgressFailure, refused } from "./failure.js";
-import { aboutHost, hostText, type Target } from "./target.js";
+import { aboutHost, hostText, parseTarget, type Target } from "./target.js";
 
 /** @throws EgressFailure when no rule admits the request */
 export function admitByRules(
@@ -28,6 +28,24 @@ export function admitByRules(
     );
   const found = `${escaped(method, 20)} ${escaped(target.url.pathname)}`;
   throw noRule(target, found, "method and path");
+}
+
+/** Returns a rule that would admit the request. Null if one of `rules` does, or if none can. */
+export function missingRule(
+  rules: readonly EgressRule[],
+  request: Pick<EgressRequest, "method" | "url">,
+): EgressRule | null {
+  const method = request.method.toUpperCase();
+  let target: Target | undefined;
+  try {
+    target = parseTarget(request.url);
+    admitByRules(rules, method, target);
+    return null;
+  } catch {
+    if (target === undefined) return null;
+    const { host, port, scheme } = target;
+    return { host, methods: [method], pathPrefix: "", port, scheme };
+  }
 }
 
 function noRule(target: Target, found: string, parts: string): EgressFailure {

@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import { errorText } from "../common/errors.js";
 import type {
   Clock,
+  EnvVariable,
   ModuleHandle,
   Logger,
   Metrics,
@@ -27,6 +28,7 @@ import {
   type EngineSettings,
   type NativeAddon,
   type NativeEngine,
+  type StartSettings,
 } from "./native.js";
 import type { EngineOptions } from "./options.js";
 import * as processMemory from "./process.js";
@@ -87,6 +89,16 @@ export interface Engine {
   whyNoSnapshot(
     lease: ModuleLease,
     request: Pick<RunRequest, "env" | "stepEnv" | "privateTmp">,
+  ): Promise<string | null>;
+  /**
+   * Returns the reason why a server would discard a Go module's warm-up, or null. Initializes the
+   * module a few dozen times.
+   * @param request RunFunctionRequest bytes; by default, the module's own warm-up request
+   */
+  whyNoWarmUp(
+    lease: ModuleLease,
+    stepEnv: readonly EnvVariable[],
+    request?: Uint8Array,
   ): Promise<string | null>;
   /** Resolves when every loaded module has its snapshot or is known to have none. */
   snapshotsSettled(): Promise<void>;
@@ -250,6 +262,12 @@ export function createEngine(
     return new EngineLease(native, module, stored, maySnapshot, loadOptimized);
   };
 
+  const startWith = (stepEnv: readonly EnvVariable[]): StartSettings => ({
+    timeoutMs: options.timeoutLimitMs,
+    memoryLimitBytes: options.memoryLimitBytes,
+    stepEnv,
+  });
+
   return {
     get compiledDir() {
       return artifacts.directory;
@@ -279,15 +297,18 @@ export function createEngine(
       const { module, maySnapshot } = ownLease(candidate, native);
       if (!module.isGo) return null;
       if (!maySnapshot) return "its manifest sets `snapshot: off`";
-      const { timeoutLimitMs, memoryLimitBytes } = options;
-      const hasEnvOrTmp = env.length > 0 || privateTmp;
       return await native.whyNoSnapshot(
         module,
-        timeoutLimitMs,
-        memoryLimitBytes,
-        stepEnv,
-        hasEnvOrTmp,
+        startWith(stepEnv),
+        env,
+        privateTmp,
       );
+    },
+
+    async whyNoWarmUp(candidate, stepEnv, request) {
+      const { module, maySnapshot } = ownLease(candidate, native);
+      if (!maySnapshot) return null;
+      return await native.whyNoWarmUp(module, startWith(stepEnv), request);
     },
 
     async run(lease, request, scope) {

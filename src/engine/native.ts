@@ -74,8 +74,6 @@ export interface RunReport {
   failure?: RunFailure;
   lines: GuestLine[];
   droppedLines: number;
-  computeMs: number;
-  peakMemoryBytes: number;
   /** The peak host memory allocated on the run's behalf, including `/tmp`. */
   peakHostBytes: number;
   memoryDenials: number;
@@ -110,7 +108,16 @@ export type RunDone = (
   response: Buffer | null,
   report: RunReport | null,
   neededBytes: number,
+  peakMemoryBytes: number,
+  computeMs: number,
 ) => void;
+
+/** The limits and variables with which a module is initialized for its snapshot. */
+export interface StartSettings {
+  timeoutMs: number;
+  memoryLimitBytes: number;
+  stepEnv: readonly EnvVariable[];
+}
 
 /** Called when a run waits for {@link NativeEngine.grantMemory} to cover `bytes`. Must not throw. */
 export type RunGrows = (id: number, bytes: number) => void;
@@ -193,10 +200,14 @@ export interface NativeEngine {
   load(artifact: ArtifactRef): Promise<NativeModule>;
   whyNoSnapshot(
     module: NativeModule,
-    timeoutMs: number,
-    memoryLimitBytes: number,
-    stepEnv: readonly EnvVariable[],
-    hasEnvOrTmp: boolean,
+    start: StartSettings,
+    grantedEnv: readonly EnvVariable[],
+    privateTmp: boolean,
+  ): Promise<string | null>;
+  whyNoWarmUp(
+    module: NativeModule,
+    start: StartSettings,
+    request?: Uint8Array,
   ): Promise<string | null>;
   hashRequest(request: Uint8Array, context: string): RequestHashes | null;
   hashRequestAsync(

@@ -139,6 +139,18 @@ export async function openAdmission(
   };
 }
 
+/** Where a developer's test API runs. Link-local addresses stay blocked. */
+const LOCAL_RANGES = [
+  "10.0.0.0/8",
+  "127.0.0.0/8",
+  "172.16.0.0/12",
+  "192.168.0.0/16",
+  "::1/128",
+  "fc00::/7",
+];
+/** The IPv6 metadata services of AWS and Google Cloud, which are not link-local. */
+const METADATA_RANGES = ["fd00:ec2::/32", "fd20:ce::254/128"];
+
 /**
  * A placeholder policy that {@link withGrantAll} evaluates without Cedar, whose startup takes
  * seconds of CPU.
@@ -160,7 +172,10 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
       added: [],
       restricted: [],
     },
-    dialAddress: { permit: [], forbid: [] },
+    dialAddress: {
+      permit: LOCAL_RANGES.map((cidr) => ({ cidr, rule: "local" })),
+      forbid: METADATA_RANGES.map((cidr) => ({ cidr, rule: "metadata" })),
+    },
   };
 }
 

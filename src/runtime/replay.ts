@@ -8,7 +8,13 @@ import {
 } from "../function/index.js";
 import type { RunFunctionResponse } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
-import type { Replay, RequestFailure, RunEgress } from "../common/ports.js";
+import type {
+  EgressRequest,
+  Replay,
+  RequestFailure,
+  RunEgress,
+  RunUsage,
+} from "../common/ports.js";
 import { isJsonObject, member } from "../util/formats/json.js";
 import { callFunction } from "./call.js";
 import type { Runtime } from "./create.js";
@@ -34,6 +40,8 @@ export interface ReplayOptions extends Replay {
    * can be distinguished.
    */
   readonly keepsCrashText?: boolean;
+  /** RunFunctionRequest bytes that are merged into the request after admission. */
+  readonly addition?: Uint8Array | undefined;
 }
 
 export interface ReplayResult {
@@ -41,11 +49,18 @@ export interface ReplayResult {
   readonly explanation: Explanation;
   /** The hosts that the module tried to send requests to, without `allowsEgress`. */
   readonly calls: readonly string[];
+  /** The first HTTP requests that the module attempted. */
+  readonly requests: readonly AttemptedRequest[];
+  /** Null if the module did not run. */
+  readonly usage: RunUsage | null;
   readonly denials: readonly Denial[];
   readonly egressFailures: readonly RequestFailure[];
 }
 
+type AttemptedRequest = Pick<EgressRequest, "method" | "url">;
+
 const MAX_CALLS = 16;
+const MAX_REQUESTS = 256;
 const NO_EGRESS = "sandbox.egress: HTTP requests are disabled during a replay";
 
 /**
@@ -61,6 +76,7 @@ export async function replay(
 ): Promise<ReplayResult> {
   const { admission, clock, engine, loader, logger } = runtime;
   const {
+    addition,
     allowsEgress = false,
     atUnixMs,
     module,
@@ -68,8 +84,8 @@ export async function replay(
     skipsSnapshot: skipsSnapshot = false,
     keepsCrashText = false,
   } = options;
-  const calls = new Set<string>();
-  const egress = refusingEgress(calls);
+  const requests: AttemptedRequest[] = [];
+  let usage: RunUsage | null = null;
   const explanations: Explanation[] = [];
   const denials: Denial[] = [];
   const egressFailures: RequestFailure[] = [];
@@ -102,7 +118,16 @@ export async function replay(
           lease,
           {
             ...runRequest,
-            ...(!allowsEgress && { egress }),
+            ...(addition && {
+              bytes: Buffer.concat([runRequest.bytes, addition]),
+            }),
+            egress: withRecording(
+              allowsEgress ? runRequest.egress : refusingEgress,
+              requests,
+            ),
+            onUsage(used) {
+              usage = used;
+            },
             onDenials(reported) {
               denials.push(...reported);
               runRequest.onDenials?.(reported);
@@ -129,12 +154,21 @@ export async function replay(
   };
   const run = allowsEgress
     ? runtime.createFunction(parts)
-    : createRunFunction({ ...parts, egress: { open: () => egress } });
+    : createRunFunction({ ...parts, egress: { open: () => refusingEgress } });
   const response = await callFunction(run, request);
   const [explanation] = explanations;
   if (explanation === undefined)
     throw new Error("the request was not explained");
-  return { response, explanation, calls: [...calls], denials, egressFailures };
+  const calls = allowsEgress ? [] : hostsOf(requests);
+  return {
+    response,
+    explanation,
+    calls,
+    requests,
+    usage,
+    denials,
+    egressFailures,
+  };
 }
 
 /**
@@ -145,18 +179,33 @@ function hasModuleFrom({ module }: JsonObject): boolean {
   return isJsonObject(module) && member(module, "from") !== null;
 }
 
-/** An egress client that refuses every request and records its host. */
-function refusingEgress(calls: Set<string>): RunEgress {
+const refusingEgress: RunEgress = {
+  send: () =>
+    Promise.resolve({
+      kind: "refused",
+      error: NO_EGRESS,
+      summary: NO_EGRESS,
+      afterRedirect: false,
+    }),
+};
+
+function withRecording(
+  egress: RunEgress | null,
+  requests: AttemptedRequest[],
+): RunEgress | null {
+  if (egress === null) return null;
   return {
-    send({ url }) {
-      const host = URL.parse(url)?.host ?? "";
-      if (calls.size < MAX_CALLS) calls.add(printable(host, 300) || "a server");
-      return Promise.resolve({
-        kind: "refused",
-        error: NO_EGRESS,
-        summary: NO_EGRESS,
-        afterRedirect: false,
-      });
+    send(request, ...rest) {
+      const { method, url } = request;
+      if (requests.length < MAX_REQUESTS) requests.push({ method, url });
+      return egress.send(request, ...rest);
     },
   };
+}
+
+function hostsOf(requests: readonly AttemptedRequest[]): string[] {
+  const hosts = requests.map(
+    ({ url }) => printable(URL.parse(url)?.host ?? "", 300) || "a server",
+  );
+  return [...new Set(hosts)].slice(0, MAX_CALLS);
 }

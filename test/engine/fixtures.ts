@@ -92,8 +92,6 @@ export function reportOf(part: Partial<RunReport> = {}): RunReport {
   return {
     lines: [],
     droppedLines: 0,
-    computeMs: 1,
-    peakMemoryBytes: 65536,
     peakHostBytes: 0,
     memoryDenials: 0,
     reportedDenials: [],

@@ -62,6 +62,7 @@ describe("engine/metrics", () => {
 
     expect(await counted()).toEqual({
       'run_duration_seconds_count{outcome="ok"}': 2,
+      "run_memory_bytes_count{}": 2,
       "queue_duration_seconds_count{}": 2,
       "compile_duration_seconds_count{}": 1,
       'loads_total{abi="1"}': 1,

@@ -88,7 +88,7 @@ pub enum SnapshotMiss {
     /// The module has none, or not yet.
     Unavailable,
     Disabled,
-    /// It is granted variables or a `/tmp`, and the module did not opt in.
+    /// It is granted variables or a `/tmp`, and the module declined its snapshot.
     Grants,
     /// It ran out of memory with the snapshot.
     Memory,
@@ -134,7 +134,6 @@ impl Sandbox {
             request,
             options,
             output: Output::default(),
-            peak_memory_bytes: 0,
             memory_denials: 0,
             tmp_denial: None,
             held: None,
@@ -159,7 +158,7 @@ impl Sandbox {
             lines,
             dropped_lines,
             compute: deadline.compute(),
-            peak_memory_bytes: run.peak_memory_bytes,
+            peak_memory_bytes: held.map_or(0, HeldMemory::peak_bytes),
             peak_host_bytes: held.map_or(0, HeldMemory::peak_host_bytes),
             memory_denials: run
                 .memory_denials
@@ -183,7 +182,6 @@ struct Run<'a> {
     request: &'a [u8],
     options: &'a RunOptions,
     output: Output,
-    peak_memory_bytes: usize,
     memory_denials: u32,
     /// Of the latest attempt.
     tmp_denial: Option<&'static str>,
@@ -290,7 +288,6 @@ impl Run<'_> {
     /// Nothing of an attempt that another one replaces is the run's.
     fn forget(&mut self) {
         self.output = Output::default();
-        self.peak_memory_bytes = 0;
         self.memory_denials = 0;
     }
 
@@ -353,7 +350,6 @@ impl Run<'_> {
     fn account(&mut self, state: &RunState) {
         let budget = &state.budget;
         self.tmp_denial = state.tmp_denial();
-        self.peak_memory_bytes = self.peak_memory_bytes.max(budget.peak_bytes());
         self.memory_denials = self.memory_denials.saturating_add(budget.denials());
     }
 }

@@ -129,6 +129,12 @@ impl HeldMemory {
         }
     }
 
+    /// The most that the guest's memories, tables and `/tmp` held at once.
+    #[must_use]
+    pub fn peak_bytes(&self) -> usize {
+        self.peak.load(Relaxed)
+    }
+
     /// The most host memory that the run held at once, including `/tmp`.
     #[must_use]
     pub fn peak_host_bytes(&self) -> usize {
@@ -258,7 +264,7 @@ impl MemoryBudget {
     /// The most the run held at once.
     #[must_use]
     pub fn peak_bytes(&self) -> usize {
-        self.held.peak.load(Relaxed)
+        self.held.peak_bytes()
     }
 
     /// Refuses growth only beyond the run's own limit. Below it, waits for a larger grant.

@@ -113,7 +113,25 @@ pub struct Replay {
     pub seed: u32,
 }
 
-type DoneArguments = FnArgs<(u32, Response, Option<RunReport>, f64)>;
+/// `StartSettings` of native.ts.
+#[napi(object)]
+pub struct StartSettings {
+    pub timeout_ms: f64,
+    pub memory_limit_bytes: f64,
+    pub step_env: Vec<EnvVariable>,
+}
+
+impl StartSettings {
+    fn bounds(&self, max_response_bytes: usize) -> SnapshotBounds {
+        SnapshotBounds {
+            timeout: millis(self.timeout_ms),
+            memory_limit_bytes: bytes(self.memory_limit_bytes),
+            max_response_bytes,
+        }
+    }
+}
+
+type DoneArguments = FnArgs<(u32, Response, Option<RunReport>, f64, f64, f64)>;
 /// One callback for all runs: a promise for each would cost more than a tiny guest. Weak, so that
 /// it does not keep the process alive.
 type Done = ThreadsafeFunction<Completion, (), DoneArguments, Status, false, true>;
@@ -385,23 +403,41 @@ impl NativeEngine {
         &self,
         env: &'env Env,
         module: &NativeModule,
-        timeout_ms: f64,
-        memory_limit_bytes: f64,
-        step_env: Vec<EnvVariable>,
-        has_env_or_tmp: bool,
+        start: StartSettings,
+        granted_env: Vec<EnvVariable>,
+        private_tmp: bool,
     ) -> napi::Result<Object<'env>> {
         let Open {
             sandbox, runtime, ..
         } = self.open()?;
         let (sandbox, module) = (Arc::clone(sandbox), Arc::clone(module.get()?));
-        let bounds = SnapshotBounds {
-            timeout: millis(timeout_ms),
-            memory_limit_bytes: bytes(memory_limit_bytes),
-            max_response_bytes: self.max_response_bytes,
-        };
+        let bounds = start.bounds(self.max_response_bytes);
+        let (step_env, granted_env) = (pairs(start.step_env), pairs(granted_env));
         promise::settle(env, runtime, async move {
             Ok(sandbox
-                .why_no_snapshot(&module, &bounds, &pairs(step_env), has_env_or_tmp)
+                .why_no_snapshot(&module, &bounds, &step_env, &granted_env, private_tmp)
+                .await)
+        })
+    }
+
+    /// Why a server would discard a Go module's warm-up request.
+    #[napi(ts_return_type = "Promise<string | null>", catch_unwind)]
+    pub fn why_no_warm_up<'env>(
+        &self,
+        env: &'env Env,
+        module: &NativeModule,
+        start: StartSettings,
+        request: Option<&[u8]>,
+    ) -> napi::Result<Object<'env>> {
+        let Open {
+            sandbox, runtime, ..
+        } = self.open()?;
+        let (sandbox, module) = (Arc::clone(sandbox), Arc::clone(module.get()?));
+        let bounds = start.bounds(self.max_response_bytes);
+        let request = request.map(<[u8]>::to_vec);
+        promise::settle(env, runtime, async move {
+            Ok(sandbox
+                .why_no_warm_up(&module, &bounds, &pairs(start.step_env), request)
                 .await)
         })
     }

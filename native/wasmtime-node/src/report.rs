@@ -12,7 +12,7 @@ const COPY_BYTES: usize = 64 << 10;
 /// A run that held less host memory needs no report for it; `memory-release.ts` would ignore one.
 const REPORTED_HOST_BYTES: usize = 4 << 20;
 
-/// What the completion callback gets: `(id, response, report, needed bytes)`, see `RunDone` of native.ts.
+/// The arguments of the completion callback; see `RunDone` of native.ts.
 pub struct Completion {
     pub id: u32,
     pub report: Report,
@@ -22,7 +22,7 @@ pub struct Completion {
 
 impl Completion {
     /// A run that only answered has no report.
-    pub fn into_arguments(self) -> (u32, Response, Option<RunReport>, f64) {
+    pub fn into_arguments(self) -> (u32, Response, Option<RunReport>, f64, f64, f64) {
         let Report {
             answer,
             lines,
@@ -59,8 +59,6 @@ impl Completion {
             }),
             lines: lines.into_iter().map(GuestLine::from).collect(),
             dropped_lines: as_number(dropped_lines),
-            compute_ms: compute.as_secs_f64() * 1_000.0,
-            peak_memory_bytes: as_number(peak_memory_bytes as u64),
             peak_host_bytes: as_number(peak_host_bytes as u64),
             memory_denials,
             tmp_denial: tmp_denial.map(str::to_owned),
@@ -91,6 +89,8 @@ impl Completion {
             Response(response),
             report,
             as_number(self.needed_bytes as u64),
+            as_number(peak_memory_bytes as u64),
+            compute.as_secs_f64() * 1_000.0,
         )
     }
 }
@@ -124,8 +124,6 @@ pub struct RunReport {
     pub failure: Option<RunFailure>,
     pub lines: Vec<GuestLine>,
     pub dropped_lines: f64,
-    pub compute_ms: f64,
-    pub peak_memory_bytes: f64,
     pub peak_host_bytes: f64,
     pub memory_denials: u32,
     pub tmp_denial: Option<String>,

@@ -7,6 +7,7 @@ import {
   controllerOf,
   type KubernetesObject,
   namesOf,
+  type TypeMeta,
   withNamespace,
 } from "../files/objects/kubernetes-object.js";
 import { connectionSecretOf } from "./connection-secret.js";
@@ -25,6 +26,9 @@ export interface Gap extends Warning {
   readonly code: "export-incomplete" | "export-version";
   /** Whether functions get other data than in the cluster, so that a deletion may be false too. */
   readonly altersRequest?: true;
+  /** The types of the composed resources that the export lacks. */
+  readonly missingTypes?: readonly TypeMeta[];
+  readonly lacksConnectionSecret?: true;
 }
 
 export interface Observation {
@@ -123,6 +127,7 @@ export function connectionSecretGaps(
     return {
       code: "export-incomplete",
       altersRequest: true,
+      lacksConnectionSecret: true,
       message: `${object.root.where}: ${namesOf([object])} has the connection Secret ${quoted(name, 400)}, which the files lack, so functions get no connection details: add it to --observed-resources, as an empty Secret if it does not exist`,
     };
   });
@@ -159,10 +164,16 @@ export function versionGap(object: KubernetesObject, wanted: string): Gap {
   };
 }
 
-/** kubectl exports the preferred version of a kind, unless the command names another. */
 export function exportAdvice(kind: string, apiVersion: string): string {
-  const type = [kind.toLowerCase(), ...apiVersion.split("/").toReversed()];
-  return `export it with kubectl get ${escaped(type.join("."), 400)}`;
+  return `export it with kubectl get ${escaped(kubectlType({ apiVersion, kind }), 400)}`;
+}
+
+/** kubectl exports the preferred version of a kind, unless the command names another. The core group has only one. */
+export function kubectlType({ apiVersion, kind }: TypeMeta): string {
+  const qualifiers = apiVersion.includes("/")
+    ? apiVersion.split("/").toReversed()
+    : [];
+  return [kind.toLowerCase(), ...qualifiers].join(".");
 }
 
 /** Returns the object of each reference, and adds a gap for those that are missing or in another version. */
@@ -174,7 +185,7 @@ function resolveReferences(
 ): KubernetesObject[] {
   const objectsOf = createReferenceLookup(objects);
   const resolved = new Set<KubernetesObject>();
-  const missing: string[] = [];
+  const missing: ResourceReference[] = [];
   for (const reference of references) {
     const matches = objectsOf(reference);
     // An XR's file may omit its namespace, and another namespace may have an object of this name.
@@ -184,7 +195,7 @@ function resolveReferences(
       copies.find(({ apiVersion }) => apiVersion === reference.apiVersion) ??
       copies[0];
     if (object === undefined) {
-      missing.push(describeReference({ ...reference }));
+      missing.push(reference);
       continue;
     }
     resolved.add(object);
@@ -194,7 +205,8 @@ function resolveReferences(
   if (missing.length > 0)
     gaps.push({
       code: "export-incomplete",
-      message: `${xr.root.where}: the XR's resourceRefs list ${listed(missing)}, which the observed resources lack, so a deletion may be missed: export every referenced kind, or remove the reference to an object that does not exist`,
+      missingTypes: missing,
+      message: `${xr.root.where}: the XR's resourceRefs list ${listed(missing.map((one) => describeReference({ ...one })))}, which the observed resources lack, so a deletion may be missed: export every referenced kind, or remove the reference to an object that does not exist`,
     });
   return [...resolved];
 }

@@ -113,7 +113,7 @@ async function explain(
       ? Date.parse(recording.time)
       : host.clock.nowMs();
     const bytes = toBinary(RunFunctionRequestSchema, request);
-    const { calls, explanation } = await withProgress(
+    const { calls, explanation, usage } = await withProgress(
       print,
       replay(bytes, { atUnixMs, seed: 0 }, local),
     );
@@ -121,6 +121,7 @@ async function explain(
       xr: recording?.name ?? null,
       ...explanation,
       calls,
+      usage,
       recorded: recording && {
         time: new Date(atUnixMs).toISOString(),
         digest: recording.module.digest,

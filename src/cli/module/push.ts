@@ -1,6 +1,6 @@
 import { type Command } from "commander";
 
-import type { ModuleManifest } from "../../admission/index.js";
+import { admitInput, type ModuleManifest } from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import { quoted } from "../../common/errors.js";
@@ -16,6 +16,7 @@ import {
   maxCompilableMiB,
 } from "../../runtime/memory-budget.js";
 import {
+  inputCeilings,
   readSettings,
   schemeOptions,
   type Settings,
@@ -45,12 +46,21 @@ import {
 } from "./shared/local-module.js";
 import { pinPublished, requirePinnable } from "../pin/published.js";
 import { openPublisher } from "../common/open-publisher.js";
-import { append, outputOption } from "../common/options.js";
+import { append, outputOption, type Pair } from "../common/options.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 import { withShortRegistryErrors } from "../common/registry-errors.js";
 import { pinnedText, readReference } from "../common/references.js";
 import { progressText } from "./shared/progress-text.js";
 import { findManifestMismatch } from "./shared/stale-manifest.js";
+import { envOption } from "../common/env-option.js";
+import { functionNameOption } from "./shared/function-name.js";
+import { operatorPolicyFor } from "./shared/grant-rules.js";
+import {
+  checkReplacement,
+  findReplacement,
+  type Replacement,
+  writeReplacement,
+} from "./push/replace.js";
 import { createdDate } from "./push/reproducible-date.js";
 import { FileError } from "../files/error.js";
 import { excludeOption } from "../files/directories/input-files.js";
@@ -59,8 +69,8 @@ import { warningText } from "../common/diagnostics.js";
 
 /** Adds `module push`, which validates a module and publishes it. */
 export function addPushCommand(group: Command, host: ModuleHost): void {
-  const command = group
-    .command("push")
+  const command = group.command("push");
+  command
     .summary("publish a module to an OCI registry")
     .description(
       "Validate a module and its manifest, then publish them as an OCI artifact. A module that the runtime would refuse is not published.",
@@ -89,6 +99,21 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
       "Composition file or directory in which to pin the steps that use <reference>, as `pin` does; repeatable",
       append,
     )
+    .option(
+      "--replace <function>",
+      "with --pin: switch every step that calls this function, as in functionRef.name, to the module",
+    )
+    .addOption(
+      envOption(
+        command,
+        "with --replace: variable for the steps' env, unless the manifest takes it from a credential",
+      ),
+    )
+    .addOption(
+      functionNameOption(
+        "with --replace: name of function-wasm's Function object in the cluster",
+      ),
+    )
     .addOption(excludeOption())
     .addOption(outputOption("output format; json prints one object"));
   refuseOptionWithNegation(command, "manifest");
@@ -107,10 +132,12 @@ Registry credentials come from the Docker config (DOCKER_CONFIG).
 Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation time.
 Nothing is published if wasmfn.yaml was edited after the build copied it to out/.
 With --pin, nothing is published if no step uses the reference or a file is not writable.
+--replace moves each step's input to config, and keeps the rest of the file, in YAML or JSON.
 
 Examples:
   function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1
   function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1 --pin composition.yaml
+  function-wasm module push out/hello.wasm ghcr.io/acme/hello:v1 --pin apis/ --replace fn-hello
   function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1 --compiled-code-key ci.pem
 
 Exit codes:
@@ -124,6 +151,9 @@ interface Options extends CodeOptions {
   readonly overwrite?: true;
   readonly exclude?: readonly string[];
   readonly pin?: readonly string[];
+  readonly replace?: string;
+  readonly env?: readonly Pair[];
+  readonly functionName: string;
   readonly output: "text" | "json";
 }
 
@@ -142,8 +172,16 @@ async function push(
   const given = required(parseAnnotations(options.annotation ?? []));
   const created = required(createdDate(env));
   const parsers = createSourceParsers(scheme, TARGET_FORM);
-  const { exclude, pin } = options;
+  const { exclude } = options;
+  const replacement = await replacementOf(ref, options, command, print);
+  // The steps that use the reference already are pinned as without --replace.
+  const pin = replacement?.switched.length === 0 ? undefined : options.pin;
   if (pin !== undefined) await requirePinnable(pin, ref, parsers, exclude);
+  async function pinSteps(digest: Digest): Promise<void> {
+    if (pin === undefined) return;
+    const locations = await pinPublished(pin, ref, digest, parsers, exclude);
+    for (const location of locations) print(`${location}: pinned to ${digest}`);
+  }
   const scope = createRequestScope({ deadlineAtMs: Infinity });
   const { compiledCodeKey: keyFile, cpu } = options;
   if (keyFile === undefined && cpu !== undefined)
@@ -182,6 +220,11 @@ async function push(
             }),
         },
       );
+      const manifest = local.manifest?.manifest ?? null;
+      if (replacement !== null)
+        checkReplacement(replacement, manifest, (input) =>
+          admitInput(input, inputCeilings(config), parsers),
+        );
       if (precompiler === null) warnIfTooLarge(local, config, print);
       const publication = {
         ref,
@@ -205,11 +248,8 @@ async function push(
       );
       // Print the reference now: the module is published even if pushing its precompiled code
       // fails.
-      process.stdout.write(report(ref, digest, local, options.output));
-      for (const location of pin
-        ? await pinPublished(pin, ref, digest, parsers, exclude)
-        : [])
-        print(`${location}: pinned to ${digest}`);
+      process.stdout.write(report(ref, digest, local, options));
+      if (replacement === null) await pinSteps(digest);
       if (precompiler !== null)
         await publishCode(
           { ...ref, tag: null, digest },
@@ -221,11 +261,41 @@ async function push(
           print,
           scope,
         );
+      if (replacement !== null) {
+        await writeReplacement(replacement, manifest, digest, print);
+        await pinSteps(digest);
+      }
     });
   } finally {
     await precompiler?.close();
     await publisher.close();
   }
+}
+
+/** Returns null without `--replace`. */
+async function replacementOf(
+  ref: OciReference,
+  options: Options,
+  command: Command,
+  print: Print,
+): Promise<Replacement | null> {
+  const { env, pin, replace } = options;
+  if (replace !== undefined && pin !== undefined)
+    return await findReplacement(ref, { ...options, pin, replace }, print);
+  if (replace !== undefined)
+    throw new ConfigError(
+      "flag-invalid",
+      "--replace requires --pin with the Compositions to switch",
+    );
+  if (
+    env !== undefined ||
+    command.getOptionValueSource("functionName") === "cli"
+  )
+    throw new ConfigError(
+      "flag-invalid",
+      "--env and --function-name require --replace",
+    );
+  return null;
 }
 
 function warnIfTooLarge(
@@ -267,12 +337,15 @@ function report(
   ref: OciReference,
   digest: Digest,
   { abi, file, manifest }: LocalModule,
-  format: Options["output"],
+  { output, replace }: Options,
 ): string {
   const pinned = pinnedText(ref, digest);
   const requires = requiresOf(manifest?.manifest ?? null);
-  switch (format) {
+  const operatorPolicy = operatorPolicyFor(manifest?.manifest ?? null);
+  switch (output) {
     case "text":
+      if (replace !== undefined)
+        return `${pinned}\n${operatorText(operatorPolicy)}`;
       return `${pinned}\n\n${moduleBlock(pinned)}\n${requiresBlock(requires)}`;
     case "json":
       return jsonLine({
@@ -284,8 +357,14 @@ function report(
         hasManifest: manifest !== null,
         module: moduleObject(pinned),
         requires,
+        ...(replace !== undefined && { operatorPolicy }),
       });
   }
+}
+
+function operatorText(policy: string | null): string {
+  if (policy === null) return "";
+  return `\n// Add these rules to the operator's policy before you apply the Compositions.\n${policy}`;
 }
 
 function requiresOf(manifest: ModuleManifest | null) {

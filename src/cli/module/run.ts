@@ -49,7 +49,11 @@ import {
   readRequest,
   type RunRequestOptions,
 } from "./run/request.js";
-import { requestOutput, saveWarmUpRequest } from "../pipeline/save-request.js";
+import {
+  discardedWarmUpText,
+  requestOutput,
+  saveWarmUpRequest,
+} from "../pipeline/save-request.js";
 import { reportModulePreview, type Round } from "./run/preview.js";
 import { createDiagnostics, warningText } from "../common/diagnostics.js";
 import {
@@ -59,13 +63,13 @@ import {
   requireObserved,
 } from "../pipeline/preview.js";
 import { runOnChange } from "./run/watch.js";
-import { withSnapshotNote } from "./run/snapshot-note.js";
+import { type NotingEngine, withRunNotes } from "./run/run-notes.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
 /** Adds `module run`, which runs a module once and prints its response. */
 export function addRunCommand(group: Command, host: RuntimeHost): void {
-  const command = group
-    .command("run")
+  const command = group.command("run");
+  command
     .summary("run a module locally and print its response")
     .description(
       "Run a module once, as the server would, and print its response. Needs no server or cluster.",
@@ -87,6 +91,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     )
     .addOption(
       envOption(
+        command,
         "literal variable for the step's env, which replaces any env in --request",
       ),
     );
@@ -138,8 +143,8 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
 const HELP = `
 The request is built as for render. Each Secret in --function-credentials becomes the step
 credential of the same name.
-Module logs and render's warnings go to stderr, and so does a plan if the request has observed
-resources. Both assume that the module is the pipeline's last step.
+Module logs, the run's time and memory, and render's warnings go to stderr, and so does a plan if
+the request has observed resources. Warnings and the plan assume that the module is the last step.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 
 Examples:
@@ -208,6 +213,7 @@ async function runCommand(
     };
     const once = async (
       call: Call,
+      engine: NotingEngine | null,
       describeWait?: () => string,
     ): Promise<void> => {
       log.length = 0;
@@ -218,7 +224,7 @@ async function runCommand(
         describeWait,
       );
       last.hasEndedPipeline = fatalMessage(round.response) !== null;
-      await report(round, { failure, log, options, saved }, print);
+      await report(round, { engine, failure, log, options, saved }, print);
     };
     try {
       if (native !== undefined) {
@@ -233,16 +239,17 @@ async function runCommand(
         );
         await once(
           (request) => server.call(request),
+          null,
           server.describeWait,
         ).finally(() => server.close());
         return;
       }
-      const engine = withSnapshotNote(runtime.engine(), print);
+      const engine = withRunNotes(runtime.engine(), print);
       // Create a new function instance for each run, because an instance logs each warning only
       // once.
       const next = (): Promise<void> => {
         const local = runtime.createFunction({ engine, onFailure });
-        return once((request) => callFunction(local, request));
+        return once((request) => callFunction(local, request), engine);
       };
       await (options.watch ? runOnChange(inputs, next, print) : next());
     } finally {
@@ -273,6 +280,8 @@ function chooseModuleFile(
 }
 
 interface ReportContext {
+  /** Null with `--native`. */
+  readonly engine: NotingEngine | null;
   /** The runtime's error, if it refused or failed the request. */
   readonly failure: unknown;
   readonly log: readonly LoggedLine[];
@@ -284,7 +293,7 @@ interface ReportContext {
 /** Prints the response, and then either its fatal result, or its warnings and plan. */
 async function report(
   round: Round,
-  { failure, log, options, saved }: ReportContext,
+  { engine, failure, log, options, saved }: ReportContext,
   print: Print,
 ): Promise<void> {
   const { pool, request, response } = round;
@@ -295,7 +304,11 @@ async function report(
   );
   const fatal = fatalMessage(response);
   if (fatal === null) {
-    if (saved !== null) await saveWarmUpRequest(request, saved, print);
+    if (saved !== null) {
+      const bytes = await saveWarmUpRequest(request, saved, print);
+      const reason = await engine?.whyNoWarmUp(bytes);
+      if (reason) print(warningText(discardedWarmUpText(reason)));
+    }
     reportModulePreview(round, options, print);
     enforceFailOnWarning(pool.diagnostics, options);
     return;

@@ -20,7 +20,7 @@ import {
   stepFor,
   stepObject,
 } from "./step/module-step.js";
-import { isName, NAME_RULE } from "../crossplane/xr/identity.js";
+import { functionNameOption } from "./shared/function-name.js";
 import { stepText } from "./step/step-text.js";
 
 /** Adds `module step`, which prints a Composition pipeline step for a published module. */
@@ -35,12 +35,7 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
       "<reference>",
       "OCI reference: registry/repository with a tag or digest",
     )
-    .option(
-      "--function-name <name>",
-      "name of the Function object in the cluster",
-      readFunctionName,
-      "function-wasm",
-    )
+    .addOption(functionNameOption("name of the Function object in the cluster"))
     .option(
       "--from <field>",
       "print a tenant hook: a step with the restricted profile whose module the XR chooses in this field, such as spec.hook",
@@ -83,11 +78,6 @@ interface Options {
   readonly functionName: string;
   readonly responseCache?: string;
   readonly from?: string;
-}
-
-function readFunctionName(text: string): string {
-  if (isName(text)) return text;
-  throw new InvalidArgumentError(`expected ${NAME_RULE}`);
 }
 
 function readFrom(text: string): string {

@@ -13,7 +13,8 @@ import { createSkipCounter } from "../files/directories/skipped.js";
 import { selectByInput, type StepSelector } from "../files/objects/steps.js";
 import { INPUTS } from "../files/directories/wanted.js";
 import { STDIN } from "../files/stdin.js";
-import { applyEdits, digestEdits } from "./digest-edits.js";
+import { applyEdits } from "../files/yaml/text-edits.js";
+import { digestEdits } from "./digest-edits.js";
 import { excludeFlag } from "./findings.js";
 import {
   findModules,

@@ -1,14 +1,15 @@
-import { isAlias, isScalar } from "yaml";
-
 import type { Digest } from "../../common/ports.js";
+import {
+  type Edit,
+  fieldOf,
+  type FieldSpans,
+  indentation,
+  isFirstOfLine,
+  lineEnd,
+  quoteAt,
+  type Span,
+} from "../files/yaml/text-edits.js";
 import type { ObjectSource } from "../files/yaml/yaml.js";
-
-/** Replaces the text between two offsets. */
-export interface Edit {
-  readonly start: number;
-  readonly end: number;
-  readonly text: string;
-}
 
 /**
  * Returns the edits that pin a module's `oci` object to a digest: in `expectedDigest`, in `ref` if
@@ -40,55 +41,7 @@ export function digestEdits(
   return (isFlow ? newFlowField : newLine)(text, ref, digest);
 }
 
-/** Applies edits to a text. If two edits overlap, only the first is applied. */
-export function applyEdits(text: string, edits: readonly Edit[]): string {
-  let result = "";
-  let at = 0;
-  for (const edit of edits.toSorted((a, b) => a.start - b.start)) {
-    if (edit.start < at) continue;
-    result += text.slice(at, edit.start) + edit.text;
-    at = edit.end;
-  }
-  return result + text.slice(at);
-}
-
-interface Span {
-  readonly start: number;
-  readonly end: number;
-}
-
-interface FieldSpans {
-  readonly key: Span;
-  readonly value: Span;
-  /** The anchored node if the value is an alias, otherwise the value. */
-  readonly source: Span;
-}
-
 const DIGEST = /sha256:[0-9a-f]{64}/u;
-
-/** Returns null if the field is absent or comes from a merge key. */
-function fieldOf(
-  { document, map, offsetOf }: ObjectSource,
-  name: string,
-): FieldSpans | null {
-  const pair = map.items.find(({ key }) => isScalar(key) && key.value === name);
-  if (pair === undefined) return null;
-  const spanOf = (range: readonly [number, number, number]): Span => ({
-    start: offsetOf(range[0]),
-    end: offsetOf(range[1]),
-  });
-  const key = spanOf(pair.key.range);
-  const value =
-    pair.value === null
-      ? { start: key.end, end: key.end }
-      : spanOf(pair.value.range);
-  const anchored = isAlias(pair.value) ? pair.value.resolve(document) : null;
-  return {
-    key,
-    value,
-    source: anchored?.range ? spanOf(anchored.range) : value,
-  };
-}
 
 /** Replaces the digest inside a value, if it has one. */
 function digestIn(text: string, { start, end }: Span, digest: Digest): Edit[] {
@@ -158,45 +111,4 @@ function fieldText(text: string, like: FieldSpans, digest: Digest): string {
 function separatorOf(text: string, { key, value }: FieldSpans): string {
   const between = text.slice(key.end, value.start);
   return between === ":" ? between : ": ";
-}
-
-function quoteAt(text: string, at: number): string {
-  const character = text.charAt(at);
-  return character === '"' || character === "'" ? character : "";
-}
-
-function isFirstOfLine(text: string, { key }: FieldSpans): boolean {
-  return /^[ \t]*$/u.test(text.slice(lineStart(text, key.start), key.start));
-}
-
-/**
- * Returns the whitespace that aligns a new line with a field, even if the field follows a list
- * dash.
- */
-function indentation(text: string, { key }: FieldSpans): string {
-  const before = text.slice(lineStart(text, key.start), key.start);
-  return before.replace(/[^ \t]/gu, " ");
-}
-
-function lineStart(text: string, at: number): number {
-  return text.slice(0, at).lastIndexOf("\n") + 1;
-}
-
-/**
- * Returns the end offset and line break of the line that contains the character before `at`. The
- * last line may have no line break.
- */
-function lineEnd(
-  text: string,
-  at: number,
-): { readonly at: number; readonly lineBreak: string } {
-  const found = text.indexOf("\n", at - 1);
-  const lineFeed = found === -1 ? text.length : found;
-  const isWindows = /\r\n/u.test(text.slice(lineFeed - 1, lineFeed + 1));
-  if (found !== -1)
-    return isWindows
-      ? { at: lineFeed - 1, lineBreak: "\r\n" }
-      : { at: lineFeed, lineBreak: "\n" };
-  const lineBreak = text.includes("\r\n") ? "\r\n" : "\n";
-  return { at: text.length, lineBreak };
 }

@@ -97,7 +97,7 @@ async function requireUnchanged({
   if (bytes.equals(await readBytes(path))) return;
   throw new FileError(
     "file-invalid",
-    `${quoted(name, 1000)} was modified by another process: no file was written, run \`pin\` again`,
+    `${quoted(name, 1000)} was modified by another process: no file was written, run the command again`,
   );
 }
 

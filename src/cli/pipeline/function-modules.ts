@@ -55,7 +55,7 @@ export function convertStep(step: Step, module: FoundModule | undefined): Step {
 /** The function-wasm Input that runs `module` with another function's input as its `config`. */
 export function convertedInput(
   input: JsonObject | null,
-  module: FoundModule,
+  module: Pick<FoundModule, "source">,
 ): JsonObject {
   return {
     apiVersion: "wasm.fn.crossplane.io/v1",

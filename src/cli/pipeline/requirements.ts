@@ -25,7 +25,7 @@ import { withExactIntegers } from "../files/objects/rounded.js";
 import { compare } from "../common/compare-strings.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { groupBy } from "../common/group-by.js";
-import { groupOf } from "../crossplane/kinds.js";
+import { groupOf, identityOf } from "../crossplane/kinds.js";
 import { upsert } from "./object-store.js";
 import type { FindSchema } from "./schemas.js";
 
@@ -45,6 +45,8 @@ export interface Pool {
    * separately so that many XRs can share one `resources` list.
    */
   readonly override?: KubernetesObject;
+  /** The identities of objects in `resources` that do not exist yet. */
+  readonly absent?: ReadonlySet<string> | undefined;
   readonly findSchema: FindSchema;
   /**
    * Whether to keep the request's existing, cluster-supplied entry when nothing in the pool matches
@@ -165,11 +167,25 @@ export function unmetRequirements(
   ];
 }
 
+/**
+ * The selectors of the resources that a response requires, with their names.
+ * @throws RenderError answer-invalid
+ */
+export function selectorsOf({
+  requirements,
+}: Pick<RunFunctionResponse, "requirements">): [string, Selector][] {
+  // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still use extraResources
+  return [requirements?.resources, requirements?.extraResources].flatMap(
+    (selectors = {}) => Object.entries(mapValues(selectors, parseSelector)),
+  );
+}
+
 /** Returns the objects that match a selector, sorted by namespace and name. */
 export function find(selector: Selector, pool: Pool): Resources {
   const { apiVersion } = selector;
   const isSimilar = (object: KubernetesObject) =>
-    matchesLoosely(selector, object);
+    matchesLoosely(selector, object) &&
+    pool.absent?.has(identityOf(object.object)) !== true;
   const stored = withKindAndName(selector, pool.resources).filter(isSimilar);
   const similar = pool.override
     ? upsert(stored, pool.override).filter(isSimilar)

@@ -1,9 +1,14 @@
 /** `--save-request` writes a request that `module run --request` replays. */
 import { realpath } from "node:fs/promises";
 
-import { type JsonObject, type JsonValue, toJson } from "@bufbuild/protobuf";
+import {
+  type JsonObject,
+  type JsonValue,
+  toBinary,
+  toJson,
+} from "@bufbuild/protobuf";
 
-import { errorText, escaped, quoted } from "../../common/errors.js";
+import { errorText, escaped, printable, quoted } from "../../common/errors.js";
 import { isSecretKind, redactSecrets } from "../../function/index.js";
 import {
   type RunFunctionRequest,
@@ -18,6 +23,7 @@ import {
   requireWritable,
   writeOutputFiles,
 } from "../files/output-file.js";
+import { requestOf } from "../files/requests/recorded-requests.js";
 import type { StepRequest } from "./pipeline.js";
 
 const FLAG = "--save-request";
@@ -66,17 +72,24 @@ export async function saveStepRequest(
 
 /**
  * Writes a request that also serves as a Go module's warm-up request.
+ * @returns the saved request as RunFunctionRequest bytes
  * @throws FileError file-unreadable, file-invalid
  */
 export async function saveWarmUpRequest(
   request: RunFunctionRequest,
   file: OutputFile,
   print: Print,
-): Promise<void> {
-  await write(publishable(request), file);
+): Promise<Uint8Array> {
+  const json = publishable(request);
+  await write(json, file);
   print(
     `saved the request to ${escaped(file.path, 1_000)}, without credentials and Secrets`,
   );
+  return toBinary(RunFunctionRequestSchema, requestOf(json, FLAG));
+}
+
+export function discardedWarmUpText(reason: string): string {
+  return `a server will discard the module's warm-up request, because ${printable(reason, 1_000)} (see docs/go.md#warm-up-request)`;
 }
 
 async function write(request: JsonObject, file: OutputFile): Promise<void> {

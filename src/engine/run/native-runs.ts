@@ -36,6 +36,8 @@ export type RunEnded = (
   response: Uint8Array | null,
   report: RunReport | null,
   neededBytes: number,
+  peakMemoryBytes: number,
+  computeMs: number,
 ) => void;
 
 /** Tracks the runs in progress in the sandbox. */
@@ -132,7 +134,8 @@ export function createNativeRuns(
           resolve();
         };
       });
-      for (const id of [...pending.keys()]) settle(id, null, CANCELLED, 0);
+      for (const id of [...pending.keys()])
+        settle(id, null, CANCELLED, 0, 0, 0);
     },
   };
 
@@ -169,8 +172,6 @@ const CANCELLED: RunReport = {
   failure: { kind: "cancelled", detail: "", backtrace: "" },
   lines: [],
   droppedLines: 0,
-  computeMs: 0,
-  peakMemoryBytes: 0,
   peakHostBytes: 0,
   memoryDenials: 0,
   reportedDenials: [],

@@ -12,6 +12,7 @@ import type {
   RunEgress,
   RunLimits,
   RunOutcome,
+  RunUsage,
 } from "../../common/ports.js";
 import { denialsOf } from "./denials.js";
 import { egressDetail, egressNote } from "./egress-failures.js";
@@ -62,6 +63,8 @@ export interface RunRequest {
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Called before a run ends, if it attempted an HTTP request, granted or not. */
   readonly onEgressAttempt?: () => void;
+  /** Called when the sandbox has finished the run. */
+  readonly onUsage?: (usage: RunUsage) => void;
   /** Called before a run ends, if the sandbox denied it anything. */
   readonly onDenials?: (denials: readonly Denial[]) => void;
   /**
@@ -136,7 +139,13 @@ export function run(
       const waitError = failure.kind === "deadline" && slot.deadlineError();
       reject(waitError || runError(failure, report, description, request));
     };
-    const ended: RunEnded = (response, report, neededBytes) => {
+    const ended: RunEnded = (
+      response,
+      report,
+      neededBytes,
+      memoryBytes,
+      computeMs,
+    ) => {
       stopTimer();
       stopListening();
       const settle = () => {
@@ -148,7 +157,13 @@ export function run(
       const seconds = runMs / 1000;
       let reported: Promise<void> | undefined;
       try {
-        metrics.runEnded(outcomeOf(report?.failure), seconds, request.source);
+        metrics.runEnded(
+          outcomeOf(report?.failure),
+          seconds,
+          request.source,
+          memoryBytes,
+        );
+        request.onUsage?.({ computeMs, memoryBytes });
         if (report !== null) reported = applyReport(report, request, metrics);
       } finally {
         // The run keeps its slot while it logs, so that its share limits the log too.

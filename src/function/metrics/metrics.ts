@@ -16,9 +16,10 @@ import {
 } from "./metric-factories.js";
 import { chooseMetricsFormat, openMetricsFrom } from "./metrics-format.js";
 import {
-  addModuleDurations,
-  type ModuleDurationOptions,
-} from "./module-durations.js";
+  addModuleMetrics,
+  MEMORY_BUCKETS,
+  type ModuleMetricOptions,
+} from "./module-metrics.js";
 import { addProcessMetrics } from "./process-metrics.js";
 import { addQueueWaits } from "./queue-waits.js";
 
@@ -53,7 +54,7 @@ const results = ["ok", "error"] as const;
  * @param options per-module metrics are off by default
  */
 export function createMetrics(
-  options: ModuleDurationOptions = { timesModules: false, moduleDir: null },
+  options: ModuleMetricOptions = { timesModules: false, moduleDir: null },
 ): {
   readonly metrics: Metrics;
   readonly grpc: GrpcMetrics;
@@ -80,7 +81,7 @@ export function createMetrics(
 
 function addOwnMetrics(
   registry: Registry,
-  options: ModuleDurationOptions,
+  options: ModuleMetricOptions,
 ): Metrics {
   const make = metricFactories(registry);
   const requests = make.counter({
@@ -99,7 +100,15 @@ function addOwnMetrics(
   const runEnded = seriesOf(["ok", "error", "timeout"], (outcome) =>
     runs({ outcome }),
   );
-  const moduleRan = addModuleDurations(make, options);
+  const runMemory = make.histogram(
+    {
+      name: "function_wasm_module_run_memory_bytes",
+      help: "Peak memory of runs in the sandbox.",
+      labels: [],
+    },
+    MEMORY_BUCKETS,
+  )({});
+  const moduleRan = addModuleMetrics(make, options);
   const queue = make.histogram(
     {
       name: "function_wasm_module_queue_duration_seconds",
@@ -259,9 +268,10 @@ function addOwnMetrics(
       ["ok", "refused", "error", "fatal", "skipped"],
       (outcome) => requests({ outcome }),
     ),
-    runEnded(outcome, seconds, source) {
+    runEnded(outcome, seconds, source, memoryBytes) {
       runEnded(outcome, seconds);
-      moduleRan(source, seconds);
+      runMemory(memoryBytes);
+      moduleRan(source, seconds, memoryBytes);
     },
     runQueued: queue({}),
     waitedFor: addQueueWaits(make),

@@ -23,6 +23,7 @@ const list: Readonly<Record<string, Listed>> = {
   function_wasm_module_run_duration_seconds: histogram(
     by("outcome", "ok", "error", "timeout"),
   ),
+  function_wasm_module_run_memory_bytes: histogram([{}]),
   function_wasm_module_queue_duration_seconds: histogram([{}]),
   function_wasm_queue_wait_seconds_total: counter(
     ["run-slots", "run-memory", "request-memory"].map((resource) => ({
@@ -207,8 +208,8 @@ describe("function/metrics/metrics", () => {
     metrics.requestEnded("ok");
     metrics.requestEnded("ok");
     metrics.requestEnded("refused");
-    metrics.runEnded("timeout", 0.25);
-    metrics.runEnded("ok", 0.002);
+    metrics.runEnded("timeout", 0.25, null, 0);
+    metrics.runEnded("ok", 0.002, null, 0);
     metrics.runQueued(0);
     metrics.runsInFlight(3);
     metrics.runsInFlight(2);
@@ -381,7 +382,7 @@ describe("function/metrics/metrics", () => {
   it("exposes the same values in both formats across concurrent scrapes", async () => {
     const { metrics, exposition } = createMetrics();
     metrics.requestEnded("refused");
-    metrics.runEnded("ok", 1);
+    metrics.runEnded("ok", 1, null, 0);
 
     const accepts = [undefined, "text/plain", undefined, "text/plain"];
     const pages = await Promise.all(accepts.map(exposition));

@@ -205,7 +205,7 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
     });
   });
 
-  describe("with SnapshotWithGrants", () => {
+  describe("with grants", () => {
     const grants = { secrets: { TOKEN: "hunter2" }, privateTmp: true };
 
     it.each([
@@ -242,6 +242,41 @@ describe.skipIf(missingTool("go"))("a Go module", () => {
       expect(
         await callTwice("getenv TOKEN", { STARTUP: "probe" }, grants),
       ).toMatchObject({ result: "hunter2", usedSnapshot: true });
+    });
+
+    it.each(["getenv REQUESTED", "environ"])(
+      "keeps the snapshot if main runs `%s`, and applies a rotated secret",
+      async (MAIN) => {
+        for (const REQUESTED of ["hunter2-old", "hunter2-new"]) {
+          const args = ["kept", { MAIN }, { secrets: { REQUESTED } }];
+          expect((await call(...args)).result).toContain(REQUESTED);
+          await engine.engine.snapshotsSettled();
+          expect(await call(...args)).toMatchObject({
+            result: expect.stringContaining(REQUESTED),
+            usedSnapshot: true,
+          });
+        }
+        expect((await call("kept", { MAIN })).result).not.toContain("hunter2");
+      },
+    );
+
+    it("finishes the background work of a paused main before the call", async () => {
+      const env = { MAIN: "getenv REQUESTED", STARTUP: "sleep 100ms" };
+
+      expect((await callTwice("kept", env, grants)).result).toBe("awake");
+    });
+
+    it.each([
+      ["MAIN", null],
+      ["STARTUP", expect.stringContaining("before its snapshot")],
+    ])("predicts the snapshot if %s reads a secret", async (when, reason) => {
+      const request = {
+        stepEnv: variables({ [when]: "getenv REQUESTED" }),
+        env: variables({ REQUESTED: "hunter2" }),
+        privateTmp: false,
+      };
+
+      expect(await engine.engine.whyNoSnapshot(lease, request)).toEqual(reason);
     });
 
     it("drops only the warm-up if that read a variable which the manifest requests", async () => {

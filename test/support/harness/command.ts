@@ -107,7 +107,7 @@ export function installCli(dir: string): void {
   );
 }
 
-/** Removes the CLI's progress lines, whose number depends on the machine's load. */
+/** Removes the CLI's progress and usage lines, which depend on the machine's load. */
 export function withoutProgress(stderr: string): string {
-  return stderr.replaceAll(/^[a-z ]+: running for \d+ s: .*\n/gmu, "");
+  return stderr.replaceAll(/^[a-z ]+: (?:running for \d+ s|used): .*\n/gmu, "");
 }

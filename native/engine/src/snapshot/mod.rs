@@ -4,6 +4,7 @@
 //! Whatever is not certain is an error, and then there is no snapshot: nobody may be able to tell a
 //! run that began with one, but by the clock.
 
+mod diagnosis;
 mod image;
 mod layout;
 mod marker;
@@ -22,9 +23,7 @@ use wasmtime::component::Component;
 use wasmtime_wizer::Wizer;
 
 use crate::core_pre::CorePre;
-use crate::module::{CompiledModule, Linked};
 use crate::precheck::ModuleKind;
-use crate::sandbox::Sandbox;
 use crate::ticker::Ticker;
 pub(crate) use image::Notes;
 pub(crate) use layout::{CODE_EXPORT, MEMORY_EXPORT, STATE_EXPORT, host_module};
@@ -153,36 +152,6 @@ pub struct Snapshot {
     pub module: Vec<u8>,
     /// Why the module's own warm-up request was not used.
     pub warm_up_skipped: Option<String>,
-}
-
-impl Sandbox {
-    /// Starts a Go module twice to find out why a server would run it without a snapshot. `None` if it
-    /// would have one, or is no Go module.
-    pub async fn why_no_snapshot(
-        &self,
-        module: &CompiledModule,
-        bounds: &SnapshotBounds,
-        step_env: &[(String, String)],
-        has_env_or_tmp: bool,
-    ) -> Option<String> {
-        let Some(Linked::Core(pre)) = module.linked().filter(|_| module.is_go()) else {
-            return None;
-        };
-        let _ticking = self.activate();
-        let starter = Starter {
-            pre: pre.clone(),
-            bounds,
-            env: step_env,
-        };
-        let check = async {
-            let (mut started, _) = start_for_snapshot(&starter, None).await?;
-            if has_env_or_tmp && !started.resumes().await {
-                return Err("it is granted environment variables or /tmp, and does not opt in to a snapshot with them".to_owned());
-            }
-            Ok(())
-        };
-        check.await.err()
-    }
 }
 
 fn require_size(added_bytes: usize) -> Result<(), String> {

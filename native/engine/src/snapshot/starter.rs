@@ -98,6 +98,26 @@ impl Starter<'_> {
         Ok(started)
     }
 
+    /// Whether a run with these granted variables and `/tmp` may use the state of `started`.
+    pub(super) async fn resumes(
+        &self,
+        mut started: Started,
+        granted_env: &[(String, String)],
+        private_tmp: bool,
+    ) -> bool {
+        let options = RunOptions {
+            private_tmp,
+            ..self.run_options()
+        };
+        let engine = self.pre.module().engine();
+        let (output, clocks) = (Output::default(), Clocks::default());
+        *started.store.data_mut() =
+            new_store(engine, &options, granted_env, output, clocks).into_data();
+        let resume = started.guest.resume(&mut started.store);
+        let resumed = within(&options.deadline, async { Ok(resume.await?) }).await;
+        resumed.unwrap_or(false)
+    }
+
     /// About the size of the module's data segments. 0 if it cannot be instantiated, which a start reports.
     pub(super) async fn static_data_bytes(&self) -> usize {
         const CHUNK_BYTES: usize = 64;
@@ -189,14 +209,6 @@ impl Started {
             let detail = detail.unwrap_or_else(|| called.into_failure(0).detail);
             format!("its warm-up request cannot be read: {detail}")
         })
-    }
-
-    /// Whether a run with granted variables or a `/tmp` may use this state.
-    pub(super) async fn resumes(&mut self) -> bool {
-        let deadline = self.new_deadline();
-        let resume = self.guest.resume(&mut self.store);
-        let resumed = within(&deadline, async { Ok(resume.await?) }).await;
-        resumed.unwrap_or(false)
     }
 
     /// Fails if the state may depend on something that differs between runs.

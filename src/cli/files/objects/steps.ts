@@ -210,7 +210,7 @@ export function isWasmInput(input: JsonValue | undefined): boolean {
   return textOrEmpty(apiVersion).split("/")[0] === INPUT_GROUP;
 }
 
-function credentialsOf(step: Field): Set<string> {
+export function credentialsOf(step: Field): Set<string> {
   const declared = list(member(step, "credentials")).filter(
     (credential) => member(credential, "source").value !== "None",
   );

@@ -124,8 +124,8 @@ export function checkFailures(
   );
   return findings.map((finding, at) => {
     if (evaluated.has(samples[at]?.stepKey)) return finding;
-    const { failure, name, notes, step } = finding;
+    const { failure, isCreation, name, notes, step } = finding;
     const reason = `both fail for every request, so nothing was composed: ${failure ?? ""}`;
-    return { ...notCompared(name, reason), notes, step };
+    return { ...notCompared(name, reason), isCreation, notes, step };
   });
 }

@@ -1,26 +1,29 @@
 /** Takes one request from its first round to its finding. */
-import { type JsonObject, toBinary } from "@bufbuild/protobuf";
-
 import { AdmissionError } from "../../../admission/index.js";
-import { secretRedactor } from "../../../function/index.js";
-import { RunFunctionRequestSchema } from "../../../gen/run_function_pb.js";
 import { RenderError } from "../../crossplane/error.js";
 import { FileError } from "../../files/error.js";
-import { requestOf } from "../../files/requests/recorded-requests.js";
+import { pathsText } from "../../files/requests/recorded-requests.js";
 import { checkDenials, checkExistingResources } from "./blind-spots.js";
 import { withheldNotes } from "./credentials.js";
 import {
   acceptGenerated,
   type Finding,
+  findingOf,
   inconclusiveReason,
   isUnchanged,
-  needsText,
   notCompared,
   unlessInconclusive,
   withNotes,
 } from "./finding.js";
 import { missingCredentials } from "./samples/placeholders.js";
-import { type CompareContext, createRoundRunner } from "./rounds.js";
+import { lacksGrant, probeGrants } from "./grants.js";
+import { sampleRedactor, withoutSecrets } from "./redaction.js";
+import {
+  type CompareContext,
+  compareRound,
+  createRoundRunner,
+  type Round,
+} from "./rounds.js";
 import type { Sample } from "./samples/samples.js";
 import { createSeededComparer } from "./seeded-comparer.js";
 import { createSamplingComparer } from "./variation/comparer.js";
@@ -31,20 +34,31 @@ export interface VerdictOptions {
   readonly allowRedacted?: true;
 }
 
+const NOT_SENT =
+  "not sent, because the module was refused or lacked a grant for an earlier request";
+
 /** @param requests the number of requests in the comparison */
 export function createComparer(
   compareContext: CompareContext,
   requests: number,
   options: VerdictOptions,
 ): (sample: Sample) => Promise<Finding> {
-  const { isLive, parts, versions } = compareContext;
+  const { isLive, needs, parts, versions } = compareContext;
   const create = isLive ? createSamplingComparer : createSeededComparer;
   const compare = create(compareContext, roundsPerRequest(requests));
+  let hasLackedGrant = false;
 
   async function compareSample(sample: Sample): Promise<Finding> {
     const credentials = isLive ? missingCredentials(versions, sample) : [];
-    if (credentials.length > 0)
-      return notCompared(sample.name, needsText(credentials));
+    if (credentials.length > 0) {
+      await probeGrants(sample, compareContext);
+      return notCompared(
+        sample.name,
+        `needs ${pathsText(credentials)}: pass its Secret with --function-credentials`,
+      );
+    }
+    if (hasLackedGrant && (await probeGrants(sample, compareContext)))
+      return notCompared(sample.name, NOT_SENT);
 
     const runRound = createRoundRunner(sample, compareContext);
     // The first round always has a fixed clock, because only such a run waits for its snapshot.
@@ -52,10 +66,16 @@ export function createComparer(
       0,
       isLive ? { atUnixMs: parts.clock.nowMs() } : {},
     );
+    needs.push({ required: [...first.old.unmatched, ...first.new.unmatched] });
+    const isBlocked =
+      isLive && (await lacksGrant(sample, first, compareContext));
+    hasLackedGrant ||= isBlocked;
     const blocker = inconclusiveReason(first, sample);
     if (blocker !== null) return notCompared(sample.name, blocker);
 
-    let finding = await compare(sample, first, runRound);
+    let finding = isBlocked
+      ? withoutGrant(sample, first)
+      : await compare(sample, first, runRound);
     if (!isUnchanged(finding))
       finding = withNotes(finding, withheldNotes(versions, sample));
     finding = checkDenials(finding, first, isLive);
@@ -69,50 +89,25 @@ export function createComparer(
   }
 
   return async (sample) => {
-    let finding = await compareSample(sample).catch((thrown: unknown) => {
+    const finding = await compareSample(sample).catch((thrown: unknown) => {
       if (!affectsOneRequest(thrown)) throw thrown;
       return notCompared(sample.name, thrown.message);
     });
-    for (const request of [sample.request, sample.newRequest])
-      if (request !== undefined)
-        finding = withoutRequestSecrets(finding, request, sample.where);
-    return { ...finding, step: sample.step };
+    const redact = sampleRedactor(sample, compareContext);
+    const { isCreation, step } = sample;
+    return { ...withoutSecrets(finding, redact), isCreation, step };
   };
+}
+
+/** One round shows a failure, but cannot tell a changed value from a random one. */
+function withoutGrant(sample: Sample, first: Round): Finding {
+  return first.old.failure === null && first.new.failure !== null
+    ? findingOf(compareRound(first, sample), sample)
+    : notCompared(sample.name, first.new.failure ?? "the module lacks a grant");
 }
 
 function affectsOneRequest(thrown: unknown): thrown is Error {
   return [AdmissionError, FileError, RenderError].some(
     (type) => thrown instanceof type,
   );
-}
-
-/** A function may copy a credential into an error or a field. */
-function withoutRequestSecrets(
-  finding: Finding,
-  request: JsonObject,
-  where: string,
-): Finding {
-  const { differences, failure, notes, reason } = finding;
-  if (reason === null && differences.length + notes.length === 0)
-    return finding;
-  let bytes;
-  try {
-    bytes = toBinary(RunFunctionRequestSchema, requestOf(request, where));
-  } catch {
-    // No side has received an invalid request.
-    return finding;
-  }
-  const redact = secretRedactor(bytes);
-  const hasSecret = (value: unknown) =>
-    typeof value === "string" && redact(value) !== value;
-  return {
-    ...finding,
-    reason: reason === null ? null : redact(reason),
-    failure: typeof failure === "string" ? redact(failure) : null,
-    notes: notes.map((note) => redact(note)),
-    differences: differences.map((one) => ({
-      ...one,
-      isSecret: one.isSecret || hasSecret(one.old) || hasSecret(one.new),
-    })),
-  };
 }

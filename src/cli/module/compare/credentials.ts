@@ -9,6 +9,9 @@ import {
 } from "../../../gen/run_function_pb.js";
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { objectOrEmpty } from "../../files/objects/fields.js";
+import type { FoundModule } from "../../common/find-module.js";
+import { requiredCredentials } from "../shared/grant-rules.js";
+import type { Needs } from "./advice/needs.js";
 import type { Sample } from "./samples/samples.js";
 import { pullCredentialOf } from "./samples/side-requests.js";
 import { SIDES } from "./sides.js";
@@ -58,6 +61,23 @@ export function withheldNotes(
       return [];
     return `the step's credential ${quoted(name)} is withheld from the ${side} module until requires.credentials in its wasmfn.yaml lists it`;
   });
+}
+
+/** The step's credentials that a module does not get, and those that it requires in vain. */
+export function credentialNeeds(
+  module: FoundModule,
+  request: JsonObject,
+): Required<Pick<Needs, "undeclared" | "withheld">> {
+  const names = credentialNames(request);
+  const pullCredential = pullCredentialOf(objectOrEmpty(request["input"]));
+  const required =
+    module.manifest === null ? [] : requiredCredentials(module.manifest);
+  return {
+    withheld: names.filter(
+      (name) => name !== pullCredential && !receives(module, name),
+    ),
+    undeclared: required.filter((name) => !names.includes(name)),
+  };
 }
 
 function receives(version: Version, name: string): boolean {

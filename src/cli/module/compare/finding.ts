@@ -1,5 +1,5 @@
 /** The verdict for one request. */
-import { listed, quoted } from "../../../common/errors.js";
+import { listed } from "../../../common/errors.js";
 import { LAST_APPLIED } from "../../../function/recording/index.js";
 import {
   pathsText,
@@ -11,7 +11,7 @@ import type { Sample } from "./samples/samples.js";
 import { SIDES } from "./sides.js";
 
 /** The result of comparing both modules for one XR. */
-export interface Finding extends Pick<Sample, "name" | "step"> {
+export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
   /** `fails`: only the new module returns a fatal result. `recovers`: only the old module does. */
   readonly verdict: "same" | "changed" | "fails" | "recovers" | "unknown";
   /** The failing module's fatal message, or why the comparison was inconclusive. */
@@ -154,9 +154,7 @@ export function findingOf(
     );
   const absent = SIDES.flatMap((side) => round[side].assumedAbsent ?? []);
   if (absent.length > 0)
-    notes.push(
-      `assumed that the cluster has no match for ${listed(absent.map((one) => quoted(one)))}`,
-    );
+    notes.push(`assumed that the cluster has no match for ${listed(absent)}`);
   const resources = Object.keys({
     ...old.response.desired?.resources,
     ...next.response.desired?.resources,
@@ -177,7 +175,7 @@ export function findingOf(
 
   let { differences } = round;
   const required = differences.filter(({ part }) => part === "requirements");
-  const unmet = [...old.unmet, ...next.unmet].map((one) => quoted(one));
+  const unmet = [...old.unmet, ...next.unmet];
   if (unmet.length > 0) {
     const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
     if (differences.length === 0 && !isSingleCall)

@@ -13,11 +13,7 @@ import {
 } from "../../../gen/run_function_pb.js";
 import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Runtime } from "../../../runtime/create.js";
-import {
-  callUntilStable,
-  type Pool,
-  unmetRequirements,
-} from "../../pipeline/requirements.js";
+import { callUntilStable, type Pool } from "../../pipeline/requirements.js";
 import {
   replay,
   type ReplayOptions,
@@ -44,6 +40,8 @@ import {
 } from "./server/function-server.js";
 import { moduleRequest, serverRequest } from "./samples/side-requests.js";
 import type { Both, Side } from "./sides.js";
+import type { Needs } from "./advice/needs.js";
+import { findUnmet, type Unmet } from "./unmet.js";
 import type { Call } from "./variation/observations.js";
 import { isServer, type Versions } from "./versions.js";
 
@@ -56,15 +54,20 @@ export interface CompareContext {
   /** Whether calls reach outside this process, so that they get the real clock and random numbers. */
   readonly isLive: boolean;
   readonly allowsEgress: boolean;
-  /** The variables of `--env`. */
+  readonly hasOperatorPolicy: boolean;
+  /** The variables of `--env`, if they apply to the modules. */
   readonly env: readonly Pair[] | undefined;
+  /** The variables of `--env` that a module gets from a credential. */
+  readonly secretEnv: readonly Pair[];
+  /** Collects what the requests lack. */
+  readonly needs: Needs[];
 }
 
 /** The result of running one version on a request. */
-export interface Run extends Pick<
-  ReplayResult,
-  "calls" | "denials" | "egressFailures"
-> {
+export interface Run
+  extends
+    Unmet,
+    Pick<ReplayResult, "calls" | "denials" | "egressFailures" | "requests"> {
   /** For a failed run, only the parts that Crossplane applies. */
   readonly response: ComparedResponse;
   /** The fatal message; null = the pipeline continues. */
@@ -78,10 +81,6 @@ export interface Run extends Pick<
   /** The message of the error that a server returned instead of a response. */
   readonly grpcError: string | null;
   readonly call: Call;
-  /** Names of requirements that were not met. If there are any, the response is not final. */
-  readonly unmet: readonly string[];
-  /** The requirements that `--allow-unmatched` removed from `unmet`. */
-  readonly assumedAbsent?: readonly string[];
 }
 
 /** The results of both versions. */
@@ -111,19 +110,16 @@ interface RoundOptions extends Partial<
 /** Returns a function that runs rounds for one sample. */
 export function createRoundRunner(
   sample: Sample,
-  compareContext: CompareContext,
+  shared: CompareContext,
 ): RunRound {
+  const compareContext = contextOf(sample, shared);
   const { name, where } = sample;
   const { clock } = compareContext.parts;
-  const encode = (json: JsonObject): EncodedRequest => {
-    const request = requestOf(json, where);
-    return { request, bytes: toBinary(RunFunctionRequestSchema, request) };
-  };
   const encodeBoth = (edit = (json: JsonObject) => json) => {
-    const old = encode(edit(sample.request));
+    const old = encode(edit(sample.request), where);
     return {
       old,
-      new: sample.newRequest ? encode(edit(sample.newRequest)) : old,
+      new: sample.newRequest ? encode(edit(sample.newRequest), where) : old,
     };
   };
   const own = encodeBoth();
@@ -171,6 +167,39 @@ export function createRoundRunner(
   };
 }
 
+/**
+ * Runs only one module, without network access.
+ * @param addition fields of the request that the module gets regardless of its grants
+ */
+export function probeModule(
+  module: FoundModule,
+  sample: Sample,
+  addition: JsonObject,
+  compareContext: CompareContext,
+): Promise<Omit<Run, "call">> {
+  const { atUnixMs, newRequest, request, where } = sample;
+  return runModule(
+    encode(newRequest ?? request, where),
+    {
+      addition: encode(addition, where).bytes,
+      atUnixMs,
+      keepsCrashText: true,
+      module,
+      seed: 0,
+    },
+    { ...contextOf(sample, compareContext), allowsEgress: false },
+  );
+}
+
+function contextOf({ absent }: Sample, shared: CompareContext): CompareContext {
+  return { ...shared, pool: shared.pool && { ...shared.pool, absent } };
+}
+
+function encode(json: JsonObject, where: string): EncodedRequest {
+  const request = requestOf(json, where);
+  return { request, bytes: toBinary(RunFunctionRequestSchema, request) };
+}
+
 /** A round with the differences between its two responses. */
 export type ComparedRound = Round & EffectiveChanges;
 
@@ -206,9 +235,14 @@ interface EncodedRequest {
 async function runModule(
   encoded: EncodedRequest,
   options: ReplayOptions & { readonly module: FoundModule },
-  { allowsEgress, env, parts, pool }: CompareContext,
+  { allowsEgress, env, parts, pool, versions }: CompareContext,
 ): Promise<Omit<Run, "call">> {
-  const request = moduleRequest(encoded.request, options.module, env);
+  const request = moduleRequest(
+    encoded.request,
+    options.module,
+    env,
+    isServer(versions.old),
+  );
   const bytesOf = (one: RunFunctionRequest) =>
     one === encoded.request
       ? encoded.bytes
@@ -233,6 +267,7 @@ async function runModule(
   return {
     ...result,
     calls: replays.flatMap(({ calls }) => calls),
+    requests: replays.flatMap(({ requests }) => requests),
     denials: replays.flatMap(({ denials }) => denials),
     egressFailures: replays.flatMap(({ egressFailures }) => egressFailures),
     code,
@@ -250,6 +285,7 @@ async function runServer(
 ): Promise<Omit<Run, "call">> {
   const common = {
     calls: [],
+    requests: [],
     denials: [],
     egressFailures: [],
     code: null,
@@ -272,6 +308,7 @@ async function runServer(
       response: failureOf(thrown.message),
       failure: thrown.message,
       unmet: [],
+      unmatched: [],
       isToolFailure: thrown.functionError === null,
       grpcError: thrown.functionError,
     };
@@ -283,22 +320,29 @@ async function complete(
   given: RunFunctionRequest,
   pool: Pool | null,
   call: (request: RunFunctionRequest) => Promise<RunFunctionResponse>,
-): Promise<Pick<Run, "assumedAbsent" | "failure" | "response" | "unmet">> {
+): Promise<Pick<Run, "failure" | "response"> & Unmet> {
   const request = { ...given };
-  let response = await call(given);
-  if (pool !== null && response.requirements !== undefined)
-    response = await callUntilStable(call, request, pool);
+  const first = await call(given);
+  const response =
+    pool !== null && first.requirements !== undefined
+      ? await callUntilStable(call, request, pool)
+      : first;
   const failure = fatalMessage(response);
-  if (failure !== null)
-    return {
-      failure,
-      response: appliedOnFailure(response, failure),
-      unmet: [],
-    };
-  const unmet = unmetRequirements(given, response, request);
-  return pool?.isComplete
-    ? { failure, response, unmet: [], assumedAbsent: unmet }
-    : { failure, response, unmet };
+  if (failure === null)
+    return { failure, response, ...findUnmet(given, response, request, pool) };
+  // A missing resource may have caused the failure.
+  const { unmatched } = findUnmet(
+    given,
+    response.requirements ? response : first,
+    request,
+    pool,
+  );
+  return {
+    failure,
+    response: appliedOnFailure(response, failure),
+    unmet: [],
+    unmatched,
+  };
 }
 
 /** Crossplane applies a fatal response's conditions, its earlier results and the fatal message. */

@@ -1,7 +1,15 @@
-import { ANY_CREDENTIAL, requirementsOf } from "../../../admission/index.js";
+import {
+  ANY_CREDENTIAL,
+  readStepEnv,
+  requirementsOf,
+} from "../../../admission/index.js";
 import { createRequestScope } from "../../../common/request-scope.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { FoundModule } from "../../common/find-module.js";
+import { envFields } from "../../common/env-option.js";
+import type { Pair } from "../../common/options.js";
+import { discardedWarmUpText } from "../../pipeline/save-request.js";
+import { literalVariables } from "../shared/switched-input.js";
 import type { FunctionServer } from "./server/function-server.js";
 import type { Both } from "./sides.js";
 
@@ -40,6 +48,24 @@ export async function compileVersions(
   for (const { found, manifest } of modulesOf(versions).reverse())
     (await engine().load(found.module, scope, manifest?.snapshot)).release();
   await engine().snapshotsSettled();
+}
+
+/** Notes that the runtime will discard the warm-up request of a module that replaces a server. */
+export async function discardedWarmUp(
+  { old, new: next }: Versions,
+  env: readonly Pair[],
+  { engine }: Runtime,
+): Promise<string[]> {
+  if (!isServer(old) || isServer(next)) return [];
+  const { found, manifest } = next;
+  const stepEnv = readStepEnv(
+    envFields(literalVariables(env, manifest))["env"],
+  );
+  const lease = await engine().load(found.module, scope, manifest?.snapshot);
+  const reason = await engine()
+    .whyNoWarmUp(lease, stepEnv)
+    .finally(() => lease.release());
+  return reason === null ? [] : [discardedWarmUpText(reason)];
 }
 
 /**

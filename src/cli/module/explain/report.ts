@@ -3,17 +3,20 @@ import type {
   Explanation,
   ExplainedDecision,
 } from "../../../function/index.js";
-import type { CacheTier, Digest } from "../../../common/ports.js";
+import type { CacheTier, Digest, RunUsage } from "../../../common/ports.js";
 import type { RecordedRequest } from "../../../function/recording/index.js";
 import { pathsText } from "../../files/requests/recorded-requests.js";
 import { limitsText } from "../../validate/report.js";
 import { escapeForTerminal } from "../../common/guest-log.js";
+import { usageText } from "../shared/usage-text.js";
 
 /** The trace of a request that was replayed locally. */
 export interface Explained extends Explanation {
   readonly xr: string | null;
   /** The hosts that the module tried to call. */
   readonly calls: readonly string[];
+  /** Null if the module did not run. */
+  readonly usage: RunUsage | null;
   /** The server's recording metadata; null = a hand-written request. */
   readonly recorded:
     | (Pick<RecordedRequest, "leftOut" | "outcome" | "time"> & {
@@ -38,8 +41,17 @@ const LAYERS = {
  * Formats a trace as human-readable text, with a few lines for each stage that the request reached.
  */
 export function explainedText(explained: Explained): string {
-  const { answer, cache, calls, code, limits, omitted, outcome, reason } =
-    explained;
+  const {
+    answer,
+    cache,
+    calls,
+    code,
+    limits,
+    omitted,
+    outcome,
+    reason,
+    usage,
+  } = explained;
   const times = Object.entries(explained.stagesMs).map(
     ([stage, ms]) => `${stage} ${ms.toFixed(1)} ms`,
   );
@@ -50,6 +62,7 @@ export function explainedText(explained: Explained): string {
     manifest: manifestLines(explained),
     cache: cache === null ? [] : [CACHE[cache]],
     limits: limits === null ? [] : [limitsText(limits)],
+    used: limits && usage ? [usageText(usage, limits)] : [],
     profile: profileLines(explained),
     calls:
       calls.length === 0 ? [] : [`${listed(calls)}: not sent during a replay`],

@@ -10,6 +10,9 @@ import { ConfigError, type Environment } from "../../../config/config.js";
 export interface NativeServer {
   /** `127.0.0.1:<port>` */
   readonly address: string;
+  readonly port: number;
+  /** Discards the further output. */
+  mute(): void;
   /** Stops the command and every process that it started. */
   stop(): Promise<void>;
 }
@@ -23,14 +26,16 @@ const SIGNALS = ["SIGHUP", "SIGINT", "SIGTERM"] as const;
  * Runs the command with the flags that the servers of Crossplane's SDKs take, and waits until it
  * listens. The command may compile first, so there is no time limit. Its output goes to stderr.
  * @param onStart called with the address that the command must serve
+ * @param wantedPort by default, a free one
  * @throws ConfigError flag-invalid if the command ends first
  */
 export async function startNativeServer(
   command: string,
   env: Environment,
   onStart?: (address: string) => void,
+  wantedPort?: number,
 ): Promise<NativeServer> {
-  const port = await probePort(0);
+  const port = wantedPort ?? (await probePort(0));
   const address = `${HOST}:${port}`;
   onStart?.(address);
   const child = spawn(
@@ -61,10 +66,14 @@ export async function startNativeServer(
   };
   for (const signal of SIGNALS) process.on(signal, onSignal);
 
+  function mute(): void {
+    isForwarding = false;
+  }
+
   async function stop(): Promise<void> {
     // Forward the lines that arrived with the response, but not those about the shutdown.
     await setImmediate();
-    isForwarding = false;
+    mute();
     // After SIGINT, unlike after SIGTERM, `go run` removes its temporary files.
     signalGroup("SIGINT");
     await Promise.race([closed, pause(STOP_TIMEOUT_MS)]);
@@ -86,7 +95,12 @@ export async function startNativeServer(
     }
     await setTimeout(POLL_INTERVAL_MS);
   }
-  return { address, stop };
+  return { address, port, mute, stop };
+}
+
+/** Describes the wait for a command's server, for progress lines. */
+export function listenerText(address: string): string {
+  return `--native's server to listen on ${address}; the command must pass --insecure and --address on to it`;
 }
 
 /** Waits without keeping the process alive. */

@@ -26,7 +26,11 @@ import {
   callWithFallback,
   createGrpcClient,
 } from "../../pipeline/function-client.js";
-import { type NativeServer, startNativeServer } from "./native-server.js";
+import {
+  listenerText,
+  type NativeServer,
+  startNativeServer,
+} from "./native-server.js";
 
 export interface NativeFunction {
   /**
@@ -81,7 +85,7 @@ export async function openNativeFunction(
         ...Object.fromEntries(variables),
       },
       (address) => {
-        waitingFor = `--native's server to listen on ${address}; the command must pass --insecure and --address on to it`;
+        waitingFor = listenerText(address);
       },
     );
     const { address } = await server;

@@ -17,7 +17,7 @@ const HOOK_KEYS = `
            "app.kubernetes.io/managed-by"].containsAll(context.labelKeys)
        && ["description"].containsAll(context.annotationKeys)`;
 
-const EMPTY_MANIFEST: Manifest = {
+export const EMPTY_MANIFEST: Manifest = {
   requires: { privateTmp: false, egress: [], env: [], credentials: [] },
   declares: { composes: [], resources: [] },
 };

@@ -18,6 +18,23 @@ export function grantRules({
 }
 
 /**
+ * The rules that the operator policy needs for a module, or null. It has no resource rules, because
+ * they would restrict all other modules too.
+ */
+export function operatorPolicyFor(
+  manifest: ModuleManifest | null,
+): string | null {
+  if (manifest === null) return null;
+  const rules = [...grantRules(manifest)];
+  // Emit only a hint: an operator rule for every credential would apply to every module.
+  if (manifest.requires.credentials.includes(ANY_CREDENTIAL))
+    rules.push(
+      "// Permit spendCredential for each step credential that the module should receive.\n",
+    );
+  return rules.length === 0 ? null : rules.join("\n");
+}
+
+/**
  * Cedar rules that forbid each capability that a manifest does not require. A compositionPolicy
  * restricts only the actions that it names, so without these rules a later module version could add
  * any such capability. The rules are not meant for the operator policy, which denies by default and

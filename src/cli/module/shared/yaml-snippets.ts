@@ -12,7 +12,7 @@ export type RequiresObject = JsonObject;
  */
 export function requiresObject({
   requires,
-}: ModuleManifest): RequiresObject | null {
+}: Pick<ModuleManifest, "requires">): RequiresObject | null {
   const fields = Object.values(serializers).flatMap((write) =>
     Object.entries(write(requires)),
   );

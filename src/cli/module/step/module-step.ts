@@ -1,11 +1,14 @@
-import { ANY_CREDENTIAL, type JsonObject } from "../../../admission/index.js";
+import type { JsonObject } from "../../../admission/index.js";
 import type { OciReference } from "../../../common/ports.js";
 import { moduleObject } from "../shared/yaml-snippets.js";
 import {
   compositionPolicyFor,
   hookPolicyFor,
 } from "../shared/composition-policy.js";
-import { grantRules, requiredCredentials } from "../shared/grant-rules.js";
+import {
+  operatorPolicyFor,
+  requiredCredentials,
+} from "../shared/grant-rules.js";
 import type { ModuleArtifact } from "../shared/read-artifact.js";
 import { pinnedText } from "../../common/references.js";
 import {
@@ -59,12 +62,6 @@ export function stepFor(
   cacheMaxAge: string | null = null,
   from: string | null = null,
 ): ModuleStep {
-  const granted = manifest === null ? [] : [...grantRules(manifest)];
-  // Emit only a hint: an operator rule for every credential would apply to every module.
-  if (manifest?.requires.credentials.includes(ANY_CREDENTIAL))
-    granted.push(
-      "// Permit spendCredential for each step credential that the module should receive.\n",
-    );
   const names = manifest === null ? [] : requiredCredentials(manifest);
   const fields = configSchema === null ? null : configFields(configSchema);
   const config = requiredValues(fields ?? []);
@@ -81,9 +78,7 @@ export function stepFor(
       from === null
         ? compositionPolicyFor(manifest)
         : hookPolicyFor(manifest, ref.location),
-    // Omit resource rules, because in the operator policy they would restrict all other modules
-    // too.
-    operatorPolicy: granted.length === 0 ? null : granted.join("\n"),
+    operatorPolicy: operatorPolicyFor(manifest),
     credentials: names.map((name) => credentialOf(name, keysOf(name))),
     pullCredential: credentialOf(freeName("registry", names), []),
     configFields: fields,
@@ -133,6 +128,12 @@ export function credentialObject({
 }: StepCredential): JsonObject {
   const secretRef = { namespace: SECRET_NAMESPACE, name: secretName };
   return { name, source: "Secret", secretRef };
+}
+
+/** The entries of a step's `credentials` for these names, as one line of YAML. */
+export function credentialsExample(names: readonly string[]): string {
+  const entries = names.map((name) => credentialObject(credentialOf(name, [])));
+  return `credentials: ${JSON.stringify(entries)}`;
 }
 
 const SECRET_NAMESPACE = "crossplane-system";

@@ -2,12 +2,15 @@ import { chmod, readFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { parse, stringify } from "yaml";
 
 import {
   PushRegistry,
   REPOSITORY,
   Store,
 } from "../../../loader/oci/push-registry.js";
+import { composition, inputOf } from "../../../support/buckets.js";
+import { project, utf16 } from "../../../support/harness/workspace.js";
 import { dirOf, runModule, sha256 } from "../run-module.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
@@ -94,6 +97,103 @@ describe("cli/module/push --pin", () => {
       expect(code).toBe(2);
       expect(stderr).toContain("cannot be written to");
       expect(store.manifests.size).toBe(0);
+    },
+  );
+});
+
+describe("cli/module/push --replace", () => {
+  const credentials = [
+    { name: "api", source: "Secret", secretRef: { namespace: "a", name: "b" } },
+  ];
+  const STEP = {
+    step: "a",
+    functionRef: { name: "hello" },
+    input: { size: 1 },
+    credentials,
+  };
+  const OTHER = { step: "b", functionRef: { name: "ready" } };
+  const of = (...pipeline) => ({ ...composition({}), spec: { pipeline } });
+  const ARGS =
+    "--pin apis --replace hello --env PRICE=$(5) --env TOKEN=hunter2";
+
+  function setUp(files = {}) {
+    const { dir } = project({
+      "hello.wasm": "\0asm\x01\0\0\0",
+      "wasmfn.yaml": {
+        abi: 1,
+        requires: {
+          env: [{ name: "TOKEN", fromCredential: { name: "api", key: "k" } }],
+        },
+        config: { schema: { type: "object", required: ["size"] } },
+      },
+      "apis/a.yaml": of(STEP, OTHER),
+      ...files,
+    });
+    const ref = `${registry.host}/${REPOSITORY}:v1`;
+    return {
+      ref,
+      read: (name) => readFile(join(dir, "apis", name)),
+      replace: (args) =>
+        runModule(
+          `push ${dir}/hello.wasm ${ref} ${args.replace("apis", `${dir}/apis`)}`.split(
+            " ",
+          ),
+        ),
+    };
+  }
+
+  it("switches the steps of every file, without secrets, and only once", async () => {
+    const { read, ref, replace } = setUp({
+      "apis/b.yaml": utf16(stringify(of(STEP))),
+    });
+
+    const { stdout, stderr } = await replace(ARGS);
+
+    const digest = sha256(store.manifests.get("v1").bytes);
+    const input = inputOf({
+      module: { type: "OCI", oci: { ref: `${ref}@${digest}` } },
+      compositionPolicy: expect.stringMatching(/setEnv.*forbid.*grantEgress/su),
+      env: [{ name: "PRICE", value: "$$(5)" }],
+      config: STEP.input,
+    });
+    const want = { ...STEP, functionRef: { name: "function-wasm" }, input };
+    const written = await read("a.yaml");
+    expect(JSON.parse(written)).toEqual(of(want, OTHER));
+    expect(parse((await read("b.yaml")).toString("utf16le"))).toEqual(of(want));
+    expect(stdout).toContain('Credential::"api"');
+    expect(stderr).toMatch(
+      /b\.yaml:\d+: step a: switched .* set PRICE in env/u,
+    );
+
+    expect((await replace(ARGS)).code).toBe(0);
+    expect((await replace(`${ARGS} --env B=1`)).stderr).toContain(
+      "edit its env",
+    );
+    expect(await read("a.yaml")).toEqual(written);
+  });
+
+  it.each([
+    ['expected "hello", "ready"', "--pin apis --replace helo"],
+    ["requires --pin", "--replace hello"],
+    ["require --replace", "--pin apis --env A=1"],
+    ["TOKEN", `${ARGS} --env TOKEN=hunter2`],
+    ["lacks a credential", ARGS, of({ ...STEP, credentials: [] })],
+    ["module's schema", ARGS, of({ ...STEP, input: {} })],
+    ["runs a module already", ARGS, of({ ...STEP, input: inputOf({}) })],
+    ["a template", ARGS, "functionRef:\n  name: {{ .Values.name }}"],
+    ["z.json was not read", ARGS, of(STEP), "z.json"],
+  ])(
+    "publishes and writes nothing after the error %j",
+    async (message, args, other = of(OTHER), name = "z.yaml") => {
+      const { read, replace } = setUp({ [`apis/${name}`]: other });
+
+      const { code, stderr } = await replace(args);
+
+      expect(stderr).toContain(message);
+      expect(stderr).not.toContain("hunter2");
+      expect(code).toBe(2);
+      expect(store.blobs.size).toBe(0);
+      expect(JSON.parse(await read("a.yaml"))).toEqual(of(STEP, OTHER));
     },
   );
 });

@@ -1,4 +1,4 @@
-/** `module run --native` with a scripted gRPC server. The templates' tests run their real servers. */
+/** `--native` with a scripted gRPC server. The templates' tests run their real servers. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
@@ -11,6 +11,7 @@ import {
   RunFunctionRequestSchema,
   RunFunctionResponseSchema,
 } from "../../../../src/gen/run_function_pb.js";
+import { cannedModule } from "../../../support/canned-module.js";
 import { root } from "../../../support/committed-files.js";
 import { CLI, PROGRAM } from "../../../support/harness/command.js";
 import { project } from "../../../support/harness/workspace.js";
@@ -196,5 +197,26 @@ describe("module run --native", () => {
     ["--native true --watch", "cannot be used with"],
   ])("refuses the arguments %j", async (args, message) => {
     expect(await setUp().run(`${RUN} ${args}`, 2)).toContain(message);
+  });
+});
+
+describe("module compare --native", () => {
+  it("passes the variables, restarts the server after a crash, and stops it", async () => {
+    const { isServerRunning, run } = setUp({
+      "fn.wasm": await cannedModule({}),
+      "response.bin": "",
+      "requests.jsonl": '{"observed": {}}\n'.repeat(2),
+      "once.sh": 'test -e pid || MODE=crash; sh start.sh "$MODE" "$@"',
+    });
+    const compare = `${RUN.replace(/run$/u, "compare")} --native 'sh once.sh' fn.wasm --requests requests.jsonl`;
+
+    const output = await run(`${compare} --env MODE=respond`, 2);
+
+    expect(output).toMatch(/probably crashed.*\n.*the same\n/u);
+    expect(output).not.toContain("URL is");
+    await expect.poll(isServerRunning).toBe(false);
+    expect(await run(`${compare} fn.wasm`, 2)).toContain(
+      "only <new> with --native",
+    );
   });
 });

@@ -118,9 +118,19 @@ function jsonReport({
     },
     notes,
     requests: findings.map(
-      ({ differences, name, reason, notes, step, unstable = [], verdict }) => ({
+      ({
+        differences,
+        isCreation,
+        name,
+        reason,
+        notes,
+        step,
+        unstable = [],
+        verdict,
+      }) => ({
         resource: name,
         step,
+        ...(isCreation && { creation: true }),
         verdict,
         reason,
         notes,
@@ -264,8 +274,10 @@ function countOf(findings: readonly Finding[]) {
   return count;
 }
 
-function labelOf({ name, step }: Finding): string {
-  return step === undefined ? name : `${name} (step ${printable(step, 40)})`;
+function labelOf({ isCreation, name, step }: Finding): string {
+  const label =
+    step === undefined ? name : `${name} (step ${printable(step, 40)})`;
+  return isCreation ? `${label} (creation)` : label;
 }
 
 function summaryOf({ findings, unaffected = [] }: Comparison): string {

@@ -11,6 +11,10 @@ export interface Sample {
   readonly name: string;
   /** The step's ID or name, if several steps of the XR run the module. */
   readonly step?: string | undefined;
+  /** Whether it is the request with which the XR would be created. */
+  readonly isCreation?: boolean | undefined;
+  /** At creation, the identities of the XR's exported objects. */
+  readonly absent?: ReadonlySet<string> | undefined;
   /** The file location that the request was read from. */
   readonly where: string;
   /** The request in protojson. */
@@ -51,7 +55,7 @@ export type CheckLaterSteps = (
 }>;
 
 /** A request that should be compared but cannot be. */
-export interface Unusable extends Pick<Sample, "name" | "step"> {
+export interface Unusable extends Pick<Sample, "isCreation" | "name" | "step"> {
   readonly reason: string;
 }
 
@@ -63,6 +67,14 @@ export interface Samples {
   readonly unaffected: readonly Unaffected[];
   /** One-line notes that apply to the whole comparison. */
   readonly notes: readonly string[];
+  readonly replacement?: Replacement | undefined;
+}
+
+/** The steps that `module push --replace` would switch. */
+export interface Replacement {
+  readonly functionName: string;
+  /** Those of them without a sample, as `<Composition>/<step>`. */
+  readonly notCompared: readonly string[];
 }
 
 /** The options that select requests. */

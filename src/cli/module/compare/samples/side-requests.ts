@@ -17,22 +17,30 @@ import type { Pair } from "../../../common/options.js";
 import { objectOrEmpty, textOrEmpty } from "../../../files/objects/fields.js";
 import { isWasmInput } from "../../../files/objects/steps.js";
 import { convertedInput } from "../../../pipeline/function-modules.js";
+import {
+  literalVariables,
+  switchedInput,
+} from "../../shared/switched-input.js";
 
 /**
  * The request after migration: the function's own input becomes the module's `config`.
  * @param env the variables of `--env`, which replace the step's
+ * @param isSwitch whether the module replaces a server, so that its step will get a policy
  */
 export function moduleRequest(
   request: RunFunctionRequest,
   module: FoundModule,
   env: readonly Pair[] | undefined,
+  isSwitch: boolean,
 ): RunFunctionRequest {
   const isConverted = isWasmInput(request.input);
   if (isConverted && env === undefined) return request;
-  const input = isConverted
-    ? request.input
-    : convertedInput(request.input ?? null, module);
-  return { ...request, input: { ...input, ...envFields(env) } };
+  const own = request.input ?? null;
+  if (isSwitch && !isConverted)
+    return { ...request, input: switchedInput(own, module, env) };
+  const input = isConverted ? own : convertedInput(own, module);
+  const literal = env && literalVariables(env, module.manifest);
+  return { ...request, input: { ...input, ...envFields(literal) } };
 }
 
 /**

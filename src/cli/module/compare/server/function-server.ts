@@ -1,9 +1,12 @@
 /** A function's own gRPC server, as one side of a comparison. */
+import { once } from "node:events";
+import { createConnection } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
 import { type Client, connectivityState, status } from "@grpc/grpc-js";
 
 import {
+  errnoOf,
   errorText,
   escaped,
   printable,
@@ -37,7 +40,7 @@ export interface FunctionServer {
    * @throws ServerFailure; ConfigError flag-invalid if the server is not a function's
    */
   call(request: Uint8Array, label: string): Promise<RunFunctionResponse>;
-  close(): void;
+  close(): Promise<void> | void;
 }
 
 /** A call that returned no response. */
@@ -67,12 +70,14 @@ export function isServerAddress(text: string): boolean {
 /**
  * Connects to the server at `grpc://host:port`.
  * @param argument the argument's name in error messages
+ * @param restart starts the server again after a crash
  * @throws ConfigError flag-invalid
  */
 export async function openFunctionServer(
   text: string,
   argument: string,
   clock: Clock,
+  restart?: () => Promise<void>,
 ): Promise<FunctionServer> {
   const refuse = (problem: string) =>
     new ConfigError("flag-invalid", `${argument}: ${problem}`);
@@ -84,9 +89,7 @@ export async function openFunctionServer(
   const name = escaped(text, 1_000);
   let client = await connect(target, clock);
   if (client === null)
-    throw refuse(
-      `cannot connect to ${name}: expected a function's server that was started with --insecure, because TLS is not supported (see docs/migration.md#a-server-without-the-insecure-flag)`,
-    );
+    throw refuse(`cannot connect to ${name}: ${await whyNoConnection(target)}`);
   /** The request during which the connection was lost. */
   let lostDuring = "";
 
@@ -125,6 +128,7 @@ export async function openFunctionServer(
         );
       lostDuring = label;
       client.close();
+      await restart?.();
       client = await reconnect();
       throw new ServerFailure(
         `${name} closed the connection, and probably crashed (${status[code]}: ${printable(details, 200)})`,
@@ -153,6 +157,27 @@ async function connect(target: string, clock: Clock): Promise<Client | null> {
   }
   client.close();
   return null;
+}
+
+/** gRPC reports a refused connection and a failed handshake alike. */
+async function whyNoConnection(target: string): Promise<string> {
+  const address = target.replace("dns:///", "");
+  const at = address.lastIndexOf(":");
+  const socket = createConnection({
+    host: address.slice(0, at).replaceAll(/[[\]]/gu, ""),
+    port: Number(address.slice(at + 1)),
+    signal: AbortSignal.timeout(CONNECT_TIMEOUT_MS),
+  });
+  try {
+    await once(socket, "connect");
+    return "expected a function's server that was started with --insecure, because TLS is not supported (see docs/migration.md#a-server-without-the-insecure-flag)";
+  } catch (thrown) {
+    return errnoOf(thrown) === "ECONNREFUSED"
+      ? `nothing listens on ${address}: wait until the server has started, or let --native start it`
+      : `${address} is unreachable: ${errorText(thrown)}`;
+  } finally {
+    socket.destroy();
+  }
 }
 
 function decode(response: Uint8Array, name: string): RunFunctionResponse {

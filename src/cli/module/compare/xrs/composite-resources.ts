@@ -3,6 +3,7 @@ import type { Pair } from "../../../common/options.js";
 import { isSameKind } from "../../../crossplane/kinds.js";
 import { versionGap } from "../../../crossplane/observed.js";
 import { candidateOf } from "../../../crossplane/selection.js";
+import { isDeleting } from "../../../crossplane/xr/deletion.js";
 import { storedReferences } from "../../../crossplane/xr/identity.js";
 import { FileError } from "../../../files/error.js";
 import { list, path } from "../../../files/objects/fields.js";
@@ -36,11 +37,13 @@ import {
 } from "../../../pipeline/function-modules.js";
 import {
   checkFunctionModules,
+  checkTargets,
   findRoutes,
   type FunctionsFile,
   functionsFile,
   matchesFunction,
   type Route,
+  type Target,
 } from "../../../pipeline/functions.js";
 import {
   type ExportedXr,
@@ -50,6 +53,7 @@ import {
 import type { RequestFiles } from "../../../pipeline/request-files.js";
 import type { CompareContext } from "../rounds.js";
 import type {
+  Replacement,
   Sample,
   SampleChoice,
   Samples,
@@ -61,7 +65,7 @@ import { isServer, modulesOf, serverOf } from "../versions.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { type CheckPinned, createPinnedCheck } from "./pinned-module.js";
-import { sampleOf } from "./step-sample.js";
+import { sampleOf, stepKeyOf } from "./step-sample.js";
 import {
   missingXrOfClaim,
   type NamedXr,
@@ -77,6 +81,8 @@ export interface CompositionOptions extends SampleChoice {
   readonly newComposition?: string;
   readonly functions?: string;
   readonly functionModule?: readonly Pair[];
+  readonly target?: readonly Target[];
+  readonly includeCreation?: true;
 }
 
 /** State shared by all XRs. */
@@ -120,6 +126,8 @@ export async function compositionSamples(
         );
   if (options.functionModule !== undefined)
     checkFunctionModules(compositions.flatMap(stepsOf), options.functionModule);
+  if (options.target !== undefined)
+    checkTargets(compositions.flatMap(stepsOf), options);
   const notes = new Set<string>();
   const note = (line: string): void => void notes.add(line);
   const functions = await readFunctions(options.functions, search);
@@ -171,7 +179,7 @@ export async function compositionSamples(
       else if (result.kind === "sample") samples.push(result.sample);
       else if (result.kind === "unaffected")
         unaffected.push({ name, reason: result.reason });
-      else unusable.push({ name, reason: result.reason, step: result.step });
+      else unusable.push({ ...result, name });
   }
   const skipped = [
     ...skippedNote(
@@ -191,11 +199,30 @@ export async function compositionSamples(
       unusable,
       unaffected,
       notes: [...notes, ...skipped],
+      replacement: replacementOf(samples, shared),
     };
   throw new FileError(
     "file-invalid",
     `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
   );
+}
+
+function replacementOf(
+  samples: readonly Sample[],
+  shared: Shared,
+): Replacement | undefined {
+  const { compositions, newCompositions, serverFunction } = shared;
+  if (serverFunction === null || newCompositions !== null) return undefined;
+  const compared = new Set(samples.map(({ stepKey }) => stepKey));
+  const keys = compositions.flatMap((composition) =>
+    stepsOf(composition)
+      .filter((step) => callsServer(step, shared))
+      .map((step) => stepKeyOf(composition, step)),
+  );
+  return {
+    functionName: serverFunction,
+    notCompared: keys.filter((key) => !compared.has(key)),
+  };
 }
 
 type SampleResult =
@@ -284,12 +311,22 @@ async function samplesOf(
     routes,
   };
   const results: SampleResult[] = [];
-  for (const step of steps) {
+  const phases =
+    options.includeCreation && !isDeleting(xr.object) ? [false, true] : [false];
+  const cases = phases.flatMap((isCreation) =>
+    steps.map((step) => ({ isCreation, step })),
+  );
+  for (const { isCreation, step } of cases) {
     const label = steps.length > 1 ? step.name : undefined;
     const at = pipeline.indexOf(step);
-    const sample = await sampleOf(routed, step, edited[at]);
+    const sample = await sampleOf(routed, step, edited[at], isCreation);
     if (typeof sample === "string") {
-      results.push({ kind: "unusable", reason: sample, step: label });
+      results.push({
+        kind: "unusable",
+        isCreation,
+        reason: sample,
+        step: label,
+      });
       continue;
     }
     const problem = await pinProblem(

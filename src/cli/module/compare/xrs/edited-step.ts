@@ -64,8 +64,9 @@ export function editedRequest(
   original: JsonObject,
   step: Step,
   inputs: RenderInputs,
+  secrets: RenderInputs["secrets"],
 ): JsonObject | string {
-  const credentialData = findCredentials([step], inputs.secrets);
+  const credentialData = findCredentials([step], secrets);
   const missing = step.credentials.find(
     (one) =>
       !credentialData.has(one) &&

@@ -53,7 +53,14 @@ export async function runAround(
   { context, desired }: ComparedResponse,
   { atUnixMs, compareContext, modules, routes }: Routing,
 ): Promise<PipelineOutcome & { readonly request: JsonObject }> {
-  const { allowsEgress, parts: runtime } = compareContext;
+  const { hasOperatorPolicy, parts: runtime } = compareContext;
+  // Without a policy, a module that a tenant chose could reach the user's network.
+  const hasHook = inputs.steps.some(
+    (step) =>
+      step !== compared && objectOrEmpty(step.input?.["module"])["from"],
+  );
+  const allowsEgress =
+    compareContext.allowsEgress && (hasOperatorPolicy || !hasHook);
   let request: JsonObject = {};
   const local: FunctionClient = {
     async call(functionName, bytes) {

@@ -9,7 +9,10 @@ import type { FunctionsFile } from "../../../pipeline/functions.js";
 import { inputsOf } from "../../../pipeline/inputs.js";
 import type { ExportedXr } from "../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../pipeline/request-files.js";
+import { selectorsOf } from "../../../pipeline/requirements.js";
+import { requirementText } from "../advice/needs.js";
 import type { Sample } from "../samples/samples.js";
+import { creationInputsOf } from "./creation.js";
 import { editedRequest } from "./edited-step.js";
 import { createLaterStepsCheck } from "./later-steps.js";
 import { canRun, type Routing, runAround } from "./other-steps.js";
@@ -33,6 +36,7 @@ export async function sampleOf(
   routed: RoutedXr,
   step: Step,
   edited: Step | undefined,
+  isCreation: boolean,
 ): Promise<Sample | string> {
   const {
     atUnixMs,
@@ -50,7 +54,8 @@ export async function sampleOf(
   const missing = missingData(earlier, [...steps, edited ?? step], routed);
   for (const message of missing) note(message);
 
-  const inputs = inputsOf(found, { composition, steps: pipeline }, files);
+  const readInputs = isCreation ? creationInputsOf : inputsOf;
+  const inputs = readInputs(found, { composition, steps: pipeline }, files);
   if (inputs.gaps.length > 0)
     note(
       "the export differs from what Crossplane observes for some XRs, so their differences may be wrong: see the warnings on stderr",
@@ -62,28 +67,44 @@ export async function sampleOf(
     ...inputs.credentialData,
     ...unknown.map((one) => [one, {}] as const),
   ]);
-  const { failure, request, unmet } = await runAround(
+  const { failure, request, responses, unmet } = await runAround(
     { ...inputs, credentialData, steps },
     step,
     {},
     routed,
   );
+  const selectors = new Map([
+    ...steps.flatMap((one) => [...one.requiredResources]),
+    ...responses.flatMap(({ response }) => selectorsOf(response)),
+  ]);
+  if (!isCreation)
+    routed.compareContext.needs.push({
+      observed: inputs.gaps.flatMap((gap) => gap.missingTypes ?? []),
+      connectionSecrets: inputs.gaps.some((gap) => gap.lacksConnectionSecret),
+      required: unmet.flatMap((one) => selectors.get(one) ?? []),
+      secrets: steps
+        .flatMap((one) => one.credentials)
+        .filter((one) => !inputs.credentialData.has(one)),
+    });
   if (failure !== null) return failure.message;
   if (unmet.length > 0 && missing.length === 0) {
-    const lack = `the pipeline requires ${listed(unmet.map((one) => quoted(one)))}, which no file has`;
+    const lack = `the pipeline requires ${listed(unmet.map((one) => requirementText(one, selectors.get(one))))}, which no file has`;
     if (routed.compareContext.pool === null)
       missing.push(`${lack}: pass --required-resources`);
     else note(lack);
   }
-  const newRequest = edited && editedRequest(request, edited, inputs);
+  const newRequest =
+    edited && editedRequest(request, edited, inputs, files.secrets);
   if (typeof newRequest === "string") return newRequest;
   return {
     name,
     where: found.xr.root.where,
     request,
     newRequest,
-    stepKey: `${composition.name} ${step.name}`,
-    isSynced: files.observed !== null && hasTrueCondition(found.xr, "Synced"),
+    isCreation,
+    absent: inputs.pool.absent,
+    stepKey: `${stepKeyOf(composition, step)}${isCreation ? " creation" : ""}`,
+    isSynced: files.observed !== null && hasTrueCondition(inputs.xr, "Synced"),
     checkLaterSteps:
       missing.length > 0
         ? undefined
@@ -94,6 +115,10 @@ export async function sampleOf(
     missing: [...missing, ...inputs.gaps.map(({ message }) => message)],
     outcome: null,
   };
+}
+
+export function stepKeyOf(composition: KubernetesObject, step: Step): string {
+  return `${composition.name}/${step.name}`;
 }
 
 /** @param steps the steps that run */
@@ -107,7 +132,7 @@ function missingData(
       .filter((one) => !steps.includes(one))
       .map(
         (one) =>
-          `the step ${quoted(one.name)} uses another function and was not run: pass --function-module or --functions, or use a recording`,
+          `the step ${quoted(one.name)} uses another function and was not run: pass --target, --function-module or --functions, or use a recording`,
       ),
     ...steps
       .filter(

@@ -209,6 +209,18 @@ describe.skipIf(missingTool("go"))(
       expect(ended.code).toBe(code);
     });
 
+    it("warns about a saved warm-up request only if a server would discard it", async () => {
+      write("random.yaml", xr("a/b", { does: "random" }));
+      const save = async (file) =>
+        (await run(`module run old.wasm --xr ${file} --save-request w.json`))
+          .stderr;
+
+      expect(await save("random.yaml")).toMatch(
+        /warning: .* discard .* random bytes/u,
+      );
+      expect(await save("xr.yaml")).not.toContain("discard");
+    });
+
     it("lists unstable fields in JSON and markdown, also for two servers", async () => {
       const { url } = await serve((request) =>
         buckets(request, { id: randomUUID() }),
@@ -388,7 +400,13 @@ describe.skipIf(missingTool("go"))(
         write("composition.yaml", unedited(["own", "theirs"]));
         const args = `${server.url} old.wasm --xrs require.yaml --composition composition.yaml`;
 
-        expect((await compare(args)).code).toBe(2);
+        expect(await compare(args)).toMatchObject({
+          code: 2,
+          stdout: expect.stringContaining('"settings" (v1 ConfigMap settings)'),
+          stderr: expect.stringContaining(
+            "--required-resources:\nkubectl get configmap --all-namespaces --output yaml\n",
+          ),
+        });
         expect((await compare(`${args} -e settings.yaml`)).code).toBe(0);
         expect(server.requests.at(-1)?.requiredResources).toHaveProperty(
           "settings",
@@ -536,7 +554,7 @@ describe.skipIf(missingTool("go"))(
 
       expect(await refusal(url)).toBe(cannotConnect);
       await once(tls.close(), "close");
-      expect(await refusal(url)).toBe(cannotConnect);
+      expect(await refusal(url)).toContain("nothing listens on 127.0.0.1:");
       expect(await refusal(other.url)).toContain("does not serve RunFunction");
       for (const address of ["grpc://127.0.0.1", "127.0.0.1:9443"])
         expect(await refusal(address)).toContain("expected grpc://host:port");

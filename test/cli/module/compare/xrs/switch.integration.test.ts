@@ -113,6 +113,9 @@ function moduleCalling(name: "http" | "log", message: object) {
       (i64.const 0)))`);
 }
 
+const printedManifest = (stderr) =>
+  /^abi: .*\n(?:(?!module compare).+\n)*/mu.exec(stderr)[0];
+
 function expectReport({ code, stderr, stdout }, wantCode, text) {
   expect(stdout + stderr).toContain(text);
   expect(code, stdout + stderr).toBe(wantCode);
@@ -722,6 +725,83 @@ describe("step credentials", () => {
   );
 });
 
+describe("a comparison before the switch", () => {
+  it("names everything that is missing, and calls the server once while the module lacks a credential", async () => {
+    const { url, requests } = await serve(() => buckets("files"));
+    const crossplane = { resourceRefs: [{ ...BUCKET, name: "files" }] };
+    writePipeline("original.yaml", { ...ORIGINAL, credentials: CREDENTIALS });
+    write("xrs.yaml", listOf(xr("a/blog"), xr("a/shop", { crossplane })));
+    write("none.yaml", listOf());
+    write("next.yaml", { abi: 1 });
+    const args = `${url} signed.wasm --xrs xrs.yaml --composition original.yaml --new-manifest next.yaml`;
+    const signed = `${args} --function-credentials signer.yaml`;
+
+    const { stderr } = await compare(`${args} -o none.yaml`);
+
+    expect(stderr).toContain(
+      "--observed-resources:\nkubectl get bucket.v1.storage.example.org ",
+    );
+    expect(stderr).toContain(
+      "--function-credentials:\nkubectl get secret signer --namespace a ",
+    );
+    expectReport(await compare(signed), 1, "not sent");
+    expect(requests).toHaveLength(1);
+    write("next.yaml", printedManifest(stderr));
+    expectReport(
+      await compare(`${signed} --env A=hunter2`),
+      0,
+      "module push signed.wasm <registry/repository:tag> --manifest next.yaml --pin original.yaml --replace function-shop --env A=<value>\n",
+    );
+  });
+
+  it("applies the policy that the switch will write, and redacts a secret variable", async () => {
+    const { url } = await serve(() => ({
+      context: { token: "hunter2-of-the-pod" },
+    }));
+    const env = [{ name: "A", fromCredential: { name: "signer", key: "key" } }];
+    writePipeline("original.yaml", { ...ORIGINAL, credentials: CREDENTIALS });
+    const args = `${url} files.wasm ${XRS} --function-credentials signer.yaml --new-manifest next.yaml`;
+
+    write("next.yaml", { abi: 1, composes: [{ kind: "core/Secret" }] });
+    expectReport(await compare(args), 1, "compositionPolicy");
+    write("next.yaml", { abi: 1, requires: { env } });
+    expectReport(
+      await compare(`${args} --env A=hunter2-of-the-pod`),
+      1,
+      "(secret)",
+    );
+    expectReport(
+      await compare(`${args} --env A=1 --new-composition original.yaml`),
+      2,
+      "move the variable",
+    );
+  });
+
+  it("also compares the creation of each XR, after the steps of --target", async () => {
+    const earlier = await serve(() => ({ context: { zone: "a" } }));
+    const { url, requests } = await serve(({ observed }) =>
+      "files" in observed.resources
+        ? buckets("files", "backup")
+        : buckets("files"),
+    );
+    writePipeline("original.yaml", stepOf("first", "zones"), ORIGINAL);
+    write("ready.yaml", { ...xr("a/shop"), status: { id: 1 } });
+
+    const { lines } = await compare(
+      `${url} shop.wasm --xrs ready.yaml --composition original.yaml --function function-shop -o observed.yaml --include-creation --target zones=127.0.0.1:${earlier.port}`,
+    );
+
+    expect(lines.slice(0, 2)).toEqual([
+      "XBucket/a/shop | the same",
+      "XBucket/a/shop (creation) | changes 1 of 2 resources",
+    ]);
+    expect(requests.at(-1).context).toEqual({ zone: "a" });
+    expect(
+      requests.at(-1).observed.composite.resource.status.id,
+    ).toBeUndefined();
+  });
+});
+
 describe("a denial with a fallback", () => {
   it.each([
     ["kubernetes", 2],
@@ -776,29 +856,27 @@ describe("--allow-egress", () => {
       "lookup/fn.wasm",
       await moduleCalling("http", { url: `http://127.0.0.1:${port}/` }),
     );
-    write("lookup/wasmfn.yaml", {
-      abi: 1,
-      requires: {
-        egress: {
-          http: [{ host: "127.0.0.1", scheme: "http", port, methods: ["GET"] }],
-        },
-      },
-    });
-    const { url } = await serve(() => ({}));
+    write("lookup/wasmfn.yaml", { abi: 1 });
+    const { stderr } = await compare(
+      `${(await serveShop()).url} lookup/fn.wasm --requests request.json`,
+    );
+    expect(stderr).toContain("pass --allow-egress");
+    write("lookup/wasmfn.yaml", printedManifest(stderr));
+    const { url, requests: calls } = await serve(() => ({}));
     const args = "lookup/fn.wasm --requests request.json --allow-egress";
     const granted = `${args} --sandbox-policy-file loopback.cedar`;
 
-    expectReport(
-      await compare(`${url} ${args}`),
-      2,
-      "expected --sandbox-policy-file",
-    );
     expectReport(
       await compare(`${url} ${args} --sandbox-policy-file public.cedar`),
       2,
       'denied the new module "http"',
     );
-    expect(requests).toBe(0);
+    expect([requests, calls.length]).toEqual([0, 1]);
+    expectReport(
+      await compare(`${url} ${args}`),
+      0,
+      "will need an operator policy",
+    );
 
     for (const old of [url, "lookup/fn.wasm"])
       expectReport(await compare(`${old} ${granted}`), 0, "1 of 1 the same");

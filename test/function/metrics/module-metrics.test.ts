@@ -33,7 +33,7 @@ async function scrapeAfter(
   const { metrics, exposition } = createMetrics({
     ...{ timesModules, moduleDir: "/modules" },
   });
-  for (const source of sources) metrics.runEnded("ok", 0.5, source);
+  for (const source of sources) metrics.runEnded("ok", 0.5, source, 1000);
   return (await exposition(undefined)).body;
 }
 
@@ -48,7 +48,7 @@ function countsIn(page: string): Readonly<Record<string, number>> {
   );
 }
 
-describe("function/metrics/module-durations", () => {
+describe("function/metrics/module-metrics", () => {
   it("exposes no per-module series when disabled", async () => {
     const page = await scrapeAfter([oci("ghcr.io/a/b:v1")], false);
 
@@ -66,6 +66,8 @@ describe("function/metrics/module-durations", () => {
     ]);
 
     expect(page).not.toContain("hunter2");
+    expect(page).toContain('memory_by_module_bytes_sum{module="m.wasm"} 3000');
+    expect(page).toContain("run_memory_bytes_sum 8000");
     expect(countsIn(page)).toEqual({
       other: 0,
       "ghcr.io/a/b": 2,

@@ -1,0 +1,239 @@
+/** `--replace` switches a function's steps to the published module. */
+import { isDeepStrictEqual } from "node:util";
+
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import {
+  AdmissionError,
+  checkRuntimeAndConfig,
+  type ModuleManifest,
+} from "../../../admission/index.js";
+import { escaped, listed, quoted } from "../../../common/errors.js";
+import type { Digest, OciReference } from "../../../common/ports.js";
+import { envFields } from "../../common/env-option.js";
+import type { Print } from "../../common/exit-code.js";
+import type { Pair } from "../../common/options.js";
+import { pinnedText } from "../../common/references.js";
+import { readInputs } from "../../files/directories/input-files.js";
+import { INPUTS } from "../../files/directories/wanted.js";
+import { FileError } from "../../files/error.js";
+import { withFlagPrefix } from "../../files/flag-prefix.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import { isWasmInput } from "../../files/objects/steps.js";
+import { fileLabel, refuseStdin } from "../../files/stdin.js";
+import {
+  readTextFile,
+  replaceTexts,
+  requireReplaceable,
+  type TextFile,
+} from "../../pin/text-file.js";
+import { matchesFunction } from "../../pipeline/functions.js";
+import { requiredCredentials } from "../shared/grant-rules.js";
+import { literalVariables, switchedInput } from "../shared/switched-input.js";
+import { moduleObject } from "../shared/yaml-snippets.js";
+import { credentialsExample } from "../step/module-step.js";
+import {
+  readStepsFile,
+  type StepsFile,
+  switchedText,
+  type WrittenStep,
+} from "./switch-file.js";
+
+export interface ReplaceOptions {
+  readonly pin: readonly string[];
+  readonly replace: string;
+  readonly functionName: string;
+  readonly env?: readonly Pair[];
+  readonly exclude?: readonly string[];
+}
+
+export interface Replacement extends ReplaceOptions {
+  readonly ref: OciReference;
+  /** Each has only the steps to switch. */
+  readonly files: readonly (StepsFile & TextFile)[];
+  /** The steps that an earlier run has switched. */
+  readonly switched: readonly WrittenStep[];
+}
+
+const FLAG = "--pin";
+/** Stands for the digest until the module is published. */
+const ANY_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
+
+/**
+ * Finds the steps, and checks that their files are writable.
+ * @throws FileError
+ */
+export async function findReplacement(
+  ref: OciReference,
+  options: ReplaceOptions,
+  print: Print,
+): Promise<Replacement> {
+  refuseStdin(FLAG, options.pin);
+  const all = await withFlagPrefix(FLAG, () => readFiles(options, print));
+  const steps = all.flatMap((file) => file.steps);
+  const isReplaced = (step: WrittenStep) =>
+    matchesFunction(options.replace, step.functionName);
+  const files = all
+    .map((file) => ({ ...file, steps: file.steps.filter(isReplaced) }))
+    .filter((file) => file.steps.length > 0);
+  const switched = steps.filter((step) => usesReference(step, ref));
+  if (files.length + switched.length === 0) {
+    const names = listed(
+      steps.map((step) => quoted(step.functionName)),
+      20,
+    );
+    throw refusal(
+      `no step calls the function ${quoted(options.replace)}, expected ${names || "a Composition in --pin"}`,
+    );
+  }
+  const converted = steps
+    .filter(isReplaced)
+    .find(({ input }) => isWasmInput(input));
+  if (converted !== undefined)
+    throw refusal(
+      `${converted.where} runs a module already, expected the name of a container's function`,
+    );
+  await requireReplaceable(files, FLAG);
+  return { ...options, files, ref, switched };
+}
+
+/**
+ * Checks, before anything is published, that the steps can be written and that the runtime accepts them.
+ * @param admit throws for an invalid Input
+ * @throws FileError file-invalid
+ */
+export function checkReplacement(
+  replacement: Replacement,
+  manifest: ModuleManifest | null,
+  admit: (input: JsonObject) => void,
+): void {
+  const { env = [], files, functionName, ref, switched } = replacement;
+  const inputOf = inputFactory(replacement, manifest, ANY_DIGEST);
+  for (const step of files.flatMap((file) => file.steps)) {
+    try {
+      admit(inputOf(step));
+      if (manifest !== null)
+        checkRuntimeAndConfig(
+          manifest,
+          ref.text,
+          () => step.input ?? undefined,
+        );
+    } catch (thrown) {
+      if (!(thrown instanceof AdmissionError)) throw thrown;
+      throw refusal(`${step.where}: ${thrown.message}`);
+    }
+    if (manifest !== null) requireCredentials(step, manifest);
+  }
+  for (const file of files) switchedText(file, functionName, inputOf);
+  if (files.length === 0)
+    for (const step of switched)
+      requireVariables(step, literalVariables(env, manifest));
+}
+
+/** @throws FileError if a file has changed since it was read; none is written in that case */
+export async function writeReplacement(
+  replacement: Replacement,
+  manifest: ModuleManifest | null,
+  digest: Digest,
+  print: Print,
+): Promise<void> {
+  const { env = [], files, functionName, replace } = replacement;
+  if (files.length === 0) {
+    print(`no step calls ${quoted(replace)} any more`);
+    return;
+  }
+  const inputOf = inputFactory(replacement, manifest, digest);
+  await replaceTexts(
+    files.map((file) => ({
+      file,
+      text: switchedText(file, functionName, inputOf),
+    })),
+    FLAG,
+  );
+  const names = literalVariables(env, manifest).map(([name]) => name);
+  for (const { input, where } of files.flatMap((file) => file.steps)) {
+    const changes = [
+      `switched from ${escaped(replace)} to ${functionName}`,
+      "added the module and its compositionPolicy",
+      ...(names.length === 0 ? [] : [`set ${listed(names)} in env`]),
+      ...(input === null ? [] : ["moved its input to config"]),
+    ];
+    print(`${where}: ${changes.join("; ")}`);
+  }
+}
+
+async function readFiles(
+  { exclude = [], pin }: ReplaceOptions,
+  note: Print,
+): Promise<(StepsFile & TextFile)[]> {
+  const onUnread = (file: string, reason: string): never => {
+    throw new FileError(
+      "file-invalid",
+      `${fileLabel(file)} ${reason}, or skip it with --exclude`,
+    );
+  };
+  const files = await readInputs(
+    pin,
+    { ...INPUTS, label: "a step" },
+    { exclude, note, onUnread },
+    async (name) => {
+      const file = await readTextFile(name);
+      return [{ ...file, ...readStepsFile(name, file.text) }];
+    },
+  );
+  // Several paths may name one file.
+  return [...new Map(files.map((file) => [file.path, file])).values()];
+}
+
+function usesReference({ input }: WrittenStep, ref: OciReference): boolean {
+  const { oci } = objectOrEmpty(input?.["module"]);
+  const [name] = textOrEmpty(objectOrEmpty(oci)["ref"]).split("@");
+  return `${name ?? ""}@${ANY_DIGEST}` === pinnedText(ref, ANY_DIGEST);
+}
+
+function inputFactory(
+  { env, ref }: Replacement,
+  manifest: ModuleManifest | null,
+  digest: Digest,
+): (step: WrittenStep) => JsonObject {
+  const source = moduleObject(pinnedText(ref, digest));
+  return ({ input }) => switchedInput(input, { manifest, source }, env);
+}
+
+/** Only the user knows the name of the Secret, so a missing credential is not added. */
+function requireCredentials(
+  { credentials, where }: WrittenStep,
+  manifest: ModuleManifest,
+): void {
+  const missing = requiredCredentials(manifest).filter(
+    (name) => !credentials.has(name),
+  );
+  if (missing.length === 0) return;
+  throw refusal(
+    `${where} lacks a credential that the module requires: add it, with the name of your Secret, as in ${credentialsExample(missing)}`,
+  );
+}
+
+/** A second run must not seem to have applied a new variable. */
+function requireVariables(
+  { input, where }: WrittenStep,
+  variables: readonly Pair[],
+): void {
+  const written = [input?.["env"]].flat();
+  for (const variable of variables)
+    if (
+      !written.some((one) =>
+        isDeepStrictEqual({ env: [one] }, envFields([variable])),
+      )
+    )
+      throw refusal(
+        `${where} is switched already, without this value of ${variable[0]}: edit its env`,
+      );
+}
+
+function refusal(problem: string): FileError {
+  return new FileError(
+    "file-invalid",
+    `--replace: ${problem}; nothing was published`,
+  );
+}

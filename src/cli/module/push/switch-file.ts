@@ -1,0 +1,122 @@
+/** Finds the steps of a file that call a function, and rewrites them. */
+import { isDeepStrictEqual } from "node:util";
+
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+
+import { createSkipCounter } from "../../files/directories/skipped.js";
+import { FileError } from "../../files/error.js";
+import {
+  list,
+  member,
+  objectOrEmpty,
+  optionalObject,
+  textOrEmpty,
+  without,
+} from "../../files/objects/fields.js";
+import { credentialsOf, findContainers } from "../../files/objects/steps.js";
+import { fileLabel } from "../../files/stdin.js";
+import { applyEdits } from "../../files/yaml/text-edits.js";
+import { type ObjectSource, readYaml } from "../../files/yaml/yaml.js";
+import { locationText } from "../../pin/named-modules.js";
+import { stepEdits } from "./step-edits.js";
+
+export interface StepsFile {
+  readonly name: string;
+  readonly text: string;
+  readonly documents: JsonValue[];
+  readonly steps: readonly WrittenStep[];
+}
+
+export interface WrittenStep {
+  /** For example `composition.yaml:12: step hello`. */
+  readonly where: string;
+  /** A Function's name, or a package. */
+  readonly functionName: string;
+  readonly input: JsonObject | null;
+  readonly credentials: ReadonlySet<string>;
+  readonly object: JsonObject;
+  readonly source: ObjectSource;
+}
+
+/** @throws FileError file-invalid */
+export function readStepsFile(name: string, text: string): StepsFile {
+  const sources = new Map<JsonObject, ObjectSource>();
+  const documents = readYaml(text, name, (object, source) =>
+    sources.set(object, source),
+  );
+  const fields = findContainers(name, documents, createSkipCounter())
+    // A revision is immutable.
+    .filter(
+      ({ object }) => member(object, "kind").value !== "CompositionRevision",
+    )
+    .flatMap(({ pipeline }) =>
+      pipeline ? list(member(pipeline.spec, "pipeline")) : [],
+    );
+  const steps = fields.flatMap((field): WrittenStep[] => {
+    const object = objectOrEmpty(field.value);
+    const source = sources.get(object);
+    if (source === undefined) return [];
+    // An alias repeats the same object, which is edited once.
+    sources.delete(object);
+    const line = source.lineOf(source.map.range[0]);
+    const step = textOrEmpty(object["step"]);
+    return [
+      {
+        where: locationText({ file: name, input: null, line, step }),
+        functionName: textOrEmpty(
+          objectOrEmpty(object["functionRef"])["name"] ?? object["function"],
+        ),
+        input: optionalObject(member(field, "input")),
+        credentials: credentialsOf(field),
+        object,
+        source,
+      },
+    ];
+  });
+  return { name, text, steps, documents: documents.map(({ value }) => value) };
+}
+
+/**
+ * Returns the file's text with its `steps` switched to function-wasm.
+ * @throws FileError file-invalid if that would change any other value
+ */
+export function switchedText(
+  { documents, name, steps, text }: StepsFile,
+  functionName: string,
+  inputOf: (step: WrittenStep) => JsonObject,
+): string {
+  const edits = steps.flatMap((step) =>
+    stepEdits(text, step.source, functionName, inputOf(step)),
+  );
+  const result = applyEdits(text, edits);
+  const functionRef = { name: functionName };
+  const switched = new Map<unknown, JsonObject>(
+    steps.map((step) => [
+      step.object,
+      {
+        ...without(step.object, "function"),
+        functionRef,
+        input: inputOf(step),
+      },
+    ]),
+  );
+  const expected = JSON.stringify(
+    documents,
+    (_, value: unknown) => switched.get(value) ?? value,
+  );
+  if (isDeepStrictEqual(JSON.parse(expected), JSON.parse(jsonOf(result))))
+    return result;
+  throw new FileError(
+    "file-invalid",
+    `${fileLabel(name)}: cannot switch the steps without changing other values: expected no anchor or merge key (<<) that shares a step's fields with anything else`,
+  );
+}
+
+function jsonOf(text: string): string {
+  try {
+    return JSON.stringify(readYaml(text, "").map(({ value }) => value));
+  } catch (thrown) {
+    if (thrown instanceof FileError) return "null";
+    throw thrown;
+  }
+}
