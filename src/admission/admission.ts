@@ -1,3 +1,5 @@
+import assert from "node:assert";
+
 import type {
   Logger,
   ModuleManifestBytes,
@@ -239,8 +241,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
   ): Promise<RedirectPolicy | null> {
     if (source.type === "Path") return null;
     // INVARIANT: admitInput refuses an XR-chosen OCI or HTTP source without a compositionPolicy.
-    if (policy === null)
-      throw new AdmissionError("policy-missing", "no compositionPolicy");
+    assert(policy, "no compositionPolicy");
     const layer = layerFor("composition", policy, xr, context);
     await authorizeChosenSource(source, pathText, layer);
     if (source.type === "OCI") return null;

@@ -375,4 +375,20 @@ describe("function/run-function", () => {
     expect(outcome).toEqual({ kind: "cancelled" });
     expect(engine.released()).toBe(1);
   });
+
+  it("reports the timeout of baseline code when optimized code does not arrive", async () => {
+    const engine = fakeEngine(async ({ onRetryableLimit }) => {
+      onRetryableLimit();
+      throw new EngineError("run-timeout", "too slow");
+    });
+    const load = async (module) => ({
+      ...(await engine.load(module)),
+      loadOptimized: async () => null,
+    });
+    const run = pipelineAround({ ...engine, load });
+
+    const { results } = decode(await run(requestBytes(), openScope()));
+
+    expect(results[0].message).toContain("too slow");
+  });
 });

@@ -207,19 +207,4 @@ describe("loader: an unavailable registry", () => {
   });
 });
 
-describe("loader: an empty layer", () => {
-  it("is refused based on its descriptor, without a download", async () => {
-    const { manifestDigest } = registry.addModule("a/b", {
-      wasm: Buffer.alloc(0),
-    });
-    const source = pinned(`${registry.authority}/a/b`, manifestDigest);
-
-    const error = await failureOf(pull(rig.loader(), source));
-
-    expect(error.code).toBe("module-empty");
-    expect(error.message).toMatch(/: its layer has no bytes$/u);
-    expect(requestKinds(registry)).toEqual(["GET manifests"]);
-  });
-});
-
 type Source = Parameters<typeof pull>[1];

@@ -22,6 +22,12 @@ import {
   Store,
 } from "./oci/push-registry.js";
 import { tempDir } from "../support/harness/workspace.js";
+import {
+  listReferrers,
+  MODULE as SUBJECT,
+} from "./signatures/signed-module.js";
+import { UNAVAILABLE } from "./pulling.js";
+import { CODE_ARTIFACT } from "../../src/loader/precompiled/code-artifact.js";
 
 const MODULE = Buffer.from("\0asm\x01\0\0\0 a module");
 const MAX_MODULE_BYTES = 1024 * 1024;
@@ -120,6 +126,18 @@ describe("loader/publisher push", () => {
       expect(store.blobs.size).toBe(0);
     },
   );
+
+  it("does not overwrite a referrers tag that is not an index", async () => {
+    const pushing = publisherFor(registry.host, LOGIN);
+    const module = publication(registry.host);
+    module.ref = { ...module.ref, tag: SUBJECT.replace(":", "-") };
+    await pushing.push(module, openScope());
+    const code = { ...module, files: [], subject: { digest: SUBJECT } };
+
+    await expect(pushing.pushCode(code, openScope())).rejects.toThrow(
+      "does not point to an OCI index",
+    );
+  });
 });
 
 describe("loader/publisher inspect", () => {
@@ -235,14 +253,72 @@ describe("loader/publisher inspect", () => {
       ) as string,
     });
   });
+
+  it.each([
+    ["does not match sha256:", "manifests", "{}"],
+    ["its module's manifest: expected sha256:", "blobs", "[]"],
+    ["is a layer or config blob", "manifests", MODULE],
+  ])(
+    "refuses other content than the digest stands for: %s",
+    async (want, kind, body) => {
+      const added = registry.addModule("a/b", { wasm: MODULE, manifest: "{}" });
+      const digest = body === MODULE ? added.layerDigest : added.manifestDigest;
+      registry.intercept((request) =>
+        request.path.includes(kind) ? { status: 200, body } : "pass",
+      );
+      const ref = reference(`${registry.authority}/a/b@${digest}`);
+
+      await expect(
+        publisherFor("", null).inspect(ref, MAX_MODULE_BYTES, openScope()),
+      ).rejects.toThrow(want);
+    },
+  );
+
+  it.each([
+    ["lacks the module", "hub", "404"],
+    ["cannot have so long a name", "m".repeat(254), "--registry-mirror"],
+  ])(
+    "falls back from a mirror that %s, unless only mirrors are allowed",
+    async (_, prefix, want) => {
+      const { authority } = registry;
+      const added = registry.addModule("a/b", { wasm: MODULE, tag: "v1" });
+      const mirrors = new Map([[authority, `${authority}/${prefix}`]]);
+      const ref = reference(`${authority}/a/b:v1`);
+      const lookUp = (mirrorOnly) =>
+        publisherFor("", null, { mirrors, mirrorOnly }).digestOf(
+          ref,
+          openScope(),
+        );
+
+      expect(await lookUp(false)).toBe(added.manifestDigest);
+      await expect(lookUp(true)).rejects.toThrow(want);
+    },
+  );
+
+  it.each(["/referrers/", "/manifests/sha256:"])(
+    "reports a failure of %s instead of listing no compiled code",
+    async (failing) => {
+      listReferrers(registry, {
+        referrers: [{ digest: SUBJECT, artifactType: CODE_ARTIFACT }],
+      });
+      registry.intercept((request) =>
+        request.path.includes(failing) ? UNAVAILABLE : "pass",
+      );
+      const ref = reference(`${registry.authority}/a/b:v1`);
+
+      await expect(
+        publisherFor("", null).listCode(ref, SUBJECT, [], openScope()),
+      ).rejects.toThrow("503");
+    },
+  );
 });
 
-function publisherFor(host: string, login: typeof LOGIN | null): Publisher {
+function publisherFor(host: string, login, options = {}): Publisher {
   const file = path.join(dir, "config.json");
   const auths = login === null ? {} : { [host]: login };
   writeFileSync(file, JSON.stringify({ auths }));
   publisher = createPublisher(
-    { ...SCHEME, dockerConfigFile: file, env: {} },
+    { ...SCHEME, dockerConfigFile: file, env: {}, ...options },
     { clock: realClock, logger: recordingLogger().logger },
   );
   return publisher;

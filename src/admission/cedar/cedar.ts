@@ -1,3 +1,4 @@
+import assert from "node:assert";
 import { readFile } from "node:fs/promises";
 
 import type * as CedarWasm from "@cedar-policy/cedar-wasm";
@@ -81,8 +82,7 @@ function boundedParse(
   const imports = Object.entries(glue as unknown as Record<string, unknown>);
   const [name, parse] =
     imports.find(([key]) => key.startsWith("__wbg_parse_")) ?? [];
-  if (name === undefined)
-    throw new Error("expected cedar-wasm to import JSON.parse");
+  assert(name, "expected cedar-wasm to import JSON.parse");
   return {
     [name](pointer, lengthBytes) {
       if (lengthBytes > maxBytes)

@@ -1,3 +1,5 @@
+import assert from "node:assert";
+
 import {
   type Document,
   isAlias,
@@ -57,7 +59,7 @@ export function composeYaml(
   });
   if (second !== undefined)
     throw at(second.range[0], "expected one document, got another");
-  if (document === undefined) throw invalid("it is empty");
+  assert(document, "even an empty text has a document");
   refuseOtherVersion(document, at);
   return document;
 }
@@ -104,8 +106,7 @@ function objectOf(map: YAMLMap.Parsed, at: Locator): JsonObject {
   const object = Object.create(null) as Record<string, JsonValue>;
   for (const { key, value } of map.items) {
     const [start] = key.range;
-    if (!isScalar(key) || typeof key.value !== "string")
-      throw at(start, "expected a string as key");
+    assert(isScalar(key) && typeof key.value === "string", "stringKeys is set");
     if (isMergeKey(key)) throw at(start, "merge keys are not supported");
     if (Object.hasOwn(object, key.value))
       throw at(start, `duplicate key ${quoted(key.value)}`);

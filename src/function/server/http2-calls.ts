@@ -1,3 +1,4 @@
+import assert from "node:assert";
 import { EventEmitter } from "node:events";
 import type {
   IncomingHttpHeaders,
@@ -53,9 +54,11 @@ export function widenWindows(session: ServerHttp2Session): void {
 function http2ServersOf(server: Server): EventEmitter[] {
   const servers: unknown = Reflect.get(server, "http2Servers");
   const emitters = servers instanceof Map ? [...servers.keys()] : [];
-  if (emitters.length === 0) throw new Error("grpc-js has no HTTP/2 server");
-  if (emitters.every(isEventEmitter)) return emitters;
-  throw new Error("grpc-js has an HTTP/2 server of an unknown kind");
+  assert(
+    emitters.length > 0 && emitters.every(isEventEmitter),
+    "grpc-js has no HTTP/2 server of a known kind",
+  );
+  return emitters;
 }
 
 function isEventEmitter(value: unknown): value is EventEmitter {

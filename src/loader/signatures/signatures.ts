@@ -1,3 +1,4 @@
+import assert from "node:assert";
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { LRUCache } from "lru-cache";
@@ -268,7 +269,7 @@ function isSignatureError(thrown: unknown): thrown is LoaderError {
 function worstOf([first, ...others]: readonly LoaderError[]): LoaderError {
   const rankOf = ({ code }: LoaderError) =>
     (CODES as readonly string[]).indexOf(code);
-  if (first === undefined) throw new Error("a module without a repository");
+  assert(first, "a module without a repository");
   return others.reduce(
     (worst, next) => (rankOf(next) < rankOf(worst) ? next : worst),
     first,

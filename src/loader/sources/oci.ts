@@ -1,3 +1,5 @@
+import assert from "node:assert";
+
 import { LRUCache } from "lru-cache";
 import type {
   Digest,
@@ -149,7 +151,7 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
     if (image.form === "tar")
       return await packedContentOf(image, puller, scope);
     const [layer] = image.modules;
-    if (layer === undefined) throw new Error("an image without a layer");
+    assert(layer, "an image without a layer");
     const { downloaded, provedOrigin } = await proveLayerAccess(
       layer,
       puller,

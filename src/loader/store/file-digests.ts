@@ -3,7 +3,6 @@ import type { BigIntStats } from "node:fs";
 import path from "node:path";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Digest, Logger } from "../../common/ports.js";
-import { parseDigest } from "../reference/digest.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
 import { fileStateKey } from "./hash-file.js";
 import { openCacheDir } from "./cache-dir.js";
@@ -102,11 +101,11 @@ function readDigest(
   fields: ReadonlyMap<string, unknown>,
   key: Uint8Array,
 ): Digest {
-  const digest = parseDigest(String(fields.get("digest")));
-  if (digest.kind === "error") throw new Error(digest.message);
-  const expected = macOf(state, digest.value, key);
+  // Only a valid digest is ever given a MAC.
+  const digest = String(fields.get("digest")) as Digest;
+  const expected = macOf(state, digest, key);
   const got = Buffer.from(String(fields.get("mac")), "hex");
   if (got.length !== expected.length || !timingSafeEqual(got, expected))
     throw new Error("the record is for another file or key");
-  return digest.value;
+  return digest;
 }

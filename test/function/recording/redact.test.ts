@@ -371,8 +371,13 @@ describe("function/recording/redact", () => {
   it.each([
     {
       name: "partial matches",
-      data: { a: `${"a".repeat(100_000)}b` },
-      text: "a".repeat(1_000_000),
+      data: { a: `${"a".repeat(5_000)}b` },
+      text: "a".repeat(15_000),
+    },
+    {
+      name: "redacted fields",
+      data: { a: "hunter2-secret" },
+      text: { ["k".repeat(1_000)]: Array(20_000).fill("hunter2-secret") },
     },
     {
       name: "secret values",

@@ -252,4 +252,8 @@ describe("function/response-requirements", () => {
       ),
     ).not.toThrow();
   });
+
+  it("does not take an internal error for an unmet requirement", () => {
+    expect(() => hasUnmetRequirements(null, empty)).toThrow(TypeError);
+  });
 });

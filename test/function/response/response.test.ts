@@ -221,6 +221,14 @@ describe("function/response", () => {
     );
   });
 
+  it("reports the module's own size for a response that is too large without meta", () => {
+    const bytes = bytesField(1023, new Uint8Array(maxReceivableBytes));
+
+    expect(() => finishResponse(bytes, meta, description)).toThrow(
+      `returned ${bytes.length} bytes`,
+    );
+  });
+
   it("includes the appended meta in the size limit", () => {
     const bytes = bytesField(1023, new Uint8Array(maxReceivableBytes - 6));
 

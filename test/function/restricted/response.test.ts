@@ -199,6 +199,20 @@ describe("function/restricted response", () => {
 
     expect(refusal).toMatch(/^returned an invalid RunFunctionResponse: .*NaN/u);
   });
+
+  const many = (number) =>
+    Buffer.alloc(200_002, bytesField(number, new Uint8Array()));
+
+  it.each([
+    ["fields", many(15)],
+    ["desired resources", bytesField(responseField.desired, many(2))],
+    ["context.fields", bytesField(responseField.context, many(1))],
+  ])("refuses a response with more than 100,000 %s", async (name, bytes) => {
+    const { refusal } = await call({ module: () => bytes });
+
+    expect(refusal).toContain("more than 100000");
+    expect(refusal).toContain(name);
+  });
 });
 
 describe("function/protobuf/encode-struct", () => {

@@ -1,10 +1,11 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 
 import { createDownloads } from "../../../src/loader/cache/downloads.js";
 import { createUseLog } from "../../../src/loader/cache/use-log.js";
 import { clock, tenantScope } from "../../support/engine.js";
 import { digestOf, settle } from "../../engine/fixtures.js";
 import { recordingMetrics } from "../../function/fixtures.js";
+import { manualClock } from "../store/fixtures.js";
 
 function open(quota = null) {
   return createDownloads(quota, createUseLog(clock), clock, recordingMetrics());
@@ -40,16 +41,14 @@ describe("downloads", () => {
       return Promise.resolve(() => (reservedBytes -= bytes));
     };
     let writtenBytes = 0;
-    async function* endless() {
-      for (;;) yield await Promise.resolve(new Uint8Array(100));
-    }
+    const chunks = Array(20).fill(new Uint8Array(100));
 
     const download = open({ reserve }).run(
       digestOf(0),
       0,
       tenantScope("a"),
       async (withinQuota) => {
-        for await (const chunk of withinQuota(endless()))
+        for await (const chunk of withinQuota(chunks))
           writtenBytes += chunk.length;
       },
     );
@@ -57,5 +56,23 @@ describe("downloads", () => {
     await expect(download).rejects.toMatchObject({ code: "cache-full" });
     expect(writtenBytes).toBe(200);
     expect(reservedBytes).toBe(0);
+  });
+
+  it("queues 64 of a tenant's downloads, and drops them when no request needs them", async () => {
+    const time = manualClock();
+    const downloads = createDownloads(null, null, time, recordingMetrics());
+    const scope = tenantScope("a");
+    scope.demand.neededUntilMs = vi.fn().mockReturnValue(time.monotonicMs());
+    const runs = Array.from({ length: 67 }, () =>
+      downloads
+        .run(digestOf(0), 0, scope, () => new Promise(() => undefined))
+        .catch(({ code }) => code),
+    );
+
+    expect(await Promise.race([runs[66], settle()])).toBe(
+      "download-queue-full",
+    );
+    time.advance(120_000);
+    expect(await runs[65]).toBe("resolve-cancelled");
   });
 });

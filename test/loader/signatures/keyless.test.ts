@@ -41,6 +41,7 @@ const UNREADABLE = "it has a value that cannot be read";
 describe("loader/signatures/keyless", () => {
   it.each<{ name: string; signing: Signing }>([
     { name: "logged in Rekor", signing: {} },
+    { name: "with an RFC 3161 timestamp", signing: { isStamped: true } },
     {
       name: "logged in Rekor v2 with an RFC 3161 timestamp",
       signing: { log: "rekor 2", isStamped: true },
@@ -52,11 +53,10 @@ describe("loader/signatures/keyless", () => {
     expect(verdictOn(bundle)).toEqual({ kind: "by-signer", signer });
   });
 
-  it("verifies on the current Node version, although the library declares Node 22 or later", async () => {
-    const signing = { isStamped: true };
-    const bundle = await sigstore.sign(statement, signer, signing);
+  it("rejects a certificate without an issuer", async () => {
+    const bundle = await sigstore.sign(statement, { ...signer, issuer: "" });
 
-    expect(rootOf(sigstore).signerOf(bundle)).toEqual(signer);
+    expect(() => rootOf(sigstore).signerOf(bundle)).toThrow("has no identity");
   });
 
   it("rejects a signature of another digest, and an attestation", async () => {

@@ -8,6 +8,7 @@ import {
   expect,
   it,
   onTestFinished,
+  vi,
 } from "vitest";
 
 import { LoaderError } from "../../../src/loader/error.js";
@@ -169,6 +170,15 @@ describe("loader/signatures: finds a valid signature", () => {
 
     expect(await createChecks().verdict({ registries })).toEqual(IN_BUNDLE);
     expect(mirror.requests.length).toBeGreaterThan(0);
+  });
+
+  it("only in a blob that matches its digest", async () => {
+    tagReferrers(registry, attach(registry, foreign));
+    respondWith({ status: 200, body: good.text }, "/blobs/");
+
+    expect((await createChecks().verdict()).message).toContain(
+      "its bundle cannot be read",
+    );
   });
 });
 
@@ -580,6 +590,13 @@ describe("loader/signatures: a keyless signature", () => {
     expect(
       await checks.verdict({ demand: { key: "another", trusts } }),
     ).toEqual(IN_BUNDLE);
+
+    // An error of the policy engine is no reason to try the next repository.
+    const failsOnce = vi.fn(trusts).mockRejectedValueOnce(new Error("crash"));
+    const demand = { key: "third", location: "other", trusts: failsOnce };
+    await expect(
+      checks.verdict({ demand, registries: [registry, registry] }),
+    ).rejects.toThrow("crash");
   });
 });
 

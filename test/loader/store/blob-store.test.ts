@@ -9,6 +9,7 @@ import {
   statSync,
   symlinkSync,
   writeFileSync,
+  promises,
 } from "node:fs";
 import path from "node:path";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
@@ -21,6 +22,7 @@ import {
 import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { chunksOf, digestOf, fileNameOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { failOnce } from "../../support/failing-fs.js";
 
 const HOUR_MS = 3_600_000;
 const digest = digestOf("module");
@@ -175,6 +177,17 @@ describe("loader/store/blob-store writes", () => {
     open();
 
     expect(storedNames().sort()).toEqual([".tmp-young", fileNameOf("module")]);
+  });
+
+  it("does not switch to the fallback directory when file descriptors run out", async () => {
+    const store = open();
+    failOnce("open", "EMFILE", promises);
+
+    await expect(store.write(digest, chunksOf("module"))).rejects.toThrow(
+      "cannot be stored",
+    );
+    await store.write(digest, chunksOf("module"));
+    expect(storedNames()).toEqual([fileNameOf("module")]);
   });
 });
 

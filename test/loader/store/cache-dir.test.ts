@@ -10,6 +10,7 @@ import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { openCacheDir } from "../../../src/loader/store/cache-dir.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { failOnce } from "../../support/failing-fs.js";
 
 const isRoot = process.getuid?.() === 0;
 
@@ -104,6 +105,17 @@ describe("loader/store/cache-dir", () => {
         `\`${directory}\` belongs to another user (${owner}): run as user ${owner} (runAsUser in a pod), or use an empty volume that preserves file owners`,
       ),
     );
+  });
+
+  it("accepts a read-only mount only if other users cannot write to the directory", () => {
+    function openReadOnly(mode) {
+      const cacheDir = path.dirname(existing(mode));
+      failOnce("chmodSync", "EROFS");
+      return openCacheDir(cacheDir, "blobs");
+    }
+
+    expect(modeOf(openReadOnly(0o755))).toBe(0o755);
+    expect(() => openReadOnly(0o777)).toThrow("cannot be changed (EROFS)");
   });
 });
 

@@ -1,3 +1,5 @@
+import assert from "node:assert";
+
 import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
 import type { AuthorizationRequest } from "../actions.js";
@@ -29,8 +31,7 @@ export function signatureRules(
   action: SignatureAction,
 ): Record<string, string> {
   const parts = cedar.policySetTextToParts(text);
-  if (parts.type === "failure")
-    throw new Error("a validated policy failed to parse");
+  assert(parts.type === "success", "a validated policy failed to parse");
   const deciding = inTextOrder(parts.policies)
     .map((rule, position) => [`policy${position}`, rule] as const)
     .filter(([, rule]) => {

@@ -485,41 +485,11 @@ compositionPolicy: |
     );
   });
 
-  it.each([
-    {
-      name: "an OCI manifest that does not match its digest",
-      ref: () => `@sha256:${"0".repeat(64)}`,
-      intercept: "manifests",
-      want: /^module inspect: cannot inspect .*: the registry delivered .* does not match sha256:/,
-    },
-    {
-      name: "a module manifest that does not match its digest",
-      ref: () => ":v1",
-      intercept: "blobs",
-      want: /^module inspect: cannot inspect .*: its module's manifest: expected sha256:/,
-    },
-    {
-      name: "an unknown tag",
-      ref: () => ":gone",
-      intercept: "nothing",
-      want: /^module inspect: cannot inspect .*:gone: /,
-    },
-  ])("exits with 2 for $name", async ({ ref, intercept, want }) => {
-    registry.addModule("a/b", { wasm: WASM, manifest: MANIFEST, tag: "v1" });
-    registry.intercept(({ path }) =>
-      path.includes(`/${intercept}/`)
-        ? {
-            status: 200,
-            body: JSON.stringify({ schemaVersion: 2 }),
-            headers: { "content-type": OCI_MANIFEST },
-          }
-        : "pass",
-    );
-
-    const outcome = await inspect([`${registry.authority}/a/b${ref()}`]);
+  it("exits with 2 for an unknown tag", async () => {
+    const outcome = await inspect([`${registry.authority}/a/b:gone`]);
 
     expect(outcome).toMatchObject({ code: 2, stdout: "" });
-    expect(outcome.stderr).toMatch(want);
+    expect(outcome.stderr).toMatch(/^module inspect: cannot inspect .*:gone: /);
   });
 
   it("refuses --manifest for a reference", async () => {

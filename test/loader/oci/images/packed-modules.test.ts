@@ -1,11 +1,14 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
-import { pinned } from "../../loading.js";
+import { pinned, openScope } from "../../loading.js";
 import { addImageOf, packed } from "../../one-layer.js";
 import { createRig, pull, type Rig, WASM } from "../../pulling.js";
 import { fileNameOf } from "../../store/store-content.js";
+import { createPackedModules } from "../../../../src/loader/oci/images/packed-modules.js";
+import { createDownloads } from "../../../../src/loader/cache/downloads.js";
+import { realClock } from "../../../function/fixtures.js";
 
 let rig: Rig;
 let registry: ScriptedRegistry;
@@ -34,5 +37,21 @@ describe("loader/oci/images/packed-modules", () => {
 
     expect(before.bytes).toEqual(WASM);
     expect([sameProcess, nextProcess]).toEqual([before, before]);
+  });
+
+  it("does not unpack a second time after an error that is not the disk's", async () => {
+    const write = vi.fn().mockRejectedValue(new Error("not a tar archive"));
+    const blobs = { obtain: () => ({ filePath: import.meta.filename }) };
+    const downloads = createDownloads(null, null, realClock, null);
+    const modules = createPackedModules(
+      { write },
+      blobs,
+      downloads,
+      1,
+      realClock,
+    );
+
+    await expect(modules.unpack({}, 1, {}, openScope())).rejects.toThrow("tar");
+    expect(write).toHaveBeenCalledOnce();
   });
 });
