@@ -18,7 +18,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import { tmpdir } from "node:os";
-import { join } from "node:path";
+import { join, relative } from "node:path";
 import { parseArgs } from "node:util";
 
 import {
@@ -143,13 +143,14 @@ async function recordReached(
   for (const line of readFileSync(REACHED, "utf8").split("\n"))
     if (line.startsWith(copy)) testFile = line;
     else reached.add(`${testFile} ${line}`);
-  for (const module of testModules.filter((each) => !each.ok()))
-    console.error(
-      `ignoring ${module.relativeModuleId}, which fails with every refusal enabled`,
-    );
   const passing = testModules
-    .filter((module) => module.ok())
+    .filter((module) => module.state() === "passed")
     .sort((a, b) => a.diagnostic().duration - b.diagnostic().duration);
+  for (const { moduleId } of files)
+    if (!passing.some((module) => module.moduleId === moduleId))
+      console.error(
+        `ignoring ${relative(copy, moduleId)}, which did not pass with every refusal enabled`,
+      );
   return ({ id }) =>
     passing.filter(({ moduleId }) => reached.has(`${moduleId} ${id}`));
 }
