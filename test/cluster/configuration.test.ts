@@ -8,7 +8,7 @@ import { textOf } from "../support/committed-files.js";
 import { cannedModule, desiring } from "../support/canned-module.js";
 import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
-import { pushConfiguration } from "./configuration-package.js";
+import { pushPackage } from "./packages.js";
 import { API_VERSION } from "./definitions.js";
 import { create, createNamespace, kubectl, list, waitFor } from "./kubectl.js";
 import { runOptions } from "./options.js";
@@ -45,7 +45,7 @@ async function pushModule(size: string, ...flags: string[]): Promise<void> {
 async function release(size: string, version: string): Promise<string> {
   await pushModule(size, "--pin", at("composition.yaml"));
   cli("pin", "--check", at("."));
-  return pushConfiguration(`configuration:${version}`, [
+  return pushPackage(`configuration:${version}`, [
     codeBlock("docs/publishing.md", "yaml", "kind: Configuration"),
     example("xrd.yaml"),
     readFileSync(at("composition.yaml"), "utf8"),

@@ -3,7 +3,7 @@ import { afterAll, describe, expect, it } from "vitest";
 import { parse, stringify } from "yaml";
 
 import { codeBlock } from "../support/code-blocks.js";
-import { pushConfiguration } from "./configuration-package.js";
+import { pushPackage } from "./packages.js";
 import { define } from "./definitions.js";
 import { hookStep } from "./hook-step.js";
 import {
@@ -79,7 +79,7 @@ describe("a second installation", () => {
   });
 
   it("leaves dependency resolution and the first installation working", () => {
-    const dependency = pushConfiguration("dependency:v1.0.0", [
+    const dependency = pushPackage("dependency:v1.0.0", [
       configurationOf("dependency"),
     ]).replace(/:v1\.0\.0$/u, "");
     const dependsOn = [{ configuration: dependency, version: ">=v1.0.0" }];
@@ -88,7 +88,7 @@ describe("a second installation", () => {
       kind: "Configuration",
       metadata: { name: NAME },
       spec: {
-        package: pushConfiguration("dependent:v1.0.0", [
+        package: pushPackage("dependent:v1.0.0", [
           configurationOf("dependent", { dependsOn }),
         ]),
       },

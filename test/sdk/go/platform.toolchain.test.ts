@@ -6,9 +6,8 @@ import { appendFileSync, cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { describe, expect, it, onTestFinished } from "vitest";
-import { parse } from "yaml";
 
-import { root, textOf } from "../../support/committed-files.js";
+import { root } from "../../support/committed-files.js";
 import {
   haveDockerRegistry,
   startDockerRegistry,
@@ -35,6 +34,7 @@ import (
 
 func main() { log.Fatal(common.Serve(nil, storage.New)) }
 `;
+import { migrationCommands } from "../../support/migration-guide.js";
 
 async function platform() {
   const { dir, run, write } = project({});
@@ -73,51 +73,30 @@ function uneditedComposition() {
   return { ...rest, spec: { ...spec, pipeline: [step, ready] } };
 }
 
-/** Runs the CLI commands of steps 2 to 4 in docs/migration.md, and switches the step as that page says. */
-async function followMigration({ dir, run, write }, server, module) {
+/** Runs steps 2 and 3 of the guide, and its check of an edited Composition. */
+async function followMigration({ dir, run, write }, module) {
   const registry = await startDockerRegistry();
   onTestFinished(() => registry.stop());
-  const [steps] = /^## 2\. .*(?=^## Secrets)/msu.exec(
-    textOf("docs/migration.md"),
-  );
-  const [compare, push, step, ...checks] = steps
-    .replaceAll("\\\n", "")
-    .replaceAll("grpc://127.0.0.1:9443", server)
-    .replaceAll("out/function-hello.wasm", module)
-    .replaceAll("function-hello", "function-storage")
-    .replaceAll("registry.example.org", registry.authority)
-    .match(/(?<=^function-wasm ).*/gmu);
-  const cli = (args) =>
-    run(
-      `XDG_CACHE_HOME=${SHARED_CACHE.XDG_CACHE_HOME} DOCKER_CONFIG=${dir} ${CLI} ${args}`,
-    );
+  const { compare, push } = migrationCommands({
+    "function-wasm module": `XDG_CACHE_HOME=${SHARED_CACHE.XDG_CACHE_HOME} DOCKER_CONFIG=${dir} ${CLI} module`,
+    "go run .": "./container function",
+    "out/function-hello.wasm": module,
+    "function-hello": "function-storage",
+    "registry.example.org": registry.authority,
+  });
   write({
     "xrs.yaml": xr("a/public", {}),
     "observed.yaml": { apiVersion: "v1", kind: "List", items: [] },
+    "old.yaml": uneditedComposition(),
   });
 
-  expect(await cli(compare)).toContain("1 of 1 the same");
-  await cli(push);
+  expect(await run(compare)).toContain("2 of 2 the same");
+  await run(push);
 
-  const [printed] = parse(await cli(step));
-  const [documented] = parse(/```yaml\n(.*?)```/su.exec(steps)[1]);
-  const switched = uneditedComposition();
-  const [former] = switched.spec.pipeline;
-  former.functionRef = printed.functionRef;
-  former.input = {
-    ...printed.input,
-    env: documented.input.env,
-    config: former.input,
-  };
-  write({ "switched.yaml": switched });
-
-  const outputs = [];
-  for (const check of checks) outputs.push(await cli(check));
-  expect(outputs).toEqual([
-    expect.stringContaining("1 admitted, 0 refused"),
-    expect.stringContaining("1 of 1 the same"),
-    expect.stringContaining("1 of 1 the same"),
-  ]);
+  const both = "--composition old.yaml --new-composition";
+  expect(await run(compare.replace("--composition", both))).toContain(
+    "2 of 2 the same",
+  );
 }
 
 describe.skipIf(missingTool("go") || !haveDockerRegistry())(
@@ -164,7 +143,7 @@ describe.skipIf(missingTool("go") || !haveDockerRegistry())(
         /--env.*WORKSPACE/u,
       );
 
-      await followMigration({ dir, run, write }, server, module);
+      await followMigration({ dir, run, write }, module);
     }, 900_000);
   },
 );

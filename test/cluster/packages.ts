@@ -5,17 +5,15 @@ import { run } from "./command.js";
 import { runOptions } from "./options.js";
 import { inWorkspace } from "./workspace.js";
 
-/** Pushes a Configuration package as `crossplane xpkg` would, and returns its reference. */
-export function pushConfiguration(
+/** Pushes a package as `crossplane xpkg` would, and returns its reference. */
+export function pushPackage(
   repositoryAndTag: string,
   documents: readonly string[],
+  image = smallImage(),
 ): string {
   const { insecureHost, registry } = runOptions();
   const layout = inWorkspace(repositoryAndTag.replace(":", "-"));
-  writeLayout(
-    layout,
-    ociLayout([addPackage(smallImage(), documents.join("---\n"))]),
-  );
+  writeLayout(layout, ociLayout([addPackage(image, documents.join("---\n"))]));
   const ref = `${registry}/${repositoryAndTag}`;
   run("skopeo", [
     "copy",
