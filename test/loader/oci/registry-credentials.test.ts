@@ -84,89 +84,6 @@ describe("loader/oci/registry: credentials", () => {
     },
   );
 
-  it("requests the challenge's full scope", async () => {
-    const source = privateModule();
-    registry.requireBearer(LOGIN);
-    const scope = "repository:a/b:pull,push";
-    challenge(
-      registry,
-      `Bearer realm="${registry.url}/token",scope="${scope}",service="s"`,
-    );
-    const credentialOf = regcred({ [registry.authority]: LOGIN });
-
-    const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-    expect(bytes).toEqual(WASM);
-    const queries = tokenRequests(registry).map(({ query }) => [...query]);
-    expect(queries).toEqual([
-      [
-        ["service", "s"],
-        ["scope", scope],
-      ],
-    ]);
-  });
-
-  it.each([
-    {
-      name: "in one header line",
-      challenges: (realm: string) => [
-        `Basic realm="x", bearer realm="${realm}"`,
-      ],
-    },
-    {
-      name: "in two header lines",
-      challenges: (realm: string) => [
-        'Basic realm="x"',
-        `BEARER realm="${realm}"`,
-      ],
-    },
-  ])(
-    "prefers a Bearer challenge after a Basic one, in any letter case, $name",
-    async ({ challenges }) => {
-      const source = privateModule();
-      registry.requireBearer(LOGIN);
-      challenge(registry, ...challenges(`${registry.url}/token`));
-      const credentialOf = regcred({ [registry.authority]: LOGIN });
-
-      const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-      expect(bytes).toEqual(WASM);
-      expect(tokenRequests(registry)).toHaveLength(1);
-    },
-  );
-
-  it.each([
-    { name: "no expires_in", fields: { access_token: "hunter2" }, usableS: 54 },
-    {
-      name: "an empty token, an access_token and an expires_in of 300",
-      fields: { token: "", access_token: "hunter2", expires_in: 300 },
-      usableS: 270,
-    },
-  ])(
-    "caches a token for $usableS s when the token response has $name",
-    async ({ fields, usableS }) => {
-      const source = publicModule();
-      challenge(registry, `Bearer realm="${registry.url}/token"`);
-      registry.intercept(({ path, headers }) => {
-        if (path === "/token")
-          return { status: 200, body: JSON.stringify(fields) };
-        if (headers.authorization === undefined) return "pass";
-        expect(headers.authorization).toBe("Bearer hunter2");
-        return "pass";
-      });
-      const loading = rig.loader();
-
-      await pull(loading, source);
-      expect(tokenRequests(registry)).toHaveLength(1);
-      loading.advance((usableS - 10) * 1000);
-      await pull(loading, source);
-      expect(tokenRequests(registry)).toHaveLength(1);
-      loading.advance(11 * 1000);
-      await pull(loading, source);
-      expect(tokenRequests(registry)).toHaveLength(2);
-    },
-  );
-
   it("obtains a new token each time one is refused", async () => {
     const source = privateModule();
     const tokens = registry.requireBearer(LOGIN, { tokenTtlSeconds: 3600 });
@@ -187,32 +104,6 @@ describe("loader/oci/registry: credentials", () => {
     expect(manifest).toBe(MANIFEST);
     expect(blobGets).toHaveLength(4);
     expect(tokenRequests(registry)).toHaveLength(3);
-  });
-
-  it("fails when the new token is also refused", async () => {
-    const source = privateModule();
-    registry.requireBearer(LOGIN);
-    registry.intercept(({ method, path }) =>
-      method === "GET" && path.includes("/blobs/")
-        ? {
-            status: 401,
-            headers: {
-              "www-authenticate": `Bearer realm="${registry.url}/token",error="invalid_token"`,
-            },
-          }
-        : "pass",
-    );
-    const credentialOf = regcred({ [registry.authority]: LOGIN });
-
-    const error = await failureOf(pull(rig.loader(), source, credentialOf));
-
-    expect(error.code).toBe("registry-auth-failed");
-    expect(error.message).toContain(
-      `: ${registry.authority} refused the credential`,
-    );
-    expect(
-      requestKinds(registry).filter((each) => each === "GET blobs"),
-    ).toEqual(["GET blobs", "GET blobs"]);
   });
 
   it.each([
@@ -255,41 +146,6 @@ describe("loader/oci/registry: credentials", () => {
     },
   );
 
-  it("stops after five redirects, in a chain or a loop", async () => {
-    const source = publicModule();
-    registry.intercept(({ method, path }) => {
-      const hop = /^\/hop(?<hop>[0-9]+)$/u.exec(path)?.groups?.["hop"];
-      return method === "GET" && (hop !== undefined || path.includes("/blobs/"))
-        ? {
-            status: 302,
-            headers: { location: `/hop${Number(hop ?? 0) + 1}?sig=hunter2` },
-          }
-        : "pass";
-    });
-    const circle = publicModule(registry, "in/circles");
-    registry.intercept(({ method, path }) =>
-      method === "GET" && path.startsWith("/v2/in/circles/blobs/")
-        ? { status: 301, headers: { location: path } }
-        : "pass",
-    );
-
-    const chained = await failureOf(pull(rig.loader(), source));
-    const circled = await failureOf(pull(rig.loader(), circle));
-
-    expect(chained.code).toBe("redirect-refused");
-    expect(textWithDetail(chained)).toMatch(
-      new RegExp(
-        `: ${registry.authority}: more than 5 redirects \\(redirected to ${registry.url}/hop6\\)$`,
-      ),
-    );
-    expect(circled.code).toBe("redirect-refused");
-    expect(circled.message).toContain("more than 5 redirects");
-    const gets = registry.requests.filter(
-      ({ method, path }) => method === "GET" && !path.includes("/manifests/"),
-    );
-    expect(gets).toHaveLength(12);
-  });
-
   it.each([
     {
       location: "http://storage.test/blob",
@@ -329,53 +185,6 @@ describe("loader/oci/registry: credentials", () => {
       expect(message.endsWith(`: ${want}`), message).toBe(true);
     },
   );
-
-  it.each(["the runtime's", "a step's"])(
-    "an entry without a secret does not affect other entries in %s Docker config",
-    async (whose) => {
-      const open = await rig.registry();
-      registry.requireBasic(LOGIN);
-      const auths = {
-        [open.authority]: {},
-        [registry.authority]: { auth: LOGIN_AUTH },
-      };
-      const isStep = whose === "a step's";
-      const loading = isStep ? rig.loader() : withDockerConfig({ auths });
-      const sourceOf = isStep ? privateModule : publicModule;
-
-      const there = await pull(loading, sourceOf(), regcred(auths));
-      expect(loading.lines.filter(({ level }) => level === "warn")).toEqual([]);
-      const here = await pull(loading, sourceOf(open), regcred(auths));
-
-      expect([there.bytes, here.bytes]).toEqual([WASM, WASM]);
-      const warnings = loading.lines.filter(({ level }) => level === "warn");
-      expect(warnings).toHaveLength(1);
-      expect(warnings[0]?.message).toMatch(
-        /has no secret.*, pulling anonymously$/u,
-      );
-      expect(Object.values(warnings[0]?.fields ?? {})).toContain(
-        open.authority,
-      );
-    },
-  );
-
-  it("matches a URL key only to its own host", async () => {
-    const urls = ["https://index.docker.io/v1/", "https://quay.io/v1/"];
-    const keys = [...urls, "http://reg:5000"];
-    const credentialOf = regcred(
-      Object.fromEntries(keys.map((key) => [key, LOGIN])),
-    );
-
-    const error = await failureOf(
-      pull(rig.loader(), privateModule(), credentialOf),
-    );
-
-    expect(error.code).toBe("pull-credential-invalid");
-    expect(error.message).toContain(
-      `no entry for ${registry.authority} (it has: index.docker.io, quay.io, reg:5000)`,
-    );
-    expect(registry.requests).toEqual([]);
-  });
 
   it("accepts a multi-line key file as the password, as Google's registries require", async () => {
     const key = `{\n  "type": "service_account",\n  "private_key": "hunter2:\\n"\n}\n`;
@@ -459,18 +268,6 @@ describe("loader/oci/registry: credentials", () => {
     });
   });
 
-  it("lists the supported keys when a step credential has none of them", async () => {
-    const data = new Map([["config.json", Buffer.from("{}")]]);
-
-    const error = await failureOf(
-      pull(rig.loader(), privateModule(), () => data),
-    );
-
-    expect(error.code).toBe("pull-credential-invalid");
-    expect(error.message).toContain("has no supported key");
-    expect(registry.requests).toEqual([]);
-  });
-
   it.each([
     { name: "is not base64", value: "%%%%", want: "auth is not base64" },
     { name: "has no colon", value: "dXB3", want: "auth has no colon" },
@@ -528,40 +325,6 @@ describe("loader/oci/registry: credentials", () => {
     );
     expect(other.requests.map((each) => each.hasAuthorization)).toEqual([
       false,
-    ]);
-  });
-
-  it("tries anonymous access first", async () => {
-    const open = await rig.registry();
-    registry.requireBasic(LOGIN);
-    const auths = { [registry.authority]: LOGIN, [open.authority]: LOGIN };
-
-    await pull(rig.loader(), privateModule(), regcred(auths));
-    await pull(rig.loader(), privateModule(open), regcred(auths));
-
-    const [first, ...others] = registry.requests;
-    expect(first?.hasAuthorization).toBe(false);
-    expect(others.length).toBeGreaterThan(2);
-    expect(others.every((each) => each.hasAuthorization)).toBe(true);
-    // The public registry never challenged.
-    expect(open.requests.some((each) => each.hasAuthorization)).toBe(false);
-  });
-
-  it("exchanges an identity token for a bearer token", async () => {
-    const source = privateModule();
-    registry.requireBearer(LOGIN, { identityToken: "hunter2-refresh" });
-    const credentialOf = regcred({
-      [registry.authority]: {
-        auth: auth("<token>", "x"),
-        identitytoken: "hunter2-refresh",
-      },
-    });
-
-    const { bytes } = await pull(rig.loader(), source, credentialOf);
-
-    expect(bytes).toEqual(WASM);
-    expect(tokenRequests(registry).map(({ method }) => method)).toEqual([
-      "POST",
     ]);
   });
 

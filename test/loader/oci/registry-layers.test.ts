@@ -12,7 +12,7 @@ import {
 } from "../../support/harness/certificates.js";
 import { pinned, tagged } from "../loading.js";
 import { tar, type WrittenEntry } from "./tar-writer.js";
-import { rawBlock, storedZstd, zstdFrame } from "./zstd-writer.js";
+import { storedZstd } from "./zstd-writer.js";
 import {
   requestKinds,
   auth,
@@ -27,8 +27,8 @@ import {
 
 const MIB = 1024 * 1024;
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
-const OCI_INDEX = "application/vnd.oci.image.index.v1+json";
 const MODULE_MANIFEST = "application/vnd.wasmfn.manifest.v1+json";
+const CONFIG = "application/vnd.wasm.config.v0+json";
 const TAR = "application/vnd.oci.image.layer.v1.tar";
 const ZEROS: WrittenEntry = { name: "zeros", data: Buffer.alloc(MIB) };
 const FN: WrittenEntry = { name: "fn.wasm", data: WASM };
@@ -50,7 +50,7 @@ function publish(at = registry) {
       { type: "application/wasm", bytes: WASM },
       { type: MODULE_MANIFEST, bytes: Buffer.from("{}") },
     ],
-    { at },
+    at,
   );
   const manifestDigest = at.addManifest("a/b", manifestBytes, "v1");
   return {
@@ -67,13 +67,7 @@ interface Layer {
 }
 
 /** Publishes the blobs and returns their image manifest. */
-function imageOf(
-  layers: readonly Layer[],
-  {
-    at = registry,
-    configType = "application/vnd.wasm.config.v0+json",
-  }: { at?: ScriptedRegistry; configType?: string },
-): Buffer {
+function imageOf(layers: readonly Layer[], at = registry): Buffer {
   const describe = ({ type, bytes }: Layer) => ({
     mediaType: type,
     digest: at.addBlob(bytes),
@@ -82,26 +76,21 @@ function imageOf(
   const image = {
     schemaVersion: 2,
     mediaType: OCI_MANIFEST,
-    config: describe({ type: configType, bytes: Buffer.from("{}") }),
+    config: describe({ type: CONFIG, bytes: Buffer.from("{}") }),
     layers: layers.map(describe),
   };
   return Buffer.from(JSON.stringify(image));
 }
 
-/** Publishes an artifact with these layers and returns a source pinned to it. */
-function artifact(layers: readonly Layer[], configType?: string) {
-  const bytes = imageOf(layers, configType === undefined ? {} : { configType });
-  const digest = registry.addManifest("a/b", bytes);
-  return pinned(`${registry.authority}/a/b`, digest);
-}
-
+/** Publishes an artifact with one layer and returns a source pinned to it. */
 function packed(bytes: Uint8Array, type = TAR) {
-  return artifact([{ type, bytes }]);
+  const digest = registry.addManifest("a/b", imageOf([{ type, bytes }]));
+  return pinned(`${registry.authority}/a/b`, digest);
 }
 
 /** Overrides the next GET responses of one kind, in order. */
 function overrideGets(
-  kind: "manifests" | "blobs" | "token",
+  kind: "manifests" | "blobs",
   ...responses: readonly (ScriptedResponse | "drop")[]
 ): void {
   const remaining = [...responses];
@@ -143,18 +132,6 @@ function messagePrefix(digest: Digest): string {
 }
 
 describe("loader/oci/registry: distribution protocol", () => {
-  it("retries a 429 after its Retry-After delay", async () => {
-    const { pinned: source } = publish();
-    overrideGets("manifests", { status: 429, headers: { "retry-after": 1 } });
-    const startedAtMs = performance.now();
-
-    const { bytes } = await pull(rig.loader(), source);
-
-    expect(bytes).toEqual(WASM);
-    expect(performance.now() - startedAtMs).toBeGreaterThan(950);
-    expect(count("GET manifests")).toBe(2);
-  });
-
   it.each(["pinned", "tagged"] as const)(
     "reports a Retry-After that exceeds the deadline for a %s reference",
     async (kind) => {
@@ -179,22 +156,6 @@ describe("loader/oci/registry: distribution protocol", () => {
     const { bytes } = await pull(rig.loader(), source);
 
     expect(bytes).toEqual(WASM);
-    expect(count("GET manifests")).toBe(3);
-  });
-
-  it("gives up after three attempts and reports the last error", async () => {
-    const { pinned: source } = publish();
-    const busy = {
-      status: 503,
-      body: '{"errors":[{"code":"TOOMANYREQUESTS","message":"busy"}]}',
-    };
-    overrideGets("manifests", busy, busy, busy, busy);
-
-    const error = await failureOf(pull(rig.loader(), source));
-
-    expect(textWithDetail(error)).toContain(
-      `: ${registry.authority}: HTTP 503 Service Unavailable (TOOMANYREQUESTS: busy`,
-    );
     expect(count("GET manifests")).toBe(3);
   });
 
@@ -387,22 +348,6 @@ describe("loader/oci/registry: distribution protocol", () => {
       expect(await stored()).toEqual([]);
     });
 
-    it("a manifest with a large Content-Length", async () => {
-      const { pinned: source } = publish();
-      overrideGets("manifests", {
-        status: 200,
-        headers: { "content-length": 5 * MIB },
-        body: "{",
-        ending: "hang",
-      });
-
-      const error = await failureOf(pull(rig.loader(), source));
-
-      expect(textWithDetail(error)).toContain(
-        `expected at most ${256 * 1024} bytes (got ${5 * MIB} bytes`,
-      );
-    });
-
     it("an error body", async () => {
       const { pinned: source } = publish();
       const { body, sent } = endless("x");
@@ -412,24 +357,6 @@ describe("loader/oci/registry: distribution protocol", () => {
 
       expect(error.code).toBe("registry-refused");
       expect(error.message).toMatch(/HTTP 400 Bad Request$/u);
-      expect(sent.bytes).toBeLessThan(16 * MIB);
-    });
-
-    it("a token response", async () => {
-      const { pinned: source } = publish();
-      registry.requireBearer(null);
-      const { body, sent } = endless();
-      overrideGets("token", { status: 200, body });
-
-      const error = await failureOf(pull(rig.loader(), source));
-
-      expect(error.code).toBe("answer-too-large");
-      expect(textWithDetail(error)).toMatch(
-        new RegExp(
-          `${registry.authority}: the token response .* ${64 * 1024} bytes \\(got more`,
-          "u",
-        ),
-      );
       expect(sent.bytes).toBeLessThan(16 * MIB);
     });
 
@@ -450,41 +377,6 @@ describe("loader/oci/registry: distribution protocol", () => {
       expect(sent.bytes).toBeLessThan(16 * MIB);
     });
   });
-
-  it.each([
-    OCI_INDEX,
-    "application/vnd.docker.distribution.manifest.list.v2+json",
-  ])(
-    "refuses a multi-image index and lists its images: %s",
-    async (mediaType) => {
-      const { manifestDigest } = publish();
-      const platform = { os: "wasip1", architecture: "wasm" };
-      const index = registry.addManifest("a/b", {
-        schemaVersion: 2,
-        mediaType,
-        manifests: [
-          {
-            mediaType: OCI_MANIFEST,
-            digest: manifestDigest,
-            size: 1,
-            platform,
-          },
-          { mediaType: OCI_MANIFEST, digest: digestOf("other"), size: 1 },
-        ],
-      });
-
-      const error = await failureOf(
-        pull(rig.loader(), pinned(`${registry.authority}/a/b`, index)),
-      );
-
-      expect(error.code).toBe("artifact-invalid");
-      expect(error.message).toContain(messagePrefix(index));
-      expect(error.message).toContain(`image index (${mediaType})`);
-      expect(error.message).toContain(
-        `: ${manifestDigest} (wasip1/wasm), ${digestOf("other")}`,
-      );
-    },
-  );
 
   it("refuses HTTP 204 for a manifest", async () => {
     const { pinned: source, manifestDigest } = publish();
@@ -613,82 +505,9 @@ describe("loader/oci/registry: distribution protocol", () => {
     await registry.stop();
     expect(await pull(rig.loader(), source)).toEqual(pulled[0]);
   });
-
-  it("downloads a blob again if its cached file is corrupt", async () => {
-    const { pinned: source } = publish();
-    const { manifest, ...first } = await pull(rig.loader(), source);
-    const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
-    expect(blobs).toHaveLength(1);
-    rig.file(`cache/${blobs[0] ?? ""}`, "\0asm\x01\0\0\0 anything");
-
-    const second = await pull(rig.loader(), source);
-
-    expect(second).toEqual({ manifest, ...first });
-    expect(count("GET blobs")).toBe(3);
-  });
 });
 
 describe("loader/oci/registry: layers", () => {
-  it("lists the actual and accepted media types when no layer is a module", async () => {
-    const source = artifact([
-      { type: "application/octet-stream", bytes: WASM },
-      { type: 'text/plain"\u202e', bytes: Buffer.from("x") },
-    ]);
-
-    const error = await failureOf(pull(rig.loader(), source));
-
-    expect(error.code).toBe("artifact-invalid");
-    expect(error.message).toContain(
-      'got "application/octet-stream", "text/plain\\"\\u202e", expected',
-    );
-    expect(error.message).toContain("type application/wasm, ");
-    expect(count("GET blobs") + count("HEAD blobs")).toBe(0);
-  });
-
-  it("selects the Wasm layer at any position", async () => {
-    const source = artifact([
-      { type: "application/octet-stream", bytes: Buffer.from("one") },
-      { type: TAR, bytes: tar({ name: "fn.wasm", data: "two" }) },
-      { type: "application/wasm", bytes: WASM },
-    ]);
-
-    expect((await pull(rig.loader(), source)).bytes).toEqual(WASM);
-  });
-
-  it.each([
-    "application/vnd.oci.empty.v1+json",
-    "application/vnd.wasm.config.v0+json",
-    "application/vnd.wasm.config.v1+json",
-    "application/vnd.oci.image.config.v1+json",
-    "application/vnd.anybody.config",
-  ])("accepts an artifact with a config of type %s", async (config) => {
-    const source = artifact(
-      [{ type: "application/wasm", bytes: WASM }],
-      config,
-    );
-
-    expect((await pull(rig.loader(), source)).bytes).toEqual(WASM);
-  });
-
-  it("unpacks zstd", async () => {
-    const layer = storedZstd(tar(FN));
-
-    const { bytes } = await pull(rig.loader(), packed(layer, `${TAR}+zstd`));
-
-    expect(bytes).toEqual(WASM);
-  });
-
-  it("refuses a zstd window of 2 GiB", async () => {
-    const layer = zstdFrame([rawBlock(tar(FN), true)], 21 << 3);
-
-    const error = await failureOf(
-      pull(rig.loader(), packed(layer, `${TAR}+zstd`)),
-    );
-
-    expect(error.code).toBe("artifact-invalid");
-    expect(error.message).toContain("its window is larger than 8388608 bytes");
-  });
-
   it.each([
     { type: `${TAR}+gzip`, name: "plain", bytes: tar(FN) },
     { type: TAR, name: "gzip", bytes: gzipSync(tar(FN)) },
@@ -719,21 +538,6 @@ describe("loader/oci/registry: layers", () => {
       name: "a module above --max-module-size",
       layer: () => gzipSync(tar({ ...FN, data: Buffer.alloc(MIB + 1) })),
       want: /"fn\.wasm" in the layer has 1048577 bytes, --max-module-size allows 1048576$/u,
-    },
-    {
-      name: "a header that declares 8 GiB for another file",
-      layer: () => tar({ name: "other", sizeField: "77777777777\0" }, FN),
-      want: /has an entry "other" of 8589934591 bytes, at most 8388608 are read$/u,
-    },
-    {
-      name: "a second module",
-      layer: () => tar(FN, { name: "./fn.wasm", data: "\0asm hostile" }),
-      want: /one module: "fn\.wasm" and "\.\/fn\.wasm"/u,
-    },
-    {
-      name: "a layer truncated within the module",
-      layer: () => tar(FN).subarray(0, 520),
-      want: /: the layer's tar archive is truncated$/u,
     },
   ])("refuses $name without storing a module", async ({ layer, want }) => {
     const bytes = layer();

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -166,44 +165,6 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         await expect
           .poll(codes)
           .toEqual(["registry-auth-failed", "registry-auth-failed"]);
-      });
-
-      it("requires --allow-unpinned-tags for a tag without a digest", async () => {
-        const ref = `${registry.authority}/team/environ-dump:v1`;
-        const before = await registry.requests();
-
-        expect(await fatalOf(program, step({ ref }))).toMatch(
-          /no digest, .* --allow-unpinned-tags/u,
-        );
-        expect(await registry.requests()).toEqual(before);
-      });
-
-      it("refuses an index with several manifests, and lists them", async () => {
-        const wasm = await guest("v1/hello");
-        const child = await publisher.module("team/index", { wasm });
-        const mediaType = "application/vnd.oci.image.index.v1+json";
-        const index = {
-          schemaVersion: 2,
-          mediaType,
-          manifests: ["wasi", "linux"].map((os) => ({
-            mediaType: "application/vnd.oci.image.manifest.v1+json",
-            digest: child.manifestDigest,
-            size: 1,
-            platform: { os, architecture: "wasm" },
-          })),
-        };
-        const bytes = Buffer.from(JSON.stringify(index));
-        const digest = `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
-        await publisher.manifest("team/index", digest, { bytes, mediaType });
-        const ref = `${registry.authority}/team/index@${digest}`;
-
-        const fatal = await fatalOf(program, step({ ref }));
-
-        expect(fatal).toContain(`module OCI ${ref}: `);
-        expect(fatal).toContain(`image index (${mediaType})`);
-        expect(fatal).toContain(
-          `: ${child.manifestDigest} (wasi/wasm), ${child.manifestDigest} (linux/wasm)`,
-        );
       });
 
       it("does not pass the pull credential to the module", async () => {

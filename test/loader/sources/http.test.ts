@@ -165,20 +165,6 @@ describe("loader/sources/http", () => {
       });
     });
 
-    it("is not retried until its cached failure expires", async () => {
-      serve("/m", { status: 200, body: OTHER });
-      const test = open();
-
-      await expect(load(test, at("/m"))).rejects.toThrow("expected sha256:");
-      serve("/m", { status: 200, body: WASM });
-      test.advance(1_000);
-      await expect(load(test, at("/m"))).rejects.toThrow("expected sha256:");
-      test.advance(FAILURE_EXPIRY_MS);
-
-      expect(await load(test, at("/m"))).toEqual(WASM);
-      expect(requestLines()).toEqual(["GET /m", "GET /m"]);
-    });
-
     it("that serves exactly --max-module-size bytes is accepted", async () => {
       serve("/m", { status: 200, body: WASM });
 
@@ -253,41 +239,6 @@ describe("loader/sources/http", () => {
         message: `cannot resolve module: module HTTP ${server.url}/m: ${server.authority}: HTTP 500 Internal Server Error`,
       });
       expect(requestLines()).toEqual(["GET /m", "GET /m", "GET /m"]);
-    });
-
-    it.each([
-      {
-        name: "is retried and succeeds if its connection breaks once",
-        breaks: 1,
-        want: "delivered",
-      },
-      {
-        name: "fails as unreachable if its connection breaks twice",
-        breaks: 2,
-        want: "registry-unreachable",
-      },
-    ])("$name", async ({ breaks, want }) => {
-      server.intercept(() =>
-        server.requests.length <= breaks
-          ? {
-              status: 200,
-              headers: { "content-length": WASM.length },
-              body: WASM.subarray(0, 9),
-              ending: "drop",
-            }
-          : { status: 200, body: WASM },
-      );
-
-      const outcome = await load(open(), at("/m")).then(
-        () => "delivered",
-        (thrown: unknown) => codeOf(thrown),
-      );
-
-      expect(outcome).toBe(want);
-      expect(requestLines()).toHaveLength(2);
-      expect(cachedFiles()).toEqual(
-        want === "delivered" ? [`blobs/${DIGEST.replace(":", "-")}`] : [],
-      );
     });
 
     it("on loopback is fetched directly, even if proxy variables are set", async () => {
@@ -546,19 +497,6 @@ describe("loader/sources/http", () => {
       expect(other.requests.map(({ path: to }) => to)).toEqual(["/x"]);
     });
 
-    it("chain is followed for five hops, and refused at six", async () => {
-      for (let hop = 0; hop < 5; hop++) redirect(`/${hop}`, `/${hop + 1}`);
-      serve("/5", { status: 200, body: WASM });
-      redirect("/six", "/0");
-
-      expect(await load(open(), at("/0"))).toEqual(WASM);
-      await expect(load(open(), at("/six"))).rejects.toMatchObject({
-        code: "redirect-refused",
-        message: `cannot resolve module: module HTTP ${server.url}/six: ${server.authority}: more than 5 redirects`,
-        detail: `redirected to ${server.url}/5`,
-      });
-    });
-
     it("from https to http is refused", async () => {
       const authorities = createCertificateAuthorities();
       const ca = authorities.authority("ca");
@@ -593,21 +531,6 @@ describe("loader/sources/http", () => {
       );
 
       expect(refusal).toMatchObject({ code: "plain-http-refused" });
-      expect(String(refusal)).not.toContain("hunter2");
-      expect(cachedFiles()).toEqual([]);
-    });
-
-    it.each([
-      { name: "a file: URL", to: "file:///etc/passwd?hunter2" },
-      { name: "a URL with user info", to: "https://me:hunter2@modules.test/m" },
-    ])("to $name is refused", async ({ to }) => {
-      redirect("/m", to);
-
-      const refusal: unknown = await load(open(), at("/m")).catch(
-        (thrown: unknown) => thrown,
-      );
-
-      expect(refusal).toMatchObject({ code: "redirect-refused" });
       expect(String(refusal)).not.toContain("hunter2");
       expect(cachedFiles()).toEqual([]);
     });

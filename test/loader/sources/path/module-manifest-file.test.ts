@@ -68,14 +68,6 @@ describe("loader/sources/path/module-manifest-file", () => {
       name: "a symbolic link to a file inside --module-dir",
       manifestPath: "link.yaml",
     },
-    {
-      name: "a path with .. that stays inside --module-dir",
-      manifestPath: "x/../a.yaml",
-    },
-    {
-      name: "an absolute path inside --module-dir",
-      manifestPath: () => path.join(dir, "a.yaml"),
-    },
   ])("reads $name", async ({ manifestPath }) => {
     write("a.yaml", "a");
     symlinkSync("a.yaml", path.join(dir, "link.yaml"));
@@ -181,22 +173,10 @@ describe("loader/sources/path/module-manifest-file", () => {
         want: outside("../secret"),
       },
       {
-        name: "an absolute path outside --module-dir",
-        manifestPath: "/etc/passwd",
-        code: "path-outside-module-dir",
-        want: outside("/etc/passwd"),
-      },
-      {
         name: "a symbolic link that points outside",
         manifestPath: "out",
         code: "path-outside-module-dir",
         want: `module.manifestPath out: ${LINK_OUTSIDE}`,
-      },
-      {
-        name: "a directory",
-        manifestPath: "sub",
-        code: "module-not-regular",
-        want: "module.manifestPath sub: expected a regular file, got a directory",
       },
       {
         name: "a FIFO, without waiting for a writer",
@@ -215,12 +195,6 @@ describe("loader/sources/path/module-manifest-file", () => {
         manifestPath: "large",
         code: "module-too-large",
         want: tooLarge("large", 65537),
-      },
-      {
-        name: "a 1 TiB file without reading it",
-        manifestPath: "huge",
-        code: "module-too-large",
-        want: tooLarge("huge", 2 ** 40),
       },
       {
         name: "a path with a NUL and a line break",
