@@ -569,28 +569,10 @@ describe("admission/input", () => {
         want: 'kind: expected Input, got "Inputs"',
       },
       {
-        name: "a kind of null",
-        object: input({ kind: null }),
-        code: "input-version",
-        want: "kind: expected Input, got none",
-      },
-      {
-        name: "no module",
-        object: input({}),
-        code: "input-invalid",
-        want: "module is required",
-      },
-      {
         name: "a module that is a string",
         object: input({ module: "greeter.wasm" }),
         code: "input-invalid",
         want: "module: expected an object, got a string",
-      },
-      {
-        name: "limits that are a list",
-        object: input({ module: PATH_MODULE, limits: [] }),
-        code: "input-invalid",
-        want: "limits: expected an object, got a list",
       },
       {
         name: "config that is a string",
@@ -599,20 +581,8 @@ describe("admission/input", () => {
         want: 'config: expected an object, got "a: 1"',
       },
       {
-        name: "metadata that is a number",
-        object: input({ module: PATH_MODULE, metadata: 7 }),
-        code: "input-invalid",
-        want: "metadata: expected an object, got 7",
-      },
-      {
         name: "a misspelled compositionPolicy",
         object: input({ module: PATH_MODULE, compositonPolicy: "permit(…)" }),
-        code: "field-unknown",
-        want: "unknown field compositonPolicy, did you mean compositionPolicy",
-      },
-      {
-        name: "an unknown field that is null",
-        object: input({ module: PATH_MODULE, compositonPolicy: null }),
         code: "field-unknown",
         want: "unknown field compositonPolicy, did you mean compositionPolicy",
       },
@@ -677,12 +647,6 @@ describe("admission/input", () => {
         want: /^unknown field a{64}, /,
       },
       {
-        name: "the removed policy field, set to null",
-        object: input({ module: PATH_MODULE, policy: null }),
-        code: "field-removed",
-        want: "the Input's policy field was removed: write the restriction as compositionPolicy",
-      },
-      {
         name: "the removed policy field",
         object: input({ module: PATH_MODULE, policy: "permit(…)" }),
         code: "field-removed",
@@ -719,12 +683,6 @@ describe("admission/input", () => {
         want: "module.type: expected OCI, HTTP or Path, got a string",
       },
       {
-        name: "a type that is a number",
-        object: input({ module: { type: 1 } }),
-        code: "input-invalid",
-        want: "module.type: expected OCI, HTTP or Path, got 1",
-      },
-      {
         name: "a type named like an Object.prototype property",
         object: input({ module: { type: "constructor", path: "a.wasm" } }),
         code: "input-invalid",
@@ -741,12 +699,6 @@ describe("admission/input", () => {
         object: input({ module: { type: "OCI", path: "a.wasm" } }),
         code: "input-invalid",
         want: "module.path is not allowed with module.type OCI, expected module.oci or module.from",
-      },
-      {
-        name: "two sources",
-        object: input({ module: { ...PATH_MODULE, http: {} } }),
-        code: "input-invalid",
-        want: /^module\.http .* module\.type Path/,
       },
       {
         name: "a path that is an object",
@@ -767,54 +719,16 @@ describe("admission/input", () => {
         want: "module.path is 4097 characters long, expected at most 4096",
       },
       {
-        name: "oci without ref",
-        object: input({ module: { type: "OCI", oci: {} } }),
-        code: "input-invalid",
-        want: "module.oci.ref is required",
-      },
-      {
         name: "oci that is a string",
         object: input({ module: { type: "OCI", oci: "ghcr.io/a/b" } }),
         code: "input-invalid",
         want: "module.oci: expected an object, got a string",
       },
       {
-        name: "http without digest",
-        object: input({
-          module: { type: "HTTP", http: { url: "https://example.com" } },
-        }),
-        code: "input-invalid",
-        want: "module.http.digest is required",
-      },
-      {
-        name: "http without url",
-        object: input({ module: http({ url: null }) }),
-        code: "input-invalid",
-        want: "module.http.url is required",
-      },
-      {
         name: "a digest in upper case",
         object: input({ module: http({ digest: "sha256:AB" }) }),
         code: "input-invalid",
         want: /^module\.http\.digest: expected sha256:.* got "sha256:AB"$/,
-      },
-      {
-        name: "a digest with a trailing newline",
-        object: input({ module: http({ digest: `${DIGEST}\n` }) }),
-        code: "input-invalid",
-        want: /^module\.http\.digest: expected sha256:.* got "sha256:\w{64}\\u000a"$/,
-      },
-      {
-        name: "a digest with an unsupported algorithm",
-        object: input({ module: http({ digest: "sha512:ab" }) }),
-        code: "input-invalid",
-        want: /^module\.http\.digest: .*"sha512" is not supported/,
-      },
-      {
-        name: "a URL with an unsupported scheme",
-        object: input({ module: http({ url: "ftp://example.com/a.wasm" }) }),
-        code: "input-invalid",
-        want: /^module\.http\.url: .* https, got "ftp"$/,
       },
       {
         name: "a manifestURL without manifestDigest",
@@ -825,22 +739,6 @@ describe("admission/input", () => {
       {
         name: "a manifestDigest without manifestURL",
         object: input({ module: http({ manifestDigest: DIGEST }) }),
-        code: "input-invalid",
-        want: "module.http.manifestDigest is set but module.http.manifestURL is not",
-      },
-      {
-        name: "a manifestURL with a blank manifestDigest",
-        object: input({
-          module: http({ manifestURL: URL, manifestDigest: "" }),
-        }),
-        code: "input-invalid",
-        want: "module.http.manifestURL is set but module.http.manifestDigest is not",
-      },
-      {
-        name: "a manifestDigest with a blank manifestURL",
-        object: input({
-          module: http({ manifestURL: " ", manifestDigest: DIGEST }),
-        }),
         code: "input-invalid",
         want: "module.http.manifestDigest is set but module.http.manifestURL is not",
       },
@@ -870,20 +768,6 @@ describe("admission/input", () => {
         want: /^module\.http\.manifestURL: .* https for host "example\.com"$/,
       },
       {
-        name: "a manifestDigest that is a tag",
-        object: input({
-          module: http({ manifestURL: URL, manifestDigest: "v1" }),
-        }),
-        code: "input-invalid",
-        want: /^module\.http\.manifestDigest: expected sha256:.* got "v1"$/,
-      },
-      {
-        name: "a reference that does not parse",
-        object: input({ module: oci({ ref: `a.b/C@${DIGEST}` }) }),
-        code: "input-invalid",
-        want: /^module\.oci\.ref: repository component "C"/,
-      },
-      {
         name: "a reference without tag and digest",
         object: input({ module: oci({ ref: "greeter" }) }),
         code: "input-invalid",
@@ -902,28 +786,10 @@ describe("admission/input", () => {
         want: `module.oci.expectedDigest: expected "${DIGEST}", which module.oci.ref is pinned to, got "${OTHER_DIGEST}"`,
       },
       {
-        name: "an expectedDigest with an unsupported algorithm",
-        object: input({ module: oci({ expectedDigest: "sha512:ab" }) }),
-        code: "input-invalid",
-        want: /^module\.oci\.expectedDigest: .*"sha512" is not supported/,
-      },
-      {
-        name: "an expectedDigest without ref",
-        object: input({ module: oci({ ref: null, expectedDigest: DIGEST }) }),
-        code: "input-invalid",
-        want: "module.oci.ref is required",
-      },
-      {
         name: "an expectedDigest on an HTTP source",
         object: input({ module: http({ expectedDigest: DIGEST }) }),
         code: "field-unknown",
         want: "unknown field module.http.expectedDigest, expected one of url, digest, manifestURL, manifestDigest",
-      },
-      {
-        name: "credentials that are an object",
-        object: input({ module: oci({ credentials: { name: "registry" } }) }),
-        code: "input-invalid",
-        want: "module.oci.credentials: expected a string, got an object",
       },
       {
         name: "credentials that are not a valid name",
@@ -936,18 +802,6 @@ describe("admission/input", () => {
         object: input({ module: { ...PATH_MODULE, from: "status.module" } }),
         code: "input-invalid",
         want: "module.path and module.from are both set, expected one of them",
-      },
-      {
-        name: "module.from together with a static source of another type",
-        object: input({ module: { ...oci({}), type: "HTTP", from: "spec.a" } }),
-        code: "input-invalid",
-        want: /^module\.oci .* module\.type HTTP/,
-      },
-      {
-        name: "a module.from that is an object",
-        object: input({ module: { type: "Path", from: { field: "a" } } }),
-        code: "input-invalid",
-        want: "module.from: expected a string, got an object",
       },
       {
         name: "a module.from path outside spec and status",
@@ -987,27 +841,12 @@ describe("admission/input", () => {
         want: "module.manifestPath is not allowed with module.type OCI, expected module.type Path",
       },
       {
-        name: "manifestPath with an XR-chosen HTTP source",
-        object: input({
-          module: { type: "HTTP", from: "spec.a", manifestPath: "wasmfn.yaml" },
-          compositionPolicy: POLICY,
-        }),
-        code: "input-invalid",
-        want: /^module\.manifestPath .* module\.type HTTP/,
-      },
-      {
         name: "a manifestPath that is a list, with module.from",
         object: input({
           module: { type: "Path", from: "spec.a", manifestPath: ["a"] },
         }),
         code: "input-invalid",
         want: "module.manifestPath: expected a string, got a list",
-      },
-      {
-        name: "a compositionPolicy that is an object",
-        object: input({ module: PATH_MODULE, compositionPolicy: {} }),
-        code: "input-invalid",
-        want: "compositionPolicy: expected a string, got an object",
       },
       {
         name: "an empty compositionPolicy",

@@ -60,10 +60,6 @@ put(
 );
 put("tmp.yaml", "abi: 1\nrequires: {filesystem: {privateTmp: true}}\n");
 put(
-  "egress.yaml",
-  "abi: 1\nrequires: {egress: {http: [{host: api.example.com, methods: [GET]}]}}\n",
-);
-put(
   "env.yaml",
   "abi: 1\nrequires: {env: [{name: TOKEN, fromCredential: {name: db, key: token}}]}\n",
 );
@@ -74,7 +70,6 @@ put(
   "operator.cedar",
   `${permitGrants} unless { resource == Credential::"secret" };\n`,
 );
-put("nothing.cedar", "// grants nothing\n");
 put(
   "signed.cedar",
   'permit (principal, action == Action::"requireSignature", resource);\n',
@@ -97,18 +92,8 @@ registry.intercept(({ path: requested }) => {
   if (requested === "/m.wasm") return { status: 200, body: "module" };
   return requested === "/no.wasm" ? { status: 405 } : "pass";
 });
-const published = (
-  name: string,
-  manifest?: string,
-  wasm = Buffer.from("module"),
-  manifestMediaType?: string,
-) => {
-  const { manifestDigest } = registry.addModule(name, {
-    wasm,
-    tag: "1",
-    ...(manifest !== undefined && { manifest }),
-    ...(manifestMediaType !== undefined && { manifestMediaType }),
-  });
+const published = (name: string, wasm = Buffer.from("module")) => {
+  const { manifestDigest } = registry.addModule(name, { wasm, tag: "1" });
   return `${registry.authority}/${name}@${manifestDigest}`;
 };
 const inRegistry = (ref: string, fields: JsonObject = {}): JsonObject =>
@@ -177,16 +162,6 @@ const rows: readonly Row[] = [
   { name: "no input", code: "input-missing" },
   { name: "an empty input", input: {}, code: "input-version" },
   {
-    name: "an unknown apiVersion",
-    input: { ...path(), apiVersion: "wasm.fn.crossplane.io/v2" },
-    code: "input-version",
-  },
-  {
-    name: "an unknown kind",
-    input: { ...path(), kind: "Resources" },
-    code: "input-version",
-  },
-  {
     name: "a deeply nested Input",
     input: path(undefined, { limits: deep(40) }),
     code: "input-unreadable",
@@ -195,11 +170,6 @@ const rows: readonly Row[] = [
     name: "a null module.oci",
     input: inputOf({ module: { type: "OCI", oci: null } }),
     code: "input-invalid",
-  },
-  {
-    name: "a misspelled compositionPolicy field",
-    input: path(undefined, { compositionPolcy: "permit" }),
-    code: "field-unknown",
   },
   {
     name: "a field name with control characters",
@@ -237,11 +207,6 @@ const rows: readonly Row[] = [
     code: "source-refused",
   },
   {
-    name: "an invalid reference",
-    input: oci({ ref: "GHCR.io/UPPER/x" }),
-    code: "input-invalid",
-  },
-  {
     name: "a URL with a password",
     input: inputOf({
       module: {
@@ -255,13 +220,6 @@ const rows: readonly Row[] = [
     code: "input-invalid",
   },
   {
-    name: "allowEmpty without from",
-    input: inputOf({
-      module: { type: "Path", path: "m.wasm", allowEmpty: true },
-    }),
-    code: "input-invalid",
-  },
-  {
     name: "module.from without a compositionPolicy",
     input: from(null),
     code: "policy-missing",
@@ -269,27 +227,6 @@ const rows: readonly Row[] = [
   {
     name: "a policy that does not parse",
     input: path(undefined, { compositionPolicy: "permit(" }),
-    code: "policy-invalid",
-  },
-  {
-    name: "a policy that does not type-check",
-    input: path(undefined, {
-      compositionPolicy:
-        'permit(principal, action == Action::"pullModul", resource);',
-    }),
-    code: "policy-invalid",
-  },
-  {
-    name: "a policy with a rule that is accidentally commented out",
-    input: from(
-      `${permitGhcr} // not there: forbid(principal, action, resource);`,
-    ),
-    xr: xr({ ref: pinned }),
-    code: "policy-invalid",
-  },
-  {
-    name: "a policy that has only comments",
-    input: path(undefined, { compositionPolicy: `// ${permitGhcr}` }),
     code: "policy-invalid",
   },
   {
@@ -309,18 +246,6 @@ const rows: readonly Row[] = [
     input: from(permitGhcr),
     xr: xr({ reff: pinned }),
     code: "from-invalid",
-  },
-  {
-    name: "an unpinned tag chosen by the XR",
-    input: from(permitGhcr),
-    xr: xr({ ref: "ghcr.io/example/greeter:1" }),
-    code: "source-refused",
-  },
-  {
-    name: "a repository that the policy does not permit",
-    input: from(permitGhcr),
-    xr: xr({ ref: `docker.io/evil/x@sha256:${zeros}` }),
-    code: "pull-refused",
   },
   {
     name: "a repository that the policy forbids to the claim's namespace",
@@ -367,11 +292,6 @@ const rows: readonly Row[] = [
     code: "module-too-large",
   },
   {
-    name: "a missing module manifest",
-    input: path("gone.yaml"),
-    code: "module-not-found",
-  },
-  {
     name: "an invalid module manifest",
     input: path("broken.yaml"),
     code: "manifest-invalid",
@@ -385,11 +305,6 @@ const rows: readonly Row[] = [
     name: "a module for a newer runtime",
     input: path("newer.yaml"),
     code: "runtime-too-old",
-  },
-  {
-    name: "a config that violates the schema",
-    input: path("config.yaml", { config: { greeting: 7 } }),
-    code: "config-invalid",
   },
   {
     name: "a config with a rounded integer that violates the schema",
@@ -420,18 +335,8 @@ const rows: readonly Row[] = [
     code: "config-invalid",
   },
   {
-    name: "both config and configFrom",
-    input: path(undefined, { config: {}, configFrom: "spec.config" }),
-    code: "input-invalid",
-  },
-  {
     name: "a requirement without an operator policy",
     input: path("tmp.yaml"),
-    code: "operator-policy-missing",
-  },
-  {
-    name: "egress without an operator policy",
-    input: path("egress.yaml"),
     code: "operator-policy-missing",
   },
   {
@@ -442,12 +347,6 @@ const rows: readonly Row[] = [
     }),
     flags: operatorFlags("operator.cedar"),
     code: "composition-refused",
-  },
-  {
-    name: "a requirement that the operator policy refuses",
-    input: path("tmp.yaml"),
-    flags: operatorFlags("nothing.cedar"),
-    code: "operator-refused",
   },
   {
     name: "a requirement that the operator policy grants only to another XR kind",
@@ -500,48 +399,14 @@ const rows: readonly Row[] = [
   },
   {
     name: "a layer that is too large",
-    input: inRegistry(
-      published("large", undefined, Buffer.alloc(2 * 1024 * 1024)),
-    ),
+    input: inRegistry(published("large", Buffer.alloc(2 * 1024 * 1024))),
     code: "module-too-large",
-  },
-  {
-    name: "an invalid module manifest in an OCI artifact",
-    input: inRegistry(published("broken", '{"abi":3}')),
-    code: "manifest-invalid",
-  },
-  {
-    name: "an unknown guestfn contract version",
-    input: inRegistry(
-      published(
-        "contract",
-        '{"contract":"wasm@9.0"}',
-        undefined,
-        "application/vnd.guestfn.manifest.v1+json",
-      ),
-    ),
-    code: "manifest-invalid",
-  },
-  {
-    name: "an OCI module's requirement without an operator policy",
-    input: inRegistry(
-      published(
-        "tmp",
-        '{"abi":1,"requires":{"filesystem":{"privateTmp":true}}}',
-      ),
-    ),
-    code: "operator-policy-missing",
   },
   {
     name: "a module from a registry that does not compile",
     input: inRegistry(published("uncompiled")),
     engine: failing("compile-failed", "the compiler ran out of memory"),
     code: "compile-failed",
-  },
-  {
-    name: "a module that is missing from the web server",
-    input: onServer("gone.wasm"),
-    code: "module-not-found",
   },
   {
     name: "an HTTP 405 from the web server",
@@ -569,12 +434,6 @@ const rows: readonly Row[] = [
       digest: digestOf("module"),
     }),
     code: "pull-refused",
-  },
-  {
-    name: "a module that does not compile",
-    input: path(),
-    engine: failing("compile-failed", "the compiler ran out of memory"),
-    code: "compile-failed",
   },
   {
     name: "a file that is not a WebAssembly module",

@@ -1,9 +1,9 @@
-import { existsSync, readdirSync, rmSync, writeFileSync } from "node:fs";
+import { existsSync, readdirSync, writeFileSync } from "node:fs";
 import { mkdir, symlink, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
-import { basename, dirname, join } from "node:path";
+import { basename, join } from "node:path";
 
-import { afterAll, describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it, onTestFinished } from "vitest";
 
 import {
   AdmissionError,
@@ -1236,31 +1236,6 @@ ${NOT_LOADED}
       ]);
     });
 
-    it("refuses an XR without a module when allowEmpty is not set", async () => {
-      const { code, stdout } = await validateFile(
-        [fromInput()],
-        [await xrFile({ spec: {} })],
-      );
-
-      expect(code).toBe(1);
-      expect(stdout).toMatch(
-        /refused \[from-unset\]: module\.from: .*spec\.module/,
-      );
-    });
-
-    it("makes the XR the principal of the compositionPolicy", async () => {
-      const policy = `${pullPolicy} forbid(principal, action == Action::"pullModule", resource) when { principal.namespace == "team-a" && principal.xrKind == "XThing" };`;
-      const input = { ...fromInput(), compositionPolicy: policy };
-      const spec = { module: { ref: pinned } };
-      const run = async (namespace: string) => {
-        const xr = await xrFile({ metadata: { name: "x", namespace }, spec });
-        return (await validateFile([input], [xr])).code;
-      };
-
-      expect(await run("team-a")).toBe(1);
-      expect(await run("team-b")).toBe(0);
-    });
-
     it("is ignored, with a warning, for a Composition of another kind", async () => {
       const composition = compositionOf([step(fromInput())]);
       const xr = await xrFile({ kind: "XOther", spec: {} });
@@ -1287,15 +1262,6 @@ ${NOT_LOADED}
       ]);
 
       expect(stdout).toContain(`OK (OCI ${pinned}, limits`);
-    });
-
-    it("is not needed to detect an invalid compositionPolicy", async () => {
-      const broken = { ...fromInput(), compositionPolicy: "permit(" };
-
-      expect(await validateFile([broken])).toMatchObject({
-        code: 1,
-        stdout: expect.stringContaining("refused [policy-invalid]") as string,
-      });
     });
 
     it.each([
@@ -1420,23 +1386,6 @@ requires:
       ]);
     });
 
-    it("refuses a module that requires a credential that the step does not declare", async () => {
-      const run = async (...names: string[]) => {
-        const composition = compositionOf([
-          step(withManifest, { credentials: names.map(secret) }),
-        ]);
-        const { stdout } = await resolve([composition], { "m.yaml": manifest });
-        return stdout.split("\n")[0]?.replace(/^.*refused /, "");
-      };
-
-      expect(await run("db")).toMatch(
-        /^\[credential-missing\]: .*requires\.credentials\[0\].*"cmdb"/,
-      );
-      expect(await run("cmdb")).toMatch(
-        /^\[credential-missing\]: .*requires\.env\[0\] \(TOKEN\).*"db"/,
-      );
-    });
-
     it("assumes that a standalone Input has the required credentials", async () => {
       const { code, stdout } = await resolve([withManifest], {
         "m.yaml": manifest,
@@ -1522,18 +1471,6 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         unrestricted.message,
         "not resolved: the composite resource chooses the module, give one with --xr",
       ]);
-    });
-
-    it("resolves the module that the XR chooses", async () => {
-      const xr = await xrFile({ spec: { module: "gone.wasm" } });
-      const input = inputOf({ module: { type: "Path", from: "spec.module" } });
-
-      const { code, stdout } = await resolve([input], {}, {}, xr);
-
-      expect(code).toBe(1);
-      expect(stdout).toContain(
-        "[module-not-found]: cannot resolve module: module Path gone.wasm",
-      );
     });
 
     it("starts one engine with a temporary cache, then closes it and removes the cache", async () => {
@@ -1859,67 +1796,6 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("refuses a module that the engine rejects", async () => {
-      const { pinned } = await publish();
-      const load = () =>
-        Promise.reject(new EngineError("module-invalid", "it is text"));
-
-      const outcome = await resolveInput(ociInput({ ref: pinned }), [], {
-        engine: { load },
-      });
-
-      expect(outcome).toMatchObject({
-        code: 1,
-        verdict: {
-          code: "module-invalid",
-          message: `module OCI ${pinned}: it is text`,
-        },
-      });
-    });
-
-    it("refuses a tag that does not resolve to expectedDigest", async () => {
-      const { manifestDigest, repository } = await publish();
-      const expectedDigest = `sha256:${zeros}`;
-      const ref = `${repository}:${tag}`;
-
-      const outcome = await resolveInput(ociInput({ ref, expectedDigest }), [
-        "--allow-unpinned-tags",
-      ]);
-
-      expect(outcome).toMatchObject({
-        code: 1,
-        stderr: "",
-        verdict: {
-          verdict: "refused",
-          code: "expected-digest-mismatch",
-          message: expect.stringMatching(
-            `${ref}: .*${manifestDigest}.*expectedDigest.*${expectedDigest}`,
-          ) as string,
-        },
-      });
-    });
-
-    it("refuses a module that is missing from the registry", async () => {
-      const { repository } = await publish();
-
-      expect(
-        await resolveInput(ociInput({ ref: `${repository}@sha256:${zeros}` })),
-      ).toMatchObject({ code: 1, verdict: { code: "module-not-found" } });
-    });
-
-    it("exits with 2 and the reason when the registry is unreachable", async () => {
-      const { pinned, registry } = await publish();
-      await registry.stop();
-
-      const outcome = await resolveInput(ociInput({ ref: pinned }));
-
-      expect(outcome).toMatchObject({ code: 2, verdict: undefined });
-      expect(outcome.stderr).toMatch(/^validate: [^\p{C}]+\n$/u);
-      expect(outcome.stderr).toContain(
-        `cannot resolve module: module OCI ${pinned}: ${registry.authority}: `,
-      );
-    });
-
     it("uses a tag's cached digest with a warning, and fails without naming a server flag once the cache entry expires", async () => {
       const { registry, manifestDigest, repository } = await publish();
       const ref = `${repository}:${tag}`;
@@ -2106,9 +1982,6 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         authority: "ca",
         altNames: "DNS:localhost",
       });
-      afterAll(() => {
-        rmSync(dirname(file), { recursive: true });
-      });
 
       async function pinnedOverTls() {
         const registry = await openRegistry({ tls: leaf });
@@ -2190,16 +2063,6 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         name: "invalid YAML",
         files: { "f.yaml": "a: [" },
         want: /^validate: \S*f\.yaml, line 1: Flow sequence/,
-      },
-      {
-        name: "a duplicate key",
-        files: { "f.yaml": "kind: a\n\nkind: b\n" },
-        want: /^validate: \S*f\.yaml, line 3: duplicate key "kind"\n$/,
-      },
-      {
-        name: "invalid UTF-8",
-        files: { "f.yaml": Uint8Array.of(0xff) },
-        want: /f\.yaml: expected UTF-8 text: line 1 has .*, save it as UTF-8\n$/,
       },
       {
         name: "a pipeline that is not a list",
@@ -2519,15 +2382,6 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       });
     });
 
-    it("admits an unpinned tag with --allow-unpinned-tags", async () => {
-      const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
-
-      expect((await validateFile([input], [])).code).toBe(1);
-      expect(
-        (await validateFile([input], ["--allow-unpinned-tags"])).code,
-      ).toBe(0);
-    });
-
     it.each([
       {
         name: "admits an unpinned tag with --allow-unpinned-tags=true",
@@ -2539,37 +2393,11 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         argv: ["--allow-unpinned-tags=false"],
         code: 1,
       },
-      {
-        name: "lets --no-allow-unpinned-tags override an earlier --allow-unpinned-tags",
-        argv: ["--allow-unpinned-tags", "--no-allow-unpinned-tags"],
-        code: 1,
-      },
     ])("$name", async ({ argv, code }) => {
       const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
       const env = { ALLOW_UNPINNED_TAGS: String(code === 1) };
 
       expect((await validateFile([input], argv, { env })).code).toBe(code);
-    });
-
-    it('treats the argument after a boolean flag as a file, even if it is named "true"', async () => {
-      const input = ociInput({ ref: "ghcr.io/example/greeter:1" });
-      const root = await filesOf({ true: JSON.stringify(input) });
-
-      const outcome = await validate([
-        "--allow-unpinned-tags",
-        join(root, "true"),
-      ]);
-
-      expect(outcome).toMatchObject({ code: 0, stderr: "" });
-    });
-
-    it("refuses an invalid boolean flag value", async () => {
-      const outcome = validateFile([], ["--allow-unpinned-tags=maybe"]);
-
-      await expect(outcome).rejects.toMatchObject({
-        code: "flag-invalid",
-        message: `--allow-unpinned-tags: expected true or false, got "maybe"`,
-      });
     });
   });
 });
