@@ -18,7 +18,7 @@ import {
   requireWritable,
   writeOutputFiles,
 } from "../../../src/cli/files/output-file.js";
-import { dirOf } from "../module/run-module.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const CHUNKS = [Buffer.from("one "), Buffer.from("two")];
 const NOBODY = 65_534;
@@ -39,7 +39,7 @@ async function write(...contents: readonly OutputContent[]) {
 
 describe("cli/files/output-file writeOutputFiles", () => {
   it("writes all chunks and leaves no temporary file", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const path = join(dir, "f");
 
     const written = await write({ file: output(path), chunks: CHUNKS });
@@ -50,7 +50,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
   });
 
   it("replaces an existing file when overwriting is allowed", async () => {
-    const dir = await dirOf({ f: "old and longer" });
+    const dir = dirOf({ f: "old and longer" });
     const file = output(join(dir, "f"), { replaces: true });
 
     await write({ file, chunks: CHUNKS });
@@ -60,7 +60,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
   });
 
   it("does not overwrite a file that was created during the write", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const path = join(dir, "f");
     async function* chunks() {
       yield Buffer.from("new");
@@ -76,7 +76,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
   });
 
   it("replaces a symlink instead of writing through it", async () => {
-    const dir = await dirOf({ target: "target" });
+    const dir = dirOf({ target: "target" });
     await symlink("target", join(dir, "f"));
     const file = output(join(dir, "f"), { replaces: true });
 
@@ -87,7 +87,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
   });
 
   it("keeps the old file and leaves no temporary file when the content stream throws", async () => {
-    const dir = await dirOf({ f: "old" });
+    const dir = dirOf({ f: "old" });
     const file = output(join(dir, "f"), { replaces: true });
     async function* chunks() {
       yield Buffer.from("half");
@@ -101,7 +101,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
   });
 
   it("changes no file when the last of several cannot be written", async () => {
-    const dir = await dirOf({ old: "old" });
+    const dir = dirOf({ old: "old" });
     await mkdir(join(dir, "sub"));
     const first = output(join(dir, "new"));
     const second = output(join(dir, "old"), { replaces: true });
@@ -129,7 +129,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
   });
 
   it("writes a file with a 255-character name", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const name = "x".repeat(255);
 
     await write({ file: output(join(dir, name)), chunks: CHUNKS });
@@ -140,7 +140,7 @@ describe("cli/files/output-file writeOutputFiles", () => {
 
 describe("cli/files/output-file requireWritable", () => {
   it("accepts a new path and a replaceable file without writing anything", async () => {
-    const dir = await dirOf({ old: "old" });
+    const dir = dirOf({ old: "old" });
 
     await requireWritable(output(join(dir, "new")));
     await requireWritable(output(join(dir, "old"), { replaces: true }));
@@ -185,7 +185,7 @@ describe("cli/files/output-file requireWritable", () => {
         expect.stringContaining(`"${dir}/old" is not a directory`) as string,
     },
   ])("refuses $name", async ({ path, want }) => {
-    const dir = await dirOf({ old: "old" });
+    const dir = dirOf({ old: "old" });
 
     await expect(
       requireWritable(output(path(dir), { replaces: true })),
@@ -193,7 +193,7 @@ describe("cli/files/output-file requireWritable", () => {
   });
 
   it("refuses to replace a named pipe", async () => {
-    const pipe = join(await dirOf(), "pipe");
+    const pipe = join(dirOf(), "pipe");
     execFileSync("mkfifo", [pipe]);
 
     await expect(
@@ -204,7 +204,7 @@ describe("cli/files/output-file requireWritable", () => {
   });
 
   it("refuses a directory without write permission", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const closed = join(dir, "closed");
     await mkdir(closed, { mode: 0o555 });
     await chmod(dir, 0o755);
@@ -219,7 +219,7 @@ describe("cli/files/output-file requireWritable", () => {
   });
 
   it("refuses a file name that is too long", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
 
     await expect(
       requireWritable(output(join(dir, "x".repeat(256)))),
@@ -229,7 +229,7 @@ describe("cli/files/output-file requireWritable", () => {
   it.each(["a file", "a dangling symlink"])(
     "refuses to replace %s unless overwriting is allowed",
     async (what) => {
-      const dir = await dirOf();
+      const dir = dirOf();
       const path = join(dir, "f");
       if (what === "a file") await writeFile(path, "old");
       else await symlink("nowhere", path);

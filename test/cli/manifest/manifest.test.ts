@@ -15,8 +15,8 @@ import {
   createSigner,
   keysFile,
 } from "../../admission/signed-manifests/signing.js";
-import { dirOf } from "../module/run-module.js";
 import { runCommander } from "../../support/harness/commander.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const signer = createSigner();
 const DIGEST =
@@ -35,7 +35,7 @@ function run(argv: readonly string[], stdin = "", env = {}) {
 }
 
 async function files(more: Readonly<Record<string, string>> = {}) {
-  const dir = await dirOf({
+  const dir = dirOf({
     "wiki.yaml": bytesOf(wiki).toString(),
     "wiki.signed": signer.sign(),
     "keys.yaml": keysFile([signer]),

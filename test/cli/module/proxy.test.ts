@@ -16,7 +16,8 @@ import {
   REPOSITORY,
   Store,
 } from "../../loader/oci/push-registry.js";
-import { dirOf, runModule } from "./run-module.js";
+import { runModule } from "./run-module.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 /** A hostname that only the proxy resolves. */
@@ -57,7 +58,7 @@ describe("cli/module through a proxy", () => {
 
   it("pushes a module without printing the proxy password", async () => {
     isPushing = true;
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const ref = `${HOST}/${REPOSITORY}:v1`;
     const { code, stderr } = await run("push", join(dir, "a.wasm"), ref);
@@ -69,7 +70,7 @@ describe("cli/module through a proxy", () => {
   });
 
   it("inspects and pulls a module", async () => {
-    const file = join(await dirOf(), "a.wasm");
+    const file = join(dirOf(), "a.wasm");
     const ref = `${HOST}/a/b:v1`;
 
     expect(await run("inspect", ref)).toMatchObject({ code: 0 });
@@ -84,7 +85,7 @@ describe("cli/module through a proxy", () => {
 
 describe("cli/module with a registry mirror", () => {
   it("uses the mirror for pull, but not for push or inspect", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
     const mirrorOf = (host: string) => ({
       env: { REGISTRY_MIRROR: `${host}=${read.authority}` },
     });

@@ -8,7 +8,8 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../support/harness/registry/scripted-registry.js";
-import { dirOf, runModule, sha256 } from "./run-module.js";
+import { runModule, sha256 } from "./run-module.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 const MANIFEST =
@@ -23,7 +24,7 @@ afterEach(() => registry.stop());
 
 describe("cli/module/pull", () => {
   it("writes the module and its manifest, and prints the resolved digest", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const { manifestDigest } = publish({ manifest: MANIFEST });
 
     const { code, stdout, stderr } = await pull([
@@ -55,7 +56,7 @@ requires:
   });
 
   it("writes a YAML manifest that parses to the published values", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish({ manifest: MANIFEST.replace(',"x-new":"a\\u2028b"', "") });
 
     await pull([`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`]);
@@ -70,7 +71,7 @@ requires:
   });
 
   it("converts a guestfn manifest so that it can be published again", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish({
       manifest: '{"contract":"wasm@1.0","requires":{"credentials":["db"]}}',
       manifestMediaType: "application/vnd.guestfn.manifest.v1+json",
@@ -86,7 +87,7 @@ requires:
   });
 
   it("writes the manifest unchanged to a .json file", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish({ manifest: MANIFEST });
 
     await pull([
@@ -100,7 +101,7 @@ requires:
   });
 
   it("prints the result as one JSON object", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const { manifestDigest } = publish({ manifest: MANIFEST });
     const ref = `${location()}@${manifestDigest}`;
 
@@ -131,7 +132,7 @@ requires:
     },
     { name: "the manifest", file: "wasmfn.yaml", advice: "--manifest-file" },
   ])("overwrites $name file only with --force", async ({ file, advice }) => {
-    const dir = await dirOf({ [file]: "precious" });
+    const dir = dirOf({ [file]: "precious" });
     publish({ manifest: MANIFEST });
     const argv = [`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`];
 
@@ -149,7 +150,7 @@ requires:
   });
 
   it("exits with 2 for an unreachable registry, without suggesting server flags", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish({});
     await registry.stop();
 
@@ -200,7 +201,7 @@ requires:
   ])(
     "sends no request and writes nothing for $name",
     async ({ argv, want }) => {
-      const dir = await dirOf();
+      const dir = dirOf();
       publish({ manifest: MANIFEST });
 
       const outcome = await pull([`${location()}:v1`, ...argv(dir)]);
@@ -215,7 +216,7 @@ requires:
   );
 
   it("writes no module when the default manifest path is a directory", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     await mkdir(join(dir, "wasmfn.yaml"));
     const argv = [
       `${location()}:v1`,
@@ -239,7 +240,7 @@ requires:
   });
 
   it("sends no request when the module file already exists", async () => {
-    const dir = await dirOf({ "fn.wasm": "precious" });
+    const dir = dirOf({ "fn.wasm": "precious" });
 
     await pull([`${location()}:v1`, `--output-file=${join(dir, "fn.wasm")}`]);
 
@@ -280,7 +281,7 @@ requires:
   ])(
     "refuses to write the module and manifest to one file: $name",
     async ({ files, byDefault = "" }) => {
-      const dir = await dirOf();
+      const dir = dirOf();
       await mkdir(join(dir, "sub"));
       await symlink("sub", join(dir, "link"));
       publish({ manifest: MANIFEST });
@@ -308,7 +309,7 @@ requires:
   );
 
   it("allows a module named wasmfn.yaml with --no-manifest-file", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish({ manifest: MANIFEST });
     const file = join(dir, "wasmfn.yaml");
 
@@ -335,7 +336,7 @@ requires:
   });
 
   it("leaves an existing wasmfn.yaml unchanged when the module has no manifest", async () => {
-    const dir = await dirOf({ "wasmfn.yaml": "of another module" });
+    const dir = dirOf({ "wasmfn.yaml": "of another module" });
     publish({});
 
     const { code, stdout } = await pull([
@@ -351,7 +352,7 @@ requires:
   });
 
   it("downloads the module only once with --cache-dir", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     await mkdir(join(dir, "cache"), { mode: 0o700 });
     publish({});
     const argv = (name: string) => [
@@ -390,7 +391,7 @@ requires:
       want: /no layer is a module/,
     },
   ])("exits with $code for $name", async ({ content, code, want }) => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish(content);
 
     const outcome = await pull([
@@ -404,7 +405,7 @@ requires:
   });
 
   it("exits with 2 and writes nothing when the module does not match its digest", async () => {
-    const dir = await dirOf();
+    const dir = dirOf();
     const { layerDigest } = publish({});
     registry.intercept(({ method, path }) =>
       method === "GET" && path.endsWith(layerDigest)
@@ -438,7 +439,7 @@ requires:
       want: /^module pull: reference: expected a tag or a digest/,
     },
   ])("exits with 2 for $name", async ({ ref, want }) => {
-    const dir = await dirOf();
+    const dir = dirOf();
     publish({});
 
     const outcome = await pull([

@@ -1,6 +1,4 @@
 import { createHash } from "node:crypto";
-import { writeFile } from "node:fs/promises";
-import { join } from "node:path";
 
 import { addModuleCommand } from "../../../src/cli/module.js";
 import type { Environment } from "../../../src/config/config.js";
@@ -9,14 +7,6 @@ import type { Clock, Digest, ModuleFile } from "../../../src/common/ports.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { runCommander } from "../../support/harness/commander.js";
-import { tempDir } from "../../support/harness/workspace.js";
-
-/** A command's exit code and output. */
-export interface Outcome {
-  readonly code: unknown;
-  readonly stdout: string;
-  readonly stderr: string;
-}
 
 /** The environment and fakes that a command runs with. */
 export interface World {
@@ -31,10 +21,7 @@ export interface World {
 }
 
 /** Runs `module` with these arguments in-process, with a fake engine. */
-export async function runModule(
-  argv: readonly string[],
-  world: World = {},
-): Promise<Outcome> {
+export async function runModule(argv: readonly string[], world: World = {}) {
   const host = {
     env: world.env ?? {},
     clock: world.clock ?? realClock,
@@ -51,16 +38,6 @@ export async function runModule(
   };
   const add = (program) => addModuleCommand(program, host);
   return await runCommander(add, ["module", ...argv]);
-}
-
-/** Creates a temporary directory with these files. */
-export async function dirOf(
-  contents: Readonly<Record<string, string | Uint8Array>> = {},
-): Promise<string> {
-  const dir = tempDir();
-  for (const [name, content] of Object.entries(contents))
-    await writeFile(join(dir, name), content);
-  return dir;
 }
 
 export function sha256(bytes: string | Uint8Array): Digest {

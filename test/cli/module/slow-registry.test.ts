@@ -4,7 +4,8 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { realClock } from "../../function/fixtures.js";
-import { dirOf, runModule, sha256 } from "./run-module.js";
+import { runModule, sha256 } from "./run-module.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const MANIFEST = '{"abi":1}';
 
@@ -33,7 +34,7 @@ describe("cli/module with a registry that returns 503 after 20 s", () => {
         aheadMs = 20_000;
         return { status: 503 };
       });
-      const output = `--output-file=${join(await dirOf(), "fn.wasm")}`;
+      const output = `--output-file=${join(dirOf(), "fn.wasm")}`;
 
       const { code, stderr } = await runModule(
         [

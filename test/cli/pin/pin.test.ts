@@ -14,8 +14,8 @@ import { afterEach, beforeEach, describe, expect, it } from "vitest";
 import { addPinCommand } from "../../../src/cli/pin.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { realClock } from "../../function/fixtures.js";
-import { dirOf } from "../module/run-module.js";
 import { runCommander } from "../../support/harness/commander.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
 
@@ -30,7 +30,7 @@ afterEach(() => registry.stop());
 
 describe("cli/pin", () => {
   it("adds expectedDigest below ref and preserves the rest of the file", async () => {
-    const dir = await dirOf({ "composition.yaml": composition() });
+    const dir = dirOf({ "composition.yaml": composition() });
     const file = join(dir, "composition.yaml");
 
     const outcome = await pin([file]);
@@ -50,7 +50,7 @@ describe("cli/pin", () => {
 
   it("with --check, reports missing and outdated digests and changes no file", async () => {
     const old = composition(`            expectedDigest: ${OLD}\n`);
-    const dir = await dirOf({ "a.yaml": composition(), "b.yaml": old });
+    const dir = dirOf({ "a.yaml": composition(), "b.yaml": old });
 
     const { code, stdout } = await pin([dir, "--check"]);
 
@@ -68,7 +68,7 @@ ${dir}/b.yaml:15: step greet: ${ref} resolves to ${digest}, is pinned to ${OLD}
 
   it("prints file, line, step and digests as JSON", async () => {
     const old = composition(`            expectedDigest: ${OLD}\n`);
-    const dir = await dirOf({ "a.yaml": old });
+    const dir = dirOf({ "a.yaml": old });
 
     const { stdout } = await pin([dir, "--output=json"]);
 
@@ -83,7 +83,7 @@ ${dir}/b.yaml:15: step greet: ${ref} resolves to ${digest}, is pinned to ${OLD}
   });
 
   it("lists the skipped steps on stderr", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.yaml": `\
 apiVersion: ops.crossplane.io/v1alpha1
 kind: Operation
@@ -121,13 +121,13 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
   it("resolves each tag once, with credentials from the Docker config", async () => {
     const login = { username: "robot", password: "hunter2-pull" };
     registry.requireBasic(login);
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.yaml": composition(),
       "b.yaml": composition(),
     });
     const auths = { [registry.authority]: login };
     const env = {
-      DOCKER_CONFIG: await dirOf({ "config.json": JSON.stringify({ auths }) }),
+      DOCKER_CONFIG: dirOf({ "config.json": JSON.stringify({ auths }) }),
     };
 
     const { code } = await pin([dir, join(dir, "a.yaml")], env);
@@ -142,7 +142,7 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
   });
 
   it("writes no file when one tag cannot be resolved", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.yaml": composition(),
       "b.yaml": composition().replace("greeter:v1", "greeter:v2"),
     });
@@ -180,7 +180,7 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
       problem: /"r\.io\/a" has neither tag nor digest: append a tag\n$/,
     },
   ])("refuses $of", async ({ text, problem }) => {
-    const dir = await dirOf({ "a.yaml": text });
+    const dir = dirOf({ "a.yaml": text });
 
     const { code, stdout, stderr } = await pin([join(dir, "a.yaml")]);
 
@@ -190,7 +190,7 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
 
   it("preserves file mode, symlinks and encoding", async () => {
     const text = composition().replaceAll("\n", "\r\n");
-    const dir = await dirOf();
+    const dir = dirOf();
     await mkdir(join(dir, "real"));
     const file = join(dir, "real", "a.yaml");
     await writeFile(file, Buffer.from(`\uFEFF${text}`, "utf16le"));
@@ -210,7 +210,7 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
   });
 
   it("keeps a byte order mark", async () => {
-    const dir = await dirOf({ "a.yaml": `\uFEFF${composition()}` });
+    const dir = dirOf({ "a.yaml": `\uFEFF${composition()}` });
 
     await pin([dir]);
 
@@ -220,7 +220,7 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
   });
 
   it("writes no file when another process modifies one during the lookup", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.yaml": composition(),
       "b.yaml": composition(),
     });

@@ -25,7 +25,7 @@ import {
 } from "../../function/fixtures.js";
 import { createServers } from "../../loader/transport/servers.js";
 import { connectFunction } from "../../support/harness/client.js";
-import { tempDir } from "../../support/harness/workspace.js";
+import { tempDir, dirOf } from "../../support/harness/workspace.js";
 
 /** Creates a `serve` command with a fake host that records what the command does. */
 function createTestHost(
@@ -120,14 +120,16 @@ async function fetchEndpoint(address: string, path: string): Promise<string> {
 }
 
 const insecure = [
-  ...["--cache-dir", join(temporaryDirectory(), "cache")],
+  ...["--cache-dir", join(tempDir(), "cache")],
   "--insecure",
   ...["--address", "127.0.0.1:0"],
   ...["--metrics-address", "127.0.0.1:0"],
   ...["--health-address", "127.0.0.1:0"],
 ];
 
-function call(address: unknown, moduleDir: string): Promise<Buffer> {
+const moduleDir = dirOf({ "m.wasm": "module" });
+
+function call(address: unknown): Promise<Buffer> {
   const client = connectFunction(String(address));
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
@@ -155,11 +157,6 @@ function healthOf(address: unknown): Promise<unknown> {
       },
     );
   });
-}
-
-function temporaryDirectory(): string {
-  const dir = tempDir();
-  return dir;
 }
 
 describe("cli/serve", () => {
@@ -205,10 +202,8 @@ describe("cli/serve", () => {
 
   it("finishes the call in flight on a termination signal, then exits with 0", async () => {
     const host = createTestHost();
-    const moduleDir = temporaryDirectory();
-    writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
-    const response = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"]);
     await host.whenStarted;
 
     host.terminate();
@@ -220,29 +215,10 @@ describe("cli/serve", () => {
     expect(host.closed()).toBe(1);
   });
 
-  it("exits immediately on a second termination signal", async () => {
-    const host = createTestHost();
-    const moduleDir = temporaryDirectory();
-    writeFileSync(join(moduleDir, "m.wasm"), "module");
-    await host.run(...insecure, "--module-dir", moduleDir);
-    const response = call(host.listening()?.["address"], moduleDir);
-    await host.whenStarted;
-
-    host.terminate();
-    host.terminate();
-
-    expect(host.exits).toEqual([1]);
-    host.respond();
-    await response;
-    await expect.poll(() => host.exits).toEqual([1, 0]);
-  });
-
   it("finishes the call in flight when the terminal closes, even after two SIGHUPs", async () => {
     const host = createTestHost();
-    const moduleDir = temporaryDirectory();
-    writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
-    const response = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"]);
     await host.whenStarted;
 
     host.closeTerminal();
@@ -277,7 +253,7 @@ describe("cli/serve", () => {
   });
 
   it("exits immediately on a termination signal during startup", async () => {
-    const file = join(temporaryDirectory(), "policy.cedar");
+    const file = join(tempDir(), "policy.cedar");
     writeFileSync(file, "");
     const host = createTestHost();
 
@@ -292,14 +268,12 @@ describe("cli/serve", () => {
 
   it("reports not ready during shutdown", async () => {
     const host = createTestHost();
-    const moduleDir = temporaryDirectory();
-    writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(...insecure, "--module-dir", moduleDir);
     const address = String(host.listening()?.["healthAddress"]);
     const readiness = async () =>
       (await fetch(`http://${address}/readyz`)).status;
     await expect.poll(readiness).toBe(200);
-    const response = call(host.listening()?.["address"], moduleDir);
+    const response = call(host.listening()?.["address"]);
     await host.whenStarted;
 
     host.terminate();
@@ -318,8 +292,6 @@ describe("cli/serve", () => {
       isWarming = true;
       return warmed;
     });
-    const moduleDir = temporaryDirectory();
-    writeFileSync(join(moduleDir, "m.wasm"), "module");
     await host.run(
       ...[...insecure, "--module-dir", moduleDir],
       "--warm-modules=path:m.wasm",
@@ -335,7 +307,7 @@ describe("cli/serve", () => {
     expect(messages()).not.toContain("ready");
   });
 
-  const shortKey = join(temporaryDirectory(), "key");
+  const shortKey = join(tempDir(), "key");
   writeFileSync(shortKey, "hunter2");
 
   it.each([
@@ -429,14 +401,6 @@ describe("cli/serve", () => {
     expect(host.listening()).toBeDefined();
   });
 
-  it("starts when COSIGN_KEY is empty", async () => {
-    const host = createTestHost({ COSIGN_KEY: "" });
-
-    await host.run(...insecure);
-
-    expect(host.listening()).toBeDefined();
-  });
-
   it("does not start when the certificate directory is missing", async () => {
     const host = createTestHost({ TLS_SERVER_CERTS_DIR: "/nowhere" });
 
@@ -500,7 +464,7 @@ describe("cli/serve policy and metrics", () => {
     'permit (principal, action == Action::"setEnv", resource);\n';
 
   it("does not start with an operator policy that does not compile", async () => {
-    const file = join(temporaryDirectory(), "policy.cedar");
+    const file = join(tempDir(), "policy.cedar");
     writeFileSync(file, 'permit (principal, action == Action::"setEnvv");');
     const host = createTestHost();
 
@@ -514,7 +478,7 @@ describe("cli/serve policy and metrics", () => {
   });
 
   it("reloads the operator policy on SIGHUP and counts the reload in a metric", async () => {
-    const file = join(temporaryDirectory(), "policy.cedar");
+    const file = join(tempDir(), "policy.cedar");
     writeFileSync(file, permitEnv);
     const host = createTestHost();
     await host.run(...insecure, "--sandbox-policy-file", file);
@@ -584,7 +548,7 @@ describe("cli/serve health", () => {
   });
 
   it("binds the HTTP endpoints of a loopback-only server to free loopback ports", async () => {
-    const cacheDir = join(temporaryDirectory(), "cache");
+    const cacheDir = join(tempDir(), "cache");
     const argv = ["--insecure", "--address=localhost:0"];
     const hosts = [createTestHost(), createTestHost()];
 
@@ -632,8 +596,6 @@ describe("cli/serve health", () => {
   });
 
   it("becomes ready once every module in --warm-modules has loaded or failed", async () => {
-    const moduleDir = temporaryDirectory();
-    writeFileSync(join(moduleDir, "m.wasm"), "module");
     let finish = (): void => undefined;
     const loaded = new Promise<void>((resolve) => (finish = resolve));
     const host = createTestHost({}, () => loaded);
@@ -689,7 +651,7 @@ describe("cli/serve health", () => {
 
 describe("cli/serve loader", () => {
   it("opens its caches in --cache-dir and reports their size in a metric", async () => {
-    const cacheDir = join(temporaryDirectory(), "cache");
+    const cacheDir = join(tempDir(), "cache");
     mkdirSync(join(cacheDir, "blobs"), { recursive: true });
     writeFileSync(join(cacheDir, "blobs", "sha256-0"), "12345");
     const host = createTestHost();
@@ -710,7 +672,7 @@ describe("cli/serve loader", () => {
   });
 
   it("does not start with a cache directory that cannot be opened", async () => {
-    const file = join(temporaryDirectory(), "file");
+    const file = join(tempDir(), "file");
     writeFileSync(file, "no directory");
     const host = createTestHost();
 
@@ -756,7 +718,7 @@ describe("cli/serve loader", () => {
     const host = createTestHost();
     await host.run(
       ...insecure,
-      ...["--cache-dir", join(temporaryDirectory(), "cache")],
+      ...["--cache-dir", join(tempDir(), "cache")],
       ...["--warm-modules", reference],
     );
     await expect

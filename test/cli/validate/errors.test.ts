@@ -2,7 +2,8 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { filesOf, inputOf, jsonLines, validate } from "./fixtures.js";
+import { inputOf, jsonLines, validate } from "./fixtures.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 /** Each line with a validation error has the comment "wrong". */
 const FILE = `\
@@ -90,7 +91,7 @@ async function errorsIn(
   content: string | Uint8Array,
   ...flags: string[]
 ): Promise<ReportedError[]> {
-  const dir = await filesOf({ "f.yaml": content });
+  const dir = dirOf({ "f.yaml": content });
   const { stdout, stderr } = await validate([
     join(dir, "f.yaml"),
     "--module-dir=/modules",
@@ -164,7 +165,7 @@ describe("cli/validate errors", () => {
       configFrom: "spec.config",
     });
     const xr = { apiVersion: "example.org/v1", kind: "XThing", spec: {} };
-    const dir = await filesOf({ "xr.yaml": JSON.stringify(xr) });
+    const dir = dirOf({ "xr.yaml": JSON.stringify(xr) });
 
     expect(
       await errorsIn(JSON.stringify(input), `--xr=${join(dir, "xr.yaml")}`),
@@ -175,7 +176,7 @@ describe("cli/validate errors", () => {
   });
 
   it("with --resolve, reports both an invalid config and a refused requirement", async () => {
-    const modules = await filesOf({
+    const modules = dirOf({
       "m.wasm": "module",
       "m.yaml":
         "abi: 1\nconfig: {schema: {properties: {size: {type: integer}}}}\nrequires: {credentials: [db]}\n",

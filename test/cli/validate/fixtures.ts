@@ -1,7 +1,3 @@
-import { mkdirSync, writeFileSync } from "node:fs";
-import { writeFile } from "node:fs/promises";
-import { dirname, join } from "node:path";
-
 import { addValidateCommand } from "../../../src/cli/validate.js";
 import type { Environment } from "../../../src/config/config.js";
 import type { Engine, EngineOptions } from "../../../src/engine/index.js";
@@ -9,14 +5,7 @@ import type { JsonObject, PolicyEngine } from "../../../src/admission/index.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
 import { runCommander } from "../../support/harness/commander.js";
-import { tempDir } from "../../support/harness/workspace.js";
-
-/** The exit code and output of `validate`. */
-export interface Outcome {
-  readonly code: unknown;
-  readonly stdout: string;
-  readonly stderr: string;
-}
+import { dirOf } from "../../support/harness/workspace.js";
 
 /** Overrides for the environment and dependencies of `validate`. */
 export interface HostOverrides {
@@ -40,7 +29,7 @@ export const policies = createTestPolicyEngine();
 export async function validate(
   argv: readonly string[],
   overrides: HostOverrides = {},
-): Promise<Outcome> {
+) {
   const host = {
     env: overrides.env ?? {},
     clock: {
@@ -66,23 +55,9 @@ export async function validate(
   return await runCommander(add, ["validate", ...argv], overrides.stdin);
 }
 
-/** Writes files to a temporary directory and returns its path. */
-export async function filesOf(
-  contents: Readonly<Record<string, string | Uint8Array>>,
-): Promise<string> {
-  const dir = tempDir();
-  for (const [name, content] of Object.entries(contents))
-    await writeFile(join(dir, name), content);
-  return dir;
-}
-
 /** Creates a module directory with these files for a test file, and returns its flag. */
 export function useModuleDir(...files: string[]): string {
-  const dir = tempDir();
-  for (const file of files) {
-    mkdirSync(dirname(join(dir, file)), { recursive: true });
-    writeFileSync(join(dir, file), "");
-  }
+  const dir = dirOf(Object.fromEntries(files.map((file) => [file, ""])));
   return `--module-dir=${dir}`;
 }
 

@@ -3,12 +3,12 @@ import { describe, expect, it } from "vitest";
 import type { JsonObject } from "../../../src/admission/index.js";
 import {
   compositionOf,
-  filesOf,
   inputOf,
   pathInput,
   useModuleDir,
   validate,
 } from "./fixtures.js";
+import { dirOf } from "../../support/harness/workspace.js";
 
 const moduleDir = useModuleDir("greeter.wasm");
 
@@ -31,7 +31,7 @@ async function annotate(
     name,
     typeof content === "string" ? content : JSON.stringify(content, null, 1),
   ]);
-  const workspace = await filesOf(Object.fromEntries(texts) as never);
+  const workspace = dirOf(Object.fromEntries(texts) as never);
   const outcome = await validate(
     [workspace, moduleDir, "--output=github", ...argv],
     { env: { GITHUB_WORKSPACE: workspace } },

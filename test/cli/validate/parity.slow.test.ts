@@ -32,13 +32,12 @@ import { digestOf } from "../../loader/store/store-content.js";
 import { settingsOf } from "../settings-of.js";
 import {
   compositionOf,
-  filesOf,
   inputOf,
   jsonLines,
   policies,
   validate,
 } from "./fixtures.js";
-import { tempDir } from "../../support/harness/workspace.js";
+import { tempDir, dirOf } from "../../support/harness/workspace.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
@@ -551,7 +550,7 @@ describe("cli/validate parity with the server", () => {
     };
     const composition = compositionOf([step]);
     const xrType = { apiVersion: "example.org/v1", kind: "XThing" };
-    const dir = await filesOf({
+    const dir = dirOf({
       "composition.json": JSON.stringify(composition).replace(
         String(rounded),
         "9007199254740993",

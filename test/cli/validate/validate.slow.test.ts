@@ -22,16 +22,14 @@ import {
 import { createCertificateAuthorities } from "../../support/harness/certificates.js";
 import {
   compositionOf,
-  filesOf,
   inputOf,
   jsonLines,
-  type Outcome,
   pathInput,
   useModuleDir,
   validate,
   type HostOverrides,
 } from "./fixtures.js";
-import { tempDir } from "../../support/harness/workspace.js";
+import { tempDir, dirOf } from "../../support/harness/workspace.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
@@ -47,12 +45,12 @@ async function validateFile(
   content: string | readonly unknown[],
   flags: readonly string[] = [dir],
   overrides: HostOverrides = {},
-): Promise<Outcome> {
+) {
   const text =
     typeof content === "string"
       ? content
       : content.map((object) => `${JSON.stringify(object)}\n`).join("---\n");
-  const root = await filesOf({ "f.yaml": text });
+  const root = dirOf({ "f.yaml": text });
   const outcome = await validate([join(root, "f.yaml"), ...flags], overrides);
   const without = (output: string) => output.replaceAll(`${root}/`, "");
   return {
@@ -81,7 +79,7 @@ const fromInput = (more: JsonObject = {}) =>
 
 async function xrFile(xr: JsonObject): Promise<string> {
   const type = { apiVersion: "example.org/v1", kind: "XThing" };
-  const root = await filesOf({
+  const root = dirOf({
     "xr.yaml": JSON.stringify({ ...type, ...xr }),
   });
   return `--xr=${join(root, "xr.yaml")}`;
@@ -668,7 +666,7 @@ ${NOT_LOADED}
     it("reads files, directories and stdin in argument order", async () => {
       const named = (name: string) =>
         JSON.stringify({ ...pathInput, metadata: { name } });
-      const root = await filesOf({ "a.json": named("a") });
+      const root = dirOf({ "a.json": named("a") });
       await mkdir(join(root, "more"));
       for (const name of ["c.yml", "b.yaml", "d.txt"])
         await writeFile(join(root, "more", name), named(name));
@@ -697,7 +695,7 @@ ${NOT_LOADED}
     it("reads directories recursively, except hidden, symlinked and node_modules ones", async () => {
       const named = (name: string) =>
         JSON.stringify({ ...pathInput, metadata: { name } });
-      const root = await filesOf({ "b.yaml": named("b") });
+      const root = dirOf({ "b.yaml": named("b") });
       for (const dir of ["a/deep", "c", ".git", "node_modules", "empty"])
         await mkdir(join(root, dir), { recursive: true });
       for (const name of ["a/deep/x.yml", "c/x.yaml", "c/y.txt"])
@@ -862,7 +860,7 @@ ${NOT_LOADED}
     });
 
     it("warns once about the operator policy and a public --own-repository", async () => {
-      const root = await filesOf({
+      const root = dirOf({
         "p.cedar": "forbid (principal, action, resource);",
       });
       const input = ociInput({ ref: pinned });
@@ -1281,9 +1279,7 @@ ${NOT_LOADED}
         want: /^validate: --xr: \S*xr\.yaml, line 1: expected an object, got text/,
       },
     ])("fails when the file $name", async ({ content, want }) => {
-      const root = await filesOf(
-        content === null ? {} : { "xr.yaml": content },
-      );
+      const root = dirOf(content === null ? {} : { "xr.yaml": content });
 
       const outcome = await validateFile(
         [pathInput],
@@ -1317,8 +1313,8 @@ requires:
       files: Readonly<Record<string, string>>,
       overrides: HostOverrides = {},
       ...flags: string[]
-    ): Promise<Outcome> {
-      const modules = await filesOf({
+    ) {
+      const modules = dirOf({
         "m.wasm": "module",
         "p.cedar": permitAll,
         ...files,
@@ -1668,7 +1664,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       const { manifestDigest, moduleDigest, repository } =
         await publish(egressFree);
       const loaded: ModuleHandle[] = [];
-      const root = await filesOf({ "p.cedar": permitDb });
+      const root = dirOf({ "p.cedar": permitDb });
       const load: Engine["load"] = async (module) => {
         loaded.push(module);
         const { digest, description } = await module.locate();
@@ -1845,7 +1841,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
         await registry.stop();
         const oci = step(ociInput({ ref: pinned }));
         const path = inputOf({ module: { type: "Path", path: "m.wasm" } });
-        const root = await filesOf({
+        const root = dirOf({
           "m.wasm": "module",
           "f.yaml": JSON.stringify(
             compositionOf([oci, step(inputOf({})), oci]),
@@ -1900,7 +1896,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       async function dockerConfig(authority: string, password: string) {
         const auth = Buffer.from(`${login.username}:${password}`);
         const auths = { [authority]: { auth: auth.toString("base64") } };
-        const config = await filesOf({
+        const config = dirOf({
           "config.json": JSON.stringify({ auths }),
         });
         return { env: { DOCKER_CONFIG: config } };
@@ -1943,7 +1939,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
           name: "the Docker config is invalid",
           world: async () => ({
             env: {
-              DOCKER_CONFIG: await filesOf({ "config.json": "{hunter2" }),
+              DOCKER_CONFIG: dirOf({ "config.json": "{hunter2" }),
             },
           }),
         },
@@ -2016,7 +2012,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
       async function otherCa(): Promise<string> {
         const other = authorities.authority("other");
-        return join(await filesOf({ "ca.crt": other }), "ca.crt");
+        return join(dirOf({ "ca.crt": other }), "ca.crt");
       }
 
       it("is not required for a host in --insecure-registry", async () => {
@@ -2177,7 +2173,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     ])(
       "is returned for $name",
       async ({ files, flags = [], env = {}, want }) => {
-        const root = await filesOf(files);
+        const root = dirOf(files);
 
         const outcome = await validate([join(root, "f.yaml"), dir, ...flags], {
           env,
@@ -2191,7 +2187,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     );
 
     it("is returned for an operator policy that does not compile, with the server's message", async () => {
-      const root = await filesOf({ "p.cedar": "permit(" });
+      const root = dirOf({ "p.cedar": "permit(" });
 
       const outcome = await validateFile(
         [pathInput],
@@ -2222,7 +2218,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     });
 
     it("is returned for one invalid file, while the other files are still checked", async () => {
-      const root = await filesOf({
+      const root = dirOf({
         "a.yaml": "functionRef: [",
         "b.yaml": JSON.stringify(inputOf({})),
       });
@@ -2254,7 +2250,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
     ])(
       "is returned for a --module-dir that $name, but only with --resolve",
       async ({ at, want }) => {
-        const root = await filesOf({ "f.yaml": JSON.stringify(pathInput) });
+        const root = dirOf({ "f.yaml": JSON.stringify(pathInput) });
         const argv = [join(root, "f.yaml"), `--module-dir=${join(root, at)}`];
 
         const resolved = await validate([...argv, "--resolve"]);

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from "node:timers/promises";
 import { rm } from "node:fs/promises";
 
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
@@ -21,6 +22,7 @@ import {
   manyLocals,
   nestedBlocks,
 } from "../../support/hostile-modules.js";
+import { returnMemory } from "../../../src/engine/process.js";
 
 /** Modules that are disproportionately expensive to parse or compile. */
 describe("engine/compile/compile-bombs", () => {
@@ -105,12 +107,15 @@ describe("engine/compile/compile-bombs", () => {
 
   it("loads a module with a 100 MB custom section within a memory bound", async () => {
     const module = await engine.write(largeCustomSection(100_000_000));
+    // Otherwise the garbage of writing the module would hide a growth.
+    returnMemory();
+    await delay(1_000);
     const before = residentBytes();
 
     const { outcome } = await timed(engine.engine.load(module, scope()));
 
     expect(outcome.status).toBe("fulfilled");
     // Allows for one copy of the bytes during the check.
-    expect(residentBytes() - before).toBeLessThan(300 * MiB);
+    expect(residentBytes() - before).toBeLessThan(200 * MiB);
   });
 });

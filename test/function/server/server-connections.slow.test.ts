@@ -13,21 +13,13 @@ import { status } from "@grpc/grpc-js";
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { EngineError } from "../../../src/engine/index.js";
-import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import {
-  startServer,
   type FunctionServer,
   type ServerOptions,
 } from "../../../src/function/server/server.js";
 import type { RequestScope } from "../../../src/common/ports.js";
-import {
-  fakeEngine,
-  pipelineAround,
-  realClock,
-  recordingLogger,
-  requestBytes,
-  responseBytes,
-} from "../fixtures.js";
+import { fakeEngine, requestBytes, responseBytes } from "../fixtures.js";
+import { serve as serveEngine } from "./grpc.js";
 
 const servers: FunctionServer[] = [];
 const sessions: ClientHttp2Session[] = [];
@@ -43,28 +35,8 @@ async function serve(
   respond: (scope: RequestScope) => Promise<Uint8Array>,
   options: Partial<ServerOptions> = {},
 ): Promise<number> {
-  const { logger } = recordingLogger();
-  const server = await startServer(
-    {
-      address: { host: "127.0.0.1", port: 0 },
-      tlsCertsDir: null,
-      maxReceiveBytes: 4 * 1024 * 1024,
-      requestMemory: { admit: () => undefined },
-      onMemoryFreed: () => undefined,
-      maxConnectionAgeMs: 0,
-      maxConnectionAgeGraceMs: 0,
-      onTlsReload: () => undefined,
-      onClientRefused: () => undefined,
-      ...options,
-    },
-    pipelineAround(
-      fakeEngine((_request, scope) => respond(scope)),
-      { logger },
-    ),
-    realClock,
-    logger,
-    createMetrics().grpc,
-  );
+  const engine = fakeEngine((_request, scope) => respond(scope));
+  const server = await serveEngine(engine, options);
   servers.push(server);
   return Number(server.address.split(":").at(-1));
 }

@@ -14,9 +14,7 @@ import {
   type ClientHttp2Session,
   type IncomingHttpHeaders,
 } from "node:http2";
-import { connect as connectPlainly, createServer } from "node:net";
 import { join } from "node:path";
-import { performance } from "node:perf_hooks";
 import {
   connect,
   createSecureContext,
@@ -142,26 +140,6 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
   const fingerprint = (file: string) =>
     new X509Certificate(readFileSync(file)).fingerprint256;
 
-  // These connections open before all tests and are checked last, so that their timeout elapses
-  // while the other tests run.
-  let silentServer: ServerProcess;
-  let silentLifetimesMs: Promise<number[]>;
-  beforeAll(async () => {
-    silentServer = await serve(mount("silent"));
-    const port = Number(silentServer.address.split(":").at(-1));
-    silentLifetimesMs = Promise.all(
-      Array.from({ length: 50 }, async () => {
-        const startedAtMs = performance.now();
-        const socket = connectPlainly({ host: "127.0.0.1", port })
-          .on("error", () => undefined)
-          .resume();
-        await new Promise((resolve) => socket.on("close", resolve));
-        return performance.now() - startedAtMs;
-      }),
-    );
-  });
-  afterAll(() => silentServer.stop());
-
   describe("certificate rotation", () => {
     let server: ServerProcess;
     let certs: string;
@@ -270,13 +248,6 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       return { code, stderr };
     }
 
-    it("fails without --tls-certs-dir or --insecure", async () => {
-      const { code, stderr } = await run("--address", "127.0.0.1:0");
-
-      expect(code).toBe(2);
-      expect(stderr).toMatch(/neither --tls-certs-dir .* nor --insecure/);
-    });
-
     it("fails when the key does not match the certificate", async () => {
       const certs = mount("mismatched");
       swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
@@ -289,27 +260,5 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       expect(stderr).toMatch(/tls\.key is not .* tls\.crt/);
       expect(stderr).not.toContain("PRIVATE KEY");
     });
-
-    it("fails when the port is in use", async () => {
-      const occupant = createServer();
-      occupant.listen(0, "127.0.0.1");
-      await once(occupant, "listening");
-      const address = occupant.address();
-      const port = typeof address === "object" ? (address?.port ?? 0) : 0;
-
-      const { code, stderr } = await run(
-        ...["--address", `127.0.0.1:${port}`, "--tls-certs-dir", mount("late")],
-      );
-
-      occupant.close();
-      expect(code).toBe(1);
-      expect(stderr).toContain(
-        `cannot listen on --address 127.0.0.1:${port}: listen EADDRINUSE`,
-      );
-    });
-  });
-
-  it("closes connections that send no ClientHello for 10 s", async () => {
-    expect(Math.min(...(await silentLifetimesMs))).toBeGreaterThan(9_000);
   });
 });

@@ -894,10 +894,6 @@ function filesIn(directory: string): string[] {
     .toSorted();
 }
 
-function codeOf(thrown: unknown): unknown {
-  return thrown instanceof Error && "code" in thrown ? thrown.code : thrown;
-}
-
 /** Serializes an error with its stack, detail and causes. */
 function serializeError(thrown: unknown): string {
   if (!(thrown instanceof Error)) return String(thrown);

@@ -49,6 +49,9 @@ export function project(files: Record<string, unknown>, env = {}) {
   return { dir, run, write };
 }
 
+/** Creates a temporary directory with these files. */
+export const dirOf = (files = {}): string => project(files).dir;
+
 /** A directory for a suite, in which commands have `function-wasm` and none of the user's settings. */
 export function useWorkspace() {
   let dir = "";

@@ -14,7 +14,8 @@ import { dirname, join, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { root } from "../../../support/committed-files.js";
-import { dirOf, runModule } from "../run-module.js";
+import { runModule } from "../run-module.js";
+import { dirOf } from "../../../support/harness/workspace.js";
 
 const EDIT = "# my edit\n";
 const ADAPTERS = [
@@ -261,7 +262,7 @@ describe("cli/module/init upgrades an adapter", () => {
   });
 
   it("refuses a TypeScript project from before the template used the SDK", async () => {
-    const dir = await dirOf({ "package.json": "{}" });
+    const dir = dirOf({ "package.json": "{}" });
     write(dir, { "src/wasmfn.ts": "" });
 
     expect(await init(dir)).toMatchObject({
@@ -276,7 +277,7 @@ function init(...args: string[]) {
 }
 
 async function newProject(lang: string, name = "tags") {
-  const dir = join(await dirOf(), name);
+  const dir = join(dirOf(), name);
   expect(await init(dir, "--lang", lang)).toMatchObject({ code: 0 });
   return dir;
 }

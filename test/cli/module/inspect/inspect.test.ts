@@ -9,7 +9,8 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../../support/harness/registry/scripted-registry.js";
-import { dirOf, runModule, sha256, type World } from "../run-module.js";
+import { runModule, sha256, type World } from "../run-module.js";
+import { dirOf } from "../../../support/harness/workspace.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 const MANIFEST =
@@ -25,7 +26,7 @@ afterEach(() => registry.stop());
 
 describe("cli/module/inspect", () => {
   it("prints the digest, ABI and manifest of a file", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": "abi: 1\nname: greeter\nrequires: {credentials: [db]}\n",
     });
@@ -47,7 +48,7 @@ requires:
   });
 
   it("describes a file as JSON", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const { stdout } = await inspect([join(dir, "a.wasm"), "--output=json"]);
 
@@ -109,7 +110,7 @@ requires:
     }
 
     it("shows the custom section of a file", async () => {
-      const dir = await dirOf({
+      const dir = dirOf({
         "a.wasm": Buffer.concat([
           WASM.subarray(0, 8),
           customSection("wasmfn.another", "go 7"),
@@ -129,7 +130,7 @@ requires:
   });
 
   it("prints a compositionPolicy for the resources that the manifest declares", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": `abi: 1
 composes: [{kind: policy/PodDisruptionBudget, changes: [add]}]
@@ -171,7 +172,7 @@ compositionPolicy: |
     registry.requireBasic(login);
     const ref = `${registry.authority}/a/b:v1`;
     const auths = { [registry.authority]: login };
-    const dir = await dirOf({ "auth.json": JSON.stringify({ auths }) });
+    const dir = dirOf({ "auth.json": JSON.stringify({ auths }) });
     const env = { DOCKER_CONFIG: dir, REGISTRY_AUTH_FILE: join(dir, "no") };
 
     const loggedIn = await inspect([ref], {
@@ -269,7 +270,7 @@ compositionPolicy: |
 
       for (const { stderr } of [
         await inspect([ref]),
-        await runModule(["pull", ref, "--cache-dir", await dirOf()]),
+        await runModule(["pull", ref, "--cache-dir", dirOf()]),
       ])
         expect(stderr).toContain(`${layerDigest} is a layer`);
     },
@@ -351,7 +352,7 @@ compositionPolicy: |
   });
 
   it("treats an absolute directory path as a file, and a bare directory name as a reference", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const outcome = await inspect([dir]);
 
@@ -399,7 +400,7 @@ compositionPolicy: |
   });
 
   it("exits with 1 for a structurally invalid file", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const outcome = await inspect([join(dir, "a.wasm")], {
       check: () => Promise.reject(new EngineError("module-invalid", "no")),
@@ -409,7 +410,7 @@ compositionPolicy: |
   });
 
   it("compiles a file only with --compile", async () => {
-    const file = join(await dirOf({ "a.wasm": WASM }), "a.wasm");
+    const file = join(dirOf({ "a.wasm": WASM }), "a.wasm");
     const load = () => Promise.reject(new EngineError("compile-failed", "no"));
 
     const checked = await inspect([file], { engine: { load } });
@@ -437,7 +438,7 @@ compositionPolicy: |
     };
     const config = { schema };
     const manifest = JSON.stringify({ abi: 1, config });
-    const dir = await dirOf({ "a.wasm": WASM, "wasmfn.yaml": manifest });
+    const dir = dirOf({ "a.wasm": WASM, "wasmfn.yaml": manifest });
     registry.addModule("a/b", { wasm: WASM, manifest, tag: "v1" });
     const ref = `${registry.authority}/a/b:v1`;
 
@@ -512,7 +513,7 @@ compositionPolicy: |
 
   it("warns about a Docker config entry without a secret", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });
-    const dir = await dirOf({
+    const dir = dirOf({
       "config.json": JSON.stringify({ auths: { [registry.authority]: {} } }),
     });
 

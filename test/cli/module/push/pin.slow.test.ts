@@ -10,8 +10,8 @@ import {
   Store,
 } from "../../../loader/oci/push-registry.js";
 import { composition, inputOf } from "../../../support/buckets.js";
-import { project, utf16 } from "../../../support/harness/workspace.js";
-import { dirOf, runModule, sha256 } from "../run-module.js";
+import { project, utf16, dirOf } from "../../../support/harness/workspace.js";
+import { runModule, sha256 } from "../run-module.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
 
@@ -27,7 +27,7 @@ afterEach(() => registry.close());
 describe("cli/module/push --pin", () => {
   it("pins only the steps that use the reference", async () => {
     const others = `---\n${input("v2")}---\n${input(`v0@${OLD}`)}`;
-    const dir = await dirOf({
+    const dir = dirOf({
       "greeter.wasm": "\0asm\x01\0\0\0",
       "a.yaml": input("v1") + others,
       "b.yaml": input(`v1@${OLD}`),
@@ -52,7 +52,7 @@ describe("cli/module/push --pin", () => {
   });
 
   it("publishes nothing when no step uses the reference", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "greeter.wasm": "\0asm\x01\0\0\0",
       "a.yaml": input("v0"),
     });
@@ -68,7 +68,7 @@ describe("cli/module/push --pin", () => {
   });
 
   it("publishes nothing when a file cannot be read", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "greeter.wasm": "\0asm\x01\0\0\0",
       "a.yaml": input("v1"),
     });
@@ -85,7 +85,7 @@ describe("cli/module/push --pin", () => {
   it.skipIf(process.getuid?.() === 0)(
     "publishes nothing when a file cannot be written",
     async () => {
-      const dir = await dirOf({
+      const dir = dirOf({
         "greeter.wasm": "\0asm\x01\0\0\0",
         "a.yaml": input("v1"),
       });

@@ -22,7 +22,8 @@ import {
   REPOSITORY,
   Store,
 } from "../../../loader/oci/push-registry.js";
-import { dirOf, runModule, sha256, type World } from "../run-module.js";
+import { runModule, sha256, type World } from "../run-module.js";
+import { dirOf } from "../../../support/harness/workspace.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 const MANIFEST = `\
@@ -60,7 +61,7 @@ afterEach(() => registry.close());
 
 describe("cli/module/push", () => {
   it("warns about a module that is too large for the default memory limit, and publishes it", async () => {
-    const dir = await dirOf({ "small.wasm": WASM, "large.wasm": WASM });
+    const dir = dirOf({ "small.wasm": WASM, "large.wasm": WASM });
     await truncate(join(dir, "large.wasm"), 105 * 2 ** 20);
 
     const small = await push([join(dir, "small.wasm"), target("v1")]);
@@ -74,7 +75,7 @@ describe("cli/module/push", () => {
   });
 
   it("refuses --cpu without --compiled-code-key", async () => {
-    const dir = await dirOf({ "greeter.wasm": WASM });
+    const dir = dirOf({ "greeter.wasm": WASM });
 
     const result = await push([
       join(dir, "greeter.wasm"),
@@ -94,7 +95,7 @@ describe("cli/module/push", () => {
     async ({ marker, want }) => {
       const section = customSection("wasmfn.adapter", marker);
       const wasm = Buffer.concat([WASM.subarray(0, 8), section]);
-      const dir = await dirOf({ "greeter.wasm": wasm });
+      const dir = dirOf({ "greeter.wasm": wasm });
 
       await push([join(dir, "greeter.wasm"), target("v1")]);
 
@@ -104,7 +105,7 @@ describe("cli/module/push", () => {
   );
 
   it("publishes a module with its wasmfn.yaml, and prints the Input snippet", async () => {
-    const dir = await dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
+    const dir = dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
 
     const { code, stdout, stderr } = await push([
       join(dir, "greeter.wasm"),
@@ -157,7 +158,7 @@ requires:
   });
 
   it("pushes the layers, config and annotations that the runtime expects", async () => {
-    const dir = await dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
+    const dir = dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
 
     await push([
       join(dir, "greeter.wasm"),
@@ -197,7 +198,7 @@ requires:
     const component = await assembleText(
       '(component (import "log" (func $f)) (export "run" (func $f)))',
     );
-    const dir = await dirOf({ "c.wasm": component });
+    const dir = dirOf({ "c.wasm": component });
 
     const outcome = await push([join(dir, "c.wasm"), target("v1")], {
       engine: loadingAs(2),
@@ -211,7 +212,7 @@ requires:
   });
 
   it("produces the same digest for the same files, and uploads nothing twice", async () => {
-    const dir = await dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
+    const dir = dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
     const argv = [join(dir, "greeter.wasm"), target("v1")];
 
     const first = await push(argv);
@@ -229,7 +230,7 @@ requires:
   });
 
   it("treats an artifact that differs only in its creation time as already published", async () => {
-    const dir = await dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
+    const dir = dirOf({ "greeter.wasm": WASM, "wasmfn.yaml": MANIFEST });
     const argv = [join(dir, "greeter.wasm"), target("v1")];
     // Earlier versions stored the time of publication in the artifact.
     const earlier = await push([...argv, "--annotation=team=a"]);
@@ -260,7 +261,7 @@ requires:
   });
 
   it("moves an existing tag only with --overwrite", async () => {
-    const dir = await dirOf({ "a.wasm": WASM, "b.wasm": "other" });
+    const dir = dirOf({ "a.wasm": WASM, "b.wasm": "other" });
     await push([join(dir, "a.wasm"), target("v1")]);
     const first = digestOf("v1");
 
@@ -283,7 +284,7 @@ requires:
   });
 
   it("publishes by digest only when the reference has no tag", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const { stdout, code } = await push([
       join(dir, "a.wasm"),
@@ -297,7 +298,7 @@ requires:
   });
 
   it("prints the result as one JSON object", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const { stdout } = await push([
       join(dir, "a.wasm"),
@@ -333,7 +334,7 @@ requires:
       want: /^(?!.*manifest .*yaml)/,
     },
   ])("publishes no manifest when $name", async ({ files, argv, want }) => {
-    const dir = await dirOf({ "a.wasm": WASM, ...files });
+    const dir = dirOf({ "a.wasm": WASM, ...files });
 
     const { code, stdout, stderr } = await push([
       join(dir, "a.wasm"),
@@ -350,7 +351,7 @@ requires:
   describe("from a project's out directory", () => {
     /** @param older the manifest that was written first */
     async function project(source: string, older = "out/wasmfn.yaml") {
-      const dir = await dirOf({ "wasmfn.yaml": source });
+      const dir = dirOf({ "wasmfn.yaml": source });
       await mkdir(join(dir, "out"));
       await writeFile(join(dir, "out/wasmfn.yaml"), "abi: 1\n");
       await writeFile(join(dir, "out/a.wasm"), WASM);
@@ -404,7 +405,7 @@ requires:
   });
 
   it("refuses an unknown fallback, and lists the valid ones", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": "abi: 1\nfallbacks: [http, thread]",
     });
@@ -416,7 +417,7 @@ requires:
   });
 
   it("publishes the manifest given by --manifest", async () => {
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": "abi: 7",
       "other.yaml": "abi: 1\nname: other\n",
@@ -451,7 +452,7 @@ requires:
       want: /requires runtime v999\.0\.0 or newer/,
     },
   ])("refuses a manifest with $name", async ({ manifest, want }) => {
-    const dir = await dirOf({ "a.wasm": WASM, "wasmfn.yaml": manifest });
+    const dir = dirOf({ "a.wasm": WASM, "wasmfn.yaml": manifest });
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")]);
 
@@ -462,7 +463,7 @@ requires:
 
   it("accepts a manifest whose config schema has required fields", async () => {
     const schema = "config: { schema: { required: [greeting] } }";
-    const dir = await dirOf({
+    const dir = dirOf({
       "a.wasm": WASM,
       "wasmfn.yaml": `abi: 1\n${schema}\n`,
     });
@@ -473,7 +474,7 @@ requires:
   });
 
   it("refuses a module that the engine refuses, with the engine's message", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
     const engines: EngineOptions[] = [];
 
     const outcome = await push(
@@ -541,7 +542,7 @@ requires:
       want: /^module push: --annotation: expected key=value/,
     },
   ])("exits with $code for $name", async ({ content, argv, code, want }) => {
-    const dir = await dirOf();
+    const dir = dirOf();
     if (content !== null) await writeFile(join(dir, "a.wasm"), content);
 
     const outcome = await push([join(dir, "a.wasm"), target("v1"), ...argv]);
@@ -573,7 +574,7 @@ requires:
       want: /^module push: reference: .*"oci:\/\/", expected registry\/repository\[:tag\]\n$/,
     },
   ])("refuses a reference with $name", async ({ ref, want }) => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const outcome = await push([join(dir, "a.wasm"), ref]);
 
@@ -583,7 +584,7 @@ requires:
   });
 
   it("refuses an invalid SOURCE_DATE_EPOCH", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")], {
       env: { SOURCE_DATE_EPOCH: "today" },
@@ -594,7 +595,7 @@ requires:
   });
 
   it("prints the registry's error, escaped, and exits with 2", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
     const errors = [{ code: "DENIED", message: "no\u001b[2J way" }];
     registry.override = () => ({
       status: 403,
@@ -659,7 +660,7 @@ requires:
   ])(
     "names the reference only once in the error when $name",
     async ({ request, response, want }) => {
-      const dir = await dirOf({ "a.wasm": WASM });
+      const dir = dirOf({ "a.wasm": WASM });
       registry.override = ({ method, target: at }) =>
         request === `${method} ${/manifests|uploads/u.exec(at)?.[0]}`
           ? response
@@ -675,7 +676,7 @@ requires:
   );
 
   it("names the reference only once when the connection is refused", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
     const ref = "127.0.0.1:1/a/b:v1";
 
     const outcome = await push([join(dir, "a.wasm"), ref]);
@@ -687,7 +688,7 @@ requires:
   });
 
   it("names the reference only once when the Docker config is invalid", async () => {
-    const dir = await dirOf({ "a.wasm": WASM, "config.json": '{"auths":[]}' });
+    const dir = dirOf({ "a.wasm": WASM, "config.json": '{"auths":[]}' });
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")], {
       env: { ...EPOCH, DOCKER_CONFIG: dir },
@@ -700,7 +701,7 @@ requires:
   });
 
   it("names REGISTRY_CA in the error when that variable points to an unreadable file", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")], {
       env: { REGISTRY_CA: "c.example=/nowhere" },
@@ -739,7 +740,7 @@ requires:
         `--manifest: cannot read "${dir}": expected a file, got a directory`,
     },
   ])("exits with 2 for $name", async ({ argv, want }) => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     const outcome = await push(argv(dir));
 
@@ -749,7 +750,7 @@ requires:
   });
 
   it("fails instead of ignoring a wasmfn.yaml that is a dangling symlink", async () => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
     await symlink("nowhere", join(dir, "wasmfn.yaml"));
 
     const outcome = await push([join(dir, "a.wasm"), target("v1")]);
@@ -763,7 +764,7 @@ requires:
     ["--manifest=x.yaml", "--no-manifest"],
     ["--no-manifest", "--manifest=x.yaml"],
   ])("refuses %s combined with %s", async (...options) => {
-    const dir = await dirOf({ "a.wasm": WASM });
+    const dir = dirOf({ "a.wasm": WASM });
 
     await expect(
       push([join(dir, "a.wasm"), target("v1"), ...options]),

@@ -5,7 +5,8 @@ import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import type { Engine } from "../../../../src/engine/index.js";
 import { fakeEngine } from "../../../function/fixtures.js";
 import { runModule } from "../run-module.js";
-import { filesOf, inputOf, validate } from "../../validate/fixtures.js";
+import { inputOf, validate } from "../../validate/fixtures.js";
+import { dirOf } from "../../../support/harness/workspace.js";
 
 /** Takes 11 seconds to load a module. */
 const engine: Partial<Engine> = {
@@ -49,7 +50,7 @@ describe("cli/compile-progress", () => {
   ])(
     "$name prints progress to stderr, and only JSON to stdout",
     async ({ run }) => {
-      const dir = await filesOf({
+      const dir = dirOf({
         "fn.wasm": "\0asm\x01\0\0\0",
         "input.yaml": JSON.stringify(
           inputOf({ module: { type: "Path", path: "fn.wasm" } }),

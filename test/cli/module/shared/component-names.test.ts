@@ -8,7 +8,7 @@ import {
   readComponentNames,
 } from "../../../../src/cli/module/shared/component-names.js";
 import { assembleText, guest } from "../../../support/guests.js";
-import { dirOf } from "../run-module.js";
+import { dirOf } from "../../../support/harness/workspace.js";
 
 describe("cli/module/shared/component-names", () => {
   it.each([
@@ -164,7 +164,7 @@ describe("cli/module/shared/component-names", () => {
 });
 
 async function namesOf(bytes: Uint8Array): Promise<ComponentNames> {
-  const dir = await dirOf({ "c.wasm": bytes });
+  const dir = dirOf({ "c.wasm": bytes });
   const file = await open(join(dir, "c.wasm"));
   try {
     return await readComponentNames(file, bytes.length);

@@ -10,7 +10,8 @@ import {
 import { object } from "../../../function/response-policy/pipeline.js";
 import { adding, RECIPE, useHook } from "../../../function/restricted/hook.js";
 import { jsonLines, validate } from "../../validate/fixtures.js";
-import { dirOf, runModule } from "../run-module.js";
+import { runModule } from "../run-module.js";
+import { dirOf } from "../../../support/harness/workspace.js";
 
 let registry: ScriptedRegistry;
 beforeEach(async () => {
@@ -48,7 +49,7 @@ function operatorPolicyIn(text: string): string {
  */
 async function validateStep(text: string, policy = operatorPolicyIn(text)) {
   const pipeline = text.replace(/^(?=.)/gm, "    ");
-  const dir = await dirOf({
+  const dir = dirOf({
     "policy.cedar": policy,
     "composition.yaml": `\
 apiVersion: apiextensions.crossplane.io/v1
