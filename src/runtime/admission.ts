@@ -10,7 +10,7 @@ import {
   createGate,
   openPresence,
 } from "../admission/signed-manifests/index.js";
-import type { SourceParsers } from "../common/ports.js";
+import type { DialRules, SourceParsers } from "../common/ports.js";
 import {
   type CodeKey,
   watchCodeKeys,
@@ -151,6 +151,12 @@ const LOCAL_RANGES = [
 /** The IPv6 metadata services of AWS and Google Cloud, which are not link-local. */
 const METADATA_RANGES = ["fd00:ec2::/32", "fd20:ce::254/128"];
 
+/** The addresses that a command without an operator policy allows and blocks. */
+export const LOCAL_DIAL_RULES: DialRules = {
+  permit: LOCAL_RANGES.map((cidr) => ({ cidr, rule: "local" })),
+  forbid: METADATA_RANGES.map((cidr) => ({ cidr, rule: "metadata" })),
+};
+
 /**
  * A placeholder policy that {@link withGrantAll} evaluates without Cedar, whose startup takes
  * seconds of CPU.
@@ -172,10 +178,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
       added: [],
       restricted: [],
     },
-    dialAddress: {
-      permit: LOCAL_RANGES.map((cidr) => ({ cidr, rule: "local" })),
-      forbid: METADATA_RANGES.map((cidr) => ({ cidr, rule: "metadata" })),
-    },
+    dialAddress: LOCAL_DIAL_RULES,
   };
 }
 

@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { createAddressFilter } from "../../../src/egress/connections/addresses.js";
 import type { AddressPrefix, DialRules } from "../../../src/common/ports.js";
+import { LOCAL_DIAL_RULES } from "../../../src/runtime/admission.js";
 
 const NO_RULES: DialRules = { permit: [], forbid: [] };
 
@@ -131,5 +132,15 @@ describe("egress/addresses", () => {
       isAllowed: true,
       decidedBy: null,
     });
+  });
+
+  it("allows private but no link-local or metadata addresses for --allow-egress without a policy", () => {
+    const local = ["127.0.0.1", "10.1.2.3", "fc00::1"];
+    const metadata = ["169.254.169.254", "fe80::1", "fd00:ec2::254"];
+    const filter = createAddressFilter(LOCAL_DIAL_RULES);
+
+    expect(
+      [...local, ...metadata].filter((ip) => filter(ip).isAllowed),
+    ).toEqual(local);
   });
 });

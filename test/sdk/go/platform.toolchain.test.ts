@@ -90,7 +90,9 @@ async function followMigration({ dir, run, write }, module) {
     "old.yaml": uneditedComposition(),
   });
 
-  expect(await run(compare)).toContain("2 of 2 the same");
+  const report = await run(compare);
+  expect(report).toContain("2 of 2 the same");
+  expect(report).toMatch(/discard the module's warm-up .* random bytes/u);
   await run(push);
 
   const both = "--composition old.yaml --new-composition";
@@ -111,7 +113,13 @@ describe.skipIf(missingTool("go") || !haveDockerRegistry())(
         /import chain: \S+ -> \S+\/controller\n.*1\. Write cmd\/function\/main\.go/su,
       );
 
-      write({ "platform/cmd/function/main.go": FUNCTION_MAIN });
+      const resource = xr("a/private", { private: true });
+      write({
+        "platform/cmd/function/main.go": FUNCTION_MAIN,
+        "platform/cmd/function/warmup.json": {
+          observed: { composite: { resource } },
+        },
+      });
       const module = "platform/cmd/function/out/function.wasm";
 
       expect(await run(`${build}/cmd/function`)).toMatch(
@@ -124,7 +132,7 @@ describe.skipIf(missingTool("go") || !haveDockerRegistry())(
       write({
         "composition.yaml": uneditedComposition(),
         "xrs/public.yaml": xr("a/public", {}),
-        "xrs/private.yaml": xr("a/private", { private: true }),
+        "xrs/private.yaml": resource,
       });
       const server = await startContainer(join(dir, "container"));
       const compare = `XDG_CACHE_HOME=${SHARED_CACHE.XDG_CACHE_HOME} ${CLI} module compare ${server} ${module} --composition composition.yaml --function function-storage`;

@@ -238,4 +238,14 @@ spec:
     });
     expect(stderr).toContain(want);
   });
+
+  it("prints the run's time and memory beside its limits", async () => {
+    const args = ["module", "run", at("hello.wasm"), "--module-timeout=9s"];
+    const { ended, output } = startCli(args, options());
+    await ended;
+
+    expect(output.stderr).toMatch(
+      /used: time [\d.]+ ms of 9000 ms, memory 0\.[1-9] MiB of 512 MiB/u,
+    );
+  });
 });
