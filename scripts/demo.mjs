@@ -32,17 +32,8 @@ const isOnPath = (process.env["PATH"] ?? "")
   .split(path.delimiter)
   .includes(bin);
 console.log(`
-That is what Crossplane would apply. You have the command function-wasm now${
-  isOnPath
-    ? "."
-    : `, once it is on your PATH:
-
-  export PATH="${bin}:$PATH"`
-}
-
-Write a module of your own, in a folder of yours:
-
-  function-wasm module init my-function --lang typescript --minimal  # or go, python
-
-docs/tutorial.md goes on from there.
+Crossplane would apply the resources above.
+${isOnPath ? "" : `\nAdd the CLI to your PATH:\n\n  export PATH="${bin}:$PATH"\n`}
+To write a module, follow docs/tutorial.md.
+To convert an existing function, follow docs/migration.md.
 `);

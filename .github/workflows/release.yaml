@@ -1,4 +1,4 @@
-# Makes the release of a tag. The steps are those of docs/contributing/releasing.md, which says why.
+# Makes the release of a tag. docs/contributing/releasing.md has its constraints.
 name: release
 
 on:

@@ -3,6 +3,7 @@ import path from "node:path";
 import { describe, expect, it } from "vitest";
 
 import { committedFiles, root, textOf } from "../support/committed-files.js";
+import { migrationCommands } from "../support/migration-guide.js";
 
 const { scripts } = JSON.parse(textOf("package.json")) as {
   scripts: Record<string, string>;
@@ -51,5 +52,13 @@ describe("docs/commands", () => {
 
   it(".ci/run is executable", () => {
     expect(statSync(path.join(root, ".ci/run")).mode & 0o111).toBe(0o111);
+  });
+
+  it("the README has the migration guide's commands, which other tests run", () => {
+    const { build, compare, push, apply } = migrationCommands({
+      " --env WORKSPACE=payments": "",
+    });
+
+    expect(textOf("README.md")).toContain(build + compare + push + apply);
   });
 });

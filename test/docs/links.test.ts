@@ -33,6 +33,15 @@ describe("docs/links", () => {
     expect(links.length).toBeGreaterThan(10);
     expect(links.filter(isBroken).map(({ text }) => text)).toEqual([]);
   });
+
+  it("has a line in the index for each page", () => {
+    const listed = linksOf("docs/README.md").map(({ target }) => target);
+    const pages = committedFiles().filter((file) =>
+      /^docs\/(?!README|decisions).*\.md$/u.test(file),
+    );
+
+    expect(pages.filter((page) => !listed.includes(page))).toEqual([]);
+  });
 });
 
 interface Link {

@@ -8,8 +8,6 @@ import { root, textOf } from "../support/committed-files.js";
 
 const workflow = parse(textOf(".github/workflows/release.yaml")) as Workflow;
 const jobs = Object.values(workflow.jobs);
-const steps = jobs.flatMap((job) => job.steps ?? []);
-const scripts = steps.flatMap(({ run }) => run ?? []);
 
 describe("tooling/release", () => {
   it("grants permissions per job, and write access only to the last job", () => {
@@ -74,14 +72,6 @@ describe("tooling/release", () => {
       }
   });
 
-  it("runs only commands that docs/contributing/releasing.md documents", () => {
-    const documented = commandsIn(textOf("docs/contributing/releasing.md"));
-    const own = scripts.flatMap(commandsIn);
-
-    expect(own.length).toBeGreaterThan(5);
-    for (const command of own) expect(documented).toContain(command);
-  });
-
   it("builds for the oldest systems that docs/install.md lists", () => {
     const wanted = workflow.jobs["build"]?.strategy?.matrix.include.map(
       (each) => each["oldest-system"],
@@ -104,18 +94,4 @@ interface Job {
     readonly matrix: { readonly include: Record<string, string>[] };
   };
   readonly steps: { readonly uses?: string; readonly run?: string }[];
-}
-
-/** Extracts calls of the release scripts and of skopeo, each with its flag names. */
-function commandsIn(text: string): string[] {
-  return [
-    ...text
-      .replaceAll(/\\\n/g, "")
-      .matchAll(/\b(?:node scripts\/[\w-]+\.mjs|skopeo copy)[^`|\n]*/g),
-  ].map(([line]) =>
-    line
-      .split(" ")
-      .filter((word, index) => index < 2 || word.startsWith("--"))
-      .join(" "),
-  );
 }

@@ -123,8 +123,7 @@ def _require_tools(extensions: list[Extension]) -> None:
     if names and (missing := list(_missing_tools(names))):
         raise MissingToolError(
             f"cannot find the native extensions of {' and '.join(sorted(names))}. "
-            "Install the release package of this adapter's function-wasm version, "
-            "which contains them, or install the tools that build them:"
+            "Install the tools that build them:"
             + "".join(f"\n  {tool}" for tool in missing)
         )
 

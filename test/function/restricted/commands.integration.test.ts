@@ -189,9 +189,9 @@ describe("the examples of the manual", () => {
     const runNatively = (commands: string) =>
       sh(
         commands
-          .replace("./build\n", "")
+          .replace("function-wasm module build .\n", "")
           .replace("function-wasm", "cd hook && function-wasm")
-          .replace("out/hook.wasm", "--native 'node wasmfn/serve.js'"),
+          .replace("out/hook.wasm", "--native 'npm start --silent --'"),
       );
     expect(await sh(create)).toMatchObject({ code: 0 });
     await linkInstalled(at("hook"));
