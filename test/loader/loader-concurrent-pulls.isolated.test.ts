@@ -1,7 +1,7 @@
 import type * as fsPromises from "node:fs/promises";
 import { constants } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { ScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import { pinned, tagged } from "./loading.js";
 import { addImageOf, packed } from "./one-layer.js";
@@ -36,8 +36,6 @@ beforeEach(async () => {
   registry = await rig.registry();
   createdIn.length = 0;
 });
-
-afterEach(() => rig.close());
 
 const credentialFor = (username: string, password = "hunter2") =>
   regcred({ [registry.authority]: { username, password } });

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { Digest } from "../../src/common/ports.js";
 import type { ScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import { atUrl, pinned, type TestLoader } from "./loading.js";
@@ -25,8 +25,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 /**
  * Advances the clock by `afterMs`, then redirects a GET of a path ending in `end` to a response

@@ -17,7 +17,6 @@ describe("loader: deadlines", () => {
     const now = vi.spyOn(performance, "now").mockReturnValue(0);
     onTestFinished(() => {
       now.mockRestore();
-      return rig.close();
     });
     const resolveWithin = (deadlineAtMs) =>
       failureOf(

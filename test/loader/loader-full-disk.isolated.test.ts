@@ -49,7 +49,6 @@ beforeEach(async () => {
 
 afterEach(async () => {
   full.directory = null;
-  await rig.close();
 });
 
 describe("loader: the disk fills up during a write", () => {

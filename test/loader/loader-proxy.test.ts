@@ -24,7 +24,6 @@ beforeEach(async () => {
   );
 });
 afterEach(async () => {
-  await rig.close();
   await proxy.stop();
 });
 

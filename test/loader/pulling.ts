@@ -1,6 +1,7 @@
 import { mkdirSync, writeFileSync } from "node:fs";
 import { readdir, readFile } from "node:fs/promises";
 import path from "node:path";
+import { onTestFinished } from "vitest";
 import type {
   Loader,
   LoaderOptions,
@@ -31,7 +32,6 @@ export interface Rig {
   directory(name: string): string;
   /** Creates a file next to the cache directory and returns its path. */
   file(name: string, text: string): string;
-  close(): Promise<void>;
 }
 
 export function createRig(): Rig {
@@ -40,6 +40,10 @@ export function createRig(): Rig {
   mkdirSync(cacheDir);
   const registries: ScriptedRegistry[] = [];
   const loaders: Loader[] = [];
+  onTestFinished(async () => {
+    await Promise.all(loaders.map((loader) => loader.close()));
+    await Promise.all(registries.map((registry) => registry.stop()));
+  });
   return {
     cacheDir,
     async registry(options) {
@@ -61,10 +65,6 @@ export function createRig(): Rig {
       const filePath = path.join(dir, name);
       writeFileSync(filePath, text);
       return filePath;
-    },
-    async close() {
-      await Promise.all(loaders.map((loader) => loader.close()));
-      await Promise.all(registries.map((registry) => registry.stop()));
     },
   };
 }

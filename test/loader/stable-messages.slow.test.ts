@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import type { ModuleSource } from "../../src/common/ports.js";
 import type {
@@ -26,7 +26,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-afterEach(() => rig.close());
 
 /** A loader with its own empty cache. */
 function newReplica() {

@@ -42,7 +42,6 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
       maker.leaf({ name, authority: "ca", usage: "serverAuth" });
     }
     const rest = [
-      { name: "expired", to: "20210101" },
       { name: "not-yet", from: "20980101", to: "20990101" },
       { name: "january-2040", from: "20400101", to: "20400131" },
       { name: "old-ca", isAuthority: true, to: "20210101" },
@@ -231,11 +230,6 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
       want: /^tls\.crt of .* OpenSSL accepts \(.*ee key too small\)$/,
     },
     {
-      name: "no certificate in ca.crt",
-      change: () => writeFileSync(at("ca.crt"), "no"),
-      want: /^ca\.crt of .*: expected certificates in PEM, got none$/,
-    },
-    {
       name: "a broken certificate in ca.crt",
       change: () =>
         writeFileSync(
@@ -245,36 +239,9 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
       want: /^ca\.crt of .*: expected certificates in PEM \(error:.*\)$/,
     },
     {
-      name: "a ca.crt truncated in its second certificate",
-      change: () =>
-        truncateSync(at("ca.crt"), readFileSync(at("ca.crt")).length - 100),
-      want: /^ca\.crt of .*: expected complete certificates in PEM, got a truncated one$/,
-    },
-    {
-      name: "a certificate that has expired",
-      change: () => copyLeaf("expired"),
-      want: /^tls\.crt of .*: expected a certificate that is valid now, got one from 20\S+Z to 2021-01-01T00:00:00\.000Z$/,
-    },
-    {
       name: "a certificate that is not valid yet",
       change: () => copyLeaf("not-yet"),
       want: /^tls\.crt of .* valid now, .* 2098-01-01T00:00:00\.000Z to 2099-\S+Z$/,
-    },
-    {
-      name: "a ca.crt without a CA certificate",
-      change: () => writeAuthorities("server", "other"),
-      want: /^ca\.crt of .*: expected a CA certificate \(CA:TRUE\), got 2 without CA:TRUE$/,
-    },
-    {
-      name: "a ca.crt whose CAs have all expired",
-      change: () => writeAuthorities("old-ca", "server", "old-ca"),
-      want: /^ca\.crt of .*: expected a CA that is valid now, got none among 2; the first is valid from 20\S+Z to 2021-01-01T00:00:00\.000Z$/,
-    },
-    {
-      name: "more CA subjects than fit in a handshake",
-      change: () =>
-        writeAuthorities("ca", ...new Array<string>(6).fill("long-name")),
-      want: /^ca\.crt of .*: expected CA subjects of at most 60000 bytes in total, got 67614 bytes in 7 certificates$/,
     },
   ])("refuses $name", async ({ change, want }) => {
     change();

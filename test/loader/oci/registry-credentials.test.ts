@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../src/loader/error.js";
 import type { LoaderOptions } from "../../../src/loader/index.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
@@ -26,8 +26,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 /** Publishes a module as `a/b:v1` and returns a source that uses the step credential `regcred`. */
 function privateModule(at = registry, repository = "a/b") {

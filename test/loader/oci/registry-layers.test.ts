@@ -1,7 +1,7 @@
 import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
-import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import { beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../src/loader/error.js";
 import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedResponse } from "../../support/harness/registry/registry-exchange.js";
@@ -40,8 +40,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 /** Publishes a module and its module manifest as `a/b:v1`. */
 function publish(at = registry) {

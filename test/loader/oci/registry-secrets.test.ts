@@ -1,5 +1,5 @@
 import { inspect } from "node:util";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../src/loader/error.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import type { Digest, ModuleSource } from "../../../src/common/ports.js";
@@ -28,8 +28,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 /** Publishes a module as `a/b:v1`. */
 function publicModule() {

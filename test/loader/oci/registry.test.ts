@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { pinned, tagged } from "../loading.js";
 import {
@@ -19,8 +19,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 describe("loader/oci/registry: the Accept header", () => {
   it.each(["pinned", "tagged"] as const)(

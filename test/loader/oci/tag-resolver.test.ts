@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { createRequestScope } from "../../../src/common/request-scope.js";
 import {
   interceptTag,
@@ -213,7 +213,6 @@ describe("loader/oci/tag-resolver", () => {
 
 it("loader/oci/tag-resolver: --tag-resolve-interval: does not reuse a resolution for a step that expects another digest", async () => {
   const rig = createRig();
-  onTestFinished(() => rig.close());
   const registry = await rig.registry();
   const source = tagged(`${registry.authority}/a/b:v1`);
   const first = registry.addModule("a/b", { wasm: WASM, tag: "v1" });

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import {
   interceptTag,
   NOWHERE,
@@ -114,8 +114,6 @@ describe("loader/oci/tags: a refused tag during an outage", () => {
     rig = createRig();
     registry = await rig.registry();
   });
-
-  afterEach(() => rig.close());
 
   it.each([
     { status: 400, code: "registry-refused" },

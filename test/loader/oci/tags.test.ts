@@ -1,6 +1,6 @@
 import { rmSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../src/loader/error.js";
 import {
   interceptTag,
@@ -208,8 +208,6 @@ describe("loader/oci/tags: the outage warning", () => {
     rig = createRig();
     registry = await rig.registry();
   });
-
-  afterEach(() => rig.close());
 
   it("is repeated until one function response has included it", async () => {
     registry.addModule("a/b", { wasm: WASM, tag: "v1" });

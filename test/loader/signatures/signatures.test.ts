@@ -1,15 +1,7 @@
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import path from "node:path";
 
-import {
-  afterEach,
-  beforeEach,
-  describe,
-  expect,
-  it,
-  onTestFinished,
-  vi,
-} from "vitest";
+import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { LoaderError } from "../../../src/loader/error.js";
 import { createNetwork } from "../../../src/loader/transport/network.js";
@@ -77,8 +69,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 describe("loader/signatures: finds a valid signature", () => {
   it.each<{ name: string; publish: () => void; verdict: object }>([

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { LoaderOptions } from "../../../src/loader/index.js";
 import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
@@ -11,6 +11,7 @@ import {
   type Rig,
   WASM,
 } from "../pulling.js";
+import { digestOf } from "../store/store-content.js";
 
 const OTHER = Buffer.concat([WASM, Buffer.from(", another one")]);
 const ORIGIN_LOGIN = { username: "origin", password: "hunter2-origin" };
@@ -25,7 +26,6 @@ beforeEach(async () => {
   origin = await rig.registry();
   mirror = await rig.registry();
 });
-afterEach(() => rig.close());
 
 describe("loader/sources/mirrors", () => {
   it("pulls only from the mirror when it has the module, and keeps the original reference in the description", async () => {
@@ -112,6 +112,14 @@ describe("loader/sources/mirrors", () => {
       fail: () =>
         mirror.intercept(({ path }) =>
           path.includes("/blobs/") ? { status: 200, body: "x" } : "pass",
+        ),
+      code: "digest-mismatch",
+    },
+    {
+      name: "serves the wrong module manifest",
+      fail: () =>
+        mirror.intercept(({ path }) =>
+          path.endsWith(digestOf("{}")) ? { status: 200, body: "x" } : "pass",
         ),
       code: "digest-mismatch",
     },

@@ -1,4 +1,4 @@
-import { expect, it, onTestFinished } from "vitest";
+import { expect, it } from "vitest";
 
 import { openScope, tagged } from "../loading.js";
 import { createRig, requestKinds, WASM } from "../pulling.js";
@@ -11,7 +11,6 @@ it.each([
   "downloads nothing when $want",
   async ({ signature, tag = ":v1", want, wasm = WASM }) => {
     const rig = createRig();
-    onTestFinished(rig.close);
     const registry = await rig.registry();
     registry.addModule("a/b", { wasm, tag: "v1" });
     const source = tagged(`${registry.authority}/a/b${tag}`);

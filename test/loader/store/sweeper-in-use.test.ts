@@ -1,6 +1,6 @@
 import { readdirSync, utimesSync, writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { startSweeper } from "../../../src/loader/store/sweeper.js";
 import type { Clock, ModuleSource } from "../../../src/common/ports.js";
 import { recordingLogger, recordingMetrics } from "../../function/fixtures.js";
@@ -26,8 +26,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 /** Backdates every cached file by two hours, then sweeps once with a one-byte limit. */
 async function sweepAll({ loader }: TestLoader): Promise<void> {

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { LoaderError } from "../../../src/loader/error.js";
 import { withCircuitBreaker } from "../../../src/loader/transport/circuit-breaker.js";
 import type { HttpResponse } from "../../../src/loader/transport/transport.js";
@@ -338,8 +338,6 @@ describe("loader/transport/circuit-breaker, through the loader", () => {
     rig = createRig();
     registry = await rig.registry();
   });
-
-  afterEach(() => rig.close());
 
   it("a slow redirect does not open the target registry's circuit breaker", async () => {
     const victim = await rig.registry();

@@ -2,7 +2,6 @@ import { once } from "node:events";
 import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import {
-  afterEach,
   beforeAll,
   beforeEach,
   describe,
@@ -423,8 +422,6 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
     rig = createRig();
     registry = await rig.registry();
   });
-
-  afterEach(() => rig.close());
 
   let tls: KeyPair;
 

@@ -883,8 +883,9 @@ describe("loader/transport/undici-transport", () => {
   it("fails in-flight and later requests after close()", async () => {
     const port = await servers.http(() => undefined);
     const transport = create();
-    const send = () =>
-      transport.send(get(`http://127.0.0.1:${port}/`), scopeWithoutDeadline());
+    const request = get(`http://127.0.0.1:${port}/`);
+    const send = (isBulk = false) =>
+      transport.send({ ...request, isBulk }, scopeWithoutDeadline());
     const early = send();
     const refused = expect(early).rejects.toMatchObject({
       code: "resolve-cancelled",
@@ -894,7 +895,10 @@ describe("loader/transport/undici-transport", () => {
     await transport.close();
 
     await refused;
-    await expect(send()).rejects.toMatchObject({ code: "resolve-cancelled" });
+    // A bulk transfer would get a new connection pool.
+    await expect(send(true)).rejects.toMatchObject({
+      code: "resolve-cancelled",
+    });
   });
 });
 

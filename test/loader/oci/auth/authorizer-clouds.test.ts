@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import { tagged } from "../../loading.js";
@@ -53,7 +53,6 @@ describe("loader/oci/auth/authorizer: cloud registries", () => {
     rig = createRig();
     registry = await rig.registry();
   });
-  afterEach(() => rig.close());
 
   it.each(clouds)(
     "pulls from $cloud",

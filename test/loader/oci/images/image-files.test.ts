@@ -1,5 +1,5 @@
 import { gzipSync } from "node:zlib";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
 import type { Digest } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
@@ -27,7 +27,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-afterEach(() => rig.close());
 
 describe("loader/oci/images/image-files: an image built from a Dockerfile", () => {
   it.each([

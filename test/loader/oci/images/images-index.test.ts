@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished } from "vitest";
+import { describe, expect, it } from "vitest";
 import { textWithDetail } from "../../../../src/loader/error.js";
 import type { Digest } from "../../../../src/common/ports.js";
 import {
@@ -137,7 +137,6 @@ function addIndex(
 
 it("loader/oci/images: refuses an invalid index for all concurrent callers with one GET", async () => {
   const rig = createRig();
-  onTestFinished(() => rig.close());
   const registry = await rig.registry();
   registry.addManifest(
     "a/b",

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { ScriptedResponse } from "../../../support/harness/registry/registry-exchange.js";
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import { pinned } from "../../loading.js";
@@ -27,8 +27,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 describe("loader/oci/images: another server responds in place of the registry", () => {
   const page: ScriptedResponse = {

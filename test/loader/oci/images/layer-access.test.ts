@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import type { Digest } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import { pinned } from "../../loading.js";
@@ -15,8 +15,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 describe("loader/oci/images/layer-access: a forged manifest with a wrong layer size", () => {
   const MANIFEST = '{"a":1}';

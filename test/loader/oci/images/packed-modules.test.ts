@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import { beforeEach, describe, expect, it, vi } from "vitest";
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import { pinned, openScope } from "../../loading.js";
 import { addImageOf, packed } from "../../one-layer.js";
@@ -17,8 +17,6 @@ beforeEach(async () => {
   rig = createRig();
   registry = await rig.registry();
 });
-
-afterEach(() => rig.close());
 
 describe("loader/oci/images/packed-modules", () => {
   it("unpacks a module again from the cached layer after its file is modified", async () => {
