@@ -6,10 +6,12 @@ import {
   type Explanation,
   type RunFunctionOptions,
 } from "../function/index.js";
+import { missingRule } from "../egress/index.js";
 import type { RunFunctionResponse } from "../gen/run_function_pb.js";
 import type { ResolvedModule } from "../loader/index.js";
 import type {
   EgressRequest,
+  EgressRule,
   Replay,
   RequestFailure,
   RunEgress,
@@ -208,4 +210,12 @@ function hostsOf(requests: readonly AttemptedRequest[]): string[] {
     ({ url }) => printable(URL.parse(url)?.host ?? "", 300) || "a server",
   );
   return [...new Set(hosts)].slice(0, MAX_CALLS);
+}
+
+/** Returns the egress rules that a module manifest lacks for the attempted requests. */
+export function missingRules(
+  rules: readonly EgressRule[],
+  requests: readonly AttemptedRequest[],
+): EgressRule[] {
+  return requests.flatMap((request) => missingRule(rules, request) ?? []);
 }

@@ -20,6 +20,11 @@ const NOT_OBJECTS: readonly JsonValue[] = [5, true, "text", []];
 const MISSING: readonly RefusedRow[] = [
   { name: "no module", fields: {}, wantMessage: "module is required" },
   {
+    name: "no maxAge",
+    fields: { ...pathModule(), responseCache: {} },
+    wantMessage: "maxAge is required",
+  },
+  {
     name: "module null",
     fields: { module: null },
     wantMessage: "module is required",

@@ -73,13 +73,16 @@ describe("engine/compile/compile-bombs", () => {
     expect(engine.compileAttempts()).toBe(compiled);
   });
 
+  it("compiles a function with 50,000 locals", async () => {
+    expect(await engine.load(manyLocals(50_000))).toMatchObject({ abi: 1 });
+  });
+
   // These modules may or may not compile. Either way, the compile must finish in bounded time and
   // run only once.
   it.each([
     { name: "15,000 nested blocks", make: () => nestedBlocks(15_000) },
     { name: "500,000 nested blocks", make: () => nestedBlocks(500_000) },
     { name: "100,000 data segments", make: () => manyDataSegments(100_000) },
-    { name: "50,000 locals", make: () => manyLocals(50_000) },
     {
       name: "50,000 locals that stay live across 300 loops",
       make: () => compileBomb(50_000, 300),

@@ -151,10 +151,10 @@ describe("engine/run/memory-release sweeps", () => {
 
   it("shrinks a heap that grew back unnoticed, within two minutes", () => {
     const { heap, serve } = startSweeping();
-    serve(100);
+    serve(3, 10);
     heap.bytes = 80 * MiB;
 
-    serve(3);
+    serve(3, 110);
 
     expect(heap.bytes).toBe(30 * MiB);
   });

@@ -241,6 +241,7 @@ describe("function/metrics/metrics", () => {
       'module_run_duration_seconds_count{outcome="ok"} 1',
       'module_run_duration_seconds_sum{outcome="timeout"} 0.25',
       'module_run_duration_seconds_count{outcome="timeout"} 1',
+      "module_run_memory_bytes_count{} 2",
       "module_queue_duration_seconds_count{} 1",
       "module_runs_in_flight{} 2",
       'module_memory_denials_total{reason="limit"} 5',

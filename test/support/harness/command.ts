@@ -94,7 +94,7 @@ export async function shell(
     cwd,
     env: { ...process.env, ...env },
   });
-  return { code, output: stdout };
+  return { code, output: withoutProgress(stdout) };
 }
 
 /** Installs the built CLI as `<dir>/bin/function-wasm`, for the commands of the manual. */

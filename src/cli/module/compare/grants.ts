@@ -2,9 +2,7 @@
  * Finds the grants that the new module lacks. The other side's HTTP requests may cost money, so a
  * request that cannot pass is not repeated.
  */
-import type { EgressRule } from "../../../common/ports.js";
-import { missingRule } from "../../../egress/index.js";
-import type { FoundModule } from "../../common/find-module.js";
+import { missingRules } from "../../../runtime/replay.js";
 import { objectOrEmpty } from "../../files/objects/fields.js";
 import { credentialNeeds } from "./credentials.js";
 import { sampleRedactor } from "./redaction.js";
@@ -47,9 +45,10 @@ export async function probeGrants(
   const requests = [...(first?.requests ?? []), ...probe.requests];
   const redact = sampleRedactor(sample, compareContext);
   needs.push({
-    egress: missingRules(module, requests).filter(
-      ({ host }) => redact(host) === host,
-    ),
+    egress: missingRules(
+      module.manifest?.requires.egress ?? [],
+      requests,
+    ).filter(({ host }) => redact(host) === host),
     required: probe.unmatched,
     sendsRequests: requests.length > 0,
     undeclared,
@@ -86,13 +85,4 @@ function withheldOnlyFromModule(
 ): readonly string[] {
   if (!isServer(versions.old) || isServer(versions.new)) return [];
   return credentialNeeds(versions.new, newRequest ?? request).withheld;
-}
-
-function missingRules(
-  { manifest }: FoundModule,
-  requests: Run["requests"],
-): EgressRule[] {
-  return requests.flatMap(
-    (request) => missingRule(manifest?.requires.egress ?? [], request) ?? [],
-  );
 }

@@ -20,6 +20,7 @@ import {
   withBuckets,
   xr,
 } from "../../../../support/buckets.js";
+import { createRig } from "../../../../loader/pulling.js";
 
 const BUCKET = { apiVersion: "storage.example.org/v1", kind: "Bucket" };
 const INPUT = {
@@ -329,6 +330,26 @@ describe("the switched step", () => {
       );
     },
   );
+
+  it("is inconclusive if it pins an unreadable version of the old module", async () => {
+    const registry = await createRig().registry();
+    registry.addModule("a/b", {
+      wasm: readFileSync(at("shop.wasm")),
+      tag: "v1",
+    });
+    const old = `${registry.authority}/a/b:v1`;
+    const module = {
+      type: "OCI",
+      oci: { ref: `${old}@sha256:${"0".repeat(64)}` },
+    };
+    writePipeline("original.yaml", moduleStep("shop", "", { module }));
+
+    expectReport(
+      await compare(`${old} shop.wasm ${XRS}`),
+      2,
+      "cannot be checked against",
+    );
+  });
 
   it("must pin a compared module, also without --new-composition", async () => {
     writePipeline(
