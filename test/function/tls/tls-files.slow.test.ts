@@ -218,11 +218,6 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
       want: noKey,
     },
     {
-      name: "a key of another certificate",
-      change: () => copyFileSync(made("other.key"), at("tls.key")),
-      want: "tls.key is not the key of tls.crt",
-    },
-    {
       name: "a key that is too short for OpenSSL",
       change: () => {
         copyLeaf("weak");

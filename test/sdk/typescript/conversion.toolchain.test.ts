@@ -356,6 +356,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
         /^note: .*Resource \(was _Resource\)/u,
         /^note: src\/denials\.ts:\d+: Intl is undefined/u,
         /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
+        /^note: src\/denials\.ts:\d+: a module has no import\.meta/u,
         /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,
         /^warning: src\/probes\.ts:24: the gRPC server reads TIER/u,
         /^warning: src\/probes\.ts:18: .*READ_AT_TOP_LEVEL/u,

@@ -52,7 +52,9 @@ describe("the zstd child process", () => {
       const proc = (file: string): string =>
         readFileSync(`/proc/${String(onlyChild().pid)}/${file}`, "utf8");
 
-      expect(proc("environ")).toBe("MALLOC_ARENA_MAX=2\0");
+      // Under `npm run coverage`, Node.js adds this variable to every child.
+      const environ = proc("environ").replace(/NODE_V8_COVERAGE=.*/u, "");
+      expect(environ).toBe("MALLOC_ARENA_MAX=2\0");
       expect(proc("oom_score_adj")).toBe("1000\n");
       expect(proc("limits")).toMatch(/Max cpu time +21 /);
       expect(proc("limits")).toMatch(/Max address space +134217728 /);
