@@ -233,7 +233,7 @@ pin: skipped: steps with an input of ready.fn/v1 Input: 1, documents of v1 Confi
 
     expect({ code, stderr }).toEqual({
       code: 2,
-      stderr: `pin: "${dir}/b.yaml" was modified by another process: no file was written, run \`pin\` again\n`,
+      stderr: `pin: "${dir}/b.yaml" was modified by another process: no file was written, run the command again\n`,
     });
     expect(await readFile(join(dir, "a.yaml"), "utf8")).toBe(composition());
     expect(await readdir(dir)).toEqual(["a.yaml", "b.yaml"]);

@@ -99,7 +99,10 @@ describe("switching a step", () => {
           const text = stringify(of("old", own), {
             collectionStyle,
             indent,
-            defaultStringType: collectionStyle === "any" && indent === 2 ? "PLAIN" : "QUOTE_DOUBLE",
+            defaultStringType:
+              collectionStyle === "any" && indent === 2
+                ? "PLAIN"
+                : "QUOTE_DOUBLE",
           });
           const config = readStepsFile("", text).steps[0].input ?? undefined;
           expect(readYaml(switched(text, { env }), "")[0].value).toEqual(
