@@ -25,6 +25,8 @@ var (
 	isWarm             bool
 	once               sync.Once
 	template           string
+	requestedVariables []string
+	mayPause           bool
 )
 
 func main() {}

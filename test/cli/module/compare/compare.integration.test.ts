@@ -202,7 +202,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       recorded: { spec: { does: "require" } },
       code: 2,
       want: [
-        'could not be compared: requires "settings", which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist',
+        'could not be compared: requires "settings" (v1 ConfigMap settings), which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist',
       ],
     },
     {
@@ -212,7 +212,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       code: 0,
       want: [
         "the same",
-        'note | assumed that the cluster has no match for "settings"',
+        'note | assumed that the cluster has no match for "settings" (v1 ConfigMap settings)',
       ],
     },
     {
@@ -236,7 +236,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
         "requirements | resources.settings.kind: (none) → ConfigMap",
         "requirements | resources.settings.matchName: (none) → settings",
         expect.stringMatching(
-          /^note \| requires "settings", .* --required-resources/u,
+          /^note \| requires "settings" .* --required-resources/u,
         ),
       ],
     },
