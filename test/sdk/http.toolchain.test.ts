@@ -324,7 +324,7 @@ describe("sdk/http", () => {
     beforeAll(async () => {
       await init("go");
       for (const file of await readdir(at("go", "wasmfn")))
-        if (/^(?:http|lifecycle|logg(?:er_|ing)|overlay|serve)/u.test(file))
+        if (/^(?:http|logging|overlay|serve)|_wasip1/u.test(file))
           await rm(at("go", `wasmfn/${file}`));
       await copyGuest("go/host_wasip1.go", at("go", "wasmfn/host_wasip1.go"));
       await writeFile(
