@@ -234,8 +234,9 @@ async function render(
   try {
     const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
     const outcome = await runPipeline({ ...inputs, steps }, client);
-    if (saved !== null && outcome.last !== null)
-      await saveStepRequest(outcome.last, saved, print);
+    const last = outcome.requests.at(-1);
+    if (saved !== null && last !== undefined)
+      await saveStepRequest(last, saved, print);
     if (read.partialNotice !== null)
       diagnostics.warn({ code: "output-partial", message: read.partialNotice });
     if (outcome.failure !== null) {

@@ -41,8 +41,8 @@ export interface PipelineOutcome extends PipelineOutput {
   readonly conditions: readonly Condition[];
   /** The names of the requirements that nothing in the files matched. */
   readonly unmet: readonly string[];
-  /** The final request of the last step that ran. Null if the pipeline is empty. */
-  readonly last: StepRequest | null;
+  /** The final request of each step that ran. */
+  readonly requests: readonly StepRequest[];
   /** Why the pipeline stopped early, or null if it completed. */
   readonly failure: RenderError | null;
 }
@@ -75,14 +75,14 @@ export async function runPipeline(
   const conditions: Condition[] = [];
   const responses: StepResponse[] = [];
   const unmet: string[] = [];
-  let last: StepRequest | null = null;
+  const requests: StepRequest[] = [];
   let desired: State | undefined = create(StateSchema);
   let context: JsonObject | undefined = inputs.context;
   let failure: RenderError | null = null;
 
   for (const step of inputs.steps) {
     const request = stepRequest(inputs, step, { observed, desired, context });
-    last = { step: step.name, request };
+    requests.push({ step: step.name, request });
     try {
       const response = await callUntilStable(
         (next) => client.call(step.functionName, encode(next)),
@@ -117,7 +117,7 @@ export async function runPipeline(
     conditions,
     responses,
     unmet,
-    last,
+    requests,
     failure,
     desired: desired ?? create(StateSchema),
   };

@@ -17,12 +17,13 @@ import {
 } from "./finding.js";
 import { missingCredentials } from "./samples/placeholders.js";
 import { lacksGrant, probeGrants } from "./grants.js";
-import { sampleRedactor, withoutSecrets } from "./redaction.js";
+import { redactFinding, redactSelector, sampleRedactor } from "./redaction.js";
 import {
   type CompareContext,
   compareRound,
   createRoundRunner,
   type Round,
+  type Run,
 } from "./rounds.js";
 import type { Sample } from "./samples/samples.js";
 import { createSeededComparer } from "./seeded-comparer.js";
@@ -48,7 +49,11 @@ export function createComparer(
   const compare = create(compareContext, roundsPerRequest(requests));
   let hasLackedGrant = false;
 
-  async function compareSample(sample: Sample): Promise<Finding> {
+  /** @param firstRuns receives the runs of the first round */
+  async function compareSample(
+    sample: Sample,
+    firstRuns: Run[],
+  ): Promise<Finding> {
     const credentials = isLive ? missingCredentials(versions, sample) : [];
     if (credentials.length > 0) {
       await probeGrants(sample, compareContext);
@@ -66,7 +71,7 @@ export function createComparer(
       0,
       isLive ? { atUnixMs: parts.clock.nowMs() } : {},
     );
-    needs.push({ required: [...first.old.unmatched, ...first.new.unmatched] });
+    firstRuns.push(first.old, first.new);
     const isBlocked =
       isLive && (await lacksGrant(sample, first, compareContext));
     hasLackedGrant ||= isBlocked;
@@ -89,13 +94,20 @@ export function createComparer(
   }
 
   return async (sample) => {
-    const finding = await compareSample(sample).catch((thrown: unknown) => {
-      if (!affectsOneRequest(thrown)) throw thrown;
-      return notCompared(sample.name, thrown.message);
+    const runs: Run[] = [];
+    const finding = await compareSample(sample, runs).catch(
+      (thrown: unknown) => {
+        if (!affectsOneRequest(thrown)) throw thrown;
+        return notCompared(sample.name, thrown.message);
+      },
+    );
+    const redact = sampleRedactor(sample, runs, compareContext);
+    const unmatched = runs.flatMap((run) => run.unmatched);
+    needs.push({
+      required: unmatched.map((one) => redactSelector(one, redact)),
     });
-    const redact = sampleRedactor(sample, compareContext);
     const { isCreation, step } = sample;
-    return { ...withoutSecrets(finding, redact), isCreation, step };
+    return { ...redactFinding(finding, redact), isCreation, step };
   };
 }
 

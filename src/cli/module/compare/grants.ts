@@ -5,7 +5,7 @@
 import { missingRules } from "../../../runtime/replay.js";
 import { objectOrEmpty } from "../../files/objects/fields.js";
 import { credentialNeeds } from "./credentials.js";
-import { sampleRedactor } from "./redaction.js";
+import { redactSelector, sampleRedactor } from "./redaction.js";
 import {
   type CompareContext,
   probeModule,
@@ -43,13 +43,17 @@ export async function probeGrants(
     compareContext,
   );
   const requests = [...(first?.requests ?? []), ...probe.requests];
-  const redact = sampleRedactor(sample, compareContext);
+  const redact = sampleRedactor(
+    sample,
+    first ? [first, probe] : [probe],
+    compareContext,
+  );
   needs.push({
     egress: missingRules(
       module.manifest?.requires.egress ?? [],
       requests,
     ).filter(({ host }) => redact(host) === host),
-    required: probe.unmatched,
+    required: probe.unmatched.map((one) => redactSelector(one, redact)),
     sendsRequests: requests.length > 0,
     undeclared,
     withheld,

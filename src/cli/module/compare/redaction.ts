@@ -1,4 +1,4 @@
-/** A function may copy a credential or a secret variable into an error or a field. */
+/** A function may copy a secret into an error, a field or a selector. */
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
 import { secretRedactor } from "../../../function/index.js";
@@ -8,32 +8,88 @@ import {
 } from "../../../gen/run_function_pb.js";
 import type { Pair } from "../../common/options.js";
 import { requestOf } from "../../files/requests/recorded-requests.js";
+import type { Selector } from "../../pipeline/composition.js";
 import type { Finding } from "./finding.js";
-import type { CompareContext } from "./rounds.js";
+import type { CompareContext, Run } from "./rounds.js";
 import type { Sample } from "./samples/samples.js";
 
-type Redact = (text: string) => string;
+export type Redact = (text: string) => string;
 
-/** The request is encoded on first use, because most findings have no text. */
-export function sampleRedactor(
-  { newRequest, request, where }: Sample,
+/** The parts of a request that the files supplied. Only they can have secrets that the sample lacks. */
+export function suppliedPart(request: RunFunctionRequest): RunFunctionRequest {
+  // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still use extraResources
+  const { credentials, extraResources, requiredResources } = request;
+  return create(RunFunctionRequestSchema, {
+    credentials,
+    extraResources,
+    requiredResources,
+  });
+}
+
+/** The requests are encoded on first use, because most findings have no text. */
+export function requestRedactor(
+  getRequests: () => readonly RunFunctionRequest[],
   { secretEnv }: CompareContext,
 ): Redact {
   let redactors: Redact[] | undefined;
   return (text) => {
-    redactors ??= [
-      ...parsed(request, where),
-      ...parsed(newRequest, where),
-      asCredential(secretEnv),
-    ].map((one) => secretRedactor(toBinary(RunFunctionRequestSchema, one)));
+    redactors ??= [...getRequests(), asCredential(secretEnv)].map((one) =>
+      secretRedactor(toBinary(RunFunctionRequestSchema, one)),
+    );
     return redactors.reduce((rest, redact) => redact(rest), text);
   };
 }
 
-export function withoutSecrets(finding: Finding, redact: Redact): Finding {
+/** @param runs the sample's runs, which may have required Secrets */
+export function sampleRedactor(
+  { newRequest, request, suppliedEarlier = [], where }: Sample,
+  runs: readonly Pick<Run, "lastRequest">[],
+  compareContext: CompareContext,
+): Redact {
+  return requestRedactor(
+    () => [
+      ...parsed(request, where),
+      ...parsed(newRequest, where),
+      ...suppliedEarlier,
+      ...runs.map(({ lastRequest }) => suppliedPart(lastRequest)),
+    ],
+    compareContext,
+  );
+}
+
+export function redactSelector(selector: Selector, redact: Redact): Selector {
+  return {
+    apiVersion: redact(selector.apiVersion),
+    kind: redact(selector.kind),
+    namespace: redact(selector.namespace),
+    match: redactMatch(selector.match, redact),
+  };
+}
+
+function redactMatch(
+  match: Selector["match"],
+  redact: Redact,
+): Selector["match"] {
+  switch (match.kind) {
+    case "all":
+      return match;
+    case "name":
+      return { ...match, name: redact(match.name) };
+    case "labels": {
+      const labels = [...match.labels].map(
+        ([name, value]) => [redact(name), redact(value)] as const,
+      );
+      return { ...match, labels: new Map(labels) };
+    }
+  }
+}
+
+export function redactFinding(finding: Finding, redact: Redact): Finding {
   const { differences, failure, notes, reason } = finding;
-  const hasSecret = (value: unknown) =>
-    typeof value === "string" && redact(value) !== value;
+  const hasSecret = (value: unknown): boolean =>
+    typeof value === "string"
+      ? redact(value) !== value
+      : Object.values(value ?? {}).some(hasSecret);
   return {
     ...finding,
     reason: reason === null ? null : redact(reason),

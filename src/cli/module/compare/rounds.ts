@@ -68,6 +68,8 @@ export interface Run
   extends
     Unmet,
     Pick<ReplayResult, "calls" | "denials" | "egressFailures" | "requests"> {
+  /** The request of the last call, with the resources that the version required. */
+  readonly lastRequest: RunFunctionRequest;
   /** For a failed run, only the parts that Crossplane applies. */
   readonly response: ComparedResponse;
   /** The fatal message; null = the pipeline continues. */
@@ -291,7 +293,9 @@ async function runServer(
     code: null,
     hasRun: true,
   };
+  let lastRequest = request;
   const call = async (next: RunFunctionRequest) => {
+    lastRequest = next;
     const bytes = toBinary(RunFunctionRequestSchema, next);
     const response = await server.call(bytes, label);
     // A replay gives a module's response the same default.
@@ -305,6 +309,7 @@ async function runServer(
     if (!(thrown instanceof ServerFailure)) throw thrown;
     return {
       ...common,
+      lastRequest,
       response: failureOf(thrown.message),
       failure: thrown.message,
       unmet: [],
@@ -320,7 +325,7 @@ async function complete(
   given: RunFunctionRequest,
   pool: Pool | null,
   call: (request: RunFunctionRequest) => Promise<RunFunctionResponse>,
-): Promise<Pick<Run, "failure" | "response"> & Unmet> {
+): Promise<Pick<Run, "failure" | "lastRequest" | "response"> & Unmet> {
   const request = { ...given };
   const first = await call(given);
   const response =
@@ -329,7 +334,12 @@ async function complete(
       : first;
   const failure = fatalMessage(response);
   if (failure === null)
-    return { failure, response, ...findUnmet(given, response, request, pool) };
+    return {
+      failure,
+      lastRequest: request,
+      response,
+      ...findUnmet(given, response, request, pool),
+    };
   // A missing resource may have caused the failure.
   const { unmatched } = findUnmet(
     given,
@@ -339,6 +349,7 @@ async function complete(
   );
   return {
     failure,
+    lastRequest: request,
     response: appliedOnFailure(response, failure),
     unmet: [],
     unmatched,

@@ -1,5 +1,6 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
+import type { RunFunctionRequest } from "../../../../gen/run_function_pb.js";
 import type { XrStyle } from "../../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../../files/requests/recorded-requests.js";
 import type { ComparedResponse } from "../diff/differences.js";
@@ -21,6 +22,8 @@ export interface Sample {
   readonly request: JsonObject;
   /** The request of the new version, if its step is edited. */
   readonly newRequest?: JsonObject | undefined;
+  /** The credentials and required resources of the earlier steps, for redaction. */
+  readonly suppliedEarlier?: readonly RunFunctionRequest[];
   /** Equal for the requests of one step of one Composition. Undefined if the step is unknown. */
   readonly stepKey?: string | undefined;
   /** Whether the exported XR shows that its pipeline succeeds in the cluster. */

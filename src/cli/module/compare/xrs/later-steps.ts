@@ -27,7 +27,7 @@ export function createLaterStepsCheck(
   const runnable = later.filter((one) => canRun(one, routing));
   const others = later.filter((one) => !runnable.includes(one));
   return async (names, response) => {
-    const { desired, failure } = await runAround(
+    const { desired, failure, redact } = await runAround(
       { ...inputs, steps: [step, ...runnable] },
       step,
       response,
@@ -45,7 +45,7 @@ export function createLaterStepsCheck(
       reason:
         failure === null
           ? NOT_COMPOSED
-          : `the later steps fail here: ${failure.message}`,
+          : `the later steps fail here: ${redact(failure.message)}`,
     };
   };
 }

@@ -26,6 +26,7 @@ import {
 } from "../../../pipeline/pipeline.js";
 import { createRoutedClient } from "../../../pipeline/routed-client.js";
 import type { ComparedResponse } from "../diff/differences.js";
+import { type Redact, requestRedactor } from "../redaction.js";
 import type { CompareContext } from "../rounds.js";
 
 export interface Routing {
@@ -33,6 +34,13 @@ export interface Routing {
   readonly routes: ReadonlyMap<string, Route>;
   readonly modules: FunctionModules;
   readonly atUnixMs: number;
+}
+
+interface Outcome extends PipelineOutcome {
+  /** The compared step's request, in protojson. */
+  readonly request: JsonObject;
+  /** Redacts the secrets that any step received. */
+  readonly redact: Redact;
 }
 
 /** Placeholder function name for the compared step. No real function has an empty name. */
@@ -43,16 +51,13 @@ export function canRun(step: Step, { routes }: Routing): boolean {
   return routes.get(step.functionName)?.kind !== "unavailable";
 }
 
-/**
- * Runs a pipeline in which the compared step returns a given state. The outcome includes that step's
- * request in protojson.
- */
+/** Runs a pipeline in which the compared step returns a given state. */
 export async function runAround(
   inputs: RenderInputs,
   compared: Step,
   { context, desired }: ComparedResponse,
   { atUnixMs, compareContext, modules, routes }: Routing,
-): Promise<PipelineOutcome & { readonly request: JsonObject }> {
+): Promise<Outcome> {
   const { hasOperatorPolicy, parts: runtime } = compareContext;
   // Without a policy, a module that a tenant chose could reach the user's network.
   const hasHook = inputs.steps.some(
@@ -104,7 +109,11 @@ export async function runAround(
   );
   try {
     const outcome = await runPipeline({ ...inputs, steps }, client);
-    return { ...outcome, request };
+    const redact = requestRedactor(
+      () => outcome.requests.map((one) => one.request),
+      compareContext,
+    );
+    return { ...outcome, redact, request };
   } finally {
     await client.close();
   }

@@ -11,6 +11,7 @@ import type { ExportedXr } from "../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../pipeline/request-files.js";
 import { selectorsOf } from "../../../pipeline/requirements.js";
 import { requirementText } from "../advice/needs.js";
+import { redactSelector, suppliedPart } from "../redaction.js";
 import type { Sample } from "../samples/samples.js";
 import { creationInputsOf } from "./creation.js";
 import { editedRequest } from "./edited-step.js";
@@ -67,12 +68,8 @@ export async function sampleOf(
     ...inputs.credentialData,
     ...unknown.map((one) => [one, {}] as const),
   ]);
-  const { failure, request, responses, unmet } = await runAround(
-    { ...inputs, credentialData, steps },
-    step,
-    {},
-    routed,
-  );
+  const { failure, redact, request, requests, responses, unmet } =
+    await runAround({ ...inputs, credentialData, steps }, step, {}, routed);
   const selectors = new Map([
     ...steps.flatMap((one) => [...one.requiredResources]),
     ...responses.flatMap(({ response }) => selectorsOf(response)),
@@ -81,14 +78,19 @@ export async function sampleOf(
     routed.compareContext.needs.push({
       observed: inputs.gaps.flatMap((gap) => gap.missingTypes ?? []),
       connectionSecrets: inputs.gaps.some((gap) => gap.lacksConnectionSecret),
-      required: unmet.flatMap((one) => selectors.get(one) ?? []),
+      required: unmet
+        .flatMap((one) => selectors.get(one) ?? [])
+        .map((one) => redactSelector(one, redact)),
       secrets: steps
         .flatMap((one) => one.credentials)
         .filter((one) => !inputs.credentialData.has(one)),
     });
-  if (failure !== null) return failure.message;
+  if (failure !== null) return redact(failure.message);
   if (unmet.length > 0 && missing.length === 0) {
-    const lack = `the pipeline requires ${listed(unmet.map((one) => requirementText(one, selectors.get(one))))}, which no file has`;
+    const texts = unmet.map((one) =>
+      redact(requirementText(one, selectors.get(one))),
+    );
+    const lack = `the pipeline requires ${listed(texts)}, which no file has`;
     if (routed.compareContext.pool === null)
       missing.push(`${lack}: pass --required-resources`);
     else note(lack);
@@ -101,6 +103,9 @@ export async function sampleOf(
     where: found.xr.root.where,
     request,
     newRequest,
+    suppliedEarlier: requests
+      .slice(0, -1)
+      .map((one) => suppliedPart(one.request)),
     isCreation,
     absent: inputs.pool.absent,
     stepKey: `${stepKeyOf(composition, step)}${isCreation ? " creation" : ""}`,

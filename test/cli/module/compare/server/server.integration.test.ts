@@ -432,6 +432,40 @@ describe.skipIf(missingTool("go"))(
           "fails: cannot log in with (left out) (login)",
         );
       });
+
+      const secret = "hunter2-of-the-step";
+      const requiring = (value) => {
+        const match = { case: "matchName", value };
+        const key = { apiVersion: "v1", kind: "Secret", namespace: "a", match };
+        return { requirements: { resources: { key } } };
+      };
+      const copying = (request) => buckets(request, { region: [secret] });
+
+      it.each([
+        ["a list", "own", { credentials }, copying],
+        ["a selector", "own", { credentials }, () => requiring(secret)],
+        ["a selector", "earlier", { credentials }, () => requiring(secret)],
+        ["an error", "earlier", { credentials }, () => fatal(secret)],
+        [
+          "a field, from a required Secret,",
+          "own",
+          {},
+          (request) => ({ ...requiring("login"), ...copying(request) }),
+        ],
+      ])("redacts a secret in %s of the %s step", async (...row) => {
+        const [, step, fields, script] = row;
+        const { url } = await serve(script);
+        const steps = [[step, "theirs", fields]];
+        if (step !== "own") steps.push(["own", "theirs"]);
+        write("composition.yaml", unedited(...steps));
+
+        const { stderr, stdout } = await compare(
+          `${url} old.wasm ${XRS} --step own -e login.yaml`,
+        );
+
+        expect(stdout).toMatch(/\((?:secret|left out)\)/u);
+        expect(stdout + stderr).not.toContain(secret);
+      });
     });
 
     it("replays a recording without the pull credential, and finds a dependency on a redacted value", async () => {
