@@ -91,7 +91,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
   // Register early: PID 1 ignores a signal for which it has no handler.
   const beforeExit = handleTermination(host, logger);
   const { metrics, grpc, exposition } = createMetrics({
-    timesModules: config.metricsByModule,
+    metricsByModule: config.metricsByModule,
     moduleDir: config.moduleDir,
   });
   const sharedCache = await sharedCacheOf(config, host.env);

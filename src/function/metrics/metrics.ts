@@ -54,7 +54,7 @@ const results = ["ok", "error"] as const;
  * @param options per-module metrics are off by default
  */
 export function createMetrics(
-  options: ModuleMetricOptions = { timesModules: false, moduleDir: null },
+  options: ModuleMetricOptions = { metricsByModule: false, moduleDir: null },
 ): {
   readonly metrics: Metrics;
   readonly grpc: GrpcMetrics;

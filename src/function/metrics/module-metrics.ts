@@ -7,7 +7,7 @@ import { type metricFactories, seriesByName } from "./metric-factories.js";
 
 export interface ModuleMetricOptions {
   /** Enables the per-module histograms. */
-  readonly timesModules: boolean;
+  readonly metricsByModule: boolean;
   /** The directory of `Path` modules. Their label is the path relative to it. */
   readonly moduleDir: string | null;
 }
@@ -30,9 +30,9 @@ export const MEMORY_BUCKETS = [16, 32, 64, 128, 256, 512, 1024].map(
  */
 export function addModuleMetrics(
   make: ReturnType<typeof metricFactories>,
-  { moduleDir, timesModules }: ModuleMetricOptions,
+  { moduleDir, metricsByModule }: ModuleMetricOptions,
 ): (source: ModuleSource, seconds: number, memoryBytes: number) => void {
-  if (!timesModules) return () => undefined;
+  if (!metricsByModule) return () => undefined;
   const runs = make.histogram(
     {
       name: "function_wasm_module_run_duration_by_module_seconds",

@@ -28,10 +28,10 @@ const file = (path: string): ModuleSource => ({
 /** Records one run for each source, and returns the rendered metrics. */
 async function scrapeAfter(
   sources: readonly ModuleSource[],
-  timesModules = true,
+  metricsByModule = true,
 ): Promise<string> {
   const { metrics, exposition } = createMetrics({
-    ...{ timesModules, moduleDir: "/modules" },
+    ...{ metricsByModule, moduleDir: "/modules" },
   });
   for (const source of sources) metrics.runEnded("ok", 0.5, source, 1000);
   return (await exposition(undefined)).body;

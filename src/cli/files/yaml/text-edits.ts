@@ -1,12 +1,10 @@
 /** Locates and edits fields in the text of a YAML or JSON file, which keeps its comments and layout. */
-import { isAlias, isScalar } from "yaml";
+import { isAlias, isScalar, type Range } from "yaml";
 
 import type { ObjectSource } from "./yaml.js";
 
 /** Replaces the text between two offsets. */
-export interface Edit {
-  readonly start: number;
-  readonly end: number;
+export interface Edit extends Span {
   readonly text: string;
 }
 
@@ -41,21 +39,27 @@ export function fieldOf(
 ): FieldSpans | null {
   const pair = map.items.find(({ key }) => isScalar(key) && key.value === name);
   if (pair === undefined) return null;
-  const spanOf = (range: readonly [number, number, number]): Span => ({
-    start: offsetOf(range[0]),
-    end: offsetOf(range[1]),
-  });
-  const key = spanOf(pair.key.range);
+  const key = spanOf(pair.key.range, offsetOf);
   const value =
     pair.value === null
       ? { start: key.end, end: key.end }
-      : spanOf(pair.value.range);
+      : spanOf(pair.value.range, offsetOf);
   const anchored = isAlias(pair.value) ? pair.value.resolve(document) : null;
   return {
     key,
     value,
-    source: anchored?.range ? spanOf(anchored.range) : value,
+    source: anchored?.range ? spanOf(anchored.range, offsetOf) : value,
   };
+}
+
+export function lastField({ map, offsetOf }: ObjectSource): FieldSpans {
+  const { key = map, value } = map.items.at(-1) ?? {};
+  const span = spanOf((value ?? key).range, offsetOf);
+  return { key: spanOf(key.range, offsetOf), value: span, source: span };
+}
+
+function spanOf([start, end]: Range, offsetOf: ObjectSource["offsetOf"]): Span {
+  return { start: offsetOf(start), end: offsetOf(end) };
 }
 
 export function quoteAt(text: string, at: number): string {

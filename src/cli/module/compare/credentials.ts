@@ -63,7 +63,7 @@ export function withheldNotes(
   });
 }
 
-/** The step's credentials that a module does not get, and those that it requires in vain. */
+/** The step's credentials that a module does not get, and the required ones that the step lacks. */
 export function credentialNeeds(
   module: FoundModule,
   request: JsonObject,

@@ -85,7 +85,7 @@ export function addCompareOptions(command: Command): void {
     )
     .option(
       "--allow-egress",
-      "really send the modules' HTTP requests that their manifests list, if any --sandbox-policy-file grants them; each is repeated many times",
+      "really send the modules' HTTP requests that their manifests list, unless --sandbox-policy-file denies them; each is repeated many times",
     )
     .option(
       "--module <location>",

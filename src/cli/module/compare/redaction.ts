@@ -17,12 +17,11 @@ export type Redact = (text: string) => string;
 
 /** The parts of a request that the files supplied. Only they can have secrets that the sample lacks. */
 export function suppliedPart(request: RunFunctionRequest): RunFunctionRequest {
-  // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still use extraResources
-  const { credentials, extraResources, requiredResources } = request;
   return create(RunFunctionRequestSchema, {
-    credentials,
-    extraResources,
-    requiredResources,
+    credentials: request.credentials,
+    requiredResources: request.requiredResources,
+    // eslint-disable-next-line @typescript-eslint/no-deprecated -- functions still use extraResources
+    extraResources: request.extraResources,
   });
 }
 

@@ -12,6 +12,7 @@ import {
   type FieldSpans,
   indentation,
   isFirstOfLine,
+  lastField,
   lineEnd,
   quoteAt,
 } from "../../files/yaml/text-edits.js";
@@ -55,16 +56,6 @@ export function stepEdits(
       ? []
       : [insertAfter(text, last, added, style)]),
   ];
-}
-
-function lastField({ map, offsetOf }: ObjectSource): FieldSpans {
-  const { key = map, value } = map.items.at(-1) ?? {};
-  const spanOf = ({ range }: typeof key) => ({
-    start: offsetOf(range[0]),
-    end: offsetOf(range[1]),
-  });
-  const span = spanOf(value ?? key);
-  return { key: spanOf(key), value: span, source: span };
 }
 
 function styleOf(

@@ -16,7 +16,7 @@ import { requiresObject } from "../../shared/yaml-snippets.js";
 import { credentialsExample } from "../../step/module-step.js";
 import { linesOf } from "../../step/text-lines.js";
 import type { Options } from "../options.js";
-import type { Replacement } from "../samples/samples.js";
+import type { ReplacedSteps } from "../samples/samples.js";
 import { labelSelector, type Needs } from "./needs.js";
 
 /** An instruction, with lines to copy. */
@@ -38,7 +38,10 @@ export function adviceFor(
   manifest: ModuleManifest | null,
   { allowEgress }: Options,
 ): Advice[] {
-  const advice = [...exportAdvice(needs), ...manifestAdvice(needs, manifest)];
+  const advice = [
+    ...missingFilesAdvice(needs),
+    ...manifestAdvice(needs, manifest),
+  ];
   const undeclared = distinct(needs.flatMap((one) => one.undeclared ?? []));
   if (undeclared.length > 0)
     advice.push({
@@ -53,7 +56,7 @@ export function adviceFor(
   return advice;
 }
 
-function exportAdvice(needs: readonly Needs[]): Advice[] {
+function missingFilesAdvice(needs: readonly Needs[]): Advice[] {
   const observed = getAll(needs.flatMap((one) => one.observed ?? [])).map(
     (command) => `${command} --selector crossplane.io/composite`,
   );
@@ -151,7 +154,7 @@ function manifestAdvice(
 export function pushAdvice(
   file: string,
   { manifest }: FoundModule,
-  { functionName, notCompared }: Replacement,
+  { functionName, notCompared }: ReplacedSteps,
   { composition = STDIN, env = [], exclude = [], newManifest }: Options,
 ): Advice {
   const words = [

@@ -70,11 +70,11 @@ export interface Samples {
   readonly unaffected: readonly Unaffected[];
   /** One-line notes that apply to the whole comparison. */
   readonly notes: readonly string[];
-  readonly replacement?: Replacement | undefined;
+  readonly replacement?: ReplacedSteps | undefined;
 }
 
 /** The steps that `module push --replace` would switch. */
-export interface Replacement {
+export interface ReplacedSteps {
   readonly functionName: string;
   /** Those of them without a sample, as `<Composition>/<step>`. */
   readonly notCompared: readonly string[];

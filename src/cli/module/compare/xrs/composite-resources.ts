@@ -53,7 +53,7 @@ import {
 import type { RequestFiles } from "../../../pipeline/request-files.js";
 import type { CompareContext } from "../rounds.js";
 import type {
-  Replacement,
+  ReplacedSteps,
   Sample,
   SampleChoice,
   Samples,
@@ -210,7 +210,7 @@ export async function compositionSamples(
 function replacementOf(
   samples: readonly Sample[],
   shared: Shared,
-): Replacement | undefined {
+): ReplacedSteps | undefined {
   const { compositions, newCompositions, serverFunction } = shared;
   if (serverFunction === null || newCompositions !== null) return undefined;
   const compared = new Set(samples.map(({ stepKey }) => stepKey));
