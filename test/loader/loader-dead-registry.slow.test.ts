@@ -11,7 +11,7 @@ import {
   type Rig,
   WASM,
 } from "./pulling.js";
-import { digestOf } from "./store/store-content.js";
+import { sha256 } from "../support/digest.js";
 
 const LOGIN = { username: "u", password: "hunter2" };
 const MANIFEST = '{"abi":1}';
@@ -49,7 +49,7 @@ describe("loader: a server that stalls", () => {
           manifest: MANIFEST,
         });
         const source = pinned(`${registry.authority}/a/b`, manifestDigest);
-        return { source, end: `/blobs/${digestOf(MANIFEST)}` };
+        return { source, end: `/blobs/${sha256(MANIFEST)}` };
       },
     },
     {
@@ -58,9 +58,9 @@ describe("loader: a server that stalls", () => {
         registry.intercept(({ path }) =>
           path === "/m.wasm" ? { status: 200, body: WASM } : "pass",
         );
-        const source = atUrl(`${registry.url}/m.wasm`, digestOf(WASM), {
+        const source = atUrl(`${registry.url}/m.wasm`, sha256(WASM), {
           href: `${registry.url}/m.json`,
-          digest: digestOf(MANIFEST),
+          digest: sha256(MANIFEST),
         });
         return { source, end: "/m.json" };
       },

@@ -15,12 +15,7 @@ import {
 import { realClock, recordingLogger } from "../function/fixtures.js";
 import { openScope } from "./loading.js";
 import { tar } from "./oci/tar-writer.js";
-import {
-  PushRegistry,
-  REPOSITORY,
-  sha256,
-  Store,
-} from "./oci/push-registry.js";
+import { PushRegistry, REPOSITORY, Store } from "./oci/push-registry.js";
 import { tempDir } from "../support/harness/workspace.js";
 import {
   listReferrers,
@@ -28,6 +23,7 @@ import {
 } from "./signatures/signed-module.js";
 import { UNAVAILABLE } from "./pulling.js";
 import { CODE_ARTIFACT } from "../../src/loader/precompiled/code-artifact.js";
+import { sha256 } from "../support/digest.js";
 
 const MODULE = Buffer.from("\0asm\x01\0\0\0 a module");
 const MAX_MODULE_BYTES = 1024 * 1024;

@@ -15,8 +15,8 @@ import {
   startScriptedRegistry,
 } from "../support/harness/registry/scripted-registry.js";
 import { createTestLoader, openScope, type TestLoader } from "./loading.js";
-import { digestOf } from "./store/store-content.js";
 import { tempDir } from "../support/harness/workspace.js";
+import { sha256 } from "../support/digest.js";
 
 export const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 
@@ -141,7 +141,7 @@ export function redirectResponse(location: string): ScriptedResponse {
 export function imageOf(wasm: Uint8Array, at: ScriptedRegistry | null): string {
   const layer = (mediaType: string, content: Uint8Array) => {
     at?.addBlob(content);
-    return { mediaType, digest: digestOf(content), size: content.length };
+    return { mediaType, digest: sha256(content), size: content.length };
   };
   return JSON.stringify({
     schemaVersion: 2,

@@ -17,7 +17,7 @@ import {
   UNAVAILABLE,
   WASM,
 } from "./pulling.js";
-import { digestOf } from "./store/store-content.js";
+import { sha256 } from "../support/digest.js";
 
 let rig: Rig;
 let registry: ScriptedRegistry;
@@ -42,7 +42,7 @@ function publish() {
     tag: tagged(`${location}:v1`),
     digest: pinned(location, manifestDigest),
     expecting: tagged(`${location}:v1`, { expectedDigest: manifestDigest }),
-    url: atUrl(`${registry.url}/m.wasm`, digestOf(WASM)),
+    url: atUrl(`${registry.url}/m.wasm`, sha256(WASM)),
   } satisfies Record<string, ModuleSource>;
 }
 
@@ -143,7 +143,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     replica.advance(2_000);
     // Use another digest, so that the cached failure of the first fetch is not reused.
     const second = await failureOf(
-      pull(replica, { ...url, digest: digestOf("other") }),
+      pull(replica, { ...url, digest: sha256("other") }),
     );
 
     expect(second.detail).toContain("circuit breaker open");
@@ -187,7 +187,7 @@ describe("loader: a failure has the same message on every call and replica", () 
     const { digest } = publish();
     const warm = newReplica();
     await pull(warm, digest);
-    const layer = pinned(digest.ref.location, digestOf(WASM));
+    const layer = pinned(digest.ref.location, sha256(WASM));
 
     const cached = await failureOf(pull(warm, layer));
     const cold = await failureOf(pull(newReplica(), layer));

@@ -1,9 +1,7 @@
-import { createHash } from "node:crypto";
-
 import { addModuleCommand } from "../../../src/cli/module.js";
 import type { Environment } from "../../../src/config/config.js";
 import type { Engine, EngineOptions } from "../../../src/engine/index.js";
-import type { Clock, Digest, ModuleFile } from "../../../src/common/ports.js";
+import type { Clock, ModuleFile } from "../../../src/common/ports.js";
 import { fakeEngine, realClock } from "../../function/fixtures.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { runCommander } from "../../support/harness/commander.js";
@@ -38,8 +36,4 @@ export async function runModule(argv: readonly string[], world: World = {}) {
   };
   const add = (program) => addModuleCommand(program, host);
   return await runCommander(add, ["module", ...argv]);
-}
-
-export function sha256(bytes: string | Uint8Array): Digest {
-  return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }

@@ -4,8 +4,9 @@ import { describe, expect, it, onTestFinished } from "vitest";
 
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { realClock } from "../../function/fixtures.js";
-import { runModule, sha256 } from "./run-module.js";
+import { runModule } from "./run-module.js";
 import { dirOf } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const MANIFEST = '{"abi":1}';
 

@@ -14,6 +14,7 @@ import {
 } from "../function-server.js";
 import { tempDir } from "../../support/harness/workspace.js";
 import { runCommander } from "../../support/harness/commander.js";
+import type { CommandResult } from "../../support/harness/command.js";
 
 /** The system clock. */
 export const clock: Clock = {
@@ -115,11 +116,7 @@ export async function serve(
   return rig.server.requests;
 }
 
-/** The exit code and output of a command. */
-interface Outcome {
-  readonly code: unknown;
-  readonly stdout: string;
-  readonly stderr: string;
+interface Outcome extends CommandResult {
   readonly documents: unknown[];
 }
 

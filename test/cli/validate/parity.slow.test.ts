@@ -28,7 +28,6 @@ import {
   recordingMetrics,
   requestBytes,
 } from "../../function/fixtures.js";
-import { digestOf } from "../../loader/store/store-content.js";
 import { settingsOf } from "../settings-of.js";
 import {
   compositionOf,
@@ -38,6 +37,7 @@ import {
   validate,
 } from "./fixtures.js";
 import { tempDir, dirOf } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const zeros = "0".repeat(64);
 const pinned = `ghcr.io/example/greeter@sha256:${zeros}`;
@@ -101,7 +101,7 @@ const onServer = (file: string, more: JsonObject = {}): JsonObject =>
   inputOf({
     module: {
       type: "HTTP",
-      http: { url: `${registry.url}/${file}`, digest: digestOf("module") },
+      http: { url: `${registry.url}/${file}`, digest: sha256("module") },
       ...more,
     },
   });
@@ -430,7 +430,7 @@ const rows: readonly Row[] = [
     }),
     xr: xr({
       url: `${registry.url}/redirected.wasm`,
-      digest: digestOf("module"),
+      digest: sha256("module"),
     }),
     code: "pull-refused",
   },

@@ -32,8 +32,8 @@ import {
   type TestLoader,
 } from "../loading.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
-import { digestOf } from "../store/store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const DAY_MS = 86_400_000;
 const RECHECK_MS = 600_000;
@@ -49,7 +49,7 @@ beforeEach(() => {
 describe("loader/cache/access-checks", () => {
   const byCredential: AccessRequest = {
     location: "ghcr.io/a/b",
-    digest: digestOf("module"),
+    digest: sha256("module"),
     identity: "f".repeat(64),
   };
   const anonymous: AccessRequest = { ...byCredential, identity: "anonymous" };
@@ -126,7 +126,7 @@ describe("loader/cache/access-checks", () => {
 
   it.each([
     { name: "location", other: { location: "ghcr.io/a/c" } },
-    { name: "digest", other: { digest: digestOf("another") } },
+    { name: "digest", other: { digest: sha256("another") } },
     { name: "credential", other: { identity: "e".repeat(64) } },
     { name: "identity (anonymous)", other: { identity: "anonymous" } },
   ])(
@@ -215,7 +215,7 @@ describe("loader/cache/access-checks", () => {
 describe("loader/cache/access-checks: concurrent store reads", () => {
   const claim: AccessRequest = {
     location: "ghcr.io/a/b",
-    digest: digestOf("module"),
+    digest: sha256("module"),
     identity: "f".repeat(64),
   };
 
@@ -298,7 +298,7 @@ describe("loader/cache/access-checks: a recorded refusal", () => {
     const proofs = open();
     await proofs.setRefused(tag, true);
 
-    const claim = { ...tag, digest: digestOf("module") };
+    const claim = { ...tag, digest: sha256("module") };
     expect(await proofs.statusOf(claim)).toBe("unproved");
     expect(await proofs.wasProved(claim)).toBe(false);
   });
@@ -644,7 +644,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       const source = publish("a/private");
       const test = open();
       await load(test, source, OWNER);
-      const layer = digestOf(WASM);
+      const layer = sha256(WASM);
       missing(`/v2/evil/x/blobs/${layer}`);
       const before = requestLines().length;
 
@@ -667,7 +667,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       const source = publish("a/private");
       const test = open();
       await readManifest(test, source, OWNER);
-      const layer = digestOf(MANIFEST);
+      const layer = sha256(MANIFEST);
       missing(`/v2/evil/x/blobs/${layer}`);
 
       const mine = Buffer.from("\0asm\x01\0\0\0 mine");

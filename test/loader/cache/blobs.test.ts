@@ -17,11 +17,12 @@ import { createRequestScope } from "../../../src/common/request-scope.js";
 import { recordingMetrics } from "../../function/fixtures.js";
 import { openScope } from "../loading.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
-import { chunksOf, digestOf } from "../store/store-content.js";
+import { chunksOf } from "../store/store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const CONTENT = "\0asm a module";
-const DIGEST = digestOf(CONTENT);
+const DIGEST = sha256(CONTENT);
 const lost = refuse("registry-unreachable", "h.test: the connection broke");
 
 let clock: ReturnType<typeof manualClock>;
@@ -219,7 +220,7 @@ describe("loader/cache/blobs", () => {
       want: {
         code: "digest-mismatch",
         message: `digest mismatch, expected ${DIGEST}`,
-        detail: `got ${digestOf("other")}`,
+        detail: `got ${sha256("other")}`,
       },
     },
     {

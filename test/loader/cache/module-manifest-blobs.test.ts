@@ -12,11 +12,12 @@ import {
 import type { Digest } from "../../../src/common/ports.js";
 import { openScope } from "../loading.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
-import { chunksOf, digestOf } from "../store/store-content.js";
+import { chunksOf } from "../store/store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const CONTENT = '{"abi":1}';
-const DIGEST = digestOf(CONTENT);
+const DIGEST = sha256(CONTENT);
 
 let cacheDir: string;
 let clock: ReturnType<typeof manualClock>;
@@ -120,11 +121,11 @@ describe("loader/cache/module-manifest-blobs", () => {
     await expect(textFrom(from)).rejects.toMatchObject({
       code: "digest-mismatch",
       message: `its manifest: digest mismatch, expected ${DIGEST}`,
-      detail: `got ${digestOf("{}")}`,
+      detail: `got ${sha256("{}")}`,
     });
 
     expect(from.seen).toEqual(["fetch"]);
-    expect(await store.read(digestOf("{}"), 100)).toBeNull();
+    expect(await store.read(sha256("{}"), 100)).toBeNull();
     expect(await store.read(DIGEST, 100)).toBeNull();
     clock.advance(5_000);
     expect(await textFrom(from)).toEqual(["layer", CONTENT, DIGEST]);
@@ -166,7 +167,7 @@ describe("loader/cache/module-manifest-blobs", () => {
 
   it("caches an empty module manifest", async () => {
     const from = origin([""]);
-    const digest = digestOf("");
+    const digest = sha256("");
 
     await textFrom(from, digest);
 

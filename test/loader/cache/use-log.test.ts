@@ -1,15 +1,15 @@
 import { describe, expect, it } from "vitest";
 import { createUseLog } from "../../../src/loader/cache/use-log.js";
 import { manualClock } from "../store/fixtures.js";
-import { digestOf } from "../store/store-content.js";
+import { sha256 } from "../../support/digest.js";
 
 describe("loader/cache/use-log", () => {
   it("returns the digests used at or after a given time", () => {
     const clock = manualClock();
     const log = createUseLog(clock);
-    const a = digestOf("a");
-    const b = digestOf("b");
-    const c = digestOf("c");
+    const a = sha256("a");
+    const b = sha256("b");
+    const c = sha256("c");
 
     log.used(a);
     log.used(b);
@@ -29,18 +29,18 @@ describe("loader/cache/use-log", () => {
   it("evicts the least recently used digest beyond 10,000 entries", () => {
     const clock = manualClock();
     const log = createUseLog(clock);
-    const oldest = digestOf("oldest");
+    const oldest = sha256("oldest");
     log.used(oldest);
-    const others = Array.from({ length: 9_999 }, (_, i) => digestOf(`${i}`));
+    const others = Array.from({ length: 9_999 }, (_, i) => sha256(`${i}`));
     for (const digest of others) log.used(digest);
     expect([...log.since(0)]).toHaveLength(10_000);
 
     log.used(oldest);
-    log.used(digestOf("one more"));
+    log.used(sha256("one more"));
 
     const left = new Set(log.since(0));
     expect(left.size).toBe(10_000);
     expect(left.has(oldest)).toBe(true);
-    expect(left.has(digestOf("0"))).toBe(false);
+    expect(left.has(sha256("0"))).toBe(false);
   });
 });

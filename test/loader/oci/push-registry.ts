@@ -1,4 +1,4 @@
-import { createHash, randomUUID } from "node:crypto";
+import { randomUUID } from "node:crypto";
 import {
   createServer,
   type IncomingMessage,
@@ -9,6 +9,7 @@ import { type AddressInfo } from "node:net";
 import { buffer } from "node:stream/consumers";
 
 import { freePort } from "../../support/harness/free-port.js";
+import { sha256 } from "../../support/digest.js";
 
 /** A registry's content. Several servers can share it, like a registry and its storage backend. */
 export class Store {
@@ -201,10 +202,6 @@ export class PushRegistry {
       body: manifest.bytes,
     };
   }
-}
-
-export function sha256(bytes: Uint8Array): `sha256:${string}` {
-  return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }
 
 function errorResponse(status: number, code: string): Reply {

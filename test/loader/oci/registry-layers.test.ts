@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import { beforeAll, beforeEach, describe, expect, it } from "vitest";
@@ -24,6 +23,7 @@ import {
   type Rig,
   WASM,
 } from "../pulling.js";
+import { sha256 } from "../../support/digest.js";
 
 const MIB = 1024 * 1024;
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
@@ -100,10 +100,6 @@ function overrideGets(
 
 function count(kind: string, at = registry): number {
   return requestKinds(at).filter((each) => each === kind).length;
-}
-
-function digestOf(bytes: Uint8Array): Digest {
-  return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }
 
 /** An endless body that counts the bytes sent. */
@@ -211,7 +207,7 @@ describe("loader/oci/registry: distribution protocol", () => {
 
     expect(error.code).toBe("digest-mismatch");
     expect(error.message.startsWith(messagePrefix(manifestDigest))).toBe(true);
-    expect(textWithDetail(error)).toContain(digestOf(body));
+    expect(textWithDetail(error)).toContain(sha256(body));
     expect(await stored()).toEqual([]);
     expect(requestKinds(registry)).toEqual(["GET manifests"]);
   });
@@ -244,7 +240,7 @@ describe("loader/oci/registry: distribution protocol", () => {
 
     expect(error.code).toBe("digest-mismatch");
     expect(textWithDetail(error)).toBe(
-      `${messagePrefix(manifestDigest)}digest mismatch, expected ${digestOf(WASM)} (got ${digestOf(body)}; received ${body.length} bytes)`,
+      `${messagePrefix(manifestDigest)}digest mismatch, expected ${sha256(WASM)} (got ${sha256(body)}; received ${body.length} bytes)`,
     );
     expect(count("GET blobs")).toBe(1);
     const files = await stored();
@@ -263,7 +259,7 @@ describe("loader/oci/registry: distribution protocol", () => {
 
     expect(error.code).toBe("digest-mismatch");
     expect(textWithDetail(error)).toContain(
-      `: its manifest: digest mismatch, expected ${digestOf(Buffer.from("{}"))} (got ${digestOf(Buffer.from("[]"))};`,
+      `: its manifest: digest mismatch, expected ${sha256(Buffer.from("{}"))} (got ${sha256(Buffer.from("[]"))};`,
     );
     const files = [...(await filesIn(rig.cacheDir)).values()];
     expect(files.map(String)).not.toContain("[]");
@@ -286,7 +282,7 @@ describe("loader/oci/registry: distribution protocol", () => {
       name: "an HTML page in place of a blob",
       kind: "blobs" as const,
       response: { status: 200, body: "<html>" },
-      want: `HTML or XML page (got ${digestOf(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
+      want: `HTML or XML page (got ${sha256(Buffer.from("<html>"))}; received 6 of ${WASM.length} bytes)`,
     },
     {
       name: "a truncated blob",
@@ -323,7 +319,7 @@ describe("loader/oci/registry: distribution protocol", () => {
 
     expect(error.code).toBe("module-not-found");
     expect(error.message).toContain(
-      `: its manifest ${digestOf(Buffer.from("{}"))}: `,
+      `: its manifest ${sha256(Buffer.from("{}"))}: `,
     );
   });
 
@@ -368,7 +364,7 @@ describe("loader/oci/registry: distribution protocol", () => {
       expect(error.code).toBe("answer-too-large");
       expect(textWithDetail(error)).toMatch(
         new RegExp(
-          `blob ${digestOf(WASM)} .* ${WASM.length} bytes \\(got more`,
+          `blob ${sha256(WASM)} .* ${WASM.length} bytes \\(got more`,
           "u",
         ),
       );
@@ -476,7 +472,7 @@ describe("loader/oci/registry: distribution protocol", () => {
 
   it("pulls once for 100 concurrent requests, and not again after a restart", async () => {
     const { pinned: source } = publish();
-    const moduleDigest = digestOf(WASM);
+    const moduleDigest = sha256(WASM);
     const loading = rig.loader();
 
     const pulled = await Promise.all(
@@ -491,7 +487,7 @@ describe("loader/oci/registry: distribution protocol", () => {
         .map(({ method }) => method);
     expect(count("GET manifests")).toBe(1);
     expect(blobsOf(moduleDigest)).toEqual(["GET"]);
-    expect(blobsOf(digestOf(Buffer.from("{}")))).toEqual(["GET"]);
+    expect(blobsOf(sha256(Buffer.from("{}")))).toEqual(["GET"]);
     const before = registry.requests.length;
     expect(before).toBe(3);
 
@@ -517,7 +513,7 @@ describe("loader/oci/registry: layers", () => {
       const pulled = await pull(rig.loader(), packed(bytes, type));
 
       expect(pulled.bytes).toEqual(WASM);
-      expect(pulled.digest).toBe(digestOf(WASM));
+      expect(pulled.digest).toBe(sha256(WASM));
     },
   );
 
@@ -545,7 +541,7 @@ describe("loader/oci/registry: layers", () => {
     expect(["artifact-invalid", "module-too-large"]).toContain(error.code);
     expect(error.message).toMatch(want);
     const blobs = (await stored()).filter((name) => name.startsWith("blobs"));
-    expect(blobs).toEqual([`blobs/${digestOf(bytes).replace(":", "-")}`]);
+    expect(blobs).toEqual([`blobs/${sha256(bytes).replace(":", "-")}`]);
   });
 
   it("does not download a layer above --max-module-size", async () => {

@@ -16,7 +16,7 @@ import {
   redirectResponse,
   WASM,
 } from "../pulling.js";
-import { digestOf } from "../store/store-content.js";
+import { sha256 } from "../../support/digest.js";
 
 const MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json";
 const LOGIN = { username: "u", password: "hunter2:w" };
@@ -500,7 +500,7 @@ describe("loader/oci/registry: a redirect target returns unexpected content", ()
           status: 200,
           headers: {
             "content-type": MANIFEST_TYPE,
-            "docker-content-digest": digestOf(bytes),
+            "docker-content-digest": sha256(bytes),
           },
           body: hasContentLength ? bytes : oneChunk(bytes),
         }));
@@ -518,7 +518,7 @@ describe("loader/oci/registry: a redirect target returns unexpected content", ()
           "\n",
         );
         expect(inside.requests).not.toEqual([]);
-        expect(output).not.toContain(digestOf(bytes).slice(-8));
+        expect(output).not.toContain(sha256(bytes).slice(-8));
         expect(output).not.toMatch(new RegExp(`\\b${bytes.length}\\b`, "u"));
         expect(output).not.toMatch(/crown|xxx/u);
       },
@@ -540,7 +540,7 @@ describe("loader/oci/registry: a redirect target returns unexpected content", ()
       tag: "v1",
     });
     const at = `${registry.authority}/a/b`;
-    const manifestLayer = digestOf(manifest);
+    const manifestLayer = sha256(manifest);
     return { at, manifestDigest, layerDigest, manifestLayer };
   }
 });

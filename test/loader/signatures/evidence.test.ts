@@ -7,7 +7,6 @@ import {
   verifyEvidence,
   type VerifyResult,
 } from "../../../src/loader/signatures/evidence.js";
-import { digestOf } from "../store/store-content.js";
 import {
   bundleOf,
   type Envelope,
@@ -18,9 +17,10 @@ import {
   statementFor,
   trustIn,
 } from "./signing.js";
+import { sha256 } from "../../support/digest.js";
 
-const ours = digestOf("our module");
-const another = digestOf("another module");
+const ours = sha256("our module");
+const another = sha256("another module");
 const [p256, p384, rsa, untrusted] = [
   newKey("P-256"),
   newKey("P-384"),

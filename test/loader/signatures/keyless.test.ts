@@ -7,7 +7,6 @@ import {
   type Trust,
 } from "../../../src/loader/signatures/evidence.js";
 import { openTrustedRoot } from "../../../src/loader/signatures/keyless.js";
-import { digestOf } from "../store/store-content.js";
 import {
   envelopeOf,
   newKey,
@@ -15,8 +14,9 @@ import {
   statementFor,
 } from "./signing.js";
 import { type Signing, type Sigstore, startSigstore } from "./sigstore.js";
+import { sha256 } from "../../support/digest.js";
 
-const ours = digestOf("our module");
+const ours = sha256("our module");
 const statement = statementFor(ours);
 const signer = {
   issuer: "https://token.actions.example.test",
@@ -60,7 +60,7 @@ describe("loader/signatures/keyless", () => {
   });
 
   it("rejects a signature of another digest, and an attestation", async () => {
-    const another = statementFor(digestOf("another module"));
+    const another = statementFor(sha256("another module"));
     const attestation = statementFor(ours, "https://slsa.dev/provenance/v1");
 
     expect(verdictOn(await sigstore.sign(another, signer))).toEqual({
@@ -115,7 +115,7 @@ describe("loader/signatures/keyless", () => {
   });
 
   it("refuses a payload that was changed to name another digest", async () => {
-    const another = statementFor(digestOf("another module"));
+    const another = statementFor(sha256("another module"));
     const bundle = await sigstore.sign(another, signer);
     const payload = Buffer.from(statement).toString("base64");
     const dsseEnvelope = { ...bundle.dsseEnvelope, payload };

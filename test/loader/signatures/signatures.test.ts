@@ -17,7 +17,6 @@ import type { ScriptedRegistry } from "../../support/harness/registry/scripted-r
 import { openScope, pinned } from "../loading.js";
 import { createRig, type Rig } from "../pulling.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
-import { digestOf } from "../store/store-content.js";
 import {
   attach,
   listReferrers,
@@ -36,6 +35,7 @@ import {
   trustIn,
 } from "./signing.js";
 import { startSigstore } from "./sigstore.js";
+import { sha256 } from "../../support/digest.js";
 
 const SIGNATURE = "https://sigstore.dev/cosign/sign/v1";
 const PROVENANCE = "https://slsa.dev/provenance/v1";
@@ -309,7 +309,7 @@ describe("loader/signatures: referrers pagination", () => {
     },
     {
       name: "another module",
-      target: () => next.replace(MODULE, digestOf("another module")),
+      target: () => next.replace(MODULE, sha256("another module")),
     },
   ])("does not follow a next link to $name", async ({ target }) => {
     const other = await rig.registry();
@@ -448,7 +448,7 @@ describe("loader/signatures: a signature stored in the cache directory", () => {
     {
       name: "was edited to name this module instead of another",
       tamper() {
-        const another = digestOf("another module");
+        const another = sha256("another module");
         const signatures = [signedPayload(another, ours)];
         return JSON.stringify({ signatures }).replace(another, MODULE);
       },
@@ -460,7 +460,7 @@ describe("loader/signatures: a signature stored in the cache directory", () => {
     {
       name: "is a valid signature of another module",
       tamper() {
-        const another = signedBundle(digestOf("another module"), ours);
+        const another = signedBundle(sha256("another module"), ours);
         return JSON.stringify({ signatures: [another] });
       },
     },
@@ -660,7 +660,7 @@ function createChecks(
 }
 
 function recordFile(
-  key = digestOf(`registry.example.test/acme/fn@${MODULE}`),
+  key = sha256(`registry.example.test/acme/fn@${MODULE}`),
 ): string {
   const hex = key.slice("sha256:".length);
   return path.join(rig.cacheDir, "signatures", `${hex}.json`);

@@ -1,10 +1,10 @@
 import type { Evidence } from "../../../src/loader/signatures/evidence.js";
 import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
-import { digestOf } from "../store/store-content.js";
+import { sha256 } from "../../support/digest.js";
 
 /** The digest of the module under test, and its repository in every registry. */
-export const MODULE = digestOf("the manifest of a module");
+export const MODULE = sha256("the manifest of a module");
 export const REPOSITORY = "a/b";
 
 const MANIFEST = "application/vnd.oci.image.manifest.v1+json";

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -11,6 +10,7 @@ import {
   type ScriptedRegistry,
 } from "../../support/harness/registry/scripted-registry.js";
 import { usePrograms, type Program } from "../../support/harness/programs.js";
+import { sha256 } from "../../support/digest.js";
 
 const MANIFEST = `
 abi: 1
@@ -63,14 +63,14 @@ describe("loader/sources/http", () => {
     path: string,
     content = files.get(`${root}${path}`),
   ): JsonObject {
-    return { url: urlOf(path), digest: digestOf(content) };
+    return { url: urlOf(path), digest: sha256(content) };
   }
 
   function withManifest(path: string): JsonObject {
     return {
       ...source(path),
       manifestURL: urlOf("/modules/wasmfn.yaml"),
-      manifestDigest: digestOf(files.get(`${root}/modules/wasmfn.yaml`)),
+      manifestDigest: sha256(files.get(`${root}/modules/wasmfn.yaml`)),
     };
   }
 
@@ -122,7 +122,7 @@ describe("loader/sources/http", () => {
 
     await runFromInput(source("/modules/echo.wasm"));
 
-    const digest = digestOf(files.get(file));
+    const digest = sha256(files.get(file));
     for (const message of ["blob fetched", "compiled", "module loaded"])
       expect(
         program.lines(message).filter((line) => line["digest"] === digest),
@@ -135,7 +135,7 @@ describe("loader/sources/http", () => {
     const message = await runFromInput(http);
 
     expect(message).toBe(
-      `FATAL: cannot resolve module: module HTTP ${urlOf("/modules/hello.wasm")}: digest mismatch, expected ${digestOf(Buffer.from("other"))}`,
+      `FATAL: cannot resolve module: module HTTP ${urlOf("/modules/hello.wasm")}: digest mismatch, expected ${sha256(Buffer.from("other"))}`,
     );
   });
 
@@ -192,8 +192,4 @@ function policyRefusal(source: string): RegExp {
     `^FATAL: .*spec.module .* ${source}, .*compositionPolicy does not permit \\(pullModule\\)$`,
     "u",
   );
-}
-
-function digestOf(bytes: Uint8Array = Buffer.alloc(0)): string {
-  return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }

@@ -31,11 +31,11 @@ import {
   pinned,
   type TestLoader,
 } from "../loading.js";
-import { digestOf } from "../store/store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
-const DIGEST = digestOf(WASM);
+const DIGEST = sha256(WASM);
 const OTHER = Buffer.from("\0asm\x01\0\0\0 another one");
 const MANIFEST = Buffer.from("apiVersion: wasmfn.io/v1\n");
 /** Long enough for a cached failure (5 s) to expire. */
@@ -110,7 +110,7 @@ describe("loader/sources/http", () => {
         name: "LoaderError",
         code: "digest-mismatch",
         message: `cannot resolve module: module HTTP ${server.url}/m: digest mismatch, expected ${DIGEST}`,
-        detail: `got ${digestOf(OTHER)}; received ${OTHER.length} bytes`,
+        detail: `got ${sha256(OTHER)}; received ${OTHER.length} bytes`,
       });
 
       expect(cachedFiles()).toEqual([]);
@@ -144,7 +144,7 @@ describe("loader/sources/http", () => {
           message: expect.stringContaining(
             `${DIGEST}: received ${want}`,
           ) as string,
-          detail: `got ${digestOf(body)}; received ${body.length} bytes`,
+          detail: `got ${sha256(body)}; received ${body.length} bytes`,
         });
       },
     );
@@ -205,7 +205,7 @@ describe("loader/sources/http", () => {
       serve("/m", { status: 200, body: "" });
 
       await expect(
-        load(open(), atUrl(`${server.url}/m`, digestOf(""))),
+        load(open(), atUrl(`${server.url}/m`, sha256(""))),
       ).rejects.toMatchObject({ code: "module-empty" });
     });
 
@@ -386,7 +386,7 @@ describe("loader/sources/http", () => {
       expect(read).toEqual({
         form: "file",
         bytes: MANIFEST,
-        digest: digestOf(MANIFEST),
+        digest: sha256(MANIFEST),
       });
       expect(await later.readModuleManifest(openScope())).toEqual(read);
       expect(requestLines()).toEqual(["GET /m", "GET /wasmfn.yaml"]);
@@ -410,10 +410,10 @@ describe("loader/sources/http", () => {
       {
         name: "a digest mismatch",
         body: MANIFEST,
-        digest: digestOf("another"),
+        digest: sha256("another"),
         code: "digest-mismatch",
         want: () =>
-          `its manifest: digest mismatch, expected ${digestOf("another")}`,
+          `its manifest: digest mismatch, expected ${sha256("another")}`,
       },
     ])("with $name is refused and not cached", async (row) => {
       await expect(readManifest(row.body, row.digest)).rejects.toMatchObject({
@@ -475,7 +475,7 @@ describe("loader/sources/http", () => {
       );
     });
 
-    async function readManifest(body: Uint8Array, digest = digestOf(body)) {
+    async function readManifest(body: Uint8Array, digest = sha256(body)) {
       serve("/m", { status: 200, body: WASM });
       serve("/wasmfn.yaml", { status: 200, body });
       const source = atUrl(`${server.url}/m`, DIGEST, {
@@ -728,7 +728,7 @@ describe("loader/sources/http", () => {
     const manifest = (to: string) =>
       atUrl(`${server.url}/m?hunter2=1`, DIGEST, {
         href: `${server.url}${to}?hunter2=1`,
-        digest: digestOf(MANIFEST),
+        digest: sha256(MANIFEST),
       });
     const attempt = async (source: ModuleSource): Promise<unknown> => {
       try {
@@ -783,7 +783,7 @@ function at(pathAndQuery: string) {
 function withManifest(modulePath: string, manifestPath: string) {
   return atUrl(`${server.url}${modulePath}`, DIGEST, {
     href: `${server.url}${manifestPath}`,
-    digest: digestOf(MANIFEST),
+    digest: sha256(MANIFEST),
   });
 }
 

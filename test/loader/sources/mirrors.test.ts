@@ -11,7 +11,7 @@ import {
   type Rig,
   WASM,
 } from "../pulling.js";
-import { digestOf } from "../store/store-content.js";
+import { sha256 } from "../../support/digest.js";
 
 const OTHER = Buffer.concat([WASM, Buffer.from(", another one")]);
 const ORIGIN_LOGIN = { username: "origin", password: "hunter2-origin" };
@@ -119,7 +119,7 @@ describe("loader/sources/mirrors", () => {
       name: "serves the wrong module manifest",
       fail: () =>
         mirror.intercept(({ path }) =>
-          path.endsWith(digestOf("{}")) ? { status: 200, body: "x" } : "pass",
+          path.endsWith(sha256("{}")) ? { status: 200, body: "x" } : "pass",
         ),
       code: "digest-mismatch",
     },

@@ -10,7 +10,6 @@ import {
 } from "../../../src/loader/store/access-store.js";
 import type { AccessResult, AccessJob } from "./access-process.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
-import { digestOf } from "./store-content.js";
 import {
   killPrograms,
   runProgram,
@@ -18,6 +17,7 @@ import {
   type StoppedProgram,
 } from "./stopping-program.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const PROGRAM = fileURLToPath(new URL("access-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;
@@ -27,8 +27,8 @@ const CONCURRENCY = 2;
 /** The location's query string is a secret. */
 const key: AccessKey = {
   location: "https://example.com/m.wasm?token=hunter2",
-  digest: digestOf("module"),
-  identity: digestOf("user:hunter2").slice("sha256:".length),
+  digest: sha256("module"),
+  identity: sha256("user:hunter2").slice("sha256:".length),
 };
 const another: AccessKey = { ...key, location: "https://example.com/" };
 

@@ -17,17 +17,17 @@ import {
   createAccessStore,
 } from "../../../src/loader/store/access-store.js";
 import { manualClock, recordingLogger, setTime } from "./fixtures.js";
-import { digestOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const DAY_MS = 86_400_000;
 /** The location's query string is a secret. */
 const key: AccessKey = {
   location: "https://example.com/m.wasm?token=hunter2",
-  digest: digestOf("module"),
+  digest: sha256("module"),
   identity: "anonymous",
 };
-const identity = digestOf("user:hunter2").slice("sha256:".length);
+const identity = sha256("user:hunter2").slice("sha256:".length);
 const withCredential: AccessKey = { ...key, identity };
 
 let cacheDir: string;
@@ -86,7 +86,7 @@ describe("loader/store/access-store", () => {
 
   it.each([
     { name: "another location", other: { location: "https://example.com/" } },
-    { name: "another digest", other: { digest: digestOf("other") } },
+    { name: "another digest", other: { digest: sha256("other") } },
     { name: "another credential", other: { identity: "0".repeat(64) } },
     { name: "an anonymous caller", other: { identity: "anonymous" } },
   ])("does not match a credential's record for $name", async ({ other }) => {

@@ -20,12 +20,13 @@ import {
   createBlobStore,
 } from "../../../src/loader/store/blob-store.js";
 import { manualClock, recordingLogger, setTime } from "./fixtures.js";
-import { chunksOf, digestOf, fileNameOf } from "./store-content.js";
+import { chunksOf, fileNameOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
 import { failOnce } from "../../support/failing-fs.js";
+import { sha256 } from "../../support/digest.js";
 
 const HOUR_MS = 3_600_000;
-const digest = digestOf("module");
+const digest = sha256("module");
 
 let cacheDir: string;
 let systemTmp: string;
@@ -95,7 +96,7 @@ describe("loader/store/blob-store writes", () => {
       await expect(open().write(digest, chunksOf(got))).rejects.toMatchObject({
         code: "digest-mismatch",
         message: `digest mismatch, expected ${digest}`,
-        detail: `got ${digestOf(got)}`,
+        detail: `got ${sha256(got)}`,
       });
       expect(storedNames()).toEqual([]);
     },
@@ -104,7 +105,7 @@ describe("loader/store/blob-store writes", () => {
   it("refuses an empty module, with or without an expected digest", async () => {
     const store = open();
 
-    for (const wanted of [digestOf(""), null])
+    for (const wanted of [sha256(""), null])
       await expect(store.write(wanted, chunksOf())).rejects.toMatchObject({
         code: "module-empty",
       });
@@ -118,7 +119,7 @@ describe("loader/store/blob-store writes", () => {
 
     expect(stored.sizeBytes).toBe(0);
     expect(storedNames("manifests")).toEqual([fileNameOf("")]);
-    expect(await store.read(digestOf(""), 10)).toHaveLength(0);
+    expect(await store.read(sha256(""), 10)).toHaveLength(0);
   });
 
   it("propagates a stream error and stores nothing", async () => {
@@ -229,9 +230,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
 
     expect(path.dirname(path.dirname(again.filePath))).toBe(systemTmp);
     expect(await store.find(digest, null)).toEqual(before);
-    expect(await store.read(digestOf("other"), 5)).toEqual(
-      Buffer.from("other"),
-    );
+    expect(await store.read(sha256("other"), 5)).toEqual(Buffer.from("other"));
     expect(storedNames().filter((name) => name.startsWith(".tmp-"))).toEqual(
       [],
     );
@@ -254,7 +253,7 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     expect(storedNames()).toEqual([fileNameOf("after")]);
     // Files in the fallback directory are still found.
     expect(await store.find(digest, null)).toEqual(first);
-    expect(await store.find(digestOf("meanwhile"), null)).toEqual(meanwhile);
+    expect(await store.find(sha256("meanwhile"), null)).toEqual(meanwhile);
     await store.close();
   });
 
@@ -319,7 +318,7 @@ describe("loader/store/blob-store reads", () => {
     const large = "0123456789abcdef".repeat(40_000);
     const stored = await open().write(null, chunksOf(large, "end"));
 
-    const found = await open().find(digestOf(`${large}end`), null);
+    const found = await open().find(sha256(`${large}end`), null);
 
     expect(found).toEqual(stored);
     expect(found?.sizeBytes).toBe(640_003);
@@ -344,7 +343,7 @@ describe("loader/store/blob-store reads", () => {
 
       expect(storedNames()).toEqual([]);
       expect(warnings()).toMatchObject([
-        { fields: { expected: digest, got: digestOf("eludom") } },
+        { fields: { expected: digest, got: sha256("eludom") } },
       ]);
     },
   );

@@ -18,15 +18,15 @@ import {
 } from "../../../src/loader/store/pointer-store.js";
 import type { OnStep } from "../../../src/util/atomic-file.js";
 import { manualClock, recordingLogger, setTime } from "./fixtures.js";
-import { digestOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const MINUTE_MS = 60_000;
 const NOW_MS = Date.UTC(2026, 0, 2, 3, 4, 5, 678);
 const KEY = "ghcr.io/acme/greeter:v1";
 const FILE_NAME = `${createHash("sha256").update(`oci\0${KEY}`).digest("hex")}.json`;
-const a = digestOf("a");
-const b = digestOf("b");
+const a = sha256("a");
+const b = sha256("b");
 
 let cacheDir: string;
 let clock: ReturnType<typeof manualClock>;

@@ -6,8 +6,8 @@ import { describe, expect, it } from "vitest";
 import type { Evidence } from "../../../src/loader/signatures/evidence.js";
 import { createSignatureStore } from "../../../src/loader/store/signature-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
-import { digestOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const MiB = 1024 * 1024;
 
@@ -16,7 +16,7 @@ describe("loader/store/signature-store", () => {
     const cacheDir = tempDir();
     const { logger, lines } = recordingLogger();
     const open = () => createSignatureStore(cacheDir, manualClock(), logger);
-    const digest = digestOf(Buffer.from("module"));
+    const digest = sha256(Buffer.from("module"));
     const copy = (n: number) => ({ location: `reg.test/copy-${n}`, digest });
     // Each record is about 100 bytes smaller than 2 MiB. The limit counts bytes, not characters.
     const large: Evidence = { kind: "bundle", text: "é".repeat(MiB - 64) };

@@ -1,12 +1,7 @@
-import { createHash } from "node:crypto";
-import type { Digest } from "../../../src/common/ports.js";
-
-export function digestOf(content: string | Uint8Array): Digest {
-  return `sha256:${createHash("sha256").update(content).digest("hex")}`;
-}
+import { sha256 } from "../../support/digest.js";
 
 export function fileNameOf(content: string | Uint8Array): string {
-  return digestOf(content).replace(":", "-");
+  return sha256(content).replace(":", "-");
 }
 
 /** Yields `texts` as a stream of chunks. */

@@ -6,11 +6,12 @@ import {
   storeIfPossible,
 } from "../../../src/loader/store/blob-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
-import { chunksOf, digestOf } from "./store-content.js";
+import { chunksOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const CONTENT = "content";
-const DIGEST = digestOf(CONTENT);
+const DIGEST = sha256(CONTENT);
 
 let log: ReturnType<typeof recordingLogger>;
 let store: BlobStore;

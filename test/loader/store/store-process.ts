@@ -8,7 +8,8 @@ import { createAccessStore } from "../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../src/loader/store/pointer-store.js";
 import type { Clock, Digest, Logger } from "../../../src/common/ports.js";
-import { chunksOf, digestOf } from "./store-content.js";
+import { chunksOf } from "./store-content.js";
+import { sha256 } from "../../support/digest.js";
 
 export const STEPS = ["created", "written", "synced", "renamed"] as const;
 
@@ -64,7 +65,7 @@ async function execute(command: Command): Promise<unknown> {
     case "record-access": {
       const key = {
         location: command.location,
-        digest: digestOf("module"),
+        digest: sha256("module"),
         identity: "anonymous",
       };
       await createAccessStore(cacheDir, clock, silent).record(key, Date.now());
@@ -93,12 +94,12 @@ async function stopAtEveryStep(cacheDir: string): Promise<void> {
             { cacheDir, kind: "blobs", onStep },
             clock,
             silent,
-          ).write(digestOf(step), chunksOf(step)),
+          ).write(sha256(step), chunksOf(step)),
         ),
         stopped((onStep) =>
           createPointerStore(cacheDir, clock, silent, onStep).write(
             step,
-            digestOf(step),
+            sha256(step),
             Date.now(),
           ),
         ),
@@ -116,7 +117,7 @@ async function writeBlobs(
 ): Promise<readonly string[]> {
   const store = createBlobStore({ cacheDir, kind: "blobs" }, clock, silent);
   const write = (text: string) =>
-    store.write(digestOf(text), chunksOf(text)).then(
+    store.write(sha256(text), chunksOf(text)).then(
       ({ filePath }) => filePath,
       (error: unknown) => errorText(error),
     );

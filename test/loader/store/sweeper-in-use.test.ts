@@ -8,11 +8,11 @@ import type { ScriptedRegistry } from "../../support/harness/registry/scripted-r
 import { atUrl, pinned, tagged, type TestLoader } from "../loading.js";
 import { addImageOf, packed } from "../one-layer.js";
 import { createRig, pull, type Rig, WASM } from "../pulling.js";
-import { digestOf } from "./store-content.js";
+import { sha256 } from "../../support/digest.js";
 
 const TWO_HOURS_MS = 7_200_000;
 const MANIFEST = '{"abi":1}';
-const UNUSED = digestOf("unused").replace(":", "-");
+const UNUSED = sha256("unused").replace(":", "-");
 
 const clock: Clock = {
   nowMs: () => Date.now(),
@@ -89,9 +89,9 @@ describe("loader/store/sweeper: a sweep", () => {
             ? { status: 200, body: MANIFEST }
             : { status: 200, body: WASM },
         );
-        return atUrl(`${registry.url}/m.wasm`, digestOf(WASM), {
+        return atUrl(`${registry.url}/m.wasm`, sha256(WASM), {
           href: `${registry.url}/m.json`,
-          digest: digestOf(MANIFEST),
+          digest: sha256(MANIFEST),
         });
       },
     },

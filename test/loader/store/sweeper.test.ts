@@ -9,8 +9,9 @@ import {
 } from "../../../src/loader/store/sweeper.js";
 import type { Digest } from "../../../src/common/ports.js";
 import { manualClock, recordingLogger, setTime } from "./fixtures.js";
-import { digestOf, fileNameOf } from "./store-content.js";
+import { fileNameOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const HOUR_MS = 3_600_000;
 const TEN_MINUTES_MS = 600_000;
@@ -147,7 +148,7 @@ describe("loader/store/sweeper", () => {
       maxBytes: 1,
       usedSince(atMs): Digest[] {
         since.push(atMs);
-        return [digestOf("used")];
+        return [sha256("used")];
       },
     });
     await sweeps(1);

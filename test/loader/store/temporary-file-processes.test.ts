@@ -9,9 +9,10 @@ import { createAccessStore } from "../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../src/loader/store/pointer-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
-import { digestOf, fileNameOf } from "./store-content.js";
+import { fileNameOf } from "./store-content.js";
 import { type Command, STEPS } from "./store-process.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const PROGRAM = fileURLToPath(new URL("store-process.ts", import.meta.url));
 const HOUR_MS = 3_600_000;
@@ -92,7 +93,7 @@ describe("loader/store with several processes", () => {
       all.map(fileNameOf).sort(),
     );
     for (const text of all)
-      expect(digestOf(readFileSync(filePathOf(text)))).toBe(digestOf(text));
+      expect(sha256(readFileSync(filePathOf(text)))).toBe(sha256(text));
   });
 
   it("keeps the most recent tag resolution, regardless of write order", async () => {
@@ -100,8 +101,8 @@ describe("loader/store with several processes", () => {
     const key = "ghcr.io/acme/greeter:v1";
     const atMs = Date.now();
     const write = { do: "write-pointer", cacheDir, key } as const;
-    const late = { ...write, digest: digestOf("late"), atMs };
-    const early = { ...write, digest: digestOf("early"), atMs: atMs - 1 };
+    const late = { ...write, digest: sha256("late"), atMs };
+    const early = { ...write, digest: sha256("early"), atMs: atMs - 1 };
 
     expect(await one.send(late)).toBe("written");
     expect(await two.send(early)).toBe("kept");
@@ -130,7 +131,7 @@ describe("loader/store with several processes", () => {
     for (const location of places) {
       const key = {
         location,
-        digest: digestOf("module"),
+        digest: sha256("module"),
         identity: "anonymous",
       };
       expect(await store.provedAt(key)).not.toBeNull();
@@ -179,10 +180,10 @@ describe("loader/store after a process was killed during a write", () => {
       const blobs = createBlobStore(options, manualClock(), logger);
       const pointers = createPointerStore(cacheDir, manualClock(), logger);
 
-      const blob = await blobs.find(digestOf(step), null);
+      const blob = await blobs.find(sha256(step), null);
       const pointer = await pointers.read(step);
 
-      const digest = digestOf(step);
+      const digest = sha256(step);
       const filePath = path.join(cacheDir, "blobs", fileNameOf(step));
       const sizeBytes = step.length;
       expect(blob).toEqual(isThere ? { digest, filePath, sizeBytes } : null);

@@ -6,8 +6,9 @@ import { createAccessStore } from "../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../src/loader/store/blob-store.js";
 import { createPointerStore } from "../../../src/loader/store/pointer-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
-import { chunksOf, digestOf } from "./store-content.js";
+import { chunksOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 /** The sync and rename calls, in order. */
 const operations = vi.hoisted((): string[] => []);
@@ -52,7 +53,7 @@ describe("loader/store durability across a power failure", () => {
       directory: kind,
       write: (cacheDir: string) =>
         createBlobStore({ cacheDir, kind }, manualClock(), logger).write(
-          digestOf("module"),
+          sha256("module"),
           chunksOf("mod", "ule"),
         ),
     })),
@@ -61,7 +62,7 @@ describe("loader/store durability across a power failure", () => {
       write: (cacheDir) =>
         createPointerStore(cacheDir, manualClock(), logger).write(
           "ghcr.io/acme/greeter:v1",
-          digestOf("manifest"),
+          sha256("manifest"),
           Date.now(),
         ),
     },
@@ -71,7 +72,7 @@ describe("loader/store durability across a power failure", () => {
         createAccessStore(cacheDir, manualClock(), logger).record(
           {
             location: "ghcr.io/acme/greeter",
-            digest: digestOf("module"),
+            digest: sha256("module"),
             identity: "anonymous",
           },
           Date.now(),

@@ -8,10 +8,10 @@ import {
 import path from "node:path";
 import { describe, expect, it } from "vitest";
 import { verifyFile } from "../../../src/loader/store/verified-file.js";
-import { digestOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
-const wanted = digestOf("right");
+const wanted = sha256("right");
 const nothing = () => undefined;
 
 describe("loader/store/verified-file", () => {
@@ -26,7 +26,7 @@ describe("loader/store/verified-file", () => {
       renameSync(next, file),
     );
 
-    expect(result).toEqual({ kind: "mismatch", got: digestOf("wrong") });
+    expect(result).toEqual({ kind: "mismatch", got: sha256("wrong") });
     expect(readFileSync(file, "utf8")).toBe("right");
   });
 

@@ -32,12 +32,12 @@ import {
   type Rig,
   redirectResponse,
 } from "../pulling.js";
-import { digestOf } from "../store/store-content.js";
 import {
   createCertificateAuthorities,
   type KeyPair,
 } from "../../support/harness/certificates.js";
 import { embeddedIpv4 } from "../reference/messages.js";
+import { sha256 } from "../../support/digest.js";
 
 const HEADERS = {
   accept: "a/b",
@@ -480,7 +480,7 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
         loading.advance(4_850);
         return redirectResponse(`${target.url}/x`);
       });
-      const source = pinned(`${registry.authority}/a/b`, digestOf("any"));
+      const source = pinned(`${registry.authority}/a/b`, sha256("any"));
 
       const error = await failureOf(pull(loading, source));
 
@@ -502,7 +502,7 @@ describe("loader/transport/redirects, through the loader: a failing redirect tar
     const messages: string[] = [];
 
     for (const name of ["one", "two"]) {
-      const source = pinned(`${registry.authority}/a/${name}`, digestOf("any"));
+      const source = pinned(`${registry.authority}/a/${name}`, sha256("any"));
       messages.push((await failureOf(pull(loading, source))).message);
     }
 

@@ -49,7 +49,7 @@ export function startCommand(
   const ended = once(child, "close").then(() => ({
     code: child.exitCode,
     stdout: output.stdout,
-    stderr: withoutProgress(output.stderr),
+    stderr: withoutTimings(output.stderr),
   }));
   return { child, output, ended };
 }
@@ -94,7 +94,7 @@ export async function shell(
     cwd,
     env: { ...process.env, ...env },
   });
-  return { code, output: withoutProgress(stdout) };
+  return { code, output: withoutTimings(stdout) };
 }
 
 /** Installs the built CLI as `<dir>/bin/function-wasm`, for the commands of the manual. */
@@ -108,6 +108,6 @@ export function installCli(dir: string): void {
 }
 
 /** Removes the CLI's progress and usage lines, which depend on the machine's load. */
-export function withoutProgress(stderr: string): string {
+export function withoutTimings(stderr: string): string {
   return stderr.replaceAll(/^[a-z ]+: (?:running for \d+ s|used): .*\n/gmu, "");
 }

@@ -13,7 +13,7 @@ import { project, useWorkspace } from "./workspace.js";
 import {
   type CommandOptions,
   type CommandResult,
-  withoutProgress,
+  withoutTimings,
 } from "./command.js";
 import { runCommander } from "./commander.js";
 
@@ -38,7 +38,7 @@ export function runInProcess(
     process.chdir(cwd);
     try {
       const result = await runCommander(add, args, stdin);
-      return { ...result, stderr: withoutProgress(result.stderr) };
+      return { ...result, stderr: withoutTimings(result.stderr) };
     } finally {
       process.chdir(previous);
     }

@@ -9,8 +9,9 @@ import {
   type ScriptedRegistry,
   startScriptedRegistry,
 } from "../../../support/harness/registry/scripted-registry.js";
-import { runModule, sha256, type World } from "../run-module.js";
+import { runModule, type World } from "../run-module.js";
 import { dirOf } from "../../../support/harness/workspace.js";
+import { sha256 } from "../../../support/digest.js";
 
 const WASM = Buffer.from("\0asm\x01\0\0\0 a module");
 const MANIFEST =

@@ -11,7 +11,8 @@ import {
 } from "../../../loader/oci/push-registry.js";
 import { composition, inputOf } from "../../../support/buckets.js";
 import { project, utf16, dirOf } from "../../../support/harness/workspace.js";
-import { runModule, sha256 } from "../run-module.js";
+import { runModule } from "../run-module.js";
+import { sha256 } from "../../../support/digest.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
 

@@ -18,6 +18,7 @@ import {
   scriptedSend,
   type ScriptedSend,
 } from "../scripted-send.js";
+import { deferred } from "../../../engine/fixtures.js";
 
 const BASIC = {
   kind: "basic",
@@ -791,14 +792,6 @@ async function failureOf(result: Promise<AuthorizedResponse>) {
     `${error.stack ?? ""}${String(error.cause)}${error.detail ?? ""}`,
   ).not.toMatch(SECRETS);
   return { code: error.code, message: textWithDetail(error) };
-}
-
-function deferred() {
-  let resolve: () => void = () => undefined;
-  const promise = new Promise<void>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
 }
 
 /** Runs pending microtasks and immediates. */

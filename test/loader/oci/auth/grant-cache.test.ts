@@ -6,6 +6,7 @@ import {
 } from "../../../../src/loader/oci/auth/grant-cache.js";
 import { refuse } from "../../../../src/loader/error.js";
 import { createRequestScope } from "../../../../src/common/request-scope.js";
+import { deferred } from "../../../engine/fixtures.js";
 
 const TOKEN_SERVER = "ghcr.io";
 
@@ -136,12 +137,4 @@ function grantOf(source: string, expiresAtMs = Infinity): Grant {
 
 function notCalled(): Promise<Grant> {
   return Promise.reject(new Error("started twice"));
-}
-
-function deferred() {
-  let resolve: (grant: Grant) => void = () => undefined;
-  const promise = new Promise<Grant>((settle) => {
-    resolve = settle;
-  });
-  return { promise, resolve };
 }

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { describe, expect, it } from "vitest";
 import {
   buildArtifact,
@@ -8,6 +7,7 @@ import {
 import { chooseLayers } from "../../../../src/loader/oci/images/layer.js";
 import { readImageManifest } from "../../../../src/loader/oci/images/image-manifest.js";
 import type { Digest } from "../../../../src/common/ports.js";
+import { sha256 } from "../../../support/digest.js";
 
 const CREATED = new Date("2023-11-14T22:13:20Z");
 const MODULE_DIGEST: Digest = `sha256:${"a1".repeat(32)}`;
@@ -164,8 +164,4 @@ function text(bytes: Uint8Array): string {
 
 function parsed(bytes: Uint8Array): unknown {
   return JSON.parse(text(bytes));
-}
-
-function sha256(content: string | Uint8Array): Digest {
-  return `sha256:${createHash("sha256").update(content).digest("hex")}`;
 }

@@ -13,7 +13,7 @@ import {
   UNAVAILABLE,
   WASM,
 } from "../../pulling.js";
-import { digestOf } from "../../store/store-content.js";
+import { sha256 } from "../../../support/digest.js";
 
 const RECHECK_MS = 600_000;
 /** Just past the 5 s for which failures are cached. */
@@ -50,7 +50,7 @@ describe("loader/oci/images: another server responds in place of the registry", 
       name: "a page with an unrelated digest header",
       respondTo: (): ScriptedResponse => ({
         ...page,
-        headers: { "docker-content-digest": digestOf("another") },
+        headers: { "docker-content-digest": sha256("another") },
       }),
     },
   ];

@@ -11,8 +11,8 @@ import { createAccessStore } from "../../../../src/loader/store/access-store.js"
 import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
 import { openScope } from "../../loading.js";
 import { manualClock, recordingLogger } from "../../store/fixtures.js";
-import { digestOf } from "../../store/store-content.js";
 import { tempDir } from "../../../support/harness/workspace.js";
+import { sha256 } from "../../../support/digest.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 const PULLER: Puller = {
@@ -26,8 +26,8 @@ const PULLER: Puller = {
   credential: null,
   identity: "anonymous",
 };
-const MODULE = { digest: digestOf("module"), sizeBytes: 6 };
-const MANIFEST = { digest: digestOf("manifest"), sizeBytes: 8 };
+const MODULE = { digest: sha256("module"), sizeBytes: 6 };
+const MANIFEST = { digest: sha256("manifest"), sizeBytes: 8 };
 
 describe("loader/oci/images/images", () => {
   it.each([
@@ -183,7 +183,7 @@ function annotated(moduleType: string): string {
 function fetched(text: string): FetchedManifest {
   return {
     bytes: Buffer.from(text),
-    digest: digestOf(text),
+    digest: sha256(text),
     contentType: OCI_MANIFEST,
     claimedDigest: null,
     usedCredential: false,

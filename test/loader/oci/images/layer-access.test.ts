@@ -3,8 +3,8 @@ import type { Digest } from "../../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import { pinned } from "../../loading.js";
 import { createRig, failureOf, pull, type Rig, WASM } from "../../pulling.js";
-import { digestOf } from "../../store/store-content.js";
 import { tar } from "../tar-writer.js";
+import { sha256 } from "../../../support/digest.js";
 
 const MANIFEST_TYPE = "application/vnd.oci.image.manifest.v1+json";
 
@@ -65,7 +65,7 @@ describe("loader/oci/images/layer-access: a forged manifest with a wrong layer s
       function imageBytes(digest: Digest): string {
         const layer = (mediaType: string, content: Uint8Array | string) => ({
           mediaType,
-          digest: digestOf(content),
+          digest: sha256(content),
           size: Buffer.byteLength(content),
         });
         const image = {
@@ -80,7 +80,7 @@ describe("loader/oci/images/layer-access: a forged manifest with a wrong layer s
           ],
         };
         const text = JSON.stringify(image);
-        expect(digestOf(text)).toBe(digest);
+        expect(sha256(text)).toBe(digest);
         return text;
       }
     },

@@ -22,12 +22,12 @@ import {
   PushRegistry,
   type Received,
   REPOSITORY,
-  sha256,
   STATE,
   Store,
   TOKEN,
 } from "../push-registry.js";
 import { tempDir } from "../../../support/harness/workspace.js";
+import { sha256 } from "../../../support/digest.js";
 
 /** Larger than one stream chunk. */
 const MODULE = Buffer.alloc(200_000, "module ");

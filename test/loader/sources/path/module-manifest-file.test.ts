@@ -1,5 +1,4 @@
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import {
   mkdirSync,
   renameSync,
@@ -11,7 +10,7 @@ import {
   writeFileSync,
 } from "node:fs";
 import path from "node:path";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import {
   LoaderError,
   type LoaderErrorCode,
@@ -28,6 +27,7 @@ import type {
 import { scopeFromSignal } from "../../../../src/common/request-scope.js";
 import { LINK_OUTSIDE, NUL_IN_PATH, PATH_OUTSIDE } from "./messages.js";
 import { tempDir } from "../../../support/harness/workspace.js";
+import { sha256 } from "../../../support/digest.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 65_536;
@@ -47,9 +47,6 @@ describe("loader/sources/path/module-manifest-file", () => {
     dir = path.join(root, "modules");
     mkdirSync(dir);
   });
-  afterEach(() => {
-    rmSync(root, { recursive: true });
-  });
 
   it("returns a file's bytes and digest", async () => {
     write("sub/wasmfn.yaml", "abi: 2\n");
@@ -59,7 +56,7 @@ describe("loader/sources/path/module-manifest-file", () => {
     expect(manifest).toEqual({
       form: "file",
       bytes: Buffer.from("abi: 2\n"),
-      digest: digestOf("abi: 2\n"),
+      digest: sha256("abi: 2\n"),
     });
   });
 
@@ -314,7 +311,7 @@ function found(content: string): ModuleFile {
   write("a.yaml", content);
   const filePath = path.join(dir, "a.yaml");
   return {
-    digest: digestOf(content),
+    digest: sha256(content),
     filePath,
     sizeBytes: statSync(filePath).size,
     description: "Path a.yaml",
@@ -337,8 +334,4 @@ function write(name: string, content: string): void {
 
 function textOf({ bytes }: ModuleManifestBytes): string {
   return Buffer.from(bytes).toString();
-}
-
-function digestOf(content: string): `sha256:${string}` {
-  return `sha256:${createHash("sha256").update(content).digest("hex")}`;
 }

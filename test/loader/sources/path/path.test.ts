@@ -1,5 +1,4 @@
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import {
   chmodSync,
   mkdirSync,
@@ -13,7 +12,7 @@ import {
 import { createServer } from "node:net";
 import path from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, it } from "vitest";
+import { beforeEach, describe, expect, it } from "vitest";
 import {
   LoaderError,
   type LoaderErrorCode,
@@ -23,6 +22,7 @@ import type { Clock, ModuleFile } from "../../../../src/common/ports.js";
 import { scopeFromSignal } from "../../../../src/common/request-scope.js";
 import { LINK_OUTSIDE, NUL_IN_PATH, PATH_OUTSIDE } from "./messages.js";
 import { tempDir } from "../../../support/harness/workspace.js";
+import { sha256 } from "../../../support/digest.js";
 
 const HOUR_MS = 3_600_000;
 const MAX_BYTES = 1000;
@@ -38,15 +38,12 @@ describe("loader/sources/path/path", () => {
     dir = path.join(root, "modules");
     mkdirSync(dir);
   });
-  afterEach(() => {
-    rmSync(root, { recursive: true });
-  });
 
   it("returns a file's digest, path, size and description", async () => {
     write("sub/greeter.wasm", "hello");
 
     expect(await resolve("sub/greeter.wasm")).toEqual({
-      digest: digestOf("hello"),
+      digest: sha256("hello"),
       filePath: path.join(dir, "sub/greeter.wasm"),
       sizeBytes: 5,
       description: "Path sub/greeter.wasm",
@@ -90,7 +87,7 @@ describe("loader/sources/path/path", () => {
         typeof modulePath === "string" ? modulePath : modulePath(),
       );
 
-      expect(found.digest).toBe(digestOf("a"));
+      expect(found.digest).toBe(sha256("a"));
     });
 
     it("a file of exactly the size limit", async () => {
@@ -112,8 +109,8 @@ describe("loader/sources/path/path", () => {
       rmSync(path.join(dir, "..v1"), { recursive: true });
       const after = await loader("a.wasm");
 
-      expect(before.digest).toBe(digestOf("one"));
-      expect(after.digest).toBe(digestOf("two"));
+      expect(before.digest).toBe(sha256("one"));
+      expect(after.digest).toBe(sha256("two"));
       expect(after.filePath).toBe(path.join(dir, "..v2/a.wasm"));
     });
 
@@ -129,8 +126,8 @@ describe("loader/sources/path/path", () => {
       renameSync(path.join(root, "next"), current);
       const after = await loader(path.join(current, "a.wasm"));
 
-      expect(before.digest).toBe(digestOf("one"));
-      expect(after.digest).toBe(digestOf("two"));
+      expect(before.digest).toBe(sha256("one"));
+      expect(after.digest).toBe(sha256("two"));
     });
   });
 
@@ -144,7 +141,7 @@ describe("loader/sources/path/path", () => {
         digests.push((await loader("a.wasm")).digest);
       }
 
-      expect(digests).toEqual(digests.map((_, i) => digestOf(String(i % 10))));
+      expect(digests).toEqual(digests.map((_, i) => sha256(String(i % 10))));
     });
 
     it("was rewritten and had its modification time restored", async () => {
@@ -159,8 +156,8 @@ describe("loader/sources/path/path", () => {
       utimesSync(path.join(dir, "a.wasm"), then, then);
       const after = await loader("a.wasm");
 
-      expect(before.digest).toBe(digestOf("a"));
-      expect(after.digest).toBe(digestOf("b"));
+      expect(before.digest).toBe(sha256("a"));
+      expect(after.digest).toBe(sha256("b"));
     });
 
     it("was removed", async () => {
@@ -508,8 +505,4 @@ function mkdir(name: string): string {
   const made = path.join(root, name);
   mkdirSync(made);
   return made;
-}
-
-function digestOf(content: string): string {
-  return `sha256:${createHash("sha256").update(content).digest("hex")}`;
 }

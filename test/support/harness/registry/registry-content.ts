@@ -1,6 +1,5 @@
-import { createHash } from "node:crypto";
-
 import type { Digest } from "../../../../src/common/ports.js";
+import { sha256 } from "../../digest.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
 
@@ -61,7 +60,7 @@ export function createRegistryContent(): RegistryContent {
 
   const content: RegistryContent = {
     addBlob(bytes) {
-      const digest = digestOf(bytes);
+      const digest = sha256(bytes);
       const mediaType = "application/octet-stream";
       blobs.set(digest, { bytes, digest, mediaType });
       return digest;
@@ -71,7 +70,7 @@ export function createRegistryContent(): RegistryContent {
         manifest instanceof Uint8Array
           ? manifest
           : Buffer.from(JSON.stringify(manifest));
-      const digest = digestOf(bytes);
+      const digest = sha256(bytes);
       const stored = {
         bytes,
         digest,
@@ -111,7 +110,7 @@ export function createRegistryContent(): RegistryContent {
       return {
         manifestDigest: content.addManifest(repository, image, tag),
         layerDigest: layer.digest,
-        moduleDigest: digestOf(wasm),
+        moduleDigest: sha256(wasm),
       };
     },
     blob: (digest) => blobs.get(digest) ?? null,
@@ -129,8 +128,4 @@ function mediaTypeIn(
   if (manifest instanceof Uint8Array) return OCI_MANIFEST;
   const { mediaType } = manifest;
   return typeof mediaType === "string" ? mediaType : OCI_MANIFEST;
-}
-
-function digestOf(bytes: Uint8Array): Digest {
-  return `sha256:${createHash("sha256").update(bytes).digest("hex")}`;
 }
