@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import { writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
@@ -11,6 +10,7 @@ import {
 } from "../../support/harness/registry/scripted-registry.js";
 import type { Step } from "../../support/harness/steps.js";
 import { usePrograms } from "../../support/harness/programs.js";
+import { sha256 } from "../../support/digest.js";
 
 type Source = (wasm: Uint8Array) => Promise<Step["module"]> | Step["module"];
 
@@ -37,7 +37,7 @@ describe("engine/compile/incremental-cache", () => {
       registry.intercept(({ path }) =>
         path === location ? { status: 200, body } : "pass",
       );
-      const digest = `sha256:${createHash("sha256").update(body).digest("hex")}`;
+      const digest = sha256(body);
       return { type: "HTTP", http: { url: registry.url + location, digest } };
     };
 

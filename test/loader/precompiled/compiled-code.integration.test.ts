@@ -1,9 +1,4 @@
-import {
-  createHash,
-  generateKeyPairSync,
-  type KeyObject,
-  sign,
-} from "node:crypto";
+import { generateKeyPairSync, type KeyObject, sign } from "node:crypto";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -31,6 +26,7 @@ import { startScriptedRegistry } from "../../support/harness/registry/scripted-r
 import type { Program } from "../../support/harness/programs.js";
 import { usePrograms } from "../../support/harness/programs.js";
 import { runCli } from "../../support/harness/command.js";
+import { sha256 } from "../../support/digest.js";
 
 const GREETING = "hello world";
 const USED = "using precompiled code";
@@ -176,7 +172,7 @@ describe.skipIf(!haveDockerRegistry())(
       const manifest = (await get(manifestPath, MANIFEST)) as CodeManifest;
       edit(manifest);
       const text = JSON.stringify(manifest);
-      const digest = `sha256:${createHash("sha256").update(text).digest("hex")}`;
+      const digest = sha256(text);
       await put(`${repository}/manifests/${digest}`, MANIFEST, manifest);
       await put(path, INDEX, {
         ...{ schemaVersion: 2, mediaType: INDEX },

@@ -1,4 +1,3 @@
-import { createHash } from "node:crypto";
 import {
   copyFileSync,
   lstatSync,
@@ -14,6 +13,7 @@ import path from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
 import { createTestLoader, openScope } from "../loading.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 const MIB = 1024 * 1024;
 const HOUR_MS = 3_600_000;
@@ -200,7 +200,7 @@ async function start({
 function write(name: string, letter: string, sizeBytes = MIB): string {
   const content = letter.repeat(sizeBytes);
   writeFileSync(path.join(moduleDir, name), content);
-  return `sha256:${createHash("sha256").update(content).digest("hex")}`;
+  return sha256(content);
 }
 
 /** The paths of all stored records. */

@@ -1,5 +1,4 @@
 import { execFileSync } from "node:child_process";
-import { createHash } from "node:crypto";
 import {
   appendFileSync,
   type BigIntStats,
@@ -15,6 +14,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import { fileStateKey, hashFile } from "../../../src/loader/store/hash-file.js";
 import { nextFileRead } from "../../support/file-reads.js";
 import { tempDir } from "../../support/harness/workspace.js";
+import { sha256 } from "../../support/digest.js";
 
 /** Large enough that a test can act while the file is being hashed. */
 const LARGE_BYTES = 128 * 1024 * 1024;
@@ -36,7 +36,7 @@ describe("loader/store/hash-file", () => {
 
       const result = await hashFile(file, stats(), never());
 
-      const want = `sha256:${createHash("sha256").update(content).digest("hex")}`;
+      const want = sha256(content);
       expect(result).toEqual({ kind: "ok", digest: want });
     },
   );
