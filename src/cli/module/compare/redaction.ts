@@ -15,7 +15,7 @@ import type { Sample } from "./samples/samples.js";
 
 export type Redact = (text: string) => string;
 
-/** The parts of a request that the files supplied. Only they can have secrets that the sample lacks. */
+/** The credentials and required resources of a request, whose secrets the sample may lack. */
 export function suppliedPart(request: RunFunctionRequest): RunFunctionRequest {
   return create(RunFunctionRequestSchema, {
     credentials: request.credentials,
