@@ -133,6 +133,8 @@ Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation tim
 Nothing is published if wasmfn.yaml was edited after the build copied it to out/.
 With --pin, nothing is published if no step uses the reference or a file is not writable.
 --replace moves each step's input to config, and keeps the rest of the file, in YAML or JSON.
+An export from kubectl loses resourceVersion and the other fields that the API server sets, and
+--replace saves its old steps in <file>.before-<function> for a rollback.
 
 Examples:
   function-wasm module push out/greeter.wasm ghcr.io/acme/greeter:v1

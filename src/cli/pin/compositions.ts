@@ -14,8 +14,10 @@ import { selectByInput, type StepSelector } from "../files/objects/steps.js";
 import { INPUTS } from "../files/directories/wanted.js";
 import { STDIN } from "../files/stdin.js";
 import { applyEdits } from "../files/yaml/text-edits.js";
+import { applyWarnings } from "./apply-warnings.js";
 import { digestEdits } from "./digest-edits.js";
-import { excludeFlag } from "./findings.js";
+import { withoutServerFields } from "./exports.js";
+import { excludeFlag, printWarning } from "./findings.js";
 import {
   findModules,
   type FoundModules,
@@ -156,7 +158,7 @@ async function namesInputApi(file: string): Promise<boolean> {
 }
 
 /**
- * Writes digests into the files and preserves everything else.
+ * Writes digests into the files and preserves everything else, except the server's fields of an export.
  * @param digestOf returns null to leave a module unchanged
  * @param flag the files' label in error messages
  * @param inRef whether a module without a digest gets it in `ref` rather than `expectedDigest`
@@ -169,14 +171,20 @@ export async function writeDigests(
   flag: string,
   inRef = false,
 ): Promise<void> {
-  const changes = files
-    .map(({ file, modules }) => {
-      const wanted = modules.map((module) => digestOf(module));
-      const text = withDigests(file, modules, wanted, selector, parsers, inRef);
-      return { file, text };
-    })
-    .filter(({ file, text }) => text !== file.text);
+  const changes: { file: TextFile; text: string }[] = [];
+  const warnings: string[] = [];
+  for (const { file, modules } of files) {
+    const wanted = modules.map((module) => digestOf(module));
+    const objects = modules
+      .filter((_, index) => wanted[index] !== null)
+      .map(({ container }) => container);
+    const pinned = withDigests(file, modules, wanted, selector, parsers, inRef);
+    if (pinned === file.text) continue;
+    changes.push({ file, text: withoutServerFields(file.name, pinned) });
+    warnings.push(...applyWarnings(file.name, objects));
+  }
   if (changes.length > 0) await replaceTexts(changes, flag);
+  for (const warning of warnings) printWarning(warning);
 }
 
 /**

@@ -10,6 +10,7 @@ import {
   readStreamText,
 } from "../files/text.js";
 import {
+  type OutputContent,
   type OutputFile,
   requireWritable,
   writeOutputFiles,
@@ -62,12 +63,14 @@ export async function requireReplaceable(
 /**
  * Rewrites each file atomically, preserving its encoding and mode.
  * @param flag the files' label in error messages
+ * @param backups more files, which are written first
  * @throws FileError file-invalid if another process has modified a file; no file is changed in that
  * case
  */
 export async function replaceTexts(
   changes: readonly { readonly file: TextFile; readonly text: string }[],
   flag: string,
+  backups: readonly OutputContent[] = [],
 ): Promise<void> {
   await requireReplaceable(
     changes.map(({ file }) => file),
@@ -81,7 +84,7 @@ export async function replaceTexts(
     })),
   );
   await writeOutputFiles(
-    contents,
+    [...backups, ...contents],
     () => undefined,
     async () => {
       for (const { file } of changes) await requireUnchanged(file);

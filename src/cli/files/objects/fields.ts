@@ -90,9 +90,9 @@ export function fieldList(paths: readonly string[], maxPaths?: number): string {
 }
 
 /** Copies an object without one member. */
-export function without(object: JsonObject, name: string): JsonObject {
+export function without(object: JsonObject, ...names: string[]): JsonObject {
   return Object.fromEntries(
-    Object.entries(object).filter(([key]) => key !== name),
+    Object.entries(object).filter(([key]) => !names.includes(key)),
   );
 }
 

@@ -52,6 +52,33 @@ export function fieldOf(
   };
 }
 
+/** Removes fields from a map that also has others. The caller must check the result. */
+export function removalEdits(
+  text: string,
+  { map, offsetOf }: ObjectSource,
+  names: readonly string[],
+): Edit[] {
+  const fields = map.items.map(({ key, value }) => ({
+    isRemoved: isScalar(key) && names.includes(String(key.value)),
+    start: offsetOf(key.range[0]),
+    end: offsetOf((value ?? key).range[1]),
+  }));
+  const lastKept = fields.findLastIndex(({ isRemoved }) => !isRemoved);
+  return fields.flatMap(({ isRemoved, start, end }, index): Edit[] => {
+    if (!isRemoved) return [];
+    if (!map.flow) {
+      const { at, lineBreak } = lineEnd(text, end);
+      return [
+        { start: lineStart(text, start), end: at + lineBreak.length, text: "" },
+      ];
+    }
+    // Remove the comma after the field, or the one before it at the end of the map.
+    return index < lastKept
+      ? [{ start, end: fields[index + 1]?.start ?? end, text: "" }]
+      : [{ start: fields[index - 1]?.end ?? start, end, text: "" }];
+  });
+}
+
 export function lastField({ map, offsetOf }: ObjectSource): FieldSpans {
   const { key = map, value } = map.items.at(-1) ?? {};
   const span = spanOf((value ?? key).range, offsetOf);

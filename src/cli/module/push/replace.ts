@@ -10,6 +10,7 @@ import {
 } from "../../../admission/index.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
 import type { Digest, OciReference } from "../../../common/ports.js";
+import { warningText } from "../../common/diagnostics.js";
 import { envFields } from "../../common/env-option.js";
 import type { Print } from "../../common/exit-code.js";
 import type { Pair } from "../../common/options.js";
@@ -20,7 +21,12 @@ import { FileError } from "../../files/error.js";
 import { withFlagPrefix } from "../../files/flag-prefix.js";
 import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
 import { isWasmInput } from "../../files/objects/steps.js";
+import {
+  type OutputContent,
+  requireWritable,
+} from "../../files/output-file.js";
 import { fileLabel, refuseStdin } from "../../files/stdin.js";
+import { applyWarnings } from "../../pin/apply-warnings.js";
 import {
   readTextFile,
   replaceTexts,
@@ -29,9 +35,11 @@ import {
 } from "../../pin/text-file.js";
 import { matchesFunction } from "../../pipeline/functions.js";
 import { requiredCredentials } from "../shared/grant-rules.js";
+import { shellWord } from "../shared/shell-word.js";
 import { literalVariables, switchedInput } from "../shared/switched-input.js";
 import { moduleObject } from "../shared/yaml-snippets.js";
 import { credentialsExample } from "../step/module-step.js";
+import { rollbackFileOf } from "./rollback-file.js";
 import {
   readStepsFile,
   type StepsFile,
@@ -53,6 +61,7 @@ export interface Replacement extends ReplaceOptions {
   readonly files: readonly (StepsFile & TextFile)[];
   /** The steps that an earlier run has switched. */
   readonly switched: readonly WrittenStep[];
+  readonly rollbackFiles: readonly OutputContent[];
 }
 
 const FLAG = "--pin";
@@ -94,7 +103,14 @@ export async function findReplacement(
       `${converted.where} runs a module already, expected the name of a container's function`,
     );
   await requireReplaceable(files, FLAG);
-  return { ...options, files, ref, switched };
+  const rollbackFiles: OutputContent[] = [];
+  for (const file of files) {
+    const rollback = await rollbackFileOf(file, options.replace);
+    if (rollback === null) continue;
+    await requireWritable(rollback.file);
+    rollbackFiles.push(rollback);
+  }
+  return { ...options, files, ref, switched, rollbackFiles };
 }
 
 /**
@@ -137,7 +153,7 @@ export async function writeReplacement(
   digest: Digest,
   print: Print,
 ): Promise<void> {
-  const { env = [], files, functionName, replace } = replacement;
+  const { env = [], files, functionName, replace, rollbackFiles } = replacement;
   if (files.length === 0) {
     print(`no step calls ${quoted(replace)} any more`);
     return;
@@ -149,6 +165,7 @@ export async function writeReplacement(
       text: switchedText(file, functionName, inputOf),
     })),
     FLAG,
+    rollbackFiles,
   );
   const names = literalVariables(env, manifest).map(([name]) => name);
   for (const { input, where } of files.flatMap((file) => file.steps)) {
@@ -160,6 +177,16 @@ export async function writeReplacement(
     ];
     print(`${where}: ${changes.join("; ")}`);
   }
+  for (const { name, steps } of files) {
+    const objects = steps.map(({ container }) => container);
+    for (const warning of applyWarnings(name, objects))
+      print(warningText(warning));
+  }
+  if (rollbackFiles.length === 0) return;
+  const flags = rollbackFiles.map(
+    ({ file }) => `--filename ${shellWord(file.path)}`,
+  );
+  print(`to roll back, run: kubectl apply ${flags.join(" ")}`);
 }
 
 async function readFiles(

@@ -1,6 +1,4 @@
 /** Finds the steps of a file that call a function, and rewrites them. */
-import { isDeepStrictEqual } from "node:util";
-
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { createSkipCounter } from "../../files/directories/skipped.js";
@@ -15,8 +13,10 @@ import {
 } from "../../files/objects/fields.js";
 import { credentialsOf, findContainers } from "../../files/objects/steps.js";
 import { fileLabel } from "../../files/stdin.js";
+import { hasOnlyChanges } from "../../files/yaml/check-edits.js";
 import { applyEdits } from "../../files/yaml/text-edits.js";
 import { type ObjectSource, readYaml } from "../../files/yaml/yaml.js";
+import { withoutServerFields } from "../../pin/exports.js";
 import { locationText } from "../../pin/named-modules.js";
 import { stepEdits } from "./step-edits.js";
 
@@ -36,6 +36,8 @@ export interface WrittenStep {
   readonly credentials: ReadonlySet<string>;
   readonly object: JsonObject;
   readonly source: ObjectSource;
+  /** The Composition or Operation that has the step. */
+  readonly container: JsonObject;
 }
 
 /** @throws FileError file-invalid */
@@ -49,10 +51,12 @@ export function readStepsFile(name: string, text: string): StepsFile {
     .filter(
       ({ object }) => member(object, "kind").value !== "CompositionRevision",
     )
-    .flatMap(({ pipeline }) =>
-      pipeline ? list(member(pipeline.spec, "pipeline")) : [],
-    );
-  const steps = fields.flatMap((field): WrittenStep[] => {
+    .flatMap(({ object, pipeline }) => {
+      const container = objectOrEmpty(object.value);
+      const items = pipeline ? list(member(pipeline.spec, "pipeline")) : [];
+      return items.map((field) => ({ container, field }));
+    });
+  const steps = fields.flatMap(({ container, field }): WrittenStep[] => {
     const object = objectOrEmpty(field.value);
     const source = sources.get(object);
     if (source === undefined) return [];
@@ -70,6 +74,7 @@ export function readStepsFile(name: string, text: string): StepsFile {
         credentials: credentialsOf(field),
         object,
         source,
+        container,
       },
     ];
   });
@@ -77,7 +82,7 @@ export function readStepsFile(name: string, text: string): StepsFile {
 }
 
 /**
- * Returns the file's text with its `steps` switched to function-wasm.
+ * Returns the file's text with its `steps` switched to function-wasm, ready for `kubectl apply`.
  * @throws FileError file-invalid if that would change any other value
  */
 export function switchedText(
@@ -100,23 +105,10 @@ export function switchedText(
       },
     ]),
   );
-  const expected = JSON.stringify(
-    documents,
-    (_, value: unknown) => switched.get(value) ?? value,
-  );
-  if (isDeepStrictEqual(JSON.parse(expected), JSON.parse(jsonOf(result))))
-    return result;
+  if (hasOnlyChanges(result, documents, switched))
+    return withoutServerFields(name, result);
   throw new FileError(
     "file-invalid",
     `${fileLabel(name)}: cannot switch the steps without changing other values: expected no anchor or merge key (<<) that shares a step's fields with anything else`,
   );
-}
-
-function jsonOf(text: string): string {
-  try {
-    return JSON.stringify(readYaml(text, "").map(({ value }) => value));
-  } catch (thrown) {
-    if (thrown instanceof FileError) return "null";
-    throw thrown;
-  }
 }

@@ -16,6 +16,9 @@ import { sha256 } from "../../../support/digest.js";
 
 const OLD = `sha256:${"0".repeat(64)}`;
 
+const EXPORTED = { name: "shop", resourceVersion: "4711", uid: "0-1" };
+const HELM = { annotations: { "meta.helm.sh/release-name": "apis" } };
+
 let store;
 let registry;
 
@@ -50,6 +53,21 @@ describe("cli/module/push --pin", () => {
     expect(await readFile(join(dir, "b.yaml"), "utf8")).toBe(
       input(`v1@${digest}`),
     );
+  });
+
+  it("removes the server's fields from an export, and names its manager", async () => {
+    const pipeline = [{ step: "a", input: parse(input("v1")) }];
+    const metadata = { ...EXPORTED, ...HELM };
+    const dir = dirOf({
+      "greeter.wasm": "\0asm\x01\0\0\0",
+      "a.yaml": stringify({ ...composition({}), metadata, spec: { pipeline } }),
+    });
+
+    const { stderr } = await push(dir, "a.yaml");
+
+    const written = parse(await readFile(join(dir, "a.yaml"), "utf8"));
+    expect(written.metadata).toEqual({ name: "shop", ...HELM });
+    expect(stderr).toContain('managed by the Helm release "apis"');
   });
 
   it("publishes nothing when no step uses the reference", async () => {
@@ -171,6 +189,31 @@ describe("cli/module/push --replace", () => {
       "edit its env",
     );
     expect(await read("a.yaml")).toEqual(written);
+    await expect(read("a.yaml.before-hello")).rejects.toThrow("ENOENT");
+  });
+
+  it("saves a rollback file for each function that it replaces in an export", async () => {
+    const second = { ...STEP, ...OTHER };
+    const original = {
+      ...of(STEP, second),
+      metadata: { name: "shop", ...HELM },
+    };
+    const { read, replace } = setUp({
+      "apis/a.yaml": { ...original, metadata: { ...EXPORTED, ...HELM } },
+    });
+
+    const { stderr } = await replace(ARGS);
+    const switched = await read("a.yaml");
+    await replace(ARGS);
+    await replace(ARGS.replace("hello", "ready"));
+
+    expect(stderr).toContain('managed by the Helm release "apis"');
+    expect(stderr).toMatch(
+      /to roll back, run: kubectl apply --filename \S+a\.yaml\.before-hello\n/u,
+    );
+    expect(JSON.parse(switched).metadata).toEqual(original.metadata);
+    expect(JSON.parse(await read("a.yaml.before-hello"))).toEqual(original);
+    expect(await read("a.yaml.before-ready")).toEqual(switched);
   });
 
   it.each([
