@@ -569,6 +569,8 @@ export interface Metrics {
   policyReloaded(result: "ok" | "error"): void;
   /** Records a reload of the server's TLS certificates. */
   certificatesReloaded(result: "ok" | "error"): void;
+  /** Records whether the server uses the current content of a file. */
+  trustReloaded(file: TrustFile, result: "ok" | "error"): void;
   /** Records the result of checking a module against the signed module manifests. */
   presenceDecided(
     outcome:
@@ -633,3 +635,14 @@ export interface RequestHashes {
   readonly observed: string;
   readonly input: string;
 }
+
+/** The files that grant trust, besides the operator policy and the server's TLS files. */
+export type TrustFile =
+  | "artifact-key"
+  | "compiled-code-keys"
+  | "cosign"
+  | "egress-ca"
+  | "registry-ca"
+  | "registry-logins"
+  | "signed-manifest-keys"
+  | "system-ca";

@@ -10,6 +10,8 @@ export interface ModuleLease {
   readonly description: string;
   /** 1 = WASI preview 1 core module, 2 = component. */
   readonly abi: 1 | 2;
+  /** The fingerprint of the key that signed the precompiled code; null = compiled locally. */
+  readonly signedBy: string | null;
   /**
    * Set for baseline code that is being replaced. Waits for the optimized code and leases it, or
    * resolves to null if its compile failed.
@@ -47,6 +49,10 @@ export class EngineLease implements ModuleLease {
 
   get abi(): 1 | 2 {
     return this.#stored.module.abi === 1 ? 1 : 2;
+  }
+
+  get signedBy(): string | null {
+    return this.#stored.signedBy;
   }
 
   get module(): NativeModule {

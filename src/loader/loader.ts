@@ -212,7 +212,13 @@ export function createLoader(
   });
   const ociParts = {
     images,
-    credentials: createCredentials({ ...options, clock, logger }),
+    credentials: createCredentials({
+      ...options,
+      clock,
+      logger,
+      onReload: (result) => metrics.trustReloaded("registry-logins", result),
+    }),
+    logger,
     layers: createLayerAccess(registry, proofs, resolveBudgetMs, clock),
     code:
       codeKeys && createCodeFinder(registry, () => codeKeys.current(), clock),

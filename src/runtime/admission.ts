@@ -10,7 +10,8 @@ import {
   createGate,
   openPresence,
 } from "../admission/signed-manifests/index.js";
-import type { DialRules, SourceParsers } from "../common/ports.js";
+import type { DialRules, SourceParsers, TrustFile } from "../common/ports.js";
+import type { Environment } from "../config/config.js";
 import {
   type CodeKey,
   watchCodeKeys,
@@ -19,7 +20,7 @@ import {
   readTrust,
   type Trust,
 } from "../loader/index.js";
-import type { WatchedValue } from "../util/watched-file.js";
+import type { Reloading, WatchedValue } from "../util/watched-file.js";
 import type { Profile, Watcher } from "./profiles.js";
 import {
   codeKeysFile,
@@ -29,6 +30,7 @@ import {
   signatureFlags,
   trustFiles,
 } from "./settings.js";
+import { watchStartupFiles } from "./startup-files.js";
 
 type Current<T> = Pick<WatchedValue<T>, "current">;
 type Watched = Omit<WatchedValue<unknown>, "current">;
@@ -47,11 +49,13 @@ interface OpenAdmission {
  */
 export async function openAdmission(
   settings: Settings,
-  { audit, grantsAll, logger, metrics, watcher }: Profile,
+  env: Environment,
+  profile: Profile,
   parsers: SourceParsers,
   policies: PolicyEngine,
   onCodeKeysChange: () => void,
 ): Promise<OpenAdmission> {
+  const { audit, grantsAll, logger, metrics, watcher } = profile;
   const flags = signatureFlags(settings);
   const signed = presenceSettings(settings, watcher !== null);
 
@@ -74,7 +78,12 @@ export async function openAdmission(
     watched.push(followed);
     return followed;
   }
+  function reloading(file: TrustFile, watch: Reloading["watch"]): Reloading {
+    return { watch, onReload: (result) => metrics.trustReloaded(file, result) };
+  }
 
+  if (watcher !== null)
+    watched.push(...(await watchStartupFiles(settings, env, watcher, profile)));
   const operatorPolicy = await open(
     settings.sandboxPolicyFile,
     (file) => compileOperatorPolicy(file, policies),
@@ -89,12 +98,18 @@ export async function openAdmission(
       }),
   );
   const trust = await open(trustFiles(settings), readTrust, (files, watch) =>
-    watchTrust(files, watch, logger),
+    watchTrust(files, reloading("cosign", watch), logger),
   );
   const codeKeys = await open(
     codeKeysFile(settings),
     readCodeKeys,
-    (file, watch) => watchCodeKeys(file, watch, onCodeKeysChange, logger),
+    (file, watch) =>
+      watchCodeKeys(
+        file,
+        reloading("compiled-code-keys", watch),
+        onCodeKeysChange,
+        logger,
+      ),
   );
   const presence =
     signed &&
@@ -104,6 +119,8 @@ export async function openAdmission(
       logger,
       writes: watcher !== null,
       moduleDir: settings.moduleDir,
+      onKeysReload: (result) =>
+        metrics.trustReloaded("signed-manifest-keys", result),
       onStates(counts) {
         for (const [state, count] of counts)
           metrics.signedManifests(state, count);

@@ -131,6 +131,7 @@ export async function createRuntime(
       logger.warn({ remark }, "--own-repository includes a public registry");
     const opened = await openAdmission(
       settings,
+      env,
       profile,
       parsers,
       policies,

@@ -33,6 +33,7 @@ export const noMetrics: Metrics = {
   egressEnded: () => undefined,
   policyReloaded: () => undefined,
   certificatesReloaded: () => undefined,
+  trustReloaded: () => undefined,
   presenceDecided: () => undefined,
   signedManifests: () => undefined,
   clientRefused: () => undefined,

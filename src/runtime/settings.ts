@@ -29,6 +29,7 @@ import {
 import type { Clock, ModuleSource, SourceParsers } from "../common/ports.js";
 import { readProxyBypass } from "../util/proxies.js";
 import { createTrustContext } from "../util/trusted-cas.js";
+import { certificatesIn, readPem } from "../util/formats/pem.js";
 import { asUtf8 } from "../util/formats/utf8.js";
 
 /** A command's configuration, and where each value came from. */
@@ -331,8 +332,11 @@ export function requireModuleDir({ moduleDir, origin }: Settings): void {
 /** Larger than the bundle of all public CAs. */
 const maxCaBytes = 1024 * 1024;
 
-/** @param flag the prefix for error messages */
-function readCa(file: string, flag: string): string {
+/**
+ * @param flag the prefix for error messages
+ * @throws ConfigError flag-invalid
+ */
+export function readCa(file: string, flag: string): string {
   const refuse = (reason: string, cause?: unknown) =>
     new ConfigError("flag-invalid", `${flag}: ${reason}`, { cause });
   let pem: string;
@@ -341,28 +345,25 @@ function readCa(file: string, flag: string): string {
   } catch (cause) {
     throw refuse(errorText(cause), cause);
   }
+  const bundle = readPem(pem);
+  const certificates = certificatesIn(bundle);
   try {
     // Parse now: an invalid certificate would later either fail every connection or be silently
     // ignored.
-    for (const [certificate] of pem.matchAll(certificatePattern))
-      new X509Certificate(certificate);
+    for (const certificate of certificates) new X509Certificate(certificate);
     createSecureContext({ ca: pem });
   } catch (cause) {
     throw refuse(`${file} does not parse: ${errorText(cause)}`, cause);
   }
-  const found = [...pem.matchAll(certificatePattern)].length;
-  if (found === 0)
+  if (certificates.length === 0)
     throw refuse(`expected certificates in PEM in ${file}, got none`);
   // Other PEM blocks and truncated certificates would be silently ignored.
-  if (found !== pem.split("-----BEGIN ").length - 1)
+  if (certificates.length !== bundle.blocks.length + bundle.damaged.length)
     throw refuse(
       `expected nothing but certificates in PEM in ${file}, got a truncated certificate or other data`,
     );
   return pem;
 }
-
-const certificatePattern =
-  /-----BEGIN CERTIFICATE-----[\s\S]*?-----END CERTIFICATE-----/g;
 
 /** The size of the HMAC's output. */
 const minKeyBytes = 32;

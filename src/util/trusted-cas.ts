@@ -1,15 +1,13 @@
 import { X509Certificate } from "node:crypto";
-import { readdirSync } from "node:fs";
+import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
 import tls, { type SecureContext } from "node:tls";
 
 import type { Clock } from "../common/ports.js";
 import { readBoundedFileSync } from "./bounded-file.js";
+import { certificatesIn, readPem } from "./formats/pem.js";
 
 type Environment = Readonly<Record<string, string | undefined>>;
-
-const PEM_CERTIFICATE =
-  /-----BEGIN CERTIFICATE-----[^-]*-----END CERTIFICATE-----/gu;
 
 /** The locations that Go's crypto/x509 reads on Linux. Only the first bundle that exists is used. */
 const SYSTEM_BUNDLES = [
@@ -44,15 +42,36 @@ export function createTrustContext(
     return true;
   };
   const added = [pem, ...readSystemBundles(env)].flatMap((bundle) =>
-    preferCurrent(
-      (bundle.match(PEM_CERTIFICATE) ?? []).filter(isNew),
-      clock.nowMs(),
-    ),
+    preferCurrent(certificatesIn(readPem(bundle)).filter(isNew), clock.nowMs()),
   );
   return tls.createSecureContext({
     ca: [...builtIn, ...added],
     allowPartialTrustChain: true,
   });
+}
+
+/**
+ * The paths at which an operator can change the default CAs: the system's bundle, and the files and
+ * directories that environment variables name.
+ */
+export function configuredCaPaths(env: Environment): string[] {
+  const {
+    NODE_EXTRA_CA_CERTS = "",
+    SSL_CERT_DIR = "",
+    SSL_CERT_FILE = "",
+  } = env;
+  const directories = SSL_CERT_DIR.split(path.delimiter);
+  return [
+    NODE_EXTRA_CA_CERTS,
+    ...(SSL_CERT_FILE ? [SSL_CERT_FILE] : SYSTEM_BUNDLES.filter(existsSync)),
+    ...directories,
+    ...directories.flatMap(filesIn),
+  ].filter((name) => name !== "");
+}
+
+/** The content of {@link configuredCaPaths}, as one bundle. */
+export function readConfiguredCas(env: Environment): string {
+  return configuredCaPaths(env).map(readOrEmpty).join("\n");
 }
 
 /**

@@ -11,11 +11,21 @@ export interface WatchedValue<T> {
   close(): void;
 }
 
-export interface WatchOptions<T> {
-  /** Loads the value. Throws if the files are unreadable or invalid. */
-  readonly read: () => Promise<T>;
-  /** Calls `listener` when a file may have changed. Returns a function that stops watching. */
-  readonly watch: (listener: () => void) => () => void;
+/** How files are watched, and where the result of each reload is reported. */
+export interface Reloading {
+  /** Calls `listener` when the file may have changed. Returns a function that stops watching. */
+  readonly watch: (file: string, listener: () => void) => () => void;
+  /** Feeds the alert for a server that no longer matches its files. */
+  readonly onReload: (result: "ok" | "error") => void;
+}
+
+export interface WatchOptions<T> extends Reloading {
+  readonly files: readonly string[];
+  /**
+   * Loads the value. Throws if the files are unreadable or invalid.
+   * @param last the value in effect; null on the first call
+   */
+  readonly read: (last: T | null) => Promise<T>;
   readonly isSame: (next: T, last: T) => boolean;
   /** Called before a new value takes effect. Throw to reject the value. */
   readonly onNext: (next: T, last: T) => void;
@@ -34,19 +44,21 @@ export async function loadAndWatch<T>(
   options: WatchOptions<T>,
 ): Promise<WatchedValue<T>> {
   const { isSame, onFailure, onNext, read, retryAfterMs = 5_000 } = options;
-  let last = await read();
+  let last = await read(null);
   let failures = 0;
   let retry: NodeJS.Timeout | undefined;
 
   async function reloadNow(): Promise<void> {
     clearTimeout(retry);
     try {
-      const next = await read();
+      const next = await read(last);
       if (isSame(next, last) && failures === 0) return;
       onNext(next, last);
       last = next;
       failures = 0;
+      options.onReload("ok");
     } catch (thrown) {
+      options.onReload("error");
       onFailure(thrown);
       // Retry, because a transient failure is not followed by another change event.
       const waitMs = Math.min(retryAfterMs * 2 ** failures, MAX_RETRY_MS);
@@ -58,14 +70,16 @@ export async function loadAndWatch<T>(
   // Reloads are serialized, so that an older value never replaces a newer one.
   let reading = Promise.resolve();
   const reload = () => (reading = reading.then(reloadNow));
-  const stopWatching = options.watch(() => void reload());
+  const stops = options.files.map((file) =>
+    options.watch(file, () => void reload()),
+  );
   // Catch changes made between the first read and the start of the watch.
   await reload();
   return {
     current: () => last,
     reload,
     close() {
-      stopWatching();
+      for (const stop of stops) stop();
       clearTimeout(retry);
     },
   };

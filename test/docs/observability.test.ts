@@ -216,7 +216,7 @@ describe("docs/observability/grafana-dashboard.json", () => {
         // A legend can use only labels that the aggregation keeps, or that the scraper adds.
         const legend = [...legendFormat.matchAll(/\{\{(\w+)\}\}/g)];
         const named = legend.map(([, label]) => label);
-        const available = /\bsum\b/.test(expr) ? labels : targetLabels;
+        const available = /\b(?:sum|min)\b/.test(expr) ? labels : targetLabels;
         expect(available).toEqual(expect.arrayContaining(named));
         expect(legendFormat).not.toBe("");
       }
@@ -275,7 +275,7 @@ describe("charts/function-wasm/files/prometheus-alerts.yaml", () => {
 
   it("uses only labels in annotations that the alert's query keeps", () => {
     for (const { alert, expr, annotations } of alerts) {
-      const available = /\bsum\b/.test(expr)
+      const available = /\b(?:sum|min)\b/.test(expr)
         ? readPromql(expr).labels
         : targetLabels;
       const used = Object.values(annotations)

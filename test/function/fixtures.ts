@@ -147,6 +147,7 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
   return {
     counted,
     requestEnded: (outcome) => counted.push(outcome),
+    trustReloaded: () => undefined,
     policyReloaded: (result) => counted.push(`reload ${result}`),
     certificatesReloaded: (result) => counted.push(`certificates ${result}`),
     compiledLookedUp: (event) => counted.push(`compiled ${event}`),

@@ -113,6 +113,16 @@ groups:
           description: The operator policy was changed to something that cannot be used. The last good one is still in force.
           runbook: docs/metrics.md#functionwasmpolicynotreloaded
 
+      - alert: FunctionWasmTrustNotReloaded
+        expr: min by (job, file) (function_wasm_trust_last_reload_successful) == 0
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: "{{ $labels.job }} has not applied a change to {{ $labels.file }}"
+          description: A file of keys, CAs or registry logins has changed, but a pod still uses the previous version. A removed entry is still trusted.
+          runbook: docs/metrics.md#functionwasmtrustnotreloaded
+
       - alert: FunctionWasmSignedManifestsRefused
         expr: sum by (job, state) (function_wasm_signed_manifests{state=~"refused|unusable"}) > 0
         for: 5m

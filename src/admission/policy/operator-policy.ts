@@ -1,6 +1,12 @@
+import { setTimeout as delay } from "node:timers/promises";
+
 import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText } from "../../common/errors.js";
-import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
+import {
+  loadAndWatch,
+  type Reloading,
+  type WatchedValue,
+} from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
 import { asUtf8, whyNotUtf8 } from "../../util/formats/utf8.js";
 import {
@@ -15,13 +21,10 @@ import type { SignatureFlags } from "./signature.js";
 /** The operator policy. A reload may replace it while requests are in flight. */
 export type OperatorPolicy = WatchedValue<CompiledPolicy>;
 
-export interface OperatorPolicyOptions {
+export interface OperatorPolicyOptions extends Reloading {
   /** An absolute path. */
   readonly file: string;
   readonly engine: PolicyEngine;
-  /** Calls `listener` when the file may have changed. Returns a function that stops watching. */
-  readonly watch: (file: string, listener: () => void) => () => void;
-  readonly onReload: (result: "ok" | "error") => void;
   /** Used to warn when signature rules and flags do not match. Default: neither flag is set. */
   readonly signatureFlags?: SignatureFlags;
   readonly logger: Logger;
@@ -31,6 +34,9 @@ export interface OperatorPolicyOptions {
   readonly retryAfterMs?: number;
 }
 
+/** How long a policy must stay without rules before it replaces one that has rules. */
+const SETTLE_MS = 2_000;
+
 /**
  * Reads and compiles the operator policy, then reloads it when its file changes.
  * @throws AdmissionError operator-policy-invalid, policy-unavailable
@@ -38,7 +44,7 @@ export interface OperatorPolicyOptions {
 export async function openOperatorPolicy(
   options: OperatorPolicyOptions,
 ): Promise<OperatorPolicy> {
-  const { file, engine, onReload, logger } = options;
+  const { file, engine, onReload, watch, logger } = options;
   const logWarnings = (policy: CompiledPolicy): void => {
     for (const warning of operatorPolicyWarnings(
       policy,
@@ -46,24 +52,22 @@ export async function openOperatorPolicy(
     ))
       logger.warn({ file, remark: warning }, "operator policy warning");
   };
-  let isFirst = true;
-  return await loadAndWatch({
-    async read() {
+  return await loadAndWatch<CompiledPolicy>({
+    files: [file],
+    watch,
+    onReload,
+    async read(last) {
+      if (last !== null) return await compileUpdate(file, engine, last);
       const policy = await compileOperatorPolicy(file, engine);
-      if (isFirst) logWarnings(policy);
-      isFirst = false;
+      logWarnings(policy);
       return policy;
     },
-    watch: (listener) => options.watch(file, listener),
     isSame: (next, last) => next.hash === last.hash,
-    onNext(next, last) {
-      refuseEmptied(last, next, file);
-      onReload("ok");
+    onNext(next) {
       logger.info({ file, rules: next.ruleCount }, "operator policy reloaded");
       logWarnings(next);
     },
     onFailure(thrown) {
-      onReload("error");
       logger.error(
         { file, reason: errorText(thrown) },
         "cannot reload the operator policy; keeping the last valid one",
@@ -110,18 +114,24 @@ async function readPolicy(file: string): Promise<string> {
 }
 
 /**
- * Refuses a reload without rules: a truncated write would drop every `forbid` and signature
- * requirement.
+ * Compiles a changed policy. A file that is being written is empty at first, and may then have only
+ * its opening comment. Applying either would drop every `forbid` and signature requirement.
  */
-function refuseEmptied(
-  last: CompiledPolicy,
-  next: CompiledPolicy,
+async function compileUpdate(
   file: string,
-): void {
-  if (last.ruleCount === 0 || next.ruleCount > 0) return;
-  throw invalid(
-    `the operator policy (--sandbox-policy-file) ${file} no longer has any rule: write a policy that permits nothing, or restart without one`,
-  );
+  engine: PolicyEngine,
+  last: CompiledPolicy,
+): Promise<CompiledPolicy> {
+  for (;;) {
+    const next = await compileOperatorPolicy(file, engine);
+    if (last.ruleCount === 0 || next.ruleCount > 0) return next;
+    if (next.text.trim() === "")
+      throw invalid(
+        `the operator policy (--sandbox-policy-file) ${file} is empty: to remove every rule, leave a comment such as "// No grants."`,
+      );
+    await delay(SETTLE_MS, undefined, { ref: false });
+    if ((await readPolicy(file)) === next.text) return next;
+  }
 }
 
 function invalid(message: string, cause?: unknown): AdmissionError {

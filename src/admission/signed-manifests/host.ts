@@ -57,6 +57,8 @@ export interface PresenceOptions {
   readonly parsers: SourceParsers;
   readonly logger: Logger;
   readonly onStates: (counts: ReadonlyMap<PresenceState, number>) => void;
+  /** Called after each read of the keys file. */
+  readonly onKeysReload?: (result: "ok" | "error") => void;
 }
 
 const pollIntervalMs = 1_000;
@@ -71,7 +73,9 @@ export async function openPresence(
   const { coordinate, inboxDir, keysFile, logger, onStates, stateDir } =
     options;
   const locations = createModuleLocations(options.parsers, options.moduleDir);
-  const keys = await followKeys(keysFile, logger);
+  const keys = await followKeys(keysFile, logger, (result) =>
+    options.onKeysReload?.(result),
+  );
   const records =
     stateDir === null
       ? null

@@ -37,11 +37,13 @@ function keysRefusal(file: string, reason: string, cause?: unknown) {
 }
 
 /** Loads the keys file and reloads it on each poll. An invalid update keeps the last valid keys. */
-export async function followKeys(file: string, logger: Logger) {
+export async function followKeys(
+  file: string,
+  logger: Logger,
+  onReload: (result: "ok" | "error") => void,
+) {
   let bytes = await readKeysBytes(file);
   let keys = keysIn(bytes, file);
-  if (keys.size === 0)
-    throw keysRefusal(file, "expected at least one key, got an empty list");
   let isFirst = true;
   const logOnce = createLogOnce();
   return {
@@ -60,7 +62,9 @@ export async function followKeys(file: string, logger: Logger) {
           );
         }
         logOnce.forget("keys");
+        onReload("ok");
       } catch (thrown) {
+        onReload("error");
         const reason = errorText(thrown);
         if (logOnce.shouldLog("keys", reason)) {
           logger.error(

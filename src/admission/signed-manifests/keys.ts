@@ -4,6 +4,7 @@ import { escaped } from "../../common/errors.js";
 import { readDocument } from "../manifest/document.js";
 import { describe, invalid, invalidAt, readFields } from "../fields.js";
 import { isJsonObject, type JsonValue } from "../../util/formats/json.js";
+import { isCommentedOut, readPem } from "../../util/formats/pem.js";
 import {
   listOf,
   lineOf,
@@ -19,29 +20,37 @@ export interface PinnedKey {
   readonly domains: ReadonlySet<string>;
 }
 
+interface KeyEntry extends Omit<PinnedKey, "publicKey"> {
+  /** Null = commented out. */
+  readonly publicKey: KeyObject | null;
+}
+
 const maxKeys = 1_000;
 const maxNameChars = 4_096;
-const pem =
-  /^\s*-----BEGIN PUBLIC KEY-----[A-Za-z0-9+/=\s]+-----END PUBLIC KEY-----\s*$/u;
 
 /**
- * Parses the keys file, a YAML list. The caller decides whether an empty list is acceptable.
+ * Parses the keys file, a YAML list. An entry whose key is commented out is skipped, and a file
+ * with only comments has no keys.
  * @throws AdmissionError input-invalid, field-unknown; messages never include key material
  */
 export function readPinnedKeys(
   bytes: Uint8Array,
 ): ReadonlyMap<string, PinnedKey> {
   const document = readDocument("file", bytes);
-  const items = listOf(document, "the file", maxKeys);
+  const items = listOf(document ?? [], "the file", maxKeys);
   const keys = items.map((item, index) => readKey(item, `[${String(index)}]`));
   refuseDuplicates(
     keys.map(({ id }) => id),
     (index) => `[${String(index)}].id`,
   );
-  return new Map(keys.map((key) => [key.id, key]));
+  return new Map(keys.filter(hasKey).map((key) => [key.id, key]));
 }
 
-function readKey(value: JsonValue, path: string): PinnedKey {
+function hasKey(entry: KeyEntry): entry is PinnedKey {
+  return entry.publicKey !== null;
+}
+
+function readKey(value: JsonValue, path: string): KeyEntry {
   if (!isJsonObject(value))
     throw invalidAt(path, `expected an object, got ${describe(value)}`);
   const fields = readFields(value, path, {
@@ -83,15 +92,19 @@ function readDomains(
   return new Set(domains);
 }
 
-function readPublicKey(value: JsonValue, path: string): KeyObject {
+function readPublicKey(value: JsonValue, path: string): KeyObject | null {
   const expected =
     "expected one PEM block PUBLIC KEY, of an Ed25519 or P-256 key";
+  if (typeof value !== "string") throw invalidAt(path, expected);
+  if (isCommentedOut(value)) return null;
+  const { blocks, damaged } = readPem(value);
+  const [block] = blocks;
   // createPublicKey() would also accept a private key.
-  if (typeof value !== "string" || !pem.test(value))
+  if (block?.label !== "PUBLIC KEY" || blocks.length + damaged.length > 1)
     throw invalidAt(path, expected);
   let key: KeyObject;
   try {
-    key = createPublicKey(value);
+    key = createPublicKey(block.text);
   } catch {
     throw invalidAt(path, expected);
   }

@@ -41,7 +41,7 @@ export interface StoredModule {
 }
 
 /** A module that stays in memory until released. */
-export interface StoredLease {
+export interface StoredLease extends StoredModule {
   readonly module: NativeModule;
   /** Idempotent. */
   release(): void;
@@ -127,6 +127,7 @@ export function createModuleStore(
     let held = true;
     return {
       module: entry.module,
+      signedBy: entry.signedBy,
       release() {
         if (!held) return;
         held = false;

@@ -46,6 +46,16 @@ const compileBuckets = [
 ];
 const fetchBuckets = [0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 120, 300];
 
+const trustFiles = [
+  "artifact-key",
+  "compiled-code-keys",
+  "cosign",
+  "egress-ca",
+  "registry-ca",
+  "registry-logins",
+  "signed-manifest-keys",
+  "system-ca",
+] as const;
 const results = ["ok", "error"] as const;
 
 /**
@@ -213,6 +223,11 @@ function addOwnMetrics(
       help: "Whether the last reload of the server's certificates succeeded, as 1 or 0; 1 before the first.",
     },
   });
+  const trustReloaded = make.gauge({
+    name: "function_wasm_trust_last_reload_successful",
+    help: "Whether the server uses the current content of a file of keys, CAs or registry logins, as 1 or 0.",
+    labels: ["file"],
+  });
   const decisions = make.counter({
     name: "function_wasm_presence_decisions_total",
     help: "Checks of modules against the signed module manifests, by decision.",
@@ -315,6 +330,11 @@ function addOwnMetrics(
     ),
     policyReloaded,
     certificatesReloaded,
+    trustReloaded: seriesOf(trustFiles, (file) => {
+      const setSuccessful = trustReloaded({ file });
+      setSuccessful(1);
+      return (result) => setSuccessful(result === "ok" ? 1 : 0);
+    }),
     presenceDecided: seriesOf(
       ["present", "module-absent", "module-ambiguous", "authority-refused"],
       (answer) => decisions({ answer }),

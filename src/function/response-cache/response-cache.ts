@@ -105,14 +105,17 @@ export function createResponseCache(
   };
 }
 
-/** The cache key component that covers every input of a run other than the request. */
+/**
+ * The cache key component that covers every input of a run other than the request. It includes the
+ * signer of precompiled code, so that a response is not served after that key is withdrawn.
+ */
 function contextOf(
-  { digest }: ModuleLease,
+  { digest, signedBy }: ModuleLease,
   { limits, env, stepEnv }: RunRequest,
   { carried, egress, privateTmp }: Grants,
 ): string {
   const grants = [[...carried], egress?.rules ?? null, privateTmp];
-  return JSON.stringify([digest, limits, env, stepEnv, grants]);
+  return JSON.stringify([digest, signedBy, limits, env, stepEnv, grants]);
 }
 
 function cacheable(bytes: Uint8Array): CachedResponse | UncacheableReason {

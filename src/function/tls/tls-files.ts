@@ -4,6 +4,7 @@ import { createSecureContext } from "node:tls";
 
 import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText } from "../../common/errors.js";
+import { certificatesIn, readPem } from "../../util/formats/pem.js";
 import { asUtf8 } from "../../util/formats/utf8.js";
 import { FunctionError } from "../error.js";
 import {
@@ -86,11 +87,13 @@ export function parseTlsIdentity(files: TlsFiles, nowMs: number): TlsIdentity {
 }
 
 function parseAuthorities(pem: Buffer): readonly X509Certificate[] {
-  const blocks = splitPem(pem);
-  if (blocks === null) {
+  const bundle = readPem(pem.toString());
+  const blocks = certificatesIn(bundle);
+  // A truncated file must not be mistaken for a shorter list.
+  if (bundle.damaged.includes("CERTIFICATE")) {
     throw fileError(
       "ca.crt",
-      "expected complete certificates in PEM, got a truncated one",
+      "expected complete certificates in PEM, got a truncated or damaged one",
     );
   }
   if (blocks.length === 0) {
@@ -171,19 +174,6 @@ function parseOrRefuse<T>(name: string, expected: string, parse: () => T): T {
     // OpenSSL's message describes only a decoder step, so add what was expected.
     throw fileError(name, `${expected} (${errorText(cause)})`, cause);
   }
-}
-
-const blockStart = "-----BEGIN CERTIFICATE-----";
-
-/**
- * Splits a PEM bundle, because X509Certificate parses only the first certificate. Returns null if a
- * block has no end marker, so that a truncated file is not mistaken for a shorter list.
- */
-function splitPem(pem: Buffer): string[] | null {
-  const text = pem.toString("latin1");
-  const block = /-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g;
-  const blocks = text.match(block) ?? [];
-  return blocks.length === text.split(blockStart).length - 1 ? blocks : null;
 }
 
 function fileError(

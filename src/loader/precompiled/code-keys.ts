@@ -1,7 +1,11 @@
 import { createPrivateKey, createPublicKey, type KeyObject } from "node:crypto";
 
 import { errorText } from "../../common/errors.js";
-import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
+import {
+  loadAndWatch,
+  type Reloading,
+  type WatchedValue,
+} from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
 import {
   fingerprintOf,
@@ -37,7 +41,7 @@ export async function readCodeKeys(
  */
 export async function watchCodeKeys(
   flagFile: FlagFile,
-  watch: (file: string, listener: () => void) => () => void,
+  reloading: Reloading,
   onChange: () => void,
   logger: Logger,
 ): Promise<WatchedValue<readonly CodeKey[]>> {
@@ -45,8 +49,9 @@ export async function watchCodeKeys(
   const namesOf = (keys: readonly CodeKey[]) =>
     keys.map(({ fingerprint }) => fingerprint).join();
   return await loadAndWatch({
+    ...reloading,
+    files: [file],
     read: () => readCodeKeys(flagFile),
-    watch: (listener) => watch(file, listener),
     isSame: (next, last) => namesOf(next) === namesOf(last),
     onNext(next) {
       logger.info(

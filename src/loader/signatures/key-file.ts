@@ -3,6 +3,7 @@ import { createHash, createPublicKey, type KeyObject } from "node:crypto";
 
 import { readBoundedFile } from "../../util/bounded-file.js";
 import { errorText, escaped } from "../../common/errors.js";
+import { isCommentedOut, readPem } from "../../util/formats/pem.js";
 import { asUtf8 } from "../../util/formats/utf8.js";
 import { type LoaderError, refuse } from "../error.js";
 
@@ -46,8 +47,6 @@ export function flagFileError(
 }
 
 const MAX_KEYS_BYTES = 256 * 1024;
-const PEM_BLOCK =
-  /-----BEGIN (?<label>[A-Z0-9 ]+)-----(?<body>[^-]*)-----END \k<label>-----/giu;
 
 /** A key file's text and its parsed keys. */
 export interface KeyFile<T> {
@@ -56,7 +55,8 @@ export interface KeyFile<T> {
 }
 
 /**
- * Reads one or more PEM public keys, ignoring any text between the blocks.
+ * Reads PEM public keys. A file that is commented out is valid and has none, because refusing it
+ * would keep the withdrawn keys in effect.
  * @param expected the expected key types, for error messages
  * @param accept converts a key, or returns a description of it if it is unsupported
  * @throws LoaderError signature-trust-invalid
@@ -71,15 +71,13 @@ export async function readKeyFile<T extends object>(
     flagFileError(flagFile, `expected ${expected}, got ${got}`);
   // Report a private key before any other problem, because it must be removed from the cluster.
   if (/PRIVATE KEY-----/iu.test(text)) throw unexpected("a private key");
-  const blocks = [...text.matchAll(PEM_BLOCK)];
-  if (blocks.length !== text.split(/-----BEGIN /iu).length - 1)
-    throw unexpected("a truncated PEM block");
-  if (blocks.length === 0) throw unexpected("none");
-  const keys = blocks.map(({ groups }) => {
-    const label = groups?.["label"]?.toUpperCase() ?? "";
+  const { blocks, damaged } = readPem(text);
+  if (damaged.length > 0) throw unexpected("a truncated or damaged PEM block");
+  if (blocks.length === 0 && !isCommentedOut(text)) throw unexpected("none");
+  const keys = blocks.map(({ body, label }) => {
     if (label !== "PUBLIC KEY" && label !== "RSA PUBLIC KEY")
       throw unexpected(`a PEM block of type ${escaped(label, 40)}`);
-    const der = Buffer.from(groups?.["body"] ?? "", "base64");
+    const der = Buffer.from(body, "base64");
     const type = label === "PUBLIC KEY" ? "spki" : "pkcs1";
     let key: KeyObject;
     try {

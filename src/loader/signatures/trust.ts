@@ -1,7 +1,11 @@
 import type { KeyObject } from "node:crypto";
 
 import { errorText, escaped } from "../../common/errors.js";
-import { loadAndWatch, type WatchedValue } from "../../util/watched-file.js";
+import {
+  loadAndWatch,
+  type Reloading,
+  type WatchedValue,
+} from "../../util/watched-file.js";
 import type { Logger } from "../../common/ports.js";
 import { partsDigest } from "../oci/images/parts-digest.js";
 import {
@@ -29,20 +33,16 @@ const MAX_ROOT_BYTES = 1024 * 1024;
  */
 export async function watchTrust(
   files: TrustFiles,
-  watch: (file: string, listener: () => void) => () => void,
+  reloading: Reloading,
   logger: Logger,
 ): Promise<WatchedValue<Trust>> {
   const watched = [files.keys, files.root].flatMap(
     (flagFile) => flagFile?.file ?? [],
   );
   return await loadAndWatch({
+    ...reloading,
+    files: watched,
     read: () => readTrust(files),
-    watch(listener) {
-      const stops = watched.map((file) => watch(file, listener));
-      return () => {
-        for (const stop of stops) stop();
-      };
-    },
     isSame: (next, last) => next.key === last.key,
     onNext({ keys }) {
       logger.info(

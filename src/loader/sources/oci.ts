@@ -3,6 +3,7 @@ import assert from "node:assert";
 import { LRUCache } from "lru-cache";
 import type {
   Digest,
+  Logger,
   ModuleHandle,
   ModuleManifestBytes,
   ModuleFile,
@@ -11,9 +12,10 @@ import type {
   SignatureRequirement,
   Warning,
 } from "../../common/ports.js";
+import { createLogOnce } from "../../util/log-once.js";
 import { type BlobOrigin, type Blobs, manifestOrigin } from "../cache/blobs.js";
 import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
-import { refuse, withModulePrefix } from "../error.js";
+import { isRefusal, LoaderError, refuse, withModulePrefix } from "../error.js";
 import type { StoredBlob } from "../store/blob-store.js";
 import { detachedScope } from "../../common/request-scope.js";
 import type { UseLog } from "../cache/use-log.js";
@@ -82,6 +84,7 @@ export interface OciModulesDeps {
   readonly manifests: ModuleManifestBlobs;
   readonly maxModuleBytes: number;
   readonly used: Pick<UseLog, "used">;
+  readonly logger: Logger;
 }
 
 /** The module inside an image. */
@@ -92,6 +95,11 @@ interface Content {
   readonly locate: () => Promise<StoredBlob>;
 }
 
+interface ModulePuller extends Puller {
+  /** Set if the pull is anonymous only because the runtime's own login is unusable. */
+  readonly loginError?: LoaderError;
+}
+
 const MAX_CACHED_IMAGES = 2_000;
 
 export function createOciModules(deps: OciModulesDeps): OciModules {
@@ -100,21 +108,34 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
   const files = new LRUCache<Digest, FileInLayer<Layer>>({
     max: MAX_CACHED_IMAGES,
   });
+  const logOnce = createLogOnce();
 
   async function pullerOf(
     { ref, credentials: name }: OciSource,
     credentialOf: CredentialReader,
     scope: RequestScope,
-  ): Promise<Puller> {
+  ): Promise<ModulePuller> {
     const step = name === null ? null : stepCredential(name, credentialOf);
     const { registry: host, repository } = ref;
-    const credential = await credentials.credentialFor(
-      host,
-      repository,
-      step,
-      scope,
-    );
-    return { at: ref, credential, identity: accessIdentityOf(credential) };
+    try {
+      const credential = await credentials.credentialFor(
+        host,
+        repository,
+        step,
+        scope,
+      );
+      return { at: ref, credential, identity: accessIdentityOf(credential) };
+    } catch (thrown) {
+      if (step !== null || !isInvalidCredential(thrown)) throw thrown;
+      // A damaged Docker config must not stop the modules that need no login.
+      if (logOnce.shouldLog(thrown.message))
+        deps.logger.warn(
+          { reason: thrown.message },
+          "the runtime's registry login is unusable; pulling anonymously",
+        );
+      const identity = accessIdentityOf(null);
+      return { at: ref, credential: null, identity, loginError: thrown };
+    }
   }
 
   async function imageOf(
@@ -223,7 +244,11 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
     async resolve(source, context, scope) {
       const { credentialOf, signature, upstream } = context;
       const puller = await pullerOf(source, credentialOf, scope);
-      const { image, warning } = await imageOf(source, puller, scope);
+      const { image, warning } = await imageOf(source, puller, scope).catch(
+        (thrown: unknown) => {
+          throw mayNeedLogin(thrown) ? (puller.loginError ?? thrown) : thrown;
+        },
+      );
       const repositories = [() => Promise.resolve(puller)];
       if (upstream !== undefined)
         repositories.push(() => pullerOf(upstream, credentialOf, scope));
@@ -275,6 +300,17 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
       };
     },
   };
+}
+
+function isInvalidCredential(thrown: unknown): thrown is LoaderError {
+  return (
+    thrown instanceof LoaderError && thrown.code === "pull-credential-invalid"
+  );
+}
+
+function mayNeedLogin(thrown: unknown): boolean {
+  if (!(thrown instanceof LoaderError)) return false;
+  return thrown.code === "access-unproven" || isRefusal(thrown);
 }
 
 /**

@@ -38,7 +38,7 @@ export function compiledPolicy(
   return {
     text,
     hash: `hash of ${text}`,
-    ruleCount: text === "" ? 0 : 1,
+    ruleCount: text.replace(/\/\/.*/gu, "").trim() === "" ? 0 : 1,
     defaultAllowWarnings: [],
     warnings: [],
     scopedActions: new Set(scoped),

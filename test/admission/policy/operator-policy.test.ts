@@ -343,10 +343,32 @@ describe("admission/policy/operator-policy", () => {
       {
         level: "error",
         fields: {
-          reason: expect.stringContaining("no longer has any rule") as string,
+          reason: expect.stringContaining("is empty") as string,
         },
       },
     ]);
+  });
+
+  it.each([
+    ["applies a policy with only comments", "// No grants.\n"],
+    [
+      "does not apply the opening comment of a file that is being written",
+      "// No grants.\ntwo",
+    ],
+  ])("%s", async (_, complete) => {
+    writeFileSync(file, "one");
+    const { engine, policy, text, reloads } = await follow();
+    const compile = engine.compile.bind(engine);
+    engine.compile = (partial) => {
+      writeFileSync(file, complete);
+      return compile(partial);
+    };
+
+    writeFileSync(file, "// No grants.\n");
+    await policy.reload();
+
+    expect(text()).toBe(complete);
+    expect(reloads).toEqual(["ok"]);
   });
 
   it("compiles the file for the operator layer", async () => {

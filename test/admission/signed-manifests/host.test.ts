@@ -396,18 +396,30 @@ describe("admission/signed-manifests/host", () => {
     );
   });
 
-  it("keeps the last valid keys, and accepts an empty list on reload but not at startup", async () => {
-    writeFileSync(at("greeter"), signer.sign(greeter));
-    const presence = await open();
+  it.each([
+    ["an empty list", "[]"],
+    ["only comments", "# - id: release\n"],
+    [
+      "a key that is commented out",
+      keysFile([
+        { ...signer, publicPem: signer.publicPem.replace(/^/gmu, "# ") },
+      ]),
+    ],
+  ])(
+    "keeps the last valid keys, but applies %s on reload and at startup",
+    async (_, keys) => {
+      writeFileSync(at("greeter"), signer.sign(greeter));
+      const presence = await open();
 
-    writeFileSync(path.join(dir, "keys.yaml"), "- id: [");
-    await presence.reload();
-    expect(kindOf(presence)).toBe("present");
-    writeFileSync(path.join(dir, "keys.yaml"), "[]");
-    await presence.reload();
-    expect(kindOf(presence)).toBe("absent");
-    await expect(open()).rejects.toThrow("expected at least one key");
-  });
+      writeFileSync(path.join(dir, "keys.yaml"), "- id: [");
+      await presence.reload();
+      expect(kindOf(presence)).toBe("present");
+      writeFileSync(path.join(dir, "keys.yaml"), keys);
+      await presence.reload();
+      expect(kindOf(presence)).toBe("absent");
+      expect(kindOf(await open())).toBe("absent");
+    },
+  );
 
   it("fails to start when the state directory is not writable", async () => {
     writeFileSync(path.join(dir, "file"), "");

@@ -10,6 +10,20 @@ import {
   type MetricFamily,
 } from "../../support/metrics-page.js";
 
+const trustFiles = [
+  "artifact-key",
+  "compiled-code-keys",
+  "cosign",
+  "egress-ca",
+  "registry-ca",
+  "registry-logins",
+  "signed-manifest-keys",
+  "system-ca",
+];
+const trustGauges = trustFiles.map(
+  (file) => `trust_last_reload_successful{file="${file}"} 1`,
+);
+
 interface Listed {
   readonly type: "counter" | "gauge" | "histogram";
   readonly series: readonly Readonly<Record<string, string>>[];
@@ -109,6 +123,7 @@ const list: Readonly<Record<string, Listed>> = {
   function_wasm_policy_last_reload_successful: gauge([{}]),
   function_wasm_certificate_reloads_total: counter(by("result", "ok", "error")),
   function_wasm_certificate_last_reload_successful: gauge([{}]),
+  function_wasm_trust_last_reload_successful: gauge(by("file", ...trustFiles)),
   function_wasm_presence_decisions_total: counter(
     by(
       "answer",
@@ -198,7 +213,10 @@ describe("function/metrics/metrics", () => {
       samples.filter(({ value }) => value !== 0),
     );
     expect(counts.map(({ name, value }) => ({ name, value }))).toEqual(
-      reloadGauges.map((name) => ({ name: `function_wasm_${name}`, value: 1 })),
+      [
+        ...reloadGauges,
+        ...trustFiles.map(() => "trust_last_reload_successful"),
+      ].map((name) => ({ name: `function_wasm_${name}`, value: 1 })),
     );
   });
 
@@ -263,6 +281,7 @@ describe("function/metrics/metrics", () => {
       'policy_reloads_total{result="error"} 1',
       'certificate_reloads_total{result="ok"} 1',
       "certificate_last_reload_successful{} 1",
+      ...trustGauges,
       'clients_refused_total{reason="expired"} 1',
       'clients_refused_total{reason="handshake"} 2',
     ]);
@@ -292,6 +311,7 @@ describe("function/metrics/metrics", () => {
 
     metrics.policyReloaded("error");
     metrics.certificatesReloaded("error");
+    for (const file of trustFiles) metrics.trustReloaded(file, "error");
     expect(await successes()).toEqual([]);
 
     metrics.policyReloaded("ok");
@@ -414,9 +434,10 @@ describe("function/metrics/metrics", () => {
 
     one.metrics.requestEnded("ok");
 
-    expect(countedOf(await scrape(other.exposition))).toEqual(
-      reloadGauges.map((name) => `${name}{} 1`),
-    );
+    expect(countedOf(await scrape(other.exposition))).toEqual([
+      ...reloadGauges.map((name) => `${name}{} 1`),
+      ...trustGauges,
+    ]);
     expect(register.getMetricsAsArray()).toEqual([]);
   });
 });

@@ -12,7 +12,7 @@ it.each([
   ["tls.key is not the key of tls.crt", { key: other.key }],
   ["a certificate that is valid now", { cert: pki.expired(null, "ca") }],
   ["expected certificates in PEM, got none", { ca: "no" }],
-  ["got a truncated one", { ca: ca + ca.slice(0, -100) }],
+  ["got a truncated or damaged one", { ca: ca + ca.slice(0, -100) }],
   ["got 2 without CA:TRUE", { ca: leaf.cert + other.cert }],
   ["a CA that is valid now", { ca: pki.expired("ca", "ca") + leaf.cert }],
   ["at most 60000 bytes", { ca: pki.authority("a".repeat(9_000)).repeat(7) }],

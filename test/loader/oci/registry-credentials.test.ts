@@ -214,6 +214,7 @@ describe("loader/oci/registry: credentials", () => {
       const auths = { [`${authority}/org-a`]: { auth: LOGIN_AUTH } };
       registry.requireBasic(LOGIN);
 
+      expect(registry.requests).toEqual([]);
       const runtimeError = await failureOf(
         pull(withDockerConfig({ auths }), publicModule(registry, repository)),
       );
@@ -257,7 +258,7 @@ describe("loader/oci/registry: credentials", () => {
     expect(error.code).toBe("pull-credential-invalid");
     expect(error.message).toContain("docker-credential-nope");
     expect(error.message).toContain(registry.authority);
-    expect(registry.requests).toEqual([]);
+    expect(registry.requests).toMatchObject([{ hasAuthorization: false }]);
     expect(there.bytes).toEqual(WASM);
     expect(loading.lines).toContainEqual({
       level: "warn",
@@ -270,8 +271,9 @@ describe("loader/oci/registry: credentials", () => {
     { name: "is not base64", value: "%%%%", want: "auth is not base64" },
     { name: "has no colon", value: "dXB3", want: "auth has no colon" },
   ])(
-    "fails instead of pulling anonymously when auth $name",
+    "reports the entry for a private module when auth $name",
     async ({ value, want }) => {
+      registry.requireBasic(LOGIN);
       const auths = { [registry.authority]: { auth: value } };
 
       const stepError = await failureOf(
@@ -288,9 +290,22 @@ describe("loader/oci/registry: credentials", () => {
         );
         expect(message).not.toContain(value);
       }
-      expect(registry.requests).toEqual([]);
     },
   );
+
+  it("pulls a public module although the runtime's login is damaged, and warns once", async () => {
+    const loading = withDockerConfig({
+      auths: { [registry.authority]: { auth: "%%%%" } },
+    });
+
+    await pull(loading, publicModule());
+    const { bytes } = await pull(loading, publicModule());
+
+    expect(bytes).toEqual(WASM);
+    expect(loading.lines.filter(({ level }) => level === "warn")).toMatchObject(
+      [{ fields: { reason: expect.stringContaining("auth is not base64") } }],
+    );
+  });
 
   it("reports a missing credential before sending any request", async () => {
     const error = await failureOf(

@@ -404,14 +404,14 @@ describe("loader/oci/registry: secrets", () => {
 
   it("no secret leaks from an invalid Docker config", async () => {
     const dockerConfigFile = rig.file("config.json", `{"auths": ${SECRET}`);
+    const loading = rig.loader({ dockerConfigFile });
+    registry.requireBasic({ username: "reader", password: SECRET });
 
-    const error = await failureOf(
-      pull(rig.loader({ dockerConfigFile }), publicModule()),
-    );
+    const error = await failureOf(pull(loading, publicModule()));
 
     expect(error.code).toBe("pull-credential-invalid");
     expectNoSecretIn(everythingIn(error));
-    expect(registry.requests).toEqual([]);
+    expectNoSecretIn(inspect([loading.lines, registry.requests], { depth: 9 }));
   });
 
   function bearer(realm: string) {

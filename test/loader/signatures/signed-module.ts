@@ -30,6 +30,7 @@ export function attach(
   registry: ScriptedRegistry,
   { text }: Pick<Evidence, "text">,
   listedPredicate?: string,
+  subject = MODULE,
 ): Referrer {
   const digest = registry.addManifest(REPOSITORY, {
     schemaVersion: 2,
@@ -37,11 +38,21 @@ export function attach(
     artifactType: BUNDLE,
     config: describe(registry, EMPTY, "{}"),
     layers: [describe(registry, BUNDLE, text)],
-    subject: { mediaType: MANIFEST, digest: MODULE, size: 24 },
+    subject: { mediaType: MANIFEST, digest: subject, size: 24 },
   });
   if (listedPredicate === undefined) return { digest, artifactType: BUNDLE };
   const annotations = { "dev.sigstore.bundle.predicateType": listedPredicate };
   return { digest, artifactType: BUNDLE, annotations };
+}
+
+/** Makes a bundle the only signature of any module in {@link REPOSITORY}. */
+export function attachTo(
+  registry: ScriptedRegistry,
+  subject: Digest,
+  text: string,
+): void {
+  const index = indexOf([attach(registry, { text }, undefined, subject)]);
+  registry.addManifest(REPOSITORY, index, subject.replace(":", "-"));
 }
 
 /** Makes the registry's referrers API serve these pages for the module. */

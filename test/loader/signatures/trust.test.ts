@@ -107,7 +107,7 @@ describe("loader/signatures/trust", () => {
     [
       "a truncated key",
       spki(p256.publicKey).slice(0, 60),
-      "a truncated PEM block",
+      "a truncated or damaged PEM block",
     ],
     [
       "an invalid key",
@@ -137,7 +137,11 @@ describe("loader/signatures/trust", () => {
     const watch = vi.fn<(file: string, listener: () => void) => () => void>(
       () => () => undefined,
     );
-    const trust = await watchTrust(filesOf(), watch, logger);
+    const trust = await watchTrust(
+      filesOf(),
+      { watch, onReload: () => undefined },
+      logger,
+    );
     onTestFinished(() => {
       trust.close();
     });

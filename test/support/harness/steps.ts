@@ -4,6 +4,7 @@ import {
   toBinary,
   type JsonObject,
 } from "@bufbuild/protobuf";
+import type { ChannelCredentials, ChannelOptions } from "@grpc/grpc-js";
 
 import {
   RunFunctionRequestSchema,
@@ -22,6 +23,7 @@ export interface Step {
   /** The XR's namespace. Default: team-a. */
   readonly namespace?: string;
   readonly limits?: JsonObject;
+  readonly responseCache?: JsonObject;
   /** Step credentials by name, each a map from keys to string values. */
   readonly credentials?: Readonly<
     Record<string, Readonly<Record<string, string>>>
@@ -47,8 +49,12 @@ export interface Caller {
 const DEADLINE_MS = 120_000;
 
 /** @param address `host:port` */
-export function connect(address: string): Caller {
-  const client = connectFunction(address);
+export function connect(
+  address: string,
+  security?: ChannelCredentials,
+  options?: ChannelOptions,
+): Caller {
+  const client = connectFunction(address, security, options);
   return {
     async call(step, deadlineMs = DEADLINE_MS) {
       const bytes = await client.call(requestOf(step), { deadlineMs });
@@ -63,6 +69,7 @@ function requestOf({
   module,
   compositionPolicy,
   limits,
+  responseCache,
   spec = {},
   namespace = "team-a",
   credentials = {},
@@ -74,6 +81,7 @@ function requestOf({
       kind: "Input",
       module,
       ...(limits && { limits }),
+      ...(responseCache && { responseCache }),
       ...(compositionPolicy === undefined ? {} : { compositionPolicy }),
     },
     observed: {

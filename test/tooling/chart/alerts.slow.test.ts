@@ -174,6 +174,16 @@ const firings: readonly Firing[] = [
     labels: { severity: "critical", job: "fn" },
   },
   {
+    alert: "FunctionWasmTrustNotReloaded",
+    series: {
+      'function_wasm_trust_last_reload_successful{job="fn",instance="a",file="cosign"}': `1x${MINUTES}`,
+      'function_wasm_trust_last_reload_successful{job="fn",instance="b",file="cosign"}': `0x${MINUTES}`,
+      'function_wasm_trust_last_reload_successful{job="fn",instance="b",file="egress-ca"}': `1x${MINUTES}`,
+    },
+    at: "5m",
+    labels: { severity: "critical", job: "fn", file: "cosign" },
+  },
+  {
     alert: "FunctionWasmSignedManifestsRefused",
     series: {
       'function_wasm_signed_manifests{job="fn",instance="a",state="refused"}': `2x${MINUTES}`,

@@ -102,6 +102,7 @@ export async function openNativeFunction(
           digest: DIGEST,
           description: DESCRIPTION,
           abi: abi ?? 1,
+          signedBy: null,
           release: () => undefined,
         }),
       run: (_lease, request) => run(request),

@@ -54,6 +54,8 @@ export interface CredentialsOptions extends Pick<
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Receives `error` while the previous version of any credential file stays in effect. */
+  readonly onReload?: (result: "ok" | "error") => void;
 }
 
 const MAX_STEP_CREDENTIALS = 500;
@@ -71,12 +73,9 @@ export function createCredentials(options: CredentialsOptions): Credentials {
     files: credentialFileLocations(options).map(({ kind, filePath }) => ({
       kind,
       filePath,
-      file: createDockerConfigFile(filePath, isPlainHttp, clock, (reason) => {
-        warnOnce(
-          { file: filePath, reason },
-          "cannot read the Docker config; keeping the previous version",
-        );
-      }),
+      file: createDockerConfigFile(filePath, isPlainHttp, clock, (reason) =>
+        recordCheck(filePath, reason),
+      ),
     })),
     helpers: createCredentialHelpers(env, clock),
     warnOnce,
@@ -84,6 +83,21 @@ export function createCredentials(options: CredentialsOptions): Credentials {
   const stepCache = new LRUCache<string, Parsed<Credential | null>>({
     max: MAX_STEP_CREDENTIALS,
   });
+
+  const staleFiles = new Set<string>();
+
+  function recordCheck(file: string, reason: string | null): void {
+    if (reason === null) {
+      staleFiles.delete(file);
+    } else {
+      staleFiles.add(file);
+      warnOnce(
+        { file, reason },
+        "cannot read the Docker config; keeping the previous version",
+      );
+    }
+    options.onReload?.(staleFiles.size === 0 ? "ok" : "error");
+  }
 
   function stepCredentialFor(
     step: StepCredential,

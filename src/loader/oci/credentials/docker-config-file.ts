@@ -107,33 +107,40 @@ interface ReadFailure {
  * Loads the file on first use and reloads it when it changes. While it is unreadable, the last
  * version stays in effect. Error messages never quote the file.
  * @param filePath null behaves like a missing file
- * @param warn called when a newer version cannot be read
+ * @param onCheck receives the reason why a newer version cannot be read, or null if none is missed
  */
 export function createDockerConfigFile(
   filePath: string | null,
   isPlainHttp: IsPlainHttp,
   clock: Clock,
-  warn: (reason: string) => void,
+  onCheck: (reason: string | null) => void,
 ): DockerConfigFile {
   if (filePath === null) return { current: () => ABSENT };
   let nextCheckAtMs = -Infinity;
   let state: string | null = null;
   let config: Parsed<DockerConfig | null> = ABSENT;
+
+  const refresh = (): string | null => {
+    const currentState = stateOf(filePath);
+    // If stat failed, the state is null and the read is always attempted.
+    if (currentState !== null && currentState === state) return null;
+    const found = read(filePath, isPlainHttp);
+    if (found.kind !== "read-failed") {
+      state = currentState;
+      config = found;
+      return null;
+    }
+    if (state !== null) return found.message;
+    config = { kind: "error", message: found.message };
+    return null;
+  };
+
   return {
     current() {
       // Synchronous on purpose: a stat takes microseconds, and reads are rare.
       if (clock.monotonicMs() < nextCheckAtMs) return config;
       nextCheckAtMs = clock.monotonicMs() + CHECK_INTERVAL_MS;
-      const currentState = stateOf(filePath);
-      // If stat failed, the state is null and the read is always attempted.
-      if (currentState !== null && currentState === state) return config;
-      const found = read(filePath, isPlainHttp);
-      if (found.kind !== "read-failed") {
-        state = currentState;
-        config = found;
-      } else if (state === null) {
-        config = { kind: "error", message: found.message };
-      } else warn(found.message);
+      onCheck(refresh());
       return config;
     },
   };

@@ -22,7 +22,9 @@ let dir: string;
 let file: string;
 let nowMs: number;
 let warnings: string[];
-const warn = (reason: string) => void warnings.push(reason);
+const warn = (reason: string | null) => {
+  if (reason !== null) warnings.push(reason);
+};
 const clock = { nowMs: () => nowMs, monotonicMs: () => nowMs };
 const isPlainHttp = createIsPlainHttp({
   insecureHosts: [],
