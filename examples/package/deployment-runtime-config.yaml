@@ -5,8 +5,12 @@ metadata:
   name: "function-wasm"
 spec:
   deploymentTemplate:
+    metadata:
+      annotations:
+        checksum/spec: "3765bce4143c"
     spec:
       replicas: 2
+      revisionHistoryLimit: 10
       # Required, but Crossplane fills it in.
       selector: {}
       template:

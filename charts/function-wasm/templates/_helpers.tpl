@@ -78,7 +78,7 @@ server-side apply rejects a repeated name.
 {{- $entries = append $entries (dict "name" "MEMORY_BUDGET" "valueFrom" $limit) }}
 {{- end }}
 {{- if .credentialHelper }}
-{{- $entries = append $entries (dict "name" "DOCKER_CONFIG" "value" "/keys") }}
+{{- $entries = append $entries (dict "name" "DOCKER_CONFIG" "value" "/helper-config") }}
 {{- $entries = append $entries (dict "name" "PATH" "value" "/helpers") }}
 {{- /* Helpers cache their tokens in the home directory. */}}
 {{- $entries = append $entries (dict "name" "HOME" "value" "/tmp") }}
@@ -114,17 +114,10 @@ server-side apply rejects a repeated name.
 {{- $name }}-peers
 {{- end }}
 
-{{/* The files in /keys, as YAML. The runtime reloads them, so they need no checksum annotation. */}}
-{{- define "function-wasm.keys" -}}
-{{- $files := dict }}
-{{- with .signatures.publicKeys }}{{ $_ := set $files "cosign.pub" . }}{{ end }}
-{{- with .signatures.trustedRoot }}{{ $_ := set $files "trusted_root.json" . }}{{ end }}
-{{- with .compiledCode.publicKeys }}{{ $_ := set $files "compiled-code.pub" . }}{{ end }}
-{{- with .signedManifests.keys }}{{ $_ := set $files "signed-manifest-keys.yaml" . }}{{ end }}
-{{- with .credentialHelper }}
-{{- $helpers := dict }}
-{{- range .registries }}{{ $_ := set $helpers . $.credentialHelper.name }}{{ end }}
-{{- $_ := set $files "config.json" (toJson (dict "credHelpers" $helpers)) }}
-{{- end }}
-{{- if $files }}{{ toYaml $files }}{{ end }}
+{{/*
+Identifies the Deployment's spec, and takes the root context. Crossplane copies it to the Deployment
+some time after Helm has finished, so the notes wait for it before they check the rollout.
+*/}}
+{{- define "function-wasm.specChecksum" -}}
+{{- include "function-wasm.deploymentSpec" . | fromYaml | toJson | sha256sum | trunc 12 }}
 {{- end }}

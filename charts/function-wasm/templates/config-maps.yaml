@@ -9,22 +9,25 @@
 {{- end }}
 {{- $policy := $v.policy }}
 {{- if and $v.signatures (dig "requireForAll" true $v.signatures) }}
-{{- $policy = printf "%s\npermit (principal, action == Action::\"requireSignature\", resource);\n" $policy }}
+{{- /* The old pods reload this rule too, but only the new ones get the keys. */}}
+{{- $policy = printf "%s\npermit (principal, action == Action::\"requireSignature\", resource) unless { context has lacksKeys };\n" $policy }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "function-wasm.metadata" (dict "root" . "name" (print $v.name "-policy")) | nindent 2 }}
 data:
-  {{- toYaml (dict "policy.cedar" $policy) | nindent 2 }}
-{{- with include "function-wasm.keys" $v }}
+  {{- toYaml (dict (include "function-wasm.policyFile" $v) $policy) | nindent 2 }}
+  {{- /* This file always exists, so that turning compiledCode off also withdraws the keys of the old pods. */}}
+  {{- toYaml (dict "compiled-code.pub" ($v.compiledCode.publicKeys | default "# No keys.\n")) | nindent 2 }}
+{{- range include "function-wasm.featureVolumes" $v | fromJsonArray }}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  {{- include "function-wasm.metadata" (dict "root" $ "name" (print $v.name "-keys")) | nindent 2 }}
+  {{- include "function-wasm.metadata" (dict "root" $ "name" .configMap) | nindent 2 }}
 data:
-  {{- . | nindent 2 }}
+  {{- toYaml .files | nindent 2 }}
 {{- end }}
 {{- with $v.files }}
 ---

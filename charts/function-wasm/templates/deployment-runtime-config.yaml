@@ -1,12 +1,5 @@
 {{- $v := include "function-wasm.values" . | fromJson }}
 {{- if $v.enabled }}
-{{- $hasKeys := include "function-wasm.keys" $v }}
-{{- $peerPort := include "function-wasm.peerPort" $v }}
-{{- $security := include "function-wasm.securityContexts" $v | fromJson }}
-{{- $resources := include "function-wasm.resources" $v }}
-{{- $labels := mergeOverwrite (deepCopy $v.commonLabels) $v.podLabels }}
-{{- $annotations := deepCopy $v.podAnnotations }}
-{{- with $v.files }}{{ $_ := set $annotations "checksum/files" (toJson . | sha256sum) }}{{ end }}
 apiVersion: pkg.crossplane.io/v1beta1
 kind: DeploymentRuntimeConfig
 metadata:
@@ -21,15 +14,28 @@ spec:
       labels: {{ toJson . }}
   {{- end }}
   deploymentTemplate:
-    {{- with $v.commonLabels }}
     metadata:
+      annotations:
+        checksum/spec: {{ include "function-wasm.specChecksum" . | quote }}
+      {{- with $v.commonLabels }}
       labels: {{ toJson . }}
-    {{- end }}
-    spec:
-      replicas: {{ int $v.replicas }}
-      {{- if hasKey $v "revisionHistoryLimit" }}
-      revisionHistoryLimit: {{ int $v.revisionHistoryLimit }}
       {{- end }}
+    spec:
+      {{- include "function-wasm.deploymentSpec" . }}
+{{- end }}
+
+{{- define "function-wasm.deploymentSpec" }}
+{{- $v := include "function-wasm.values" . | fromJson }}
+{{- $featureVolumes := include "function-wasm.featureVolumes" $v | fromJsonArray }}
+{{- $peerPort := include "function-wasm.peerPort" $v }}
+{{- $security := include "function-wasm.securityContexts" $v | fromJson }}
+{{- $resources := include "function-wasm.resources" $v }}
+{{- $labels := mergeOverwrite (deepCopy $v.commonLabels) $v.podLabels }}
+{{- $annotations := deepCopy $v.podAnnotations }}
+{{- with $v.files }}{{ $_ := set $annotations "checksum/files" (toJson . | sha256sum) }}{{ end }}
+      replicas: {{ int $v.replicas }}
+      {{- /* Always written, because Crossplane 2.3 and older cannot remove it. */}}
+      revisionHistoryLimit: {{ dig "revisionHistoryLimit" 10 $v | int }}
       # Required, but Crossplane fills it in.
       selector: {}
       template:
@@ -135,7 +141,7 @@ spec:
                 - --cache-dir=/cache
                 - --max-cache-size={{ include "function-wasm.maxCacheSize" $v }}
                 - --artifact-key-file=/artifact-key/artifact.key
-                - --sandbox-policy-file=/policy/policy.cedar
+                - --sandbox-policy-file=/policy/{{ include "function-wasm.policyFile" $v }}
                 {{- range list "maxTotalRunMemory" "maxTotalCompileMemory" "maxCachedCodeSize" "maxRequestMemory" "maxConcurrentRuns" }}
                 {{- if hasKey $v . }}
                 - --{{ kebabcase . }}={{ get $v . | int }}
@@ -158,12 +164,12 @@ spec:
                 - --cosign-trusted-root=/keys/trusted_root.json
                 {{- end }}
                 {{- if $v.compiledCode }}
-                - --compiled-code-public-key=/keys/compiled-code.pub
+                - --compiled-code-public-key=/policy/compiled-code.pub
                 {{- end }}
                 {{- with $v.signedManifests }}
                 - --signed-manifests={{ .mode }}
                 - {{ print "--host-coordinate=" .hostCoordinate | quote }}
-                - --signed-manifest-keys=/keys/signed-manifest-keys.yaml
+                - --signed-manifest-keys=/signed-manifest-keys/{{ include "function-wasm.manifestKeysFile" $v }}
                 - --signed-manifest-dir=/signed-manifests
                 - --signed-manifest-state-dir=/signed-manifest-state
                 {{- range .reservedAliases }}
@@ -214,8 +220,8 @@ spec:
                   mountPath: /artifact-key
                   readOnly: true
                 - { name: policy, mountPath: /policy, readOnly: true }
-                {{- if $hasKeys }}
-                - { name: keys, mountPath: /keys, readOnly: true }
+                {{- range $featureVolumes }}
+                - { name: {{ .name }}, mountPath: /{{ .name }}, readOnly: true }
                 {{- end }}
                 {{- if $v.files }}
                 - { name: files, mountPath: /config, readOnly: true }
@@ -250,9 +256,9 @@ spec:
               emptyDir: { sizeLimit: 512Mi }
             - name: policy
               configMap: { name: {{ $v.name }}-policy }
-            {{- if $hasKeys }}
-            - name: keys
-              configMap: { name: {{ $v.name }}-keys }
+            {{- range $featureVolumes }}
+            - name: {{ .name }}
+              configMap: { name: {{ .configMap }} }
             {{- end }}
             {{- if $v.files }}
             - name: files

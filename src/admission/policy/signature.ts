@@ -30,8 +30,9 @@ export async function signatureRequirementFor(
   { hasKey, hasTrustedRoot }: SignatureFlags,
   context: EvaluationContext,
 ): Promise<SignatureRequirement | null> {
+  const lacksKeys = !hasKey && !hasTrustedRoot;
   if (policy === null) {
-    if (!hasKey && !hasTrustedRoot) return null;
+    if (lacksKeys) return null;
     const flag = hasKey ? "--cosign-key" : "--cosign-trusted-root";
     if (source.type !== "OCI")
       throw unverifiableError(
@@ -46,14 +47,18 @@ export async function signatureRequirementFor(
   if (!policy.scopedActions.has("requireSignature")) return null;
   const { location } = source.type === "OCI" ? source.ref : source.url;
   const layer = createLayer("operator", policy, NO_PRINCIPAL, context);
-  if (!(await layer.permits({ action: "requireSignature", location })))
-    return null;
+  const isRequired = await layer.permits({
+    action: "requireSignature",
+    location,
+    ...(lacksKeys && { lacksKeys }),
+  });
+  if (!isRequired) return null;
   if (source.type !== "OCI")
     throw unverifiableError(
       source,
       "the operator policy requires a cosign signature (requireSignature), and only OCI modules can have one",
     );
-  if (!hasKey && !hasTrustedRoot)
+  if (lacksKeys)
     throw unverifiableError(
       source,
       "the operator policy requires a cosign signature (requireSignature), but the runtime has neither --cosign-key nor --cosign-trusted-root to verify it",

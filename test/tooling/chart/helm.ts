@@ -1,6 +1,12 @@
 /** Renders the chart, and runs its pod as local processes with a directory for each volume. */
 import { spawnSync } from "node:child_process";
-import { mkdirSync, writeFileSync } from "node:fs";
+import {
+  mkdirSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from "node:fs";
 import { join } from "node:path";
 
 import { parseAllDocuments } from "yaml";
@@ -59,6 +65,25 @@ export interface PodContext {
   readonly peers?: string;
 }
 
+/** Updates a pod's volumes as the kubelet does. The volume of a missing ConfigMap keeps its files. */
+export function syncVolumes(pod, objects, dir: string): void {
+  for (const { name, configMap } of pod.volumes) {
+    const volume = join(dir, name);
+    mkdirSync(volume, { recursive: true });
+    const source = objects.find(
+      (one) =>
+        one.kind === "ConfigMap" && one.metadata.name === configMap?.name,
+    );
+    if (source === undefined) continue;
+    for (const file of readdirSync(volume))
+      if (!(file in source.data)) rmSync(join(volume, file));
+    for (const [file, text] of Object.entries<string>(source.data)) {
+      writeFileSync(join(volume, ".new"), text);
+      renameSync(join(volume, ".new"), join(volume, file));
+    }
+  }
+}
+
 /**
  * Fills the ConfigMap volumes and runs the init containers. Each volume is `<dir>/<volume name>`,
  * and `/usr/local/bin` of an init container's image is `<dir>/image`.
@@ -71,15 +96,7 @@ export function createPod(
   { tlsKey = "a key", revision = "revision-1", peers = "" }: PodContext = {},
 ): () => Promise<Program> {
   const { objects, pod } = render(values);
-  for (const { name, configMap } of pod.volumes) {
-    mkdirSync(join(dir, name), { recursive: true });
-    const source = objects.find(
-      (one) =>
-        one.kind === "ConfigMap" && one.metadata.name === configMap?.name,
-    );
-    for (const [file, text] of Object.entries<string>(source?.data ?? {}))
-      writeFileSync(join(dir, name, file), text);
-  }
+  syncVolumes(pod, objects, dir);
 
   mkdirSync(join(dir, "tls-server-certs"), { recursive: true });
   writeFileSync(join(dir, "tls-server-certs/tls.key"), tlsKey);

@@ -149,7 +149,7 @@ describe.skipIf(missingTool("helm"))("chart: resources", () => {
     }).pod.containers;
 
     expect(env).toEqual([
-      { name: "DOCKER_CONFIG", value: "/keys" },
+      { name: "DOCKER_CONFIG", value: "/helper-config" },
       { name: "PATH", value: "/helpers" },
       ...extraEnv.slice(1),
     ]);

@@ -153,7 +153,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   });
 
   it.each(["docs/install.md", "charts/function-wasm/README.md"])(
-    "installs with the command in %s, and prints the documented notes",
+    "installs with the command in %s, and prints a command that waits for this release's pods",
     (page) => {
       const [, command = ""] =
         /^helm (install function-wasm .*)$/mu.exec(
@@ -165,8 +165,11 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
 
       const output = helm([...args, "--dry-run=client"]);
 
-      const notes = output.slice(output.indexOf("NOTES:")).trim();
-      expect(textOf("docs/install.md")).toContain(`text\n${notes}\n`);
+      const [manifests, notes] = output.split("NOTES:");
+      const [, checksum] = /checksum\/spec: "(\w+)"/u.exec(manifests);
+      expect(notes).toContain(
+        `checksum/spec}=${checksum}' &&\n  kubectl rollout status`,
+      );
     },
   );
 
@@ -307,6 +310,7 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
 
     expect(objects.flatMap(({ data = {} }) => Object.values(data))).toEqual([
       text,
+      "# No keys.\n",
       text,
     ]);
     expect(pod.containers[0].args.at(-1)).toBe(text);

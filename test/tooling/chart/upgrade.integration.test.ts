@@ -76,7 +76,8 @@ describe.skipIf(missingTool("helm"))("chart: upgrade", () => {
     }).pod;
     const after = render().pod;
     const [section] =
-      /### Change values\n.*?\n#/su.exec(textOf("docs/install.md")) ?? [];
+      /### Settings that remain\n.*?\n#/su.exec(textOf("docs/install.md")) ??
+      [];
 
     const leftovers = Object.entries(mergePatch(before, after))
       .filter(([field, value]) => !isDeepStrictEqual(value, after[field]))

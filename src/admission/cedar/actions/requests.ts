@@ -116,6 +116,8 @@ export interface SetContextRequest {
 interface RequireSignatureRequest {
   readonly action: "requireSignature";
   readonly location: string;
+  /** Set if the runtime has neither --cosign-key nor --cosign-trusted-root. */
+  readonly lacksKeys?: true | undefined;
 }
 
 /** Whether a keyless signer is trusted for a module at a location. */

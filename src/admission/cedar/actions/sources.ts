@@ -26,11 +26,20 @@ export const sourceActionTable = {
   requireSignature: {
     principal: "Module",
     resource: "Repository",
-    context: "",
+    // Optional, so that a rule with `context has lacksKeys` is also valid in earlier releases.
+    context: "lacksKeys?: Bool",
     layers: ["operator"],
-    toCedar: ({ location }) => withContext(repositoryEntity(location), {}),
-    keyFields: ({ location }) => ({ location }),
-    sampleRequests: [{ action: "requireSignature", location: exampleLocation }],
+    toCedar: ({ location, lacksKeys }) =>
+      withContext(repositoryEntity(location), lacksKeys ? { lacksKeys } : {}),
+    keyFields: ({ location, lacksKeys }) => ({ location, lacksKeys }),
+    sampleRequests: [
+      { action: "requireSignature", location: exampleLocation },
+      {
+        action: "requireSignature",
+        location: exampleLocation,
+        lacksKeys: true,
+      },
+    ],
     describe: () => null,
     authority: () => null,
   },
