@@ -2,7 +2,7 @@
 import { parse } from "yaml";
 
 import { textOf } from "../support/committed-files.js";
-import { create, waitFor } from "./kubectl.js";
+import { create, list, waitFor } from "./kubectl.js";
 
 export const API_VERSION = "example.crossplane.io/v1";
 
@@ -40,4 +40,13 @@ export function define(
   create(xrd, composition);
   waitFor("Established", xrd);
   if (scope === "Claim") waitFor("Offered", xrd);
+}
+
+/** A Composition of the cluster as its author would write it, without the server's fields. */
+export function compositionManifest(name: string) {
+  const [found] = list(
+    "compositions",
+    `--field-selector=metadata.name=${name}`,
+  );
+  return { ...found, metadata: { name, labels: found.metadata.labels } };
 }

@@ -9,7 +9,7 @@ import { type Options, runOptions } from "./options.js";
 import { inWorkspace } from "./workspace.js";
 
 const NAMESPACE = ["--namespace", "crossplane-system"];
-const RELEASE = "function-wasm-cluster-test";
+export const RELEASE = "function-wasm-cluster-test";
 /** The release of a second installation, which a test file installs and uninstalls. */
 export const SECOND = "function-wasm-cluster-test-second";
 const VALUES = ["charts/function-wasm", "--values", "-"];
@@ -46,8 +46,7 @@ export async function installFunction(options: Options): Promise<void> {
     package: options.packageRef ?? publishPackage(options),
     resources: RESOURCES,
   };
-  helm(["install", ...CHART], base);
-  waitFor("Healthy", functionNamed(FIRST_NAME));
+  runWaitCommand(helm(["install", ...CHART], base));
 
   helm(["upgrade", ...CHART], {
     ...base,
@@ -61,6 +60,16 @@ export async function installFunction(options: Options): Promise<void> {
     networkPolicy: { enabled: true, egress: [{}] },
   });
   await waitForPods((pod) => pod.includes("--record-dir"));
+}
+
+/** Runs the wait command in the chart's notes. Throws if it fails. */
+export function runWaitCommand(notes: string, rolloutTimeout = "5m"): void {
+  const [command] = /^ {2}kubectl wait.*(?:\n .*)*/mu.exec(notes);
+  const script = command.replace(
+    "status --timeout 5m",
+    `status --timeout ${rolloutTimeout}`,
+  );
+  run("sh", ["-c", script], { env: kubectlEnv() });
 }
 
 /** Upgrades the release to another `moduleFromProfile`, which restarts its pods. */
@@ -154,7 +163,7 @@ export function metricOf(pod: string, series: string): number {
   return Number(line.slice(series.length));
 }
 
-function helm(args: readonly string[], values?: object): string {
+export function helm(args: readonly string[], values?: object): string {
   return run("helm", [...args, ...NAMESPACE], {
     env: kubectlEnv(),
     input: JSON.stringify(values) ?? "",

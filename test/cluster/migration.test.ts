@@ -5,12 +5,13 @@ import { expect, it } from "vitest";
 import { stringify } from "yaml";
 
 import { layerOf, withLayer } from "../../scripts/lib/xpkg/image.mjs";
+import { codeBlock } from "../support/code-blocks.js";
 import { root } from "../support/committed-files.js";
 import { CLI } from "../support/harness/command.js";
 import { migrationCommands } from "../support/migration-guide.js";
 import { smallImage } from "../tooling/scripts/xpkg-images.js";
 import { run } from "./command.js";
-import { API_VERSION, define } from "./definitions.js";
+import { API_VERSION, compositionManifest, define } from "./definitions.js";
 import {
   create,
   createNamespace,
@@ -109,7 +110,7 @@ function syncedWith(): string | undefined {
   return kubectl(["get", "compositionrevision", name, "-o", path]);
 }
 
-it("moves a function with the guide's commands, and changes no resource", async () => {
+it("moves a function and returns with the guide's commands, and changes no resource", async () => {
   installContainer();
   const input = { apiVersion: API_VERSION, kind: "Input", greeting: "ahoy" };
   define(XR.kind, "Namespaced", [{ step: "a", functionRef: FUNCTION, input }]);
@@ -121,18 +122,47 @@ it("moves a function with the guide's commands, and changes no resource", async 
   const before = composed();
   expect(before).toMatchObject([{ data: { greeting: "ahoy, shop" } }]);
 
-  const commands = migrationCommands({
+  const { rollback, ...commands } = migrationCommands({
     "function-wasm module": `${CLI} module`,
     xapp: "movedapp",
     "deployments,services": "configmaps",
     "out/function-hello.wasm": "out/*.wasm",
     "registry.example.org": runOptions().registry,
   });
-  expect(sh(Object.values(commands).join(""))).toContain("2 of 2 the same");
+  const original = compositionManifest("movedapp");
+  const reaches = (name: string) =>
+    expect.poll(syncedWith, { timeout: 600_000, interval: 3_000 }).toBe(name);
 
-  await expect
-    .poll(syncedWith, { timeout: 600_000, interval: 3_000 })
-    .toBe("function-wasm");
+  const output = sh(`exec 2>&1\n${Object.values(commands).join("")}`);
+  expect(output).toContain("2 of 2 the same");
+  expect(output).toContain(`to roll back, run: ${rollback}`);
+  await reaches("function-wasm");
+  sh(rollback);
+  await reaches(FUNCTION.name);
+  sh(commands.apply);
+  await reaches("function-wasm");
+  kubectl(["apply", "--filename", "-"], original);
+  await reaches(FUNCTION.name);
+
   // This includes the UID and the resource version.
   expect(composed()).toEqual(before);
 }, 1_800_000);
+
+it("repairs a Composition that was applied with its resourceVersion", () => {
+  const original = compositionManifest("movedapp");
+  const applyOriginal = () => kubectl(["apply", "--filename", "-"], original);
+  sh(
+    "kubectl get composition movedapp -o yaml | sed s/ahoy/hi/ | kubectl apply -f -",
+  );
+  expect(applyOriginal).toThrow("metadata.resourceVersion: Invalid value");
+
+  const repair = codeBlock(
+    "docs/upgrading.md",
+    "sh",
+    "last-applied-configuration",
+  );
+  sh(repair.replace("xapp", "movedapp"));
+  applyOriginal();
+
+  expect(compositionManifest("movedapp")).toEqual(original);
+});

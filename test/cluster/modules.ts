@@ -70,6 +70,14 @@ const PUBLISHERS = {
       then: desiring({ size: "large" }),
     }),
   ),
+  async "with-credential"(name: string) {
+    mkdirSync(inWorkspace(name));
+    writeFileSync(
+      inWorkspace(name, "wasmfn.yaml"),
+      "abi: 1\nrequires: { credentials: [api] }\n",
+    );
+    pushBytes(name, name, await cannedModule(small));
+  },
   reporter: assembled("reporter", () => reportingModule(true)),
   "operation-reporter": assembled("reporter", () => reportingModule(false)),
   "replay-before": assembled("replay", () => replayModule("before")),

@@ -12,6 +12,8 @@ export interface Options {
   readonly insecureHost: string | undefined;
   /** A published package to install instead of one built from the clone. */
   readonly packageRef: string | undefined;
+  /** The packaged chart of an earlier release, to upgrade from and roll back to. */
+  readonly previousChart: string | undefined;
   /** The selected test files, without `.test.ts`. By default, all of them. */
   readonly tests: readonly string[];
   /** The generative test's seed. */
@@ -32,6 +34,7 @@ export function parseOptions(args: string[], cwd: string): Options {
       registry: { type: "string" },
       "insecure-registry": { type: "boolean" },
       package: { type: "string" },
+      "previous-chart": { type: "string" },
       seed: { type: "string", default: "1" },
       cases: { type: "string" },
       case: { type: "string", multiple: true },
@@ -42,7 +45,7 @@ export function parseOptions(args: string[], cwd: string): Options {
     throw new Error(
       "--kubeconfig and --registry are required; KUBECONFIG and ~/.kube/config are never used. " +
         "Usage: npm run test:cluster -- --kubeconfig <file> --registry <host[/path]> [--insecure-registry] [--package <reference>] " +
-        "[--seed <number>] [--cases <count>] [--case <number>]... [<test>...]",
+        "[--previous-chart <file>] [--seed <number>] [--cases <count>] [--case <number>]... [<test>...]",
     );
   const file = resolve(cwd, kubeconfig);
   if (!statSync(file, { throwIfNoEntry: false })?.isFile())
@@ -64,6 +67,8 @@ export function parseOptions(args: string[], cwd: string): Options {
     registry,
     insecureHost: values["insecure-registry"] ? host : undefined,
     packageRef: values.package,
+    previousChart:
+      values["previous-chart"] && resolve(cwd, values["previous-chart"]),
     tests: positionals.length > 0 ? positionals.map(testName) : allTests(),
     seed: positiveInteger("--seed", values.seed),
     caseNumbers: numbers("40"),

@@ -1,12 +1,14 @@
 /** The procedure of docs/rolling-out.md with 300 XRs. The tests run in order and share the XRs. */
 import { spawnSync } from "node:child_process";
+import { mkdirSync, writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
+import { stringify } from "yaml";
 
 import { root, textOf } from "../support/committed-files.js";
-import { codeBlocks } from "../support/code-blocks.js";
+import { codeBlock, codeBlocks } from "../support/code-blocks.js";
 import { run } from "./command.js";
-import { API_VERSION, define } from "./definitions.js";
+import { API_VERSION, compositionManifest, define } from "./definitions.js";
 import {
   create,
   createNamespace,
@@ -18,6 +20,7 @@ import { publishModules, stepOf } from "./modules.js";
 import { inWorkspace } from "./workspace.js";
 
 const NAMESPACE = "function-wasm-test-rollout";
+const REPOSITORY = inWorkspace("rollout-repository");
 const PATIENCE = { timeout: 400_000, interval: 3_000 };
 const NAMES = Array.from(
   { length: 300 },
@@ -47,19 +50,38 @@ function patch(names: string[], fields: object): void {
   ]);
 }
 
-function release(version: "sizes-v1" | "sizes-v2", channel: string): void {
-  const fields = {
-    metadata: { labels: { channel } },
-    spec: { pipeline: [stepOf(version)] },
-  };
-  kubectl([
-    "patch",
-    "composition",
-    "xbucket",
-    "--type=merge",
-    "-p",
-    JSON.stringify(fields),
-  ]);
+function sh(script: string): string {
+  const env = { ...kubectlEnv(), GIT_CONFIG_GLOBAL: "/dev/null" };
+  return run("sh", ["-ec", script], { cwd: REPOSITORY, env });
+}
+
+/** Runs the page's code block that contains this text. */
+function follow(text: string): string {
+  const block = codeBlock("docs/rolling-out.md", "sh", text);
+  return sh(
+    block.replace("pictures", CANARIES.join(" ")).replace("team-b", NAMESPACE),
+  );
+}
+
+function editComposition(
+  version: "sizes-v1" | "sizes-v2",
+  channel: string,
+): void {
+  const composition = compositionManifest("xbucket");
+  composition.metadata.labels.channel = channel;
+  composition.spec.pipeline = [stepOf(version)];
+  writeFileSync(`${REPOSITORY}/composition.yaml`, stringify(composition));
+}
+
+function commitFirstVersion(): void {
+  mkdirSync(REPOSITORY);
+  editComposition("sizes-v1", "stable");
+  sh(`git init
+    git config user.name test
+    git config user.email test@example.org
+    git add composition.yaml
+    git commit --message "Add buckets v1"
+    kubectl apply --filename composition.yaml`);
 }
 
 /** The XRs that Crossplane has finished reconciling with this version of the module. */
@@ -132,6 +154,7 @@ await publishModules("sizes-v1", "sizes-v2");
 
 beforeAll(async () => {
   define("XBucket", "Namespaced", [stepOf("sizes-v1")], { channel: "stable" });
+  commitFirstVersion();
   createNamespace(NAMESPACE);
   create(
     ...NAMES.map((name) => ({
@@ -200,8 +223,9 @@ describe("a rollout", () => {
   });
 
   it("changes only the predicted canary XRs before it is promoted", async () => {
-    release("sizes-v2", "canary");
-    patch(CANARIES, { spec: { crossplane: selecting("canary") } });
+    follow("git tag");
+    editComposition("sizes-v2", "canary");
+    follow("Release buckets v2");
 
     await expect.poll(() => settledOn("sizes-v2"), PATIENCE).toEqual(CANARIES);
     expect(changedInCluster()).toEqual(
@@ -210,19 +234,25 @@ describe("a rollout", () => {
   });
 
   it("changes exactly the predicted XRs when it is promoted", async () => {
-    release("sizes-v2", "stable");
-    patch(CANARIES, { spec: { crossplane: selecting("stable") } });
+    editComposition("sizes-v2", "stable");
+    follow("Promote buckets v2");
 
     await expect.poll(() => settledOn("sizes-v2"), PATIENCE).toEqual(REACHED);
     expect(changedInCluster()).toEqual(predicted);
   });
 
-  it("is rolled back with the previous Composition", async () => {
-    release("sizes-v1", "stable");
+  it("is rolled back with the page's commands, which also confirm it", async () => {
+    follow("git restore");
 
     await expect
       .poll(() => settledOn("sizes-v1"), PATIENCE)
       .toEqual(expect.arrayContaining(REACHED));
     expect(changedInCluster()).toEqual([]);
+    const rows = follow("custom-columns")
+      .split("\n")
+      .map((line) => line.split(/ +/u));
+    const [, , revision] = rows.find(([, name]) => name === CANARIES[0]);
+    const { ref } = stepOf("sizes-v1").input.module.oci;
+    expect(rows).toContainEqual([revision, "function-wasm", ref]);
   });
 });

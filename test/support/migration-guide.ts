@@ -7,6 +7,9 @@ export function migrationCommands(names: Record<string, string>) {
     (text, [example, own]) => text.replaceAll(example, own),
     textOf("docs/migration.md"),
   );
-  const [exports, build, compare, push, apply] = codeBlocks(page, "sh");
-  return { exports, build, compare, push, apply };
+  const [exports, build, compare, push, apply, rollback] = codeBlocks(
+    page,
+    "sh",
+  );
+  return { exports, build, compare, push, apply, rollback };
 }
