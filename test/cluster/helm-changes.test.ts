@@ -2,7 +2,7 @@
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 
-import { afterAll, beforeAll, describe, expect, it } from "vitest";
+import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 import { parse, stringify } from "yaml";
 
 import { codeBlock } from "../support/code-blocks.js";
@@ -81,14 +81,17 @@ async function withReload(change: () => void): Promise<void> {
 async function expectReconcile(kind: string, result: string): Promise<void> {
   const patch = JSON.stringify({ spec: { script: { nonce: randomUUID() } } });
   kubectl(["patch", kind, "app", "-n", NAMESPACE, "--type=merge", "-p", patch]);
-  await expect
-    .poll(() => {
+  await vi.waitFor(
+    () => {
       const [{ metadata, status }] = list(kind, "-n", NAMESPACE);
       const synced = status?.conditions?.find(({ type }) => type === "Synced");
-      if (synced?.observedGeneration !== metadata.generation) return "pending";
-      return synced.status === "True" ? "Synced" : synced.message;
-    })
-    .toContain(result);
+      expect(synced?.observedGeneration).toBe(metadata.generation);
+      expect(synced.status === "True" ? "Synced" : synced.message).toContain(
+        result,
+      );
+    },
+    { timeout: 180_000, interval: 1_000 },
+  );
 }
 
 function publicKey(...type): string {

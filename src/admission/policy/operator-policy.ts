@@ -129,7 +129,7 @@ async function compileUpdate(
       throw invalid(
         `the operator policy (--sandbox-policy-file) ${file} is empty: to remove every rule, leave a comment such as "// No grants."`,
       );
-    await delay(SETTLE_MS, undefined, { ref: false });
+    await delay(SETTLE_MS);
     if ((await readPolicy(file)) === next.text) return next;
   }
 }
