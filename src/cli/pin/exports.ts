@@ -47,7 +47,10 @@ export function withoutServerFields(name: string, text: string): string {
   });
   const result = applyEdits(text, edits);
   const cleaned = new Map(
-    exported.map((metadata) => [metadata, without(metadata, ...SERVER_FIELDS)]),
+    exported.map((metadata) => [
+      metadata,
+      SERVER_FIELDS.reduce(without, metadata),
+    ]),
   );
   const values = documents.map(({ value }) => value);
   if (hasOnlyChanges(result, values, cleaned)) return result;

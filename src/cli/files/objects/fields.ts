@@ -90,9 +90,9 @@ export function fieldList(paths: readonly string[], maxPaths?: number): string {
 }
 
 /** Copies an object without one member. */
-export function without(object: JsonObject, ...names: string[]): JsonObject {
+export function without(object: JsonObject, name: string): JsonObject {
   return Object.fromEntries(
-    Object.entries(object).filter(([key]) => !names.includes(key)),
+    Object.entries(object).filter(([key]) => key !== name),
   );
 }
 
