@@ -101,7 +101,7 @@ function publicKey(...type): string {
   });
 }
 
-await publishModules("sizes-v1", "with-credential");
+await publishModules("plain", "with-credential");
 
 beforeAll(() => {
   follow("helm get values");
@@ -115,7 +115,7 @@ beforeAll(() => {
 
   const secretRef = { namespace: NAMESPACE, name: "api" };
   const credentials = [{ name: "api", source: "Secret", secretRef }];
-  define("PlainApp", "Namespaced", [stepOf("sizes-v1")]);
+  define("PlainApp", "Namespaced", [stepOf("plain")]);
   define("GrantedApp", "Namespaced", [
     { ...stepOf("with-credential"), credentials },
   ]);

@@ -22,6 +22,7 @@ import { replayModule } from "./replay-module.js";
 import { inWorkspace } from "./workspace.js";
 
 const small = desiring({ size: "small" });
+const plainModule = () => cannedModule(desiring({ plain: "true" }));
 
 /** Each function builds a module in the workspace folder `name`, and pushes it. */
 const PUBLISHERS = {
@@ -70,13 +71,15 @@ const PUBLISHERS = {
       then: desiring({ size: "large" }),
     }),
   ),
+  // Its own content keeps its recorded requests out of the comparison of the modules above.
+  plain: assembled("plain", plainModule),
   async "with-credential"(name: string) {
     mkdirSync(inWorkspace(name));
     writeFileSync(
       inWorkspace(name, "wasmfn.yaml"),
       "abi: 1\nrequires: { credentials: [api] }\n",
     );
-    pushBytes(name, name, await cannedModule(small));
+    pushBytes(name, name, await plainModule());
   },
   reporter: assembled("reporter", () => reportingModule(true)),
   "operation-reporter": assembled("reporter", () => reportingModule(false)),
