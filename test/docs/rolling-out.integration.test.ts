@@ -112,6 +112,8 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
           continue;
         }
         for (const line of text.trim().split("\n")) {
+          // The cluster test runs these, with the edits that they commit.
+          if (line.startsWith("git ")) continue;
           const [, key, value] =
             /^kubectl annotate .* (\S+)=(\S+)$/u.exec(line) ?? [];
           if (key !== undefined) {
@@ -126,7 +128,9 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         }
       }
 
-      expect(codes).toEqual([0, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 1, 0, 0, 0]);
+      expect(codes).toEqual([
+        0, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0,
+      ]);
     }, 600_000);
   },
 );

@@ -10,7 +10,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { credentials } from "@grpc/grpc-js";
-import { vi } from "vitest";
+import { expect, vi } from "vitest";
 import { stringify } from "yaml";
 
 import { wiki } from "../admission/signed-manifests/documents.js";
@@ -29,7 +29,6 @@ import { runCli } from "../support/harness/command.js";
 import { startDockerRegistry } from "../support/harness/registry/docker-registry.js";
 import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import { connect } from "../support/harness/steps.js";
-import { readMetricsPage } from "../support/metrics-page.js";
 
 export const TRUST_FILES = {
   "--sandbox-policy-file": policy,
@@ -46,14 +45,6 @@ export const TRUST_FILES = {
 
 const HELLO = await guest("v1/hello");
 const CACHED = { responseCache: { maxAge: "1h" } };
-
-export async function samplesOf(server) {
-  const { metricsAddress } = await server.logged("listening");
-  const response = await fetch(`http://${metricsAddress}/metrics`);
-  return readMetricsPage(await response.text()).flatMap(
-    ({ samples }) => samples,
-  );
-}
 
 /** Whether a step succeeds, on a new connection. */
 async function runs(server, step, ...connection) {
@@ -185,7 +176,11 @@ async function compiledCodeKeys(dir, cleanUp) {
   const privatePem = key.privateKey.export({ type: "pkcs8", format: "pem" });
   const keyFile = write(dir, "ci.pem", privatePem);
   let step;
-  const compiledLocally = new Set();
+  const earlierRejections = new Map();
+  const rejectionsOf = (server) =>
+    server.count("precompiled code was rejected; compiling locally");
+  const hasRejected = (server) =>
+    rejectionsOf(server) > (earlierRejections.get(server) ?? 0);
 
   /** A server that has compiled a module keeps its own code, so each withdrawal needs a new module. */
   async function publish() {
@@ -201,7 +196,6 @@ async function compiledCodeKeys(dir, cleanUp) {
       `--compiled-code-key=${keyFile}`,
     ]);
     step = { ...ociStep(stdout.split("\n")[0]), ...CACHED };
-    compiledLocally.clear();
   }
   await publish();
   const file = join(dir, "ci.pub");
@@ -211,34 +205,20 @@ async function compiledCodeKeys(dir, cleanUp) {
     text: `# CI\n${pemOf(key)}`,
     entry: pemOf(key),
     flags: ["--compiled-code-public-key", file],
-    /** Trust has ended once the server has both compiled the module and run its own code. */
     async trusts(server) {
-      const counts = async () => ({
-        compiles: await totalOf(server, "compile_duration_seconds_count"),
-        runs: await totalOf(server, "run_duration_seconds_count"),
-      });
-      const before = await counts();
-      await runs(server, step);
-      const after = await counts();
-      if (after.compiles > before.compiles && after.runs > before.runs)
-        compiledLocally.add(server);
-      return !compiledLocally.has(server);
+      expect(await runs(server, step)).toBe(true);
+      return !hasRejected(server);
     },
     servesOthers: running((await openRegistry(cleanUp)).publish()),
     async afterRestore(server) {
       const reloads = () =>
         server.count("reloaded the public keys for precompiled code");
       const before = reloads();
-      if (compiledLocally.has(server)) await publish();
+      if (hasRejected(server)) await publish();
+      earlierRejections.set(server, rejectionsOf(server));
       await vi.waitUntil(() => reloads() > before, { timeout: 120_000 });
     },
   };
-}
-
-async function totalOf(server, metric) {
-  return (await samplesOf(server))
-    .filter(({ name }) => name === `function_wasm_module_${metric}`)
-    .reduce((sum, { value }) => sum + value, 0);
 }
 
 function signedManifestKeys(dir) {

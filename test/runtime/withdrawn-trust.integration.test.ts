@@ -9,7 +9,8 @@ import { textOf } from "../support/committed-files.js";
 import { haveDockerRegistry } from "../support/harness/registry/docker-registry.js";
 import { startFunction } from "../support/harness/server.js";
 import { tempDir } from "../support/harness/workspace.js";
-import { samplesOf, TRUST_FILES } from "./trust-files.js";
+import { readMetricsPage } from "../support/metrics-page.js";
+import { TRUST_FILES } from "./trust-files.js";
 
 const commented = (text, marker = "#") =>
   text.replace(/^(?=.)/gmu, `${marker} `);
@@ -51,6 +52,14 @@ function replaceFile(file, content) {
   renameSync(`${file}.new`, file);
 }
 
+async function samplesOf(server) {
+  const { metricsAddress } = await server.logged("listening");
+  const response = await fetch(`http://${metricsAddress}/metrics`);
+  return readMetricsPage(await response.text()).flatMap(
+    ({ samples }) => samples,
+  );
+}
+
 async function alertingFiles(server) {
   return (await samplesOf(server))
     .filter(({ name, value }) => ALERT_GAUGES.includes(name) && value === 0)
@@ -84,36 +93,66 @@ describe.skipIf(!haveDockerRegistry())("runtime: withdrawn trust", () => {
     expect(ROWS.map(([name]) => name)).toEqual(Object.keys(TRUST_FILES));
   });
 
-  // The rows run concurrently, because they mostly wait for file polls.
-  it.concurrent.for(ROWS)(
-    "%s: %s, %s, %s, %s, %s",
-    async ([name, ...outcomes], { onTestFinished }) => {
-      const subject = await TRUST_FILES[name](tempDir(), onTestFinished);
+  async function checkRow([name, ...outcomes], { onTestFinished }) {
+    const subject = await TRUST_FILES[name](tempDir(), onTestFinished);
+    replaceFile(subject.file, subject.text);
+    const server = await start(subject);
+    onTestFinished(() => server.stop());
+    const reaches = (want, when) =>
+      vi.waitFor(
+        async () => expect(await stateOf(server, subject), when).toEqual(want),
+        { timeout: 120_000, interval: 500 },
+      );
+    await reaches(TRUSTING, "at first");
+
+    for (const [index, column] of COLUMNS.entries()) {
+      const { running, started } = OUTCOMES[outcomes[index]];
+
+      replaceFile(subject.file, WITHDRAWALS[column](subject));
+
+      expect(await stateOfNewServer(subject), column).toEqual(started);
+      await reaches(running, column);
+
       replaceFile(subject.file, subject.text);
-      const server = await start(subject);
-      onTestFinished(() => server.stop());
-      const reaches = (want, when) =>
-        vi.waitFor(
-          async () =>
-            expect(await stateOf(server, subject), when).toEqual(want),
-          { timeout: 120_000, interval: 500 },
-        );
-      await reaches(TRUSTING, "at first");
+      await subject.afterRestore?.(server);
+      await reaches(TRUSTING, `${column}, undone`);
+    }
+  }
 
-      for (const [index, column] of COLUMNS.entries()) {
-        const { running, started } = OUTCOMES[outcomes[index]];
+  // Most rows only wait for file polls. Precompiled code is tested alone, because a busy server may
+  // finish its own compile before the download.
+  const title = "%s: %s, %s, %s, %s, %s";
+  const isPrecompiled = ([name]) => name === "--compiled-code-public-key";
+  it.concurrent.for(ROWS.filter((row) => !isPrecompiled(row)))(title, checkRow);
+  it.for(ROWS.filter(isPrecompiled))(title, checkRow);
 
-        replaceFile(subject.file, WITHDRAWALS[column](subject));
+  it("does not serve the cached response of precompiled code after its key is withdrawn", async ({
+    onTestFinished,
+  }) => {
+    const subject = await TRUST_FILES["--compiled-code-public-key"](
+      tempDir(),
+      onTestFinished,
+    );
+    replaceFile(subject.file, subject.text);
+    const server = await start(subject);
+    onTestFinished(() => server.stop());
+    async function hitsAfterCall() {
+      await subject.trusts(server);
+      return (await samplesOf(server)).find(
+        ({ name, labels }) =>
+          name === "function_wasm_response_cache_lookups_total" &&
+          labels.result === "hit",
+      ).value;
+    }
+    expect(await hitsAfterCall()).toBe(0);
+    expect(await hitsAfterCall()).toBe(1);
 
-        expect(await stateOfNewServer(subject), column).toEqual(started);
-        await reaches(running, column);
+    replaceFile(subject.file, commented(subject.text));
+    await server.logged("reloaded the public keys for precompiled code");
 
-        replaceFile(subject.file, subject.text);
-        await subject.afterRestore?.(server);
-        await reaches(TRUSTING, `${column}, undone`);
-      }
-    },
-  );
+    expect(await hitsAfterCall()).toBe(1);
+    expect(await hitsAfterCall()).toBe(2);
+  });
 
   it("alerts for an unreadable Docker config and a new artifact key, but not for a comment in a CA bundle", async ({
     onTestFinished,
