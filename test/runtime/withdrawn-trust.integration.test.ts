@@ -136,22 +136,21 @@ describe.skipIf(!haveDockerRegistry())("runtime: withdrawn trust", () => {
     replaceFile(subject.file, subject.text);
     const server = await start(subject);
     onTestFinished(() => server.stop());
-    async function hitsAfterCall() {
-      await subject.trusts(server);
-      return (await samplesOf(server)).find(
-        ({ name, labels }) =>
-          name === "function_wasm_response_cache_lookups_total" &&
-          labels.result === "hit",
-      ).value;
+    async function lookups() {
+      const counts = (await samplesOf(server))
+        .filter(({ name }) => name.endsWith("response_cache_lookups_total"))
+        .map(({ labels, value }) => [labels.result, value]);
+      return Object.fromEntries(counts);
     }
-    expect(await hitsAfterCall()).toBe(0);
-    expect(await hitsAfterCall()).toBe(1);
+    await subject.trusts(server);
+    await subject.trusts(server);
+    await expect.poll(lookups).toEqual({ hit: 1, miss: 1 });
 
     replaceFile(subject.file, commented(subject.text));
     await server.logged("reloaded the public keys for precompiled code");
+    await subject.trusts(server);
 
-    expect(await hitsAfterCall()).toBe(1);
-    expect(await hitsAfterCall()).toBe(2);
+    await expect.poll(lookups).toEqual({ hit: 1, miss: 2 });
   });
 
   it("alerts for an unreadable Docker config and a new artifact key, but not for a comment in a CA bundle", async ({
