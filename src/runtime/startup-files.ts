@@ -8,7 +8,11 @@ import { errorText } from "../common/errors.js";
 import type { Logger, TrustFile } from "../common/ports.js";
 import type { Environment } from "../config/config.js";
 import { certificatesIn, readPem } from "../util/formats/pem.js";
-import { configuredCaPaths, readConfiguredCas } from "../util/trusted-cas.js";
+import {
+  configuredCaPaths,
+  readConfiguredCas,
+  withoutWhitespace,
+} from "../util/trusted-cas.js";
 import { loadAndWatch, type WatchedValue } from "../util/watched-file.js";
 import type { Profile, Watcher } from "./profiles.js";
 import { readArtifactKey, readCa, type Settings } from "./settings.js";
@@ -66,9 +70,7 @@ function caFiles(name: TrustFile, paths: readonly string[]): StartupFiles {
 
 /** The comments, layout and order of a bundle do not affect what it trusts. */
 function normalized(bundle: string): string {
-  const certificates = certificatesIn(readPem(bundle)).map((certificate) =>
-    certificate.replace(/\s+/gu, ""),
-  );
+  const certificates = certificatesIn(readPem(bundle)).map(withoutWhitespace);
   return [...new Set(certificates)].sort().join();
 }
 

@@ -120,6 +120,6 @@ function readOrEmpty(file: string): string {
   }
 }
 
-function withoutWhitespace(text: string): string {
+export function withoutWhitespace(text: string): string {
   return text.replace(/\s+/gu, "");
 }

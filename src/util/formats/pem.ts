@@ -57,7 +57,7 @@ export function certificatesIn({ blocks }: PemFile): string[] {
 
 /**
  * Whether a file lacks keys on purpose: every block is commented out, or it has only comments. An
- * empty file does not count, because it may be about to be written.
+ * empty file is excluded, because it may be about to be written.
  */
 export function isCommentedOut(text: string): boolean {
   const lines = text

@@ -107,7 +107,7 @@ interface ReadFailure {
  * Loads the file on first use and reloads it when it changes. While it is unreadable, the last
  * version stays in effect. Error messages never quote the file.
  * @param filePath null behaves like a missing file
- * @param onCheck receives the reason why a newer version cannot be read, or null if none is missed
+ * @param onCheck receives the read error while the config is stale, and otherwise null
  */
 export function createDockerConfigFile(
   filePath: string | null,
