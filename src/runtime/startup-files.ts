@@ -17,6 +17,9 @@ import { loadAndWatch, type WatchedValue } from "../util/watched-file.js";
 import type { Profile, Watcher } from "./profiles.js";
 import { readArtifactKey, readCa, type Settings } from "./settings.js";
 
+/** An update of a CA directory changes hundreds of files, and each reload reads all of them. */
+const DEBOUNCE_MS = 250;
+
 interface StartupFiles {
   readonly name: TrustFile;
   readonly paths: readonly string[];
@@ -80,9 +83,14 @@ function reportChanges(
   onReload: (result: "ok" | "error") => void,
   logger: Logger,
 ): Promise<WatchedValue<string>> {
+  let debounce: NodeJS.Timeout | undefined;
   return loadAndWatch({
     files: paths,
-    watch: watchFile,
+    watch: (file, reload) =>
+      watchFile(file, () => {
+        clearTimeout(debounce);
+        debounce = setTimeout(reload, DEBOUNCE_MS).unref();
+      }),
     onReload,
     read: () =>
       Promise.resolve(createHash("sha256").update(read()).digest("hex")),

@@ -2,12 +2,11 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped, quoted } from "../../common/errors.js";
+import { LAST_APPLIED } from "../../function/recording/index.js";
 import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import { fileLabel } from "../files/stdin.js";
 import { shellWord } from "../module/shared/shell-word.js";
 import { isExported } from "./exports.js";
-
-const LAST_APPLIED = "kubectl.kubernetes.io/last-applied-configuration";
 
 /** The labels and annotations that name a manager. Flux and Argo CD come first, because they run Helm. */
 const MANAGER_KEYS = [
