@@ -70,6 +70,11 @@ export function demandOf(scope: Pick<RequestScope, "demand">): Demand {
   return scope.demand ?? PLATFORM_DEMAND;
 }
 
+/** Whether the platform needs the job, in which case the stricter limits for tenants do not apply. */
+export function includesPlatform(demand: Demand): boolean {
+  return [...demand.tenants()].includes(null);
+}
+
 /**
  * Returns a {@link Demand} that never expires, so that queues do not drop background work that no
  * request waits for.

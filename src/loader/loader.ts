@@ -19,7 +19,11 @@ import { createBlobs } from "./cache/blobs.js";
 import { createDownloads } from "./cache/downloads.js";
 import { createHttpModules } from "./sources/http.js";
 import { type Proxies, readProxies, type ProxyRoute } from "../util/proxies.js";
-import { RESOLVE_BUDGET_MS } from "./limits.js";
+import {
+  COMMAND_BUDGET_MS,
+  RESOLVE_BUDGET_MS,
+  type Timeouts,
+} from "./limits.js";
 import { createModuleManifestBlobs } from "./cache/module-manifest-blobs.js";
 import { createModuleManifestFiles } from "./sources/path/module-manifest-file.js";
 import { describeSource } from "../common/describe-source.js";
@@ -32,6 +36,7 @@ import { createImages } from "./oci/images/images.js";
 import { createLayerAccess } from "./oci/images/layer-access.js";
 import { createOciModules, type CredentialReader } from "./sources/oci.js";
 import { createPackedModules } from "./oci/images/packed-modules.js";
+import { createPing } from "./oci/ping.js";
 import { createRegistry } from "./oci/registry.js";
 import { createTags, type TagOptions } from "./oci/tags.js";
 import { createCodeFinder } from "./precompiled/find-code.js";
@@ -67,7 +72,7 @@ export interface LoaderOptions extends SchemeOptions, MirrorOptions {
   readonly tags: TagOptions;
   /** How long a credential's access to cached content stays valid before it is checked again. */
   readonly accessRecheckIntervalMs: number;
-  /** Timeout for resolving a reference at a registry. Default: {@link RESOLVE_BUDGET_MS}. */
+  /** Replaces both {@link Timeouts} for resolving a reference at a registry. */
   readonly resolveBudgetMs?: number;
   /** Path of the runtime's own Docker config, or null. */
   readonly dockerConfigFile: string | null;
@@ -174,9 +179,12 @@ export function createLoader(
   );
   const proxies = readProxies(options.env);
   logProxies(proxies, logger);
-  const resolveBudgetMs = options.resolveBudgetMs ?? RESOLVE_BUDGET_MS;
+  const timeouts: Timeouts = {
+    budgetMs: options.resolveBudgetMs ?? RESOLVE_BUDGET_MS,
+    coldBudgetMs: options.resolveBudgetMs ?? COMMAND_BUDGET_MS,
+  };
   const network = createNetwork(
-    { ...options, credentialFiles, proxies, resolveBudgetMs },
+    { ...options, credentialFiles, proxies, timeouts },
     clock,
   );
   const proofs = createAccessProofs(
@@ -188,12 +196,16 @@ export function createLoader(
   const blobs = createBlobs(blobStore, downloads, clock, logger, metrics);
   const manifests = createModuleManifestBlobs(
     manifestStore,
-    resolveBudgetMs,
+    timeouts,
     clock,
     logger,
   );
 
-  const registry = createRegistry(network.authorizer, network.isPlainHttp);
+  const registry = createRegistry(
+    network.authorizer,
+    network.isPlainHttp,
+    createPing(network.sendWithRedirects),
+  );
   const packed = createPackedModules(
     blobStore,
     blobs,
@@ -206,7 +218,7 @@ export function createLoader(
     proofs,
     manifests: manifestStore,
     packed,
-    budgetMs: resolveBudgetMs,
+    timeouts,
     clock,
     logger,
   });
@@ -219,7 +231,7 @@ export function createLoader(
       onReload: (result) => metrics.trustReloaded("registry-logins", result),
     }),
     logger,
-    layers: createLayerAccess(registry, proofs, resolveBudgetMs, clock),
+    layers: createLayerAccess(registry, proofs, timeouts, clock),
     code:
       codeKeys && createCodeFinder(registry, () => codeKeys.current(), clock),
     signatures:
@@ -243,7 +255,7 @@ export function createLoader(
     packed,
     proofs,
     pointers: createPointerStore(cacheDir, clock, logger),
-    budgetMs: resolveBudgetMs,
+    timeouts,
     clock,
     logger,
     metrics,

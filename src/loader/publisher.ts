@@ -183,7 +183,7 @@ export function createPublisher(
       credentialFiles: credentialFileLocations(options).map(
         (at) => at.filePath,
       ),
-      responseTimeoutMs: COMMAND_BUDGET_MS,
+      timeouts: { budgetMs: COMMAND_BUDGET_MS },
     },
   );
   const registry = createRegistry(authorizer, isPlainHttp);

@@ -1,8 +1,18 @@
 import { demandOf, SharedDemand } from "../common/demand.js";
 import { WasmFunctionError } from "../common/errors.js";
 import type { Clock, RequestScope } from "../common/ports.js";
-import { createRequestScope, awaitInScope } from "../common/request-scope.js";
-import { refuse, withDetail } from "./error.js";
+import {
+  awaitInScope,
+  createRequestScope,
+  startTimer,
+} from "../common/request-scope.js";
+import {
+  isUnreachable,
+  type LoaderError,
+  refuse,
+  withDetail,
+} from "./error.js";
+import { coldTimeoutMs, type Timeouts } from "./limits.js";
 
 /** Single-flight: concurrent calls with the same key share one execution. */
 export interface SingleFlight<T> {
@@ -11,29 +21,34 @@ export interface SingleFlight<T> {
    * after all callers have stopped waiting, so that the next request benefits from it. Its log
    * lines carry the fields of the request that started it. A failure is cached briefly and thrown
    * to later callers.
+   *
+   * During a known outage, the work is a probe. Callers wait only briefly for it, and then get the
+   * outage's error.
+   * @param hasFallback whether the caller can proceed if the server is unreachable
    * @throws any error from `work`; LoaderError resolve-cancelled, still-resolving
    */
   share(
     key: string,
     work: (scope: RequestScope) => Promise<T>,
     scope: RequestScope,
+    hasFallback?: boolean,
   ): Promise<T>;
 }
 
 /** The timeout for the work, and which failures are cached for how long. */
-export interface SingleFlightOptions {
-  readonly budgetMs: number;
+export interface SingleFlightOptions extends Timeouts {
   readonly failureTtlMs: number;
   /** Whether to cache a failure. By default, every WasmFunctionError is cached. */
   readonly shouldCacheFailure?: (thrown: unknown) => boolean;
 }
 
 interface Flight<T> {
-  readonly done: Promise<T>;
+  /** The result for callers. That of a probe may reject before the work has ended. */
+  done: Promise<T>;
   readonly demand: SharedDemand;
   readonly startedAtMs: number;
-  /** When the cached failure expires; null if the work has not failed. */
-  failedUntilMs: number | null;
+  /** Null if the work has not failed. */
+  failure: { readonly thrown: unknown; readonly atMs: number } | null;
 }
 
 /**
@@ -41,6 +56,10 @@ interface Flight<T> {
  */
 export const FAILURE_TTL_MS = 5_000;
 const MAX_ENTRIES = 1_000;
+/** Longer than the time between two attempts, which is ten minutes for a mirror. */
+const KNOWN_OUTAGE_MS = 15 * 60_000;
+/** Enough for a server that has recovered, so that its response already applies to this call. */
+const PROBE_WAIT_MS = 250;
 
 export function createSingleFlight<T>(
   options: SingleFlightOptions,
@@ -58,29 +77,35 @@ export function createSingleFlight<T>(
     key: string,
     work: (scope: RequestScope) => Promise<T>,
     scope: RequestScope,
+    { timeoutMs, probeWaitMs }: { timeoutMs: number; probeWaitMs: number },
   ): Flight<T> {
     const demand = new SharedDemand(demandOf(scope));
     const startedAtMs = clock.monotonicMs();
     const workScope = createRequestScope({
-      deadlineAtMs: startedAtMs + budgetMs,
+      deadlineAtMs: startedAtMs + timeoutMs,
       logFields: scope.logFields,
       demand,
     });
+    const outage = probeWaitMs < timeoutMs ? knownOutage(key) : null;
+    const done = work(workScope);
     const flight: Flight<T> = {
-      done: work(workScope),
+      done: outage === null ? done : rejectAfter(probeWaitMs, outage, done),
       demand,
       startedAtMs,
-      failedUntilMs: null,
+      failure: null,
     };
+    // Reinsert the key, so that the oldest failures are evicted first.
+    flights.delete(key);
     flights.set(key, flight);
-    flight.done.then(
+    done.then(
       () => flights.delete(key),
       (thrown: unknown) => {
         if (!shouldCacheFailure(thrown)) {
           flights.delete(key);
           return;
         }
-        flight.failedUntilMs = clock.monotonicMs() + failureTtlMs;
+        flight.done = done;
+        flight.failure = { thrown, atMs: clock.monotonicMs() };
         evictFailures();
       },
     );
@@ -89,10 +114,15 @@ export function createSingleFlight<T>(
 
   function find(key: string): Flight<T> | undefined {
     const flight = flights.get(key);
-    const until = flight?.failedUntilMs ?? null;
-    if (until === null || until > clock.monotonicMs()) return flight;
-    flights.delete(key);
-    return undefined;
+    const failedAtMs = flight?.failure?.atMs ?? Infinity;
+    return failedAtMs + failureTtlMs > clock.monotonicMs() ? flight : undefined;
+  }
+
+  function knownOutage(key: string): LoaderError | null {
+    const failure = flights.get(key)?.failure;
+    if (!failure || !isUnreachable(failure.thrown)) return null;
+    const ageMs = clock.monotonicMs() - failure.atMs;
+    return ageMs < KNOWN_OUTAGE_MS ? failure.thrown : null;
   }
 
   /**
@@ -101,34 +131,60 @@ export function createSingleFlight<T>(
    */
   function evictFailures(): void {
     if (flights.size <= MAX_ENTRIES) return;
-    for (const [key, { failedUntilMs }] of flights) {
+    for (const [key, { failure }] of flights) {
       if (flights.size <= MAX_ENTRIES) return;
-      if (failedUntilMs !== null) flights.delete(key);
+      if (failure !== null) flights.delete(key);
     }
   }
 
   return {
-    async share(key, work, scope) {
+    async share(name, work, scope, hasFallback = false) {
+      const timeoutMs = hasFallback ? budgetMs : coldTimeoutMs(options, scope);
+      const probeWaitMs = hasFallback ? PROBE_WAIT_MS : budgetMs;
+      // Callers that wait for different times cannot share the work.
+      const key = `${timeoutMs} ${probeWaitMs} ${name}`;
       const { demand, done, startedAtMs } =
-        find(key) ?? start(key, work, scope);
+        find(key) ?? start(key, work, scope, { timeoutMs, probeWaitMs });
       demand.join(demandOf(scope));
-      return await awaitInScope(done, scope, clock, (why) => {
-        const seconds = Math.round((clock.monotonicMs() - startedAtMs) / 1000);
-        throw why === "cancelled"
-          ? refuse(
-              "resolve-cancelled",
-              "the request was cancelled while waiting",
-            )
-          : withDetail(
-              refuse(
-                "still-resolving",
-                "it is still being fetched: the request's deadline passed, the download continues in the background",
-              ),
-              `fetching for ${seconds} s`,
-            );
-      });
+      return await awaitBackgroundWork(done, scope, clock, startedAtMs);
     },
   };
+}
+
+/**
+ * Waits for work that continues after the request has ended.
+ * @throws any error from the work; LoaderError resolve-cancelled, still-resolving
+ */
+export function awaitBackgroundWork<T>(
+  work: Promise<T>,
+  scope: RequestScope,
+  clock: Clock,
+  startedAtMs: number = clock.monotonicMs(),
+): Promise<T> {
+  return awaitInScope(work, scope, clock, (why) => {
+    const seconds = Math.round((clock.monotonicMs() - startedAtMs) / 1000);
+    throw why === "cancelled"
+      ? refuse("resolve-cancelled", "the request was cancelled while waiting")
+      : withDetail(
+          refuse(
+            "still-resolving",
+            "it is still being fetched: the request's deadline passed, the download continues in the background",
+          ),
+          `fetching for ${seconds} s`,
+        );
+  });
+}
+
+/** Settles like `work`, or rejects with `error` after `delayMs`. */
+function rejectAfter<T>(
+  delayMs: number,
+  error: LoaderError,
+  work: Promise<T>,
+): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const stopTimer = startTimer(delayMs, () => reject(error));
+    work.then(resolve, reject).finally(stopTimer);
+  });
 }
 
 function isExpectedError(thrown: unknown): boolean {

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, it } from "vitest";
 import type { Digest } from "../../src/common/ports.js";
 import type { ScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
-import { atUrl, pinned, type TestLoader } from "./loading.js";
+import { atUrl, openScope, pinned, type TestLoader } from "./loading.js";
 import {
   requestKinds,
   createRig,
@@ -66,11 +66,11 @@ describe("loader: a server that stalls", () => {
       },
     },
   ])(
-    "times out after 10 s in total when fetching a module manifest from $name",
+    "times out after 60 s in total when fetching a module manifest from $name",
     async ({ publish }) => {
       const { source, end } = publish();
       const loading = rig.loader();
-      stall(loading, end, 9_500);
+      stall(loading, end, 59_500);
 
       const error = await failureOf(pull(loading, source));
 
@@ -80,21 +80,22 @@ describe("loader: a server that stalls", () => {
   );
 
   it.each([
-    { name: "5 s", options: {}, afterMs: 4_500 },
-    {
-      name: "the CLI's 30 s",
-      options: { resolveBudgetMs: 30_000 },
-      afterMs: 29_500,
-    },
+    { name: "5 s for a tenant", tenant: "team-a", afterMs: 4_500 },
+    { name: "30 s for the platform", tenant: null, afterMs: 29_500 },
   ])(
     "times out after $name in total when fetching a pinned OCI manifest",
-    async ({ options, afterMs }) => {
+    async ({ tenant, afterMs }) => {
       const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
-      const loading = rig.loader(options);
+      const loading = rig.loader();
       stall(loading, `/manifests/${manifestDigest}`, afterMs);
 
       const error = await failureOf(
-        pull(loading, pinned(`${registry.authority}/a/b`, manifestDigest)),
+        pull(
+          loading,
+          pinned(`${registry.authority}/a/b`, manifestDigest),
+          undefined,
+          openScope(tenant),
+        ),
       );
 
       expect(error.code).toBe("registry-unreachable");

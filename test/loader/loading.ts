@@ -10,6 +10,7 @@ import type {
   Parsed,
   RequestScope,
 } from "../../src/common/ports.js";
+import { RequestDemand } from "../../src/common/demand.js";
 import { createRequestScope } from "../../src/common/request-scope.js";
 import { sourceParsers } from "../support/source-parsers.js";
 import { recordingLogger, recordingMetrics } from "../function/fixtures.js";
@@ -59,8 +60,9 @@ export function createTestLoader(
   };
 }
 
-export function openScope(): RequestScope {
-  return createRequestScope({ deadlineAtMs: Infinity });
+export function openScope(tenant: string | null = null): RequestScope {
+  const demand = tenant === null ? undefined : new RequestDemand(tenant);
+  return createRequestScope({ deadlineAtMs: Infinity, demand });
 }
 
 type OciSource = Extract<ModuleSource, { type: "OCI" }>;

@@ -85,11 +85,12 @@ export async function pull(
   { loader }: Pick<TestLoader, "loader">,
   source: ModuleSource,
   credentialOf: PullContext["credentialOf"] = () => null,
+  scope = openScope(),
 ): Promise<Pulled> {
   const context = { credentialOf, redirectPolicy: null };
-  const found = await loader.resolve(source, context, openScope());
+  const found = await loader.resolve(source, context, scope);
   const file = await found.module.locate();
-  const manifest = await found.readModuleManifest(openScope());
+  const manifest = await found.readModuleManifest(scope);
   return {
     bytes: await readFile(file.filePath),
     digest: found.module.digest,

@@ -9,7 +9,11 @@ import type {
 import { type BlobOrigin, type Download, toDownloadError } from "./blobs.js";
 import { chunksOf, collect, digestOf } from "../chunks.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
-import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
+import {
+  doubled,
+  MAX_MODULE_MANIFEST_BYTES,
+  type Timeouts,
+} from "../limits.js";
 import { refuse, withDetail } from "../error.js";
 import { type BlobStore, storeIfPossible } from "../store/blob-store.js";
 
@@ -30,13 +34,10 @@ export interface ModuleManifestBlobs {
 
 const MAX_CACHED_BYTES = 4 * 1024 * 1024;
 
-/**
- * @param responseTimeoutMs how long a server may take to start responding; a fetch gets twice this
- * time
- */
+/** @param timeouts how long a server may take to start responding; a fetch gets twice that time */
 export function createModuleManifestBlobs(
   store: BlobStore,
-  responseTimeoutMs: number,
+  timeouts: Timeouts,
   clock: Clock,
   logger: Logger,
 ): ModuleManifestBlobs {
@@ -45,7 +46,7 @@ export function createModuleManifestBlobs(
     sizeCalculation: (bytes) => bytes.length + 1,
   });
   const flights = createSingleFlight<Uint8Array>(
-    { budgetMs: 2 * responseTimeoutMs, failureTtlMs: FAILURE_TTL_MS },
+    { ...doubled(timeouts), failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 

@@ -6,13 +6,20 @@ import { statusErrorAfterRedirects } from "../transport/status.js";
 import type { HttpResponse } from "../transport/transport.js";
 import { HTML_PAGE, sniffContent } from "../transport/content-sniffing.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
-import { isRefusal, refuse, withDetail, withRedirect } from "../error.js";
+import {
+  isRefusal,
+  LoaderError,
+  refuse,
+  withDetail,
+  withRedirect,
+} from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
 import type { Credential } from "./credentials/credential.js";
 import {
   INDEX_MEDIA_TYPES,
   MANIFEST_MEDIA_TYPES,
 } from "./images/image-manifest.js";
+import { isRegistryError, type Ping } from "./ping.js";
 
 /** The repository to pull from and the credential to pull with. */
 export interface Puller {
@@ -23,6 +30,8 @@ export interface Puller {
   readonly credential: Credential | null;
   /** A non-secret identifier of the credential, used in cache keys. */
   readonly identity: string;
+  /** Whether a mirror or its upstream registry is the fallback if this one does not respond. */
+  readonly hasOtherRegistry?: boolean | undefined;
 }
 
 /** An unparsed, unverified OCI manifest as received from a registry. */
@@ -101,18 +110,37 @@ export interface Registry {
 }
 
 const MAX_REFERRERS_BYTES = 1024 * 1024;
+const NOT_A_MANIFEST = "the response is not a manifest";
 
 const ACCEPT = [...MANIFEST_MEDIA_TYPES, ...INDEX_MEDIA_TYPES].join(", ");
 
-/** @param isPlainHttp whether a registry is accessed over plain HTTP */
+/**
+ * @param isPlainHttp whether a registry is accessed over plain HTTP
+ * @param ping if given, a proxy's 404 or page in place of a manifest counts as an outage
+ */
 export function createRegistry(
   authorizer: Authorizer,
   isPlainHttp: (registry: string) => boolean,
+  ping?: Ping,
 ): Registry {
+  /** @throws LoaderError registry-unreachable if another server responds in place of the registry */
+  async function requireRegistry(
+    received: string,
+    { at }: Puller,
+    scope: RequestScope,
+  ): Promise<void> {
+    const url = new URL("/v2/", registryUrl(at, "", isPlainHttp(at.registry)));
+    if (ping === undefined || (await ping(url, scope))) return;
+    throw refuse(
+      "registry-unreachable",
+      `${escaped(url.host)}: ${received}, and /v2/ does not respond as a registry: it is down behind a proxy, or the host is not a registry`,
+    );
+  }
+
   async function request(
     method: "GET" | "HEAD",
     path: string,
-    { at, credential }: Puller,
+    puller: Puller,
     scope: RequestScope,
     isBulk = false,
   ): Promise<{
@@ -120,6 +148,7 @@ export function createRegistry(
     usedCredential: boolean;
     redirectedTo: string | null;
   }> {
+    const { at, credential } = puller;
     const url = registryUrl(at, path, isPlainHttp(at.registry));
     const result = await authorizer.send(
       { method, url, headers: { accept: ACCEPT }, body: null, isBulk },
@@ -136,11 +165,16 @@ export function createRegistry(
       await response.discard();
       throw refuse("registry-refused", "the registry has no referrers API");
     }
-    throw await statusErrorAfterRedirects(
-      response,
-      url,
-      (start) => result.errorTextOf(start) || htmlPageHint(response, start),
-    );
+    let body: Uint8Array = new Uint8Array();
+    const error = await statusErrorAfterRedirects(response, url, (start) => {
+      body = start;
+      return result.errorTextOf(start) || htmlPageHint(response, start);
+    });
+    // A refused HEAD request is always followed by a GET.
+    const isManifestGet = method === "GET" && path.startsWith("manifests/");
+    if (isManifestGet && response.status === 404 && !isRegistryError(body))
+      await requireRegistry("HTTP 404 Not Found", puller, scope);
+    throw error;
   }
 
   return {
@@ -153,8 +187,19 @@ export function createRegistry(
         scope,
       );
       const subject = `the manifest of ${puller.at.location}`;
+      const bytes = await readManifestBytes(
+        response,
+        subject,
+        redirectedTo,
+      ).catch(async (thrown: unknown) => {
+        if (thrown instanceof LoaderError && thrown.code === "answer-too-large")
+          await requireRegistry(NOT_A_MANIFEST, puller, scope);
+        throw thrown;
+      });
+      if (!Buffer.from(bytes).includes('"schemaVersion"'))
+        await requireRegistry(NOT_A_MANIFEST, puller, scope);
       return {
-        bytes: await readManifestBytes(response, subject, redirectedTo),
+        bytes,
         contentType: lastHeader(response, "content-type"),
         claimedDigest: lastHeader(response, "docker-content-digest"),
         usedCredential,

@@ -18,7 +18,13 @@ import {
   withDetail,
   withRedirect,
 } from "../error.js";
-import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
+import { detachedScope } from "../../common/request-scope.js";
+import type { Timeouts } from "../limits.js";
+import {
+  awaitBackgroundWork,
+  createSingleFlight,
+  FAILURE_TTL_MS,
+} from "../single-flight.js";
 import type { AccessProofs, TagAccessRequest } from "../cache/access-checks.js";
 import { sniffContent } from "../transport/content-sniffing.js";
 import type { PointerStore } from "../store/pointer-store.js";
@@ -95,8 +101,8 @@ export interface TagsDependencies {
   readonly packed: Pick<PackedModules, "isFileOf">;
   readonly proofs: AccessProofs;
   readonly pointers: PointerStore;
-  /** Timeout for one tag lookup. */
-  readonly budgetMs: number;
+  /** For one tag lookup. */
+  readonly timeouts: Timeouts;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Metrics;
@@ -131,7 +137,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   const { images, packed, proofs, pointers, clock, logger, metrics } = parts;
   const resolver = createTagResolver(parts);
   const flightsOptions = {
-    budgetMs: parts.budgetMs,
+    ...parts.timeouts,
     failureTtlMs: FAILURE_TTL_MS,
     // Cache only outages. Whenever the registry is reachable, callers need the tag's current state.
     shouldCacheFailure: isUnreachable,
@@ -217,6 +223,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     expected: Digest | null,
     puller: Puller,
     scope: RequestScope,
+    hasFallback: boolean,
   ): Promise<Resolution> {
     const key = lookupKey(ref, puller);
     const { result, ...timestamps } = await lookups.share(
@@ -224,6 +231,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
       (sharedScope) =>
         timed(() => resolver.lookUp(ref, expected, puller, sharedScope)),
       scope,
+      hasFallback,
     );
     metrics.tagResolved("registry");
     if (result.kind !== "digest") return { result, ...timestamps };
@@ -233,6 +241,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
       key,
       (sharedScope) => timed(() => resolver.fetch(ref, puller, sharedScope)),
       scope,
+      hasFallback,
     );
   }
 
@@ -325,6 +334,48 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     // pointer), so only they update it.
     if (expected === null) await pointers.write(key, digest, startedAtUnixMs);
     return { image, warning: null };
+  }
+
+  /** Whether the step could run if the registry were unreachable. */
+  async function canFallBack(
+    ref: TagReference,
+    expected: Digest | null,
+    puller: Puller,
+  ): Promise<boolean> {
+    if (puller.hasOtherRegistry === true) return true;
+    const digest = expected ?? (await usablePointer(ref));
+    if (digest === null || (await images.cached(digest, puller)) === null)
+      return false;
+    return !(await proofs.wasRefused(tagAccessKey(ref, puller)));
+  }
+
+  async function usablePointer(ref: TagReference): Promise<Digest | null> {
+    const pointer = await pointers.read(pointerKey(ref));
+    if (pointer === null) return null;
+    const ageMs = clock.nowMs() - pointer.resolvedAtMs;
+    return ageMs < (options.maxStalenessMs ?? 0) ? pointer.digest : null;
+  }
+
+  async function resolveAtRegistry(
+    ref: TagReference,
+    expected: Digest | null,
+    puller: Puller,
+    scope: RequestScope,
+  ): Promise<ResolvedTag> {
+    const hasFallback = await canFallBack(ref, expected, puller);
+    try {
+      const resolution = await queryRegistry(
+        ref,
+        expected,
+        puller,
+        scope,
+        hasFallback,
+      );
+      return await accept(ref, expected, resolution, puller, scope);
+    } catch (thrown) {
+      if (isRefusal(thrown)) await revokeAccess(ref, expected, puller, thrown);
+      throw thrown;
+    }
   }
 
   /** Returns the expected image from the cache while the registry is unreachable. */
@@ -456,14 +507,16 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
       const reused = await reuse(ref, expected, puller);
       if (reused !== null) return reused;
       try {
-        const resolution = await queryRegistry(ref, expected, puller, scope);
-        return await accept(ref, expected, resolution, puller, scope);
+        // A response that arrives after this call's deadline is cached for the next call.
+        const resolving = resolveAtRegistry(
+          ref,
+          expected,
+          puller,
+          detachedScope(scope),
+        );
+        return await awaitBackgroundWork(resolving, scope, clock);
       } catch (thrown) {
-        if (!isUnreachable(thrown)) {
-          if (isRefusal(thrown))
-            await revokeAccess(ref, expected, puller, thrown);
-          throw thrown;
-        }
+        if (!isUnreachable(thrown)) throw thrown;
         if (options.fallsBackToCache === false) throw thrown;
         // During an outage, the cache must not serve a tag that the registry last refused.
         if (await proofs.wasRefused(tagAccessKey(ref, puller)))

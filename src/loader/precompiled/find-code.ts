@@ -63,10 +63,11 @@ export function createCodeFinder(
   keys: () => readonly CodeKey[],
   clock: Clock,
 ): CodeFinder {
-  const scopeFor = (budgetMs: number, { logFields }: RequestScope) =>
+  const scopeFor = (budgetMs: number, { demand, logFields }: RequestScope) =>
     createRequestScope({
       deadlineAtMs: clock.monotonicMs() + budgetMs,
       logFields,
+      demand,
     });
 
   async function findAt(

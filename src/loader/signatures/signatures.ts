@@ -14,6 +14,7 @@ import type {
   SignatureRequirement,
 } from "../../common/ports.js";
 import { isUnreachable, LoaderError, refuse } from "../error.js";
+import type { Timeouts } from "../limits.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
 import type { Puller, Registry } from "../oci/registry.js";
 import type {
@@ -57,7 +58,7 @@ interface SignatureCheck {
   readonly trusted: Trust;
 }
 
-const BUDGET_MS = 10_000;
+const TIMEOUTS: Timeouts = { budgetMs: 10_000, coldBudgetMs: 60_000 };
 const MAX_ACCEPTED = 10_000;
 const MAX_REASONS = 5;
 const DAY_MS = 86_400_000;
@@ -79,7 +80,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     entryLimit(MAX_ACCEPTED),
   );
   const flights = createSingleFlight<undefined>(
-    { budgetMs: BUDGET_MS, failureTtlMs: FAILURE_TTL_MS },
+    { ...TIMEOUTS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 

@@ -46,6 +46,8 @@ export function createMirroredModules(
   const { clock, freshModules, isPlainHttp, logger, modules } = deps;
   const mirrorRefOf = createMirrorLookup(options, isPlainHttp);
   const skippedAtMs = new LRUCache<string, number>({ max: MAX_SKIPPED });
+  /** The references for which a mirror's cached data can replace the upstream registry. */
+  const servedByMirror = new LRUCache<string, true>({ max: MAX_SKIPPED });
   const logOnce = createLogReminder(clock);
 
   function isRecent(atMs: number | undefined): boolean {
@@ -91,10 +93,16 @@ export function createMirroredModules(
           detachedScope(scope),
         );
       const either: OciContext = { ...context, upstream: source };
+      const key = `${source.ref.text} ${source.expectedDigest ?? ""}`;
       let failure: LoaderError | null = null;
       if (!isRecent(skippedAtMs.get(atMirror.ref.text))) {
         try {
-          const found = await freshModules.resolve(atMirror, either, scope);
+          const found = await freshModules.resolve(
+            atMirror,
+            { ...either, hasOtherRegistry: true },
+            scope,
+          );
+          servedByMirror.set(key, true);
           return withOriginalName(
             source,
             withUpstreamFallback(found, resolveUpstream),
@@ -106,16 +114,25 @@ export function createMirroredModules(
         }
       }
       try {
-        return await modules.resolve(source, context, scope);
+        const hasOtherRegistry = servedByMirror.has(key);
+        return await modules.resolve(
+          source,
+          { ...context, hasOtherRegistry },
+          scope,
+        );
       } catch (thrown) {
+        // The module may be copied to the mirror to fix this failure.
+        skippedAtMs.delete(atMirror.ref.text);
+        // If the upstream registry is unavailable too, accept the mirror's cached data.
         if (!isOutage(thrown)) throw withMirrorFailure(thrown, failure);
-        // The upstream registry is unavailable too, so accept the mirror's cached data.
-        return await modules
-          .resolve(atMirror, either, scope)
-          .then((found) => withOriginalName(source, found))
-          .catch(() => {
-            throw withMirrorFailure(thrown, failure);
-          });
+        try {
+          const found = await modules.resolve(atMirror, either, scope);
+          servedByMirror.set(key, true);
+          return withOriginalName(source, found);
+        } catch {
+          servedByMirror.delete(key);
+          throw withMirrorFailure(thrown, failure);
+        }
       }
     },
   };

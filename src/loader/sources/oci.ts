@@ -58,6 +58,8 @@ export interface OciContext {
   readonly signature: SignatureRequirement | null;
   /** When resolving at a mirror: the upstream source, which is also searched for referrers. */
   readonly upstream?: OciSource;
+  /** See {@link Puller}. */
+  readonly hasOtherRegistry?: boolean;
 }
 
 /** Resolves modules in OCI registries. */
@@ -242,13 +244,17 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
 
   return {
     async resolve(source, context, scope) {
-      const { credentialOf, signature, upstream } = context;
+      const { credentialOf, hasOtherRegistry, signature, upstream } = context;
       const puller = await pullerOf(source, credentialOf, scope);
-      const { image, warning } = await imageOf(source, puller, scope).catch(
-        (thrown: unknown) => {
-          throw mayNeedLogin(thrown) ? (puller.loginError ?? thrown) : thrown;
-        },
-      );
+      const { image, warning } = await imageOf(
+        source,
+        { ...puller, hasOtherRegistry },
+        scope,
+      ).catch((thrown: unknown) => {
+        if (source.credentials === null && isAuthFailure(thrown))
+          credentials.markRefused(source.ref.registry);
+        throw mayNeedLogin(thrown) ? (puller.loginError ?? thrown) : thrown;
+      });
       const repositories = [() => Promise.resolve(puller)];
       if (upstream !== undefined)
         repositories.push(() => pullerOf(upstream, credentialOf, scope));
@@ -306,6 +312,10 @@ function isInvalidCredential(thrown: unknown): thrown is LoaderError {
   return (
     thrown instanceof LoaderError && thrown.code === "pull-credential-invalid"
   );
+}
+
+function isAuthFailure(thrown: unknown): boolean {
+  return isRefusal(thrown) && thrown.code === "registry-auth-failed";
 }
 
 function mayNeedLogin(thrown: unknown): boolean {

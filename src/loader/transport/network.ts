@@ -1,4 +1,5 @@
 import type { Clock } from "../../common/ports.js";
+import { COMMAND_BUDGET_MS, type Timeouts } from "../limits.js";
 import { withResponseTimeout } from "./response-timeout.js";
 import { withCircuitBreaker } from "./circuit-breaker.js";
 import type { Proxies } from "../../util/proxies.js";
@@ -13,10 +14,14 @@ import {
   type SchemeOptions,
 } from "../reference/registry-scheme.js";
 
+/** Longer than any response timeout, so that a silent server always causes the same error. */
+const IDLE_TIMEOUT_MS = COMMAND_BUDGET_MS + 2_000;
+
 /** The HTTP clients for registries and module servers. */
 export interface Network {
   /** Sends with retries and a circuit breaker. Does not follow redirects. */
   readonly send: Send;
+  readonly sendWithRedirects: Send;
   /** Authenticates to registries. Follows GET redirects, which registries use for blob storage. */
   readonly authorizer: Authorizer;
   readonly isPlainHttp: IsPlainHttp;
@@ -27,21 +32,26 @@ export interface Network {
  * Creates the HTTP clients without sending a request.
  * @param options.credentialFiles the runtime's credential files, named in error messages
  * @param options.proxies the proxy configuration
- * @param options.resolveBudgetMs how long a server may take to send response headers
+ * @param options.timeouts how long a server may take to send response headers
  */
 export function createNetwork(
   options: SchemeOptions & {
     readonly credentialFiles: readonly string[];
     readonly env?: Readonly<Record<string, string | undefined>>;
     readonly proxies: Proxies;
-    readonly resolveBudgetMs: number;
+    readonly timeouts: Timeouts;
   },
   clock: Clock,
 ): Network {
-  const transport = createTransport(options, clock);
+  const { timeouts } = options;
+  const { budgetMs, coldBudgetMs } = timeouts;
+  const transport = createTransport(
+    { ...options, idleTimeoutMs: IDLE_TIMEOUT_MS },
+    clock,
+  );
   const send = withCircuitBreaker(
     withRetries(
-      withResponseTimeout(transport.send, options.resolveBudgetMs, clock),
+      withResponseTimeout(transport.send, budgetMs, clock, coldBudgetMs),
       {
         clock,
         sleep,
@@ -63,8 +73,14 @@ export function createNetwork(
       allowsPlainHttp: isPlainHttp,
       tokenServers: options.tokenServers,
       credentialFiles: options.credentialFiles,
-      responseTimeoutMs: options.resolveBudgetMs,
+      timeouts,
     },
   );
-  return { send, authorizer, isPlainHttp, close: () => transport.close() };
+  return {
+    send,
+    sendWithRedirects,
+    authorizer,
+    isPlainHttp,
+    close: () => transport.close(),
+  };
 }

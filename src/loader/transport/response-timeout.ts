@@ -1,3 +1,4 @@
+import { demandOf, includesPlatform } from "../../common/demand.js";
 import type { Clock, RequestScope } from "../../common/ports.js";
 import { createRequestScope, startTimer } from "../../common/request-scope.js";
 import { LoaderError, timedOut } from "../error.js";
@@ -6,36 +7,49 @@ import type { Send } from "./transport.js";
 /**
  * Fails a request whose response headers do not arrive within `timeoutMs`. Only the caller's
  * deadline limits the response body.
+ * @param platformTimeoutMs replaces `timeoutMs` if the platform needs the response by then
  */
 export function withResponseTimeout(
   send: Send,
   timeoutMs: number,
   clock: Clock,
+  platformTimeoutMs: number = timeoutMs,
 ): Send {
   return async (request, scope) => {
     const innerScope = createRequestScope({ deadlineAtMs: scope.deadlineAtMs });
     const unsubscribe = onCancelled(scope, () => {
       innerScope.cancel();
     });
-    const timer = { hasFired: false };
-    // If the caller's deadline comes first, the inner transport reports that timeout itself.
-    const isSooner = timeoutMs < scope.deadlineAtMs - clock.monotonicMs();
-    const stopTimer = startTimer(isSooner ? timeoutMs : Infinity, () => {
-      timer.hasFired = true;
-      innerScope.cancel();
-    });
+    const timer: { firedAfterMs?: number } = {};
+    const remainingMs = scope.deadlineAtMs - clock.monotonicMs();
+    const startTimeout = (afterMs: number, applies: () => boolean) =>
+      // If the caller's deadline comes first, the inner transport reports that timeout itself.
+      startTimer(afterMs < remainingMs ? afterMs : Infinity, () => {
+        if (!applies()) return;
+        timer.firedAfterMs = afterMs;
+        innerScope.cancel();
+      });
+    const stops = [
+      startTimeout(timeoutMs, () => !includesPlatform(demandOf(scope))),
+      startTimeout(platformTimeoutMs, () => true),
+    ];
     try {
       return await send(request, innerScope);
     } catch (thrown) {
       unsubscribe();
+      const { firedAfterMs } = timer;
       const isTimeout =
-        timer.hasFired &&
+        firedAfterMs !== undefined &&
         thrown instanceof LoaderError &&
         thrown.code === "resolve-cancelled";
       if (!isTimeout) throw thrown;
-      throw timedOut(request.url.host, `waited ${timeoutMs / 1000} s`, thrown);
+      throw timedOut(
+        request.url.host,
+        `waited ${firedAfterMs / 1000} s`,
+        thrown,
+      );
     } finally {
-      stopTimer();
+      for (const stop of stops) stop();
     }
   };
 }

@@ -432,7 +432,7 @@ describe("loader/cache/access-checks, through the loader", () => {
       const test = open();
       await load(test, source, OWNER);
 
-      registry.intercept(() => ({ status }));
+      registry.intercept(({ path }) => (path === "/v2/" ? "pass" : { status }));
       test.advance(RECHECK_MS);
       await expect(load(test, source, OWNER)).rejects.toMatchObject({ code });
       startOutage();

@@ -36,7 +36,12 @@ beforeEach(() => {
 function open(write?: BlobStore["write"]): void {
   store = createBlobStore({ cacheDir, kind: "manifests" }, clock, log.logger);
   const used = write === undefined ? store : { ...store, write };
-  manifests = createModuleManifestBlobs(used, 5_000, clock, log.logger);
+  manifests = createModuleManifestBlobs(
+    used,
+    { budgetMs: 5_000 },
+    clock,
+    log.logger,
+  );
 }
 
 /** An origin that serves one of `contents` per fetch, and records its calls in `seen`. */

@@ -194,10 +194,14 @@ describe("loader/oci/registry: error text from servers", () => {
     async ({ body }) => {
       const internal = await rig.registry();
       internal.intercept(() => ({ status: 200, body }));
-      registry.intercept(() => ({
-        status: 307,
-        headers: { location: `${internal.url}/x` },
-      }));
+      registry.intercept(({ path }) =>
+        path === "/v2/"
+          ? "pass"
+          : {
+              status: 307,
+              headers: { location: `${internal.url}/x` },
+            },
+      );
 
       const error = await failureOf(pull(rig.loader(), publicModule()));
 

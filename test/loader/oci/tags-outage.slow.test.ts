@@ -1,4 +1,5 @@
 import dns from "node:dns";
+import { setTimeout as delay } from "node:timers/promises";
 import { describe, expect, it, onTestFinished, vi } from "vitest";
 import type { LoaderErrorCode } from "../../../src/loader/index.js";
 import { createRequestScope } from "../../../src/common/request-scope.js";
@@ -272,6 +273,7 @@ describe("loader/oci/tags: outage fallback", () => {
 
       // All callers shared one lookup, which survived their cancellation.
       const next = loader.load();
+      await delay(200);
       gate.open();
       expect((await next).content).toBe("one");
       expect(world.requests().slice(2)).toEqual(["HEAD manifests/v1"]);

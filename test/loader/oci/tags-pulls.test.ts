@@ -97,7 +97,7 @@ describe("loader/oci/tags: avoiding manifest GETs, which count against pull rate
 
   it("sends only one GET for a manifest without a module", async () => {
     const world = await openTagWorld();
-    world.registry.addManifest("a/b", Buffer.from("{}"), "v1");
+    world.registry.addManifest("a/b", Buffer.from('{"schemaVersion":2}'), "v1");
     const loader = world.open();
 
     const first = await refusalOf(loader.load());

@@ -127,8 +127,8 @@ describe("loader/oci/tags: a refused tag during an outage", () => {
       registry.addModule("a/b", { wasm: WASM, tag: "v1" });
       const source = tagged(`${registry.authority}/a/b:v1`);
       let state: "up" | "refusing" | "down" = "up";
-      registry.intercept(() => {
-        if (state === "up") return "pass";
+      registry.intercept(({ path }) => {
+        if (state === "up" || path === "/v2/") return "pass";
         return state === "refusing" ? { status } : UNAVAILABLE;
       });
       const first = rig.loader();

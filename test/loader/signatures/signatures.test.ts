@@ -617,7 +617,7 @@ function createChecks(
       tokenServers: new Map(),
       credentialFiles: [],
       proxies: readProxies({}),
-      resolveBudgetMs: responseTimeoutMs,
+      timeouts: { budgetMs: responseTimeoutMs },
     },
     clock,
   );

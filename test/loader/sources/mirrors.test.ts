@@ -2,6 +2,7 @@ import { beforeEach, describe, expect, it } from "vitest";
 import type { LoaderOptions } from "../../../src/loader/index.js";
 import type { Digest } from "../../../src/common/ports.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
+import { registryError } from "../../support/harness/registry/registry-auth.js";
 import { pinned, tagged } from "../loading.js";
 import {
   createRig,
@@ -51,7 +52,11 @@ describe("loader/sources/mirrors", () => {
   it.each([
     { name: "401", fail: () => mirror.requireBasic(MIRROR_LOGIN) },
     { name: "403", fail: () => respondWith(403) },
-    { name: "404", fail: () => respondWith(404) },
+    {
+      name: "404",
+      fail: () => mirror.intercept(() => registryError(404, "NAME_UNKNOWN")),
+    },
+    { name: "a proxy's 404", fail: () => respondWith(404) },
     { name: "503", fail: () => respondWith(503) },
     { name: "a refused connection", fail: () => mirror.stop() },
     {

@@ -11,7 +11,7 @@ import {
   scriptedSend,
 } from "./doubles.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
-import { pinned, tagged } from "../loading.js";
+import { openScope, pinned, tagged } from "../loading.js";
 import {
   createRig,
   failureOf,
@@ -350,7 +350,12 @@ describe("loader/transport/circuit-breaker, through the loader", () => {
     });
 
     const error = await failureOf(
-      pull(loading, tagged(`${registry.authority}/x/y:v1`)),
+      pull(
+        loading,
+        tagged(`${registry.authority}/x/y:v1`),
+        undefined,
+        openScope("team-a"),
+      ),
     );
     const { bytes } = await pull(
       loading,

@@ -7,7 +7,12 @@ import type {
   HttpResponse,
   Send,
 } from "../../transport/transport.js";
-import { RESOLVE_BUDGET_MS } from "../../limits.js";
+import {
+  coldTimeoutMs,
+  REFUSED_CREDENTIAL_TTL_MS,
+  RESOLVE_BUDGET_MS,
+  type Timeouts,
+} from "../../limits.js";
 import { type Challenge, parseChallenges } from "./challenge.js";
 import { createGrantCache, type Grant } from "./grant-cache.js";
 import { partsDigest } from "../images/parts-digest.js";
@@ -68,7 +73,7 @@ const VISIBLE_ASCII = /^[\x21-\x7e]+$/u;
  * @param options.allowsPlainHttp whether a registry may be accessed over plain HTTP
  * @param options.tokenServers see {@link admitRealm}; none by default
  * @param options.credentialFiles see {@link authFailed}; none by default
- * @param options.responseTimeoutMs how long a token server may take to send response headers; a
+ * @param options.timeouts how long a token server may take to send response headers; a
  * whole token request may take twice as long. Defaults to `RESOLVE_BUDGET_MS`.
  */
 export function createAuthorizer(
@@ -78,16 +83,16 @@ export function createAuthorizer(
     readonly allowsPlainHttp: (authority: string) => boolean;
     readonly tokenServers?: ReadonlyMap<string, string>;
     readonly credentialFiles?: readonly string[];
-    readonly responseTimeoutMs?: number;
+    readonly timeouts?: Timeouts;
   },
 ): Authorizer {
   const {
     allowsPlainHttp,
     clock,
     credentialFiles = [],
+    timeouts = { budgetMs: RESOLVE_BUDGET_MS },
     tokenServers,
   } = options;
-  const responseTimeoutMs = options.responseTimeoutMs ?? RESOLVE_BUDGET_MS;
   const grants = createGrantCache(clock);
 
   return {
@@ -96,6 +101,7 @@ export function createAuthorizer(
       const isRegistry = isOnRegistry(request.url, context);
       const cached = isRegistry ? grants.get(key) : undefined;
       const first = await send(withGrant(request, cached), scope);
+      expireIfRefused(first, key, cached);
       if (first.status !== 401) return authorized(first, context, cached);
 
       const refusal = await unauthorizedError(first, context, cached);
@@ -108,11 +114,25 @@ export function createAuthorizer(
       grants.set(key, grant);
 
       const second = await send(withGrant(request, grant), scope);
+      expireIfRefused(second, key, grant);
       if (second.status !== 401) return authorized(second, context, grant);
       grants.invalidate(key, grant);
       throw await unauthorizedError(second, context, grant);
     },
   };
+
+  /** Some registries respond with 403 or 404, and not with 401, to a token that lacks access. */
+  function expireIfRefused(
+    { status }: HttpResponse,
+    key: string,
+    grant: Grant | undefined,
+  ): void {
+    if (status !== 403 && status !== 404) return;
+    if (grant === undefined || grant.source === DIRECT) return;
+    const expiresAtMs = clock.monotonicMs() + REFUSED_CREDENTIAL_TTL_MS;
+    if (grants.get(key) === grant && expiresAtMs < grant.expiresAtMs)
+      grants.set(key, { ...grant, expiresAtMs });
+  }
 
   /**
    * Obtains a grant for the response's challenge. Returns `undefined` if that needs a credential
@@ -187,7 +207,8 @@ export function createAuthorizer(
     return await grants.share(source, tokenServer, scope, async () => {
       const startedAtMs = clock.monotonicMs();
       const sharedScope = createRequestScope({
-        deadlineAtMs: startedAtMs + 2 * responseTimeoutMs,
+        deadlineAtMs: startedAtMs + 2 * coldTimeoutMs(timeouts, scope),
+        demand: scope.demand,
       });
       const token = await requestToken(send, request, sharedScope);
       const grant: Grant = {

@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 import type { Clock, RequestScope } from "../../../common/ports.js";
+import { REFUSED_CREDENTIAL_TTL_MS } from "../../limits.js";
 import { createSingleFlight } from "../../single-flight.js";
 import {
   type HelperResult,
@@ -20,6 +21,8 @@ export interface CredentialHelpers {
     serverUrl: string,
     scope: RequestScope,
   ): Promise<HelperResult>;
+  /** Makes the server's cached results expire soon. */
+  markRefused(serverUrl: string): void;
 }
 
 const RESULT_TTL_MS = 5 * 60_000;
@@ -30,7 +33,8 @@ const MAX_CONCURRENT_RUNS = 4;
 
 interface CacheEntry {
   readonly result: HelperResult;
-  readonly expiresAtMs: number;
+  readonly serverUrl: string;
+  expiresAtMs: number;
 }
 
 /** @param run replaces the helper runner in tests */
@@ -55,10 +59,16 @@ export function createCredentialHelpers(
       const work = async (): Promise<HelperResult> => {
         const result = await limit(() => run(name, serverUrl, env));
         const expiresAtMs = clock.monotonicMs() + ttlMsOf(result);
-        cache.set(key, { result, expiresAtMs });
+        cache.set(key, { result, serverUrl, expiresAtMs });
         return result;
       };
       return await flights.share(key, work, scope);
+    },
+    markRefused(serverUrl) {
+      const latestMs = clock.monotonicMs() + REFUSED_CREDENTIAL_TTL_MS;
+      for (const entry of cache.values())
+        if (entry.serverUrl === serverUrl)
+          entry.expiresAtMs = Math.min(entry.expiresAtMs, latestMs);
     },
   };
 }

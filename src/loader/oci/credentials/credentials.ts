@@ -20,6 +20,7 @@ import { partsDigest } from "../images/parts-digest.js";
 import { createLogOnce } from "../../../util/log-once.js";
 import {
   createRuntimeCredentials,
+  serverUrlOf,
   type WarnOnce,
 } from "./runtime-credentials.js";
 import { readStepCredential } from "./step-credential.js";
@@ -38,6 +39,8 @@ export interface Credentials {
     step: StepCredential | null,
     scope: RequestScope,
   ): Promise<Credential | null>;
+  /** Reports that the registry refused the runtime's credential, so that its helper runs again. */
+  markRefused(registry: string): void;
 }
 
 /** The inherited plain-HTTP options determine each registry's default port. */
@@ -69,6 +72,7 @@ export function createCredentials(options: CredentialsOptions): Credentials {
     if (logOnce.shouldLog(JSON.stringify([message, fields])))
       logger.warn(fields, message);
   };
+  const helpers = createCredentialHelpers(env, clock);
   const runtimeCredentialFor = createRuntimeCredentials({
     files: credentialFileLocations(options).map(({ kind, filePath }) => ({
       kind,
@@ -77,7 +81,7 @@ export function createCredentials(options: CredentialsOptions): Credentials {
         recordCheck(filePath, reason),
       ),
     })),
-    helpers: createCredentialHelpers(env, clock),
+    helpers,
     warnOnce,
   });
   const stepCache = new LRUCache<string, Parsed<Credential | null>>({
@@ -134,6 +138,7 @@ export function createCredentials(options: CredentialsOptions): Credentials {
         ? await runtimeCredentialFor(registry, repository, scope)
         : stepCredentialFor(step, registry, repository);
     },
+    markRefused: (registry) => helpers.markRefused(serverUrlOf(registry)),
   };
 }
 

@@ -170,6 +170,6 @@ function hasSecretInStore(entry: AuthEntry | null): boolean {
   return entry?.kind === "empty";
 }
 
-function serverUrlOf(registry: string): string {
+export function serverUrlOf(registry: string): string {
   return registry === "index.docker.io" ? DOCKER_HUB_URL : registry;
 }

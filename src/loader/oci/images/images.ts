@@ -13,6 +13,7 @@ import {
 import { chunksOf, digestOf } from "../../chunks.js";
 import {
   isRefusal,
+  isUnreachable,
   LoaderError,
   refuse,
   textWithDetail,
@@ -21,7 +22,11 @@ import {
 } from "../../error.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
 import { sniffContent } from "../../transport/content-sniffing.js";
-import { MAX_IMAGE_MANIFEST_BYTES } from "../../limits.js";
+import {
+  coldTimeoutMs,
+  MAX_IMAGE_MANIFEST_BYTES,
+  type Timeouts,
+} from "../../limits.js";
 import { type BlobStore, storeIfPossible } from "../../store/blob-store.js";
 import type { Descriptor } from "./descriptor.js";
 import type { Image, Layer } from "./image.js";
@@ -98,14 +103,14 @@ export interface ImagesDependencies {
   readonly proofs: AccessProofs;
   readonly manifests: BlobStore;
   readonly packed: Pick<PackedModules, "isFileOf">;
-  /** Timeout for one manifest lookup. */
-  readonly budgetMs: number;
+  /** For one manifest lookup. */
+  readonly timeouts: Timeouts;
   readonly clock: Clock;
   readonly logger: Logger;
 }
 
 export function createImages(parts: ImagesDependencies): Images {
-  const { registry, proofs, manifests, packed, budgetMs, clock, logger } =
+  const { registry, proofs, manifests, packed, timeouts, clock, logger } =
     parts;
   const entries = new LRUCache<Digest, ManifestEntry>({
     max: MAX_CACHED_IMAGES,
@@ -116,8 +121,13 @@ export function createImages(parts: ImagesDependencies): Images {
   const recheckAfterMs = new LRUCache<string, number>({
     max: MAX_CACHED_IMAGES,
   });
-  const flights = createSingleFlight<ManifestEntry>(
-    { budgetMs, failureTtlMs: FAILURE_TTL_MS },
+  // A lookup reads the disk cache, and its query of the registry has the timeout.
+  const lookups = createSingleFlight<ManifestEntry>(
+    { budgetMs: Infinity, failureTtlMs: 0, shouldCacheFailure: () => false },
+    clock,
+  );
+  const queries = createSingleFlight<ManifestEntry>(
+    { ...timeouts, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
@@ -266,16 +276,20 @@ export function createImages(parts: ImagesDependencies): Images {
     const status = await proofs.statusOf(access);
     const local = await read(digest);
     if (local !== null && status === "proved") return local;
-    try {
-      const pulledBefore = status === "unproved" ? null : local;
-      return await queryRegistry(digest, pulledBefore, puller, scope);
-    } catch (thrown) {
-      if (!(thrown instanceof LoaderError)) throw thrown;
-      if (thrown.code !== "registry-unreachable") {
+    const pulledBefore = status === "unproved" ? null : local;
+    const query = async (sharedScope: RequestScope): Promise<ManifestEntry> => {
+      try {
+        return await queryRegistry(digest, pulledBefore, puller, sharedScope);
+      } catch (thrown) {
         if (isRefusal(thrown)) await proofs.disprove(access);
         throw thrown;
       }
-      if (local === null) throw thrown;
+    };
+    const hasFallback = pulledBefore !== null || puller.hasOtherRegistry;
+    try {
+      return await queries.share(accessKey(access), query, scope, hasFallback);
+    } catch (thrown) {
+      if (!isUnreachable(thrown) || local === null) throw thrown;
       if (status === "stale") {
         recheckAfterMs.set(
           accessKey(access),
@@ -320,10 +334,12 @@ export function createImages(parts: ImagesDependencies): Images {
       (await hasAccess(accessRequest(digest, puller)))
     )
       return inMemory;
-    return await flights.share(
-      accessKey(accessRequest(digest, puller)),
+    return await lookups.share(
+      // A tenant must neither wait as long as the platform, nor shorten the platform's wait.
+      `${coldTimeoutMs(timeouts, scope)} ${accessKey(accessRequest(digest, puller))}`,
       (sharedScope) => obtain(digest, puller, sharedScope),
       scope,
+      puller.hasOtherRegistry,
     );
   }
 

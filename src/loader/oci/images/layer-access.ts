@@ -6,6 +6,7 @@ import {
   type AccessRequest,
 } from "../../cache/access-checks.js";
 import type { BlobOrigin, Download } from "../../cache/blobs.js";
+import type { Timeouts } from "../../limits.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
 import { sniffStream } from "../../transport/content-sniffing.js";
 import type { Layer } from "./image.js";
@@ -34,11 +35,11 @@ export interface LayerAccess {
 export function createLayerAccess(
   registry: Registry,
   proofs: AccessProofs,
-  budgetMs: number,
+  timeouts: Timeouts,
   clock: Clock,
 ): LayerAccess {
   const flights = createSingleFlight<undefined>(
-    { budgetMs, failureTtlMs: FAILURE_TTL_MS },
+    { ...timeouts, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 

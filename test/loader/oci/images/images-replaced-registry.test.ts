@@ -66,13 +66,11 @@ describe("loader/oci/images: another server responds in place of the registry", 
       loading.advance(RECHECK_MS);
       const before = requestKinds(registry).length;
 
-      const ownerError = await failureOf(
-        pull(loading, { ...source, credentials: "regcred" }, owner),
-      );
+      await pull(loading, { ...source, credentials: "regcred" }, owner);
       const anonymousError = await failureOf(pull(loading, source));
 
-      expect(ownerError.code).toBe("digest-mismatch");
-      expect(anonymousError.code).toBe("digest-mismatch");
+      expect(loading.lines.at(-1).message).toMatch(/^cannot re-verify access/u);
+      expect(anonymousError.code).toBe("access-unproven");
       expect(requestKinds(registry).slice(before, before + 2)).toEqual([
         "HEAD manifests",
         "GET manifests",
