@@ -9,6 +9,8 @@ export interface Connection extends Duplex {
   isUsed: boolean;
   /** True while an idle connection has been sent GOAWAY and is about to be closed. */
   isClosing: boolean;
+  /** True once either side has sent a GOAWAY. */
+  hasGoaway: boolean;
 }
 
 export function trackCall(connection: Connection, call: Duplex): void {
@@ -51,6 +53,7 @@ export function wrapSocket(
     calls: new Set<Duplex>(),
     isUsed: false,
     isClosing: false,
+    hasGoaway: false,
   });
   socket.on("data", (chunk) => {
     if (!(receive?.(chunk) ?? connection.push(chunk))) socket.pause();
@@ -73,11 +76,14 @@ const goawayFrame = Buffer.from("0000080700000000007fffffff00000000", "hex");
  * HTTP/2's graceful shutdown notice through it. grpc-go retries a refused call only if the request
  * is under 256 KB. So we write the frame ourselves; nghttp2 is unaware of it and keeps responding.
  */
-export function sendGoaway(connection: Duplex): void {
+export function sendGoaway(connection: Connection): void {
   // Node's HTTP/2 writes all pending frames synchronously, so the GOAWAY is written between frames
   // and after the connection preface.
   setImmediate(() => {
-    if (connection.writable) connection.write(goawayFrame);
+    // Node may have sent a GOAWAY with the real last stream ID, and HTTP/2 forbids raising that.
+    if (connection.hasGoaway || !connection.writable) return;
+    connection.hasGoaway = true;
+    connection.write(goawayFrame);
   });
 }
 
@@ -119,7 +125,7 @@ const maxTimerMs = 20 * 86_400_000;
  * `graceMs` later. A `maxAgeMs` of 0 disables the limit.
  */
 export function limitAge(
-  connection: Duplex,
+  connection: Connection,
   maxAgeMs: number,
   graceMs: number,
 ): void {

@@ -144,7 +144,11 @@ export async function startServer(
   let injected: Connection | undefined;
   onEverySession(server, (session) => {
     widenWindows(session);
-    if (injected !== undefined) connectionOf.set(session, injected);
+    const connection = injected;
+    if (connection === undefined) return;
+    connectionOf.set(session, connection);
+    // Node responds to a client's GOAWAY with its own.
+    session.once("goaway", () => (connection.hasGoaway = true));
   });
   const { tlsCertsDir, onTlsReload: onReload } = options;
   const tls =

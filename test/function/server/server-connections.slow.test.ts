@@ -351,6 +351,35 @@ describe("function/server/server connections", () => {
     }
     afterEach(() => vi.useRealTimers());
 
+    it.each([
+      ["has reached its maximum age", 200, () => undefined],
+      ["its client is closing", 0, (session) => session.goaway()],
+    ])(
+      "a shutdown lets the calls finish on a connection that %s",
+      async (_, maxConnectionAgeMs, act) => {
+        let release;
+        const port = await serve(
+          () =>
+            new Promise((resolve) => (release = resolve)).then(emptyResponse),
+          { maxConnectionAgeMs, maxConnectionAgeGraceMs: 20_000 },
+        );
+        const session = open(port);
+        const lastStreamIds = [];
+        session.on("goaway", (_code, id) => lastStreamIds.push(id));
+        const ended = call(session);
+        await until(() => release !== undefined);
+        act(session);
+        await until(() => lastStreamIds.includes(1));
+
+        const drained = servers.at(-1).drain(20_000);
+        await delay(100);
+        release();
+
+        expect(await ended).toMatchObject({ code: status.OK });
+        await drained;
+      },
+    );
+
     it("sends GOAWAY on an old connection and lets its calls finish", async () => {
       let release: () => void = () => undefined;
       const held = new Promise<void>((resolve) => (release = resolve));
