@@ -12,6 +12,7 @@ import { egress } from "./egress.js";
 import { exportsCase } from "./exports.js";
 import { failingStep, loopingRelease, waitingStep } from "./failing-step.js";
 import { goCompile } from "./go-compile.js";
+import { goModels } from "./go-models.js";
 import { goSecret } from "./go-secret.js";
 import { burstMemory, hostMemory, returnedMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
@@ -45,6 +46,7 @@ export const cases: readonly Case[] = [
   ...languages,
   sparse,
   goCompile,
+  goModels,
   goSecret,
   platform,
   ...restarts,

@@ -131,7 +131,7 @@ func newBuilder(work, mainPackage string, overlays []string) (*builder, error) {
 	if err := json.Unmarshal(output, &env); err != nil {
 		return nil, err
 	}
-	b := &builder{work: work, goroot: env.GOROOT, moduleCache: env.GOMODCACHE, mainPackage: mainPackage, flags: map[string]string{}}
+	b := &builder{work: work, goroot: env.GOROOT, moduleCache: filepath.Clean(env.GOMODCACHE), mainPackage: mainPackage, flags: map[string]string{}}
 	if env.GOWORK != "off" {
 		b.workspace = env.GOWORK
 	}
@@ -194,6 +194,9 @@ func (b *builder) compile(packages []goPackage, output string) error {
 		return err
 	}
 	if err := b.editFieldCache(edits, packages); err != nil {
+		return err
+	}
+	if err := b.addSDKWarmUp(edits, packages); err != nil {
 		return err
 	}
 	if err := b.editProtobuf(edits, packages); err != nil {

@@ -75,7 +75,7 @@ func writeOverlay(mainPackage, tags, out string) error {
 			continue
 		}
 		target := &own
-		if strings.HasPrefix(pkg.Dir, moduleCache+string(filepath.Separator)) {
+		if strings.HasPrefix(pkg.Dir, filepath.Clean(moduleCache)+string(filepath.Separator)) {
 			target = &cached
 		}
 		for _, name := range pkg.GoFiles {

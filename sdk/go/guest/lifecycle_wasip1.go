@@ -26,6 +26,7 @@ func wasmfnWarmUpRequest() uint64 {
 
 //go:wasmexport wasmfn_before_snapshot
 func wasmfnBeforeSnapshot() {
+	warmUpLibraries()
 	pinned = nil
 	runtime.GC()
 	rejectWarmUpWithGrants()

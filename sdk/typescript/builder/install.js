@@ -10,6 +10,7 @@ import {
   canAccess,
   findChangedTarball,
   findLocalPackages,
+  findMissingDependency,
   trackLocalPackages,
 } from "./local-packages.js";
 
@@ -260,6 +261,13 @@ function outputOf(program, ...args) {
  * @returns {void}
  */
 function run(cwd, program, ...args) {
+  // Without install-links, npm would succeed, and leave a broken link.
+  const missing = cwd !== import.meta.dirname && findMissingDependency(project);
+  if (missing)
+    fail(
+      1,
+      `package.json depends on ${missing}, which is missing or empty. If it holds generated models, generate them first, for example with \`crossplane project build\`.`,
+    );
   const { status } = spawnSync(program, args, { cwd, stdio: [0, 2, 2] });
   if (status !== 0) fail(1, `${program} ${args[0]} failed in ${cwd}`);
 }

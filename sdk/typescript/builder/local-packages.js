@@ -27,6 +27,9 @@ const ENTRIES = {
     /\["[^"]+?@(?:file:|(?=\.{0,2}\/))(?<source>[^"]+)"(?:.*"(?<checksum>sha512-[^"]+)")?/g,
   ],
 };
+/** A local dependency whose path needs no decoding or expansion. */
+const LOCAL_PATH =
+  /^(?:file:|link:|portal:|(?=\.{0,2}\/))(?!~|\/[/.])([^%#\\]+)$/;
 /** Package managers write these files when they change node_modules. */
 const INSTALL_RECORDS = [".package-lock.json", ".yarn-integrity"];
 
@@ -67,6 +70,32 @@ function npmPackages(text) {
         ? { source: resolved.slice(5), checksum: integrity, installedAt }
         : [],
   );
+}
+
+/**
+ * @param {string} folder the folder with package.json
+ * @returns {string | undefined} the path of the first local dependency that has no files
+ */
+export function findMissingDependency(folder) {
+  /** @type {unknown[]} */
+  let specifiers;
+  try {
+    const text = fs.readFileSync(path.join(folder, "package.json"), "utf8");
+    const { dependencies, devDependencies } = JSON.parse(text.trim());
+    specifiers = Object.values({ ...devDependencies, ...dependencies });
+  } catch {
+    // The package manager reports an invalid file.
+    return undefined;
+  }
+  return specifiers
+    .flatMap((specifier) => LOCAL_PATH.exec(String(specifier))?.[1] ?? [])
+    .find((source) => {
+      const target = path.resolve(folder, source);
+      const stats = fs.statSync(target, { throwIfNoEntry: false });
+      return (
+        !stats || (stats.isDirectory() && fs.readdirSync(target).length === 0)
+      );
+    });
 }
 
 /**

@@ -63,6 +63,25 @@ describe("TypeScript build: local packages", () => {
     return { load, run, write };
   }
 
+  it.each([
+    { dependencies: { models: "file:../schemas/typescript" } },
+    { dependencies: { models: "../empty" } },
+    { devDependencies: { models: "file:../models.tgz" } },
+  ])(
+    "says how to generate missing models, before npm runs: %j",
+    async (manifest) => {
+      const { run } = project({
+        ...installerFiles(),
+        "fn/package.json": manifest,
+      });
+
+      const output = await run(`mkdir empty && cd fn && ${INSTALL}`, 1);
+
+      expect(output).toMatch(/depends on \.\.\/.*`crossplane project build`/u);
+      expect(output).not.toContain("npm error");
+    },
+  );
+
   const LOCKED = ["npm install", "pnpm install", "yarn install"];
   const UNLOCKED = "npm install --no-package-lock";
 

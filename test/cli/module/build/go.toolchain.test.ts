@@ -115,7 +115,7 @@ describe.skipIf(missingTool("go"))("module build: Go", () => {
     ).toBe("");
   });
 
-  it("runs concurrent builds in a go.work with an empty cache, also through a symbolic link", async () => {
+  it("runs concurrent builds in a go.work with an empty cache, also with symbolic links and trailing slashes in paths", async () => {
     const { run } = project({
       ...GO_MODULE,
       "server/server.go": LIBRARY,
@@ -130,6 +130,12 @@ describe.skipIf(missingTool("go"))("module build: Go", () => {
 
     expect(output.match(/built .*shop\.wasm/gu)).toHaveLength(2);
     expect(await run(`${START} link/out/shop.wasm`)).toBe("shop []\n");
+
+    await run(`cp link/out/shop.wasm first.wasm && ln -s . self
+      for name in GOMODCACHE GOPATH GOROOT GOCACHE; do
+        ln -s "$(go env $name)" .$name && export $name=$PWD/.$name/
+      done
+      GOWORK=$PWD/self/go.work ${BUILD} link && cmp first.wasm link/out/shop.wasm`);
   });
 
   it("builds a function with its own server from a vendor/ that has only the SDK's messages", async () => {
