@@ -100,6 +100,11 @@ export interface Engine {
     stepEnv: readonly EnvVariable[],
     request?: Uint8Array,
   ): Promise<string | null>;
+  /** Whether it is a Go module that a warm-up request would make faster, because it has none. */
+  lacksWarmUpRequest(
+    lease: ModuleLease,
+    stepEnv: readonly EnvVariable[],
+  ): Promise<boolean>;
   /** Resolves when every loaded module has its snapshot or is known to have none. */
   snapshotsSettled(): Promise<void>;
   /** The absolute path of the directory that artifacts are written to. */
@@ -309,6 +314,12 @@ export function createEngine(
       const { module, maySnapshot } = ownLease(candidate, native);
       if (!maySnapshot) return null;
       return await native.whyNoWarmUp(module, startWith(stepEnv), request);
+    },
+
+    async lacksWarmUpRequest(candidate, stepEnv) {
+      const { module, maySnapshot } = ownLease(candidate, native);
+      if (!maySnapshot) return false;
+      return await native.lacksWarmUpRequest(module, startWith(stepEnv));
     },
 
     async run(lease, request, scope) {

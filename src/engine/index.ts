@@ -22,7 +22,15 @@ export type { ModuleLease } from "./lease.js";
 export type { EngineOptions } from "./options.js";
 export type { RunRequest } from "./run/run.js";
 export { createEngine, DEFAULT_CONCURRENT_RUNS } from "./engine.js";
-export { createModuleChecker } from "./compile/module-checker.js";
+export {
+  type Allowance,
+  allowanceFor,
+  largestFunctionAdvice,
+} from "./compile/large-functions.js";
+export {
+  type CheckResult,
+  createModuleChecker,
+} from "./compile/module-checker.js";
 export { exitProcess, tuneGarbageCollector } from "./process.js";
 export {
   type CompileBudget,

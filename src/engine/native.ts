@@ -209,6 +209,10 @@ export interface NativeEngine {
     start: StartSettings,
     request?: Uint8Array,
   ): Promise<string | null>;
+  lacksWarmUpRequest(
+    module: NativeModule,
+    start: StartSettings,
+  ): Promise<boolean>;
   hashRequest(request: Uint8Array, context: string): RequestHashes | null;
   hashRequestAsync(
     request: Uint8Array,

@@ -6,6 +6,7 @@ import type { Logger } from "../common/ports.js";
 import { ConfigError, containerLimitBytes } from "../config/config.js";
 import type { FlagName } from "../config/flags.js";
 import {
+  type Allowance,
   DEFAULT_CONCURRENT_RUNS,
   largestCompilableBytes,
   NO_BUDGET,
@@ -83,10 +84,13 @@ export function applyMemoryBudget(
 }
 
 /** The size in MiB up to which a module is expected to compile at the default memory limit. */
-export function maxCompilableMiB(settings: Settings): number {
+export function maxCompilableMiB(
+  settings: Settings,
+  allowance?: Allowance,
+): number {
   const { limits } = divide(DEFAULT_LIMIT_GIB * GIB, settings);
   return Math.floor(
-    largestCompilableBytes(limits.maxTotalCompileMemoryBytes) / MIB,
+    largestCompilableBytes(limits.maxTotalCompileMemoryBytes, allowance) / MIB,
   );
 }
 

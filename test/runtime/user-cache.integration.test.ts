@@ -4,9 +4,11 @@ import { join } from "node:path";
 
 import { beforeEach, describe, expect, it, onTestFinished } from "vitest";
 
-import { guest } from "../support/guests.js";
+import { assembleText, guest } from "../support/guests.js";
 import { interpreterModule } from "../support/interpreter-module.js";
 import { readLogLine } from "../support/log-lines.js";
+import { customSection } from "../../sdk/typescript/builder/sections.js";
+import { compileBomb } from "../support/hostile-modules.js";
 import { startScriptedRegistry } from "../support/harness/registry/scripted-registry.js";
 import { connect } from "../support/harness/steps.js";
 import { tempDir } from "../support/harness/workspace.js";
@@ -149,6 +151,35 @@ describe("runtime/user-cache", () => {
 
     // A miss would have added a file or replaced this one.
     expect(cacheFiles()).toEqual(before);
+  });
+
+  it("does not let cached code change the verdict of a push", async () => {
+    const registry = await startScriptedRegistry();
+    onTestFinished(() => registry.stop());
+    const push = (file) =>
+      run("module", "push", at(file), `${registry.authority}/fn:v1`);
+    // Only Winch can compile the first within its limits. The second needs a higher memory limit.
+    const padding = customSection("padding", " ".repeat(2 << 20));
+    writeFileSync(
+      at("winch.wasm"),
+      Buffer.concat([compileBomb(6_000, 6_000), padding]),
+    );
+    const large = await assembleText(`(module (memory (export "memory") 9000)
+      (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 1024))
+      (func (export "wasmfn_run") (param i32 i32) (result i64) (i64.const 0)))`);
+    writeFileSync(at("large.wasm"), large);
+
+    for (const file of ["winch.wasm", "large.wasm"]) {
+      const ran = await run(
+        "module",
+        "run",
+        at(file),
+        "--module-memory-limit=1024",
+      );
+      expect(ran).toMatchObject({ code: 0 });
+      expect(await push(file)).toMatchObject({ code: 1 });
+    }
+    expect(registry.requests).toEqual([]);
   });
 
   it("runs a local file with Winch, but never a module from a registry", async () => {

@@ -54,6 +54,20 @@ export function hugeFunction(sizeBytes: number): Uint8Array {
 }
 
 /**
+ * A module with one function of many short blocks, like the `init` of a generated Go table. Its
+ * compile needs far more memory than other code of that size.
+ */
+export function hugeInitializer(blocks: number): Uint8Array {
+  // Each block may call `wasmfn_alloc`, and keeps the result.
+  const block = Uint8Array.of(
+    ...[op.block, op.emptyBlock, op.localGet, 0, op.br_if, 0],
+    ...[...i32Const(1), op.call, 0, op.localSet, 0, op.end],
+  );
+  const code = Buffer.alloc(blocks * block.length, block);
+  return assembleCoreModule({ extraFunctions: [{ locals: 1, code }] });
+}
+
+/**
  * A module of a few KB whose compilation needs `locals` × `loops` SSA values: every loop header
  * gets a block parameter for every local.
  */

@@ -103,6 +103,7 @@ export const op = {
   loop: 0x03,
   end: 0x0b,
   br_if: 0x0d,
+  call: 0x10,
   drop: 0x1a,
   localGet: 0x20,
   localSet: 0x21,

@@ -49,7 +49,7 @@ pub use inner::{InnerModule, inner_module};
 pub use link::link_statically;
 pub use module::{CompiledModule, Copied};
 pub use one_call::without_post_return;
-pub use precheck::{ModuleKind, Precheck, precheck};
+pub use precheck::{MAX_BODY_BYTES, ModuleKind, Precheck, precheck};
 pub use request_hash::{RequestHashes, hash_request};
 pub use run::{Report, RunOptions, SnapshotMiss};
 pub use sandbox::Sandbox;

@@ -3,7 +3,8 @@
 //!
 //! Prints one line of JSON: `{"ok":true,"kind":…}`, or `{"ok":false,"code":…,"message":…}` with code
 //! `invalid` (the module), `changed` (its file), `write` (the artifact) or `io` (anything else). A check
-//! adds `codeBytes`, and `fromGo` for a Go module. A compile adds `spared` if it used the spare path.
+//! adds `codeBytes`, any [`large_functions`], and `fromGo` for a Go module. A compile
+//! adds `spared` if it used the spare path.
 //! When a snapshot is asked for, a second line follows: `{"snapshot":true}`, or
 //! `{"snapshot":false,"reason":…}`. What is compiled for other machines is packed, and both lines have
 //! `code` with the digest and size that it had before. A compile with the [`incremental`] cache adds
@@ -15,6 +16,7 @@ mod artifact;
 mod branch_hints;
 mod incremental;
 mod jump_threading;
+mod large_functions;
 mod limits;
 #[cfg(test)]
 mod random;
@@ -28,10 +30,12 @@ use std::time::Duration;
 
 use artifact::{Code, Purpose};
 use engine::{
-    CpuLevel, ModuleKind, SnapshotBounds, SourceError, inner_module, is_from_go, link_statically,
-    mark_if_go, precheck, prepare_for_snapshots, read_module, take_snapshot, without_post_return,
+    CpuLevel, MAX_BODY_BYTES, ModuleKind, SnapshotBounds, SourceError, inner_module, is_from_go,
+    link_statically, mark_if_go, precheck, prepare_for_snapshots, read_module, take_snapshot,
+    without_post_return,
 };
 use incremental::{IncrementalCache, IncrementalReport, IncrementalTask};
+use large_functions::{LargeFunctions, large_functions};
 use rayon::ThreadPoolBuilder;
 use serde::{Deserialize, Serialize};
 use wasmtime::component::Component;
@@ -124,6 +128,8 @@ enum Outcome {
         #[serde(skip_serializing_if = "std::ops::Not::not")]
         from_go: bool,
         code_bytes: u64,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        large_functions: Option<LargeFunctions>,
     },
     Done {
         ok: bool,
@@ -253,15 +259,25 @@ fn check(job: &Job, module: &[u8], memory_limit_bytes: u64) -> Result<(), Refusa
         .map_err(|error| io("cannot start the compiler", &error))?;
     let checked = precheck(module, &engine, memory_limit_bytes).map_err(|error| Refusal {
         code: error.code(),
-        message: error.message().to_owned(),
+        message: oversized_function(module).unwrap_or_else(|| error.message().to_owned()),
     })?;
     say(&Outcome::Checked {
         ok: true,
         kind: checked.kind.name(),
         from_go: checked.is_from_go,
         code_bytes: checked.code_bytes,
+        large_functions: large_functions(module),
     });
     Ok(())
+}
+
+/// The pre-check refuses such a function before it has read its name.
+fn oversized_function(module: &[u8]) -> Option<String> {
+    let LargeFunctions { name, sizes } = large_functions(module)?;
+    let size = sizes.first().filter(|&&size| size > MAX_BODY_BYTES)?;
+    Some(format!(
+        "too many bytes in one function: got {size}, expected at most {MAX_BODY_BYTES}: split the function {name:?}, or remove the dependency that contains it"
+    ))
 }
 
 /// The artifact can be used from the moment it is told.

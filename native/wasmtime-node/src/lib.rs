@@ -442,6 +442,24 @@ impl NativeEngine {
         })
     }
 
+    /// Whether a Go module has only the built-in warm-up.
+    #[napi(ts_return_type = "Promise<boolean>", catch_unwind)]
+    pub fn lacks_warm_up_request<'env>(
+        &self,
+        env: &'env Env,
+        module: &NativeModule,
+        start: StartSettings,
+    ) -> napi::Result<Object<'env>> {
+        let open = self.open()?;
+        let (sandbox, module) = (Arc::clone(&open.sandbox), Arc::clone(module.get()?));
+        let bounds = start.bounds(self.max_response_bytes);
+        promise::settle(env, &open.runtime, async move {
+            Ok(sandbox
+                .lacks_warm_up_request(&module, &bounds, &pairs(start.step_env))
+                .await)
+        })
+    }
+
     /// Hashes a request on the calling thread.
     #[napi(catch_unwind)]
     #[must_use]

@@ -28,6 +28,8 @@ export interface OutputContent {
   readonly chunks: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
   /** File permissions. Defaults to the standard mode for new files. */
   readonly mode?: number;
+  /** Replaces the rename, once all files are staged. If it returns false, the rename follows. */
+  readonly overwrite?: () => Promise<boolean>;
 }
 
 const MAX_SHOWN_CHARS = 1_000;
@@ -97,6 +99,7 @@ interface StagedFile {
   readonly file: OutputFile;
   readonly temporary: TemporaryFile;
   readonly sizeBytes: number;
+  readonly overwrite: OutputContent["overwrite"];
 }
 
 /** Writes the content to a temporary file, which is removed on failure. */
@@ -104,6 +107,7 @@ async function stage({
   chunks,
   file,
   mode,
+  overwrite,
 }: OutputContent): Promise<StagedFile> {
   const fail = (thrown: unknown): never => {
     throw unwritableError(file, thrown);
@@ -124,15 +128,21 @@ async function stage({
     await temporary.discard();
     throw thrown;
   }
-  return { file, temporary, sizeBytes };
+  return { file, temporary, sizeBytes, overwrite };
 }
 
-async function publish({ file, temporary }: StagedFile): Promise<void> {
-  await temporary.publish(file.path).catch((thrown: unknown) => {
+async function publish({
+  file,
+  overwrite,
+  temporary,
+}: StagedFile): Promise<void> {
+  try {
+    if (!(await overwrite?.())) await temporary.publish(file.path);
+  } catch (thrown) {
     throw errnoOf(thrown) === "EEXIST"
       ? alreadyExistsError(file)
       : unwritableError(file, thrown);
-  });
+  }
 }
 
 async function requireDirectory(file: OutputFile): Promise<void> {

@@ -32,7 +32,10 @@ import {
   newlyRequired,
   modulesOf,
 } from "./compare/versions.js";
-import { adviceFor, printAdvice, pushAdvice } from "./compare/advice/advice.js";
+import { adviceFor, printAdvice } from "./compare/advice/advice.js";
+import { printAfterPass } from "./compare/advice/passed.js";
+import { startupRedactor } from "./compare/redaction.js";
+import { looksSecret } from "./shared/switch-warnings.js";
 import {
   addCompareOptions,
   type Options,
@@ -95,12 +98,15 @@ A server must be started with --insecure. It has real network access and side ef
 the step's credentials. Each request is sent at least 3 times, and a few hundred times if that is
 needed to tell a difference from chance. A field that varies in only one version is a change.
 A value that both versions generate is inconclusive without --allow-generated.
-Stderr names what to export or declare, and after a pass, the module push command.
+An XR that lists resources is inconclusive against a server without --observed-resources.
+Stderr names what to export or declare. After a pass, it has each side's median time per call, and
+the module push command.
 
 Examples:
   function-wasm module compare ghcr.io/acme/greeter:v1 out/greeter.wasm --requests recorded.jsonl
   function-wasm module compare old.wasm new.wasm --xrs xrs.yaml --composition composition.yaml
-  function-wasm module compare --native 'go run .' new.wasm --xrs xrs.yaml --composition apis/
+  function-wasm module compare --native 'go run .' new.wasm --xrs xrs.yaml --composition apis/ \\
+    --observed-resources observed.yaml
 
 Exit codes:
   0  no differences
@@ -179,12 +185,16 @@ async function compare(
     const { env = [], native } = options;
     // A wrong module path should not wait for the native build.
     const next = await findVersion("new", sides.new, options.newManifest);
+    const manifest = isServer(next) ? null : next.manifest;
+    const literal = literalVariables(env, manifest);
+    const secretEnv = env.filter(
+      (one) => !literal.includes(one) || looksSecret(one),
+    );
+    const redact = startupRedactor(secretEnv, files.credentials);
     const old =
       native === undefined
         ? await findVersion("old", sides.old, options.oldManifest)
-        : await track(openNativeServer(native, env, host, print));
-    const manifest = isServer(next) ? null : next.manifest;
-    const literal = literalVariables(env, manifest);
+        : await track(openNativeServer(native, env, redact, host, print));
     const compareContext: CompareContext = {
       versions: { old, new: next },
       parts,
@@ -193,7 +203,8 @@ async function compare(
       isLive: allowsEgress || servers.length > 0,
       hasOperatorPolicy: settings.sandboxPolicyFile !== null,
       env: options.newComposition === undefined ? options.env : undefined,
-      secretEnv: env.filter((one) => !literal.includes(one)),
+      secretEnv,
+      durationsMs: { old: [], new: [] },
       needs: [],
     };
     const { notes, replacement, samples, unaffected, unusable } =
@@ -229,12 +240,14 @@ async function compare(
       }),
     );
     const code = exitCodeOf(findings);
-    const isFile = !isServer(next) && next.ref === null;
-    if (code !== 0)
+    if (code === 0) {
+      const sample = samples[compared.findIndex(({ failure }) => !failure)];
+      const passed = { file: sides.new, sample, replacement };
+      await printAfterPass(passed, compareContext, options, print);
+    } else {
       for (const advice of adviceFor(compareContext.needs, manifest, options))
         printAdvice(advice, print);
-    else if (isFile && replacement !== undefined)
-      printAdvice(pushAdvice(sides.new, next, replacement, options), print);
+    }
     return code;
   } finally {
     for (const server of servers) await server.close();

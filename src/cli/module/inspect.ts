@@ -99,7 +99,7 @@ async function inspect(
       scope,
     ] as const;
     const local = compile
-      ? await compileModule(...subjectParts, FULL_COMPILE)
+      ? await compileModule(...subjectParts)
       : await checkModule(...subjectParts);
     const layer = local.manifest?.layerBytes;
     process.stdout.write(
@@ -130,9 +130,6 @@ async function inspect(
   const ref = readReferenceArgument(subject, config);
   await inspectReference(ref, config, options, host, print);
 }
-
-/** `--compile` must predict what a server would do, so baseline code is not enough. */
-const FULL_COMPILE = { compileForOthers: null, acceptsBaselineCode: false };
 
 /**
  * Formats the config schema. A module without a schema accepts any config, so it gets the empty

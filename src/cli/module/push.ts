@@ -29,7 +29,11 @@ import {
   requiresBlock,
   requiresObject,
 } from "./shared/yaml-snippets.js";
-import type { PrecompiledVariant } from "../../engine/index.js";
+import {
+  allowanceFor,
+  largestFunctionAdvice,
+  type PrecompiledVariant,
+} from "../../engine/index.js";
 import {
   addCodeOptions,
   type CodeOptions,
@@ -106,7 +110,7 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
     .addOption(
       envOption(
         command,
-        "with --replace: variable for the steps' env, unless the manifest takes it from a credential",
+        "with --replace: variable to write to the steps' env as plain text, unless the manifest takes it from a credential",
       ),
     )
     .addOption(
@@ -133,6 +137,7 @@ Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation tim
 Nothing is published if wasmfn.yaml was edited after the build copied it to out/.
 With --pin, nothing is published if no step uses the reference or a file is not writable.
 --replace moves each step's input to config, and keeps the rest of the file, in YAML or JSON.
+It refuses a Helm template, and warns about each Kustomize overlay that it affects.
 An export from kubectl loses resourceVersion and the other fields that the API server sets, and
 --replace saves its old steps in <file>.before-<function> for a rollback.
 
@@ -205,22 +210,18 @@ async function push(
         host,
         print,
         scope,
-        {
-          acceptsBaselineCode: true,
-          compileForOthers:
-            precompiler &&
-            (async (file, maySnapshot) => {
-              compiled.push(
-                ...(await precompiler.compile(
-                  file,
-                  precompiler.cpus,
-                  directory,
-                  maySnapshot,
-                )),
-              );
-              return compiled;
-            }),
-        },
+        precompiler &&
+          (async (file, maySnapshot) => {
+            compiled.push(
+              ...(await precompiler.compile(
+                file,
+                precompiler.cpus,
+                directory,
+                maySnapshot,
+              )),
+            );
+            return compiled;
+          }),
       );
       const manifest = local.manifest?.manifest ?? null;
       if (replacement !== null)
@@ -301,16 +302,21 @@ async function replacementOf(
 }
 
 function warnIfTooLarge(
-  { file }: LocalModule,
+  { file, largeFunctions }: LocalModule,
   config: Settings,
   print: Print,
 ): void {
   const sizeMiB = file.sizeBytes / 2 ** 20;
-  const maxMiB = maxCompilableMiB(config);
+  const allowance = allowanceFor({ largeFunctions });
+  const maxMiB = Math.max(0, maxCompilableMiB(config, allowance));
   if (sizeMiB <= maxMiB) return;
+  const cause =
+    largeFunctions !== undefined && maxMiB < maxCompilableMiB(config)
+      ? `. ${largestFunctionAdvice(largeFunctions)}`
+      : "";
   print(
     warningText(
-      `the module has ${Math.ceil(sizeMiB)} MiB, and a server with the default memory limit of ${DEFAULT_LIMIT_GIB}Gi may not compile more than ${maxMiB} MiB. Publish precompiled code with --compiled-code-key, raise the server's resources.limits.memory, or make the module smaller`,
+      `the module has ${Math.ceil(sizeMiB)} MiB, and a server with the default memory limit of ${DEFAULT_LIMIT_GIB}Gi may not compile more than ${maxMiB} MiB. Publish precompiled code with --compiled-code-key, raise the server's resources.limits.memory, or make the module smaller${cause}`,
     ),
   );
 }

@@ -3,7 +3,7 @@ import { excluder } from "../files/directories/input-files.js";
 import type { IsExcluded } from "../files/directories/list-files.js";
 import type { Compositions } from "./compositions.js";
 import type { Finding } from "./findings.js";
-import { findBuilds, searchRootOf } from "./kustomizations.js";
+import { type Build, findBuilds, searchRootOf } from "./kustomizations.js";
 import { checkOverlays, type PinOptions } from "./overlay-conflicts.js";
 import { realPathOf } from "./text-file.js";
 
@@ -11,10 +11,7 @@ interface Options extends PinOptions {
   readonly exclude: readonly string[];
 }
 
-/**
- * Searches the command's directories, and the Git repositories or kustomizations of the files.
- * @param locations the command's arguments
- */
+/** @param locations the command's arguments */
 export async function findConflicts(
   compositions: Compositions,
   locations: readonly string[],
@@ -25,6 +22,26 @@ export async function findConflicts(
   );
   if (files.length === 0) return [];
   const paths = files.map(({ file }) => file.path);
+  const { builds, isExcluded } = await findOverlays(
+    paths,
+    locations,
+    options.exclude,
+  );
+  return checkOverlays(files, builds, isExcluded, options);
+}
+
+/**
+ * Searches the command's directories, and the Git repositories or kustomizations of the files.
+ * @param paths the real paths of the files
+ */
+export async function findOverlays(
+  paths: readonly string[],
+  locations: readonly string[],
+  exclude: readonly string[],
+): Promise<{
+  readonly builds: ReadonlyMap<string, readonly Build[]>;
+  readonly isExcluded: IsExcluded;
+}> {
   const roots = new Set([
     ...(await Promise.all(locations.map(realPathOf))),
     ...paths.flatMap(searchRootOf),
@@ -32,10 +49,9 @@ export async function findConflicts(
   const dirs = [...roots].filter(
     (root) => root !== "-" && !paths.includes(root),
   );
-  const excluders = dirs.map((dir) => excluder(dir, options.exclude));
+  const excluders = dirs.map((dir) => excluder(dir, exclude));
   const isExcluded: IsExcluded = (path) =>
     excluders.some((matches) => matches(path));
 
-  const builds = await findBuilds(paths, dirs);
-  return checkOverlays(files, builds, isExcluded, options);
+  return { builds: await findBuilds(paths, dirs), isExcluded };
 }

@@ -18,7 +18,10 @@ interface EditSource {
   readonly kustomization: string;
 }
 
-/** A JSON patch, or a replacement or strategic merge patch converted to a JSON patch. */
+/**
+ * A JSON patch, or a replacement or strategic merge patch converted to a JSON patch. Any other use of
+ * a field is converted to a `test` operation.
+ */
 export interface Patch extends EditSource {
   readonly kind: "patch";
   /** Selects the objects that the patch applies to. Null if the patch has no target. */
@@ -187,17 +190,16 @@ async function readKustomization(file: string): Promise<Kustomization> {
       image,
       fieldSpecs: [],
     });
-  for (const entry of itemsOf("replacements").map(objectOrEmpty)) {
-    const replacements =
-      "path" in entry
-        ? await readDocuments(file, entry)
-        : [{ file, value: entry }];
-    edits.push(...replacements.flatMap((one) => replacementsOf(file, one)));
-  }
+  edits.push(...(await readReplacements(file, { file, value: content })));
   for (const transformer of await documentsOf("transformers"))
-    edits.push(...(await transformerEdits(file, transformer)));
+    edits.push(
+      ...(await transformerEdits(file, transformer)),
+      ...fieldUses(file, transformer),
+    );
 
   const configurations = await documentsOf("configurations");
+  for (const configuration of configurations)
+    edits.push(...fieldUses(file, configuration));
   return {
     includes: await pathsOf("resources", "bases", "components"),
     components: await pathsOf("components"),
@@ -234,8 +236,53 @@ function patchOf(
   return {
     ...patch,
     target: patch.target ?? { kind, name },
-    operations: replacesSteps ? [{ op: "replace", path: "/spec" }] : [],
+    operations: replacesSteps
+      ? [{ op: "replace", path: "/spec", value: spec ?? null }]
+      : [],
   };
+}
+
+/** Reads the `replacements` of a kustomization or a transformer. */
+async function readReplacements(
+  kustomization: string,
+  { file, value }: Document,
+): Promise<Patch[]> {
+  const entries = listOf(objectOrEmpty(value)["replacements"]);
+  const patches: Patch[] = [];
+  for (const entry of entries.map(objectOrEmpty)) {
+    const documents =
+      "path" in entry
+        ? await readDocuments(kustomization, entry)
+        : [{ file, value: entry }];
+    for (const document of documents)
+      patches.push(
+        ...fieldUses(kustomization, document),
+        ...replacementsOf(kustomization, document),
+      );
+  }
+  return patches;
+}
+
+/** Finds the field specifications and replacement sources that refer to a pipeline. */
+function fieldUses(kustomization: string, { file, value }: Document): Patch[] {
+  if (typeof value !== "object" || value === null) return [];
+  const { fieldPath, path } = objectOrEmpty(value);
+  const pointer =
+    typeof fieldPath === "string"
+      ? pointerOf(fieldPath)
+      : `/${textOrEmpty(path).replace(/\/pipeline(?:\[\])?\//u, "/pipeline/*/")}`;
+  if (!pointer.includes("/pipeline/"))
+    return Object.values(value).flatMap((member) =>
+      fieldUses(kustomization, { file, value: member }),
+    );
+  const operations = [{ op: "test", path: pointer }];
+  return [patchOf(kustomization, { file, value: operations }, value)];
+}
+
+/** Converts a replacement's field path. A dot in brackets is not a separator. */
+function pointerOf(fieldPath: string): string {
+  const parts = fieldPath.match(/\[[^[\]]*\]|[^.]+/gu) ?? [];
+  return `/${parts.join("/")}`;
 }
 
 function replacementsOf(
@@ -255,7 +302,7 @@ function replacementsOf(
     isPartial: "delimiter" in objectOrEmpty(options),
     operations: listOf(fieldPaths).map((path) => ({
       op: "replace",
-      path: `/${textOrEmpty(path).replaceAll(".", "/")}`,
+      path: pointerOf(textOrEmpty(path)),
     })),
   }));
 }
@@ -270,6 +317,8 @@ async function transformerEdits(
     const fieldSpecs = listOf(transformer["fieldSpecs"]).map(objectOrEmpty);
     return [{ kind: "image", file, kustomization, image, fieldSpecs }];
   }
+  if (transformer["kind"] === "ReplacementTransformer")
+    return await readReplacements(kustomization, { file, value });
   if (transformer["kind"] !== "PatchTransformer") return [];
   const patches = await readDocuments(kustomization, transformer);
   return patches.map((patch) =>

@@ -34,7 +34,7 @@ type Match = "yes" | "maybe" | "no";
 type Effect =
   "none" | "renumbers" | "replaces-digest" | "sets-ref" | "sets-ref-by-index";
 
-const STEP_PATH =
+export const STEP_PATH =
   /^\/spec(?:\/operationTemplate\/spec)?\/pipeline\/(?<step>[^/]+)(?<field>.*)$/u;
 const REF_FIELD = "/input/module/oci/ref";
 const DIGEST_FIELD = "/input/module/oci/expectedDigest";
@@ -111,9 +111,9 @@ function refChanges(build: Build, module: NamedModule): RefChange[] {
   });
 }
 
-function effectOf(
+export function effectOf(
   operation: JsonObject,
-  { index, name }: NonNullable<NamedModule["position"]>,
+  { index, name }: { readonly index: number; readonly name: string },
 ): Effect {
   const op = textOrEmpty(operation["op"]);
   const path = textOrEmpty(operation["path"]);
@@ -221,7 +221,10 @@ function describe(
 }
 
 /** Whether a patch selects the object. Kustomize can add labels and annotations during a build. */
-function matchTarget({ target, rejects }: Patch, object: JsonObject): Match {
+export function matchTarget(
+  { target, rejects }: Patch,
+  object: JsonObject,
+): Match {
   if (target === null) return "maybe";
   const metadata = objectOrEmpty(object["metadata"]);
   if (!matchType(target, object) || !selects(target["name"], metadata["name"]))

@@ -1,5 +1,5 @@
-import { createReadStream } from "node:fs";
-import { realpath, stat } from "node:fs/promises";
+import { createReadStream, ftruncateSync, writeFileSync } from "node:fs";
+import { open, realpath, stat } from "node:fs/promises";
 
 import { quoted } from "../../common/errors.js";
 import { FileError } from "../files/error.js";
@@ -61,7 +61,7 @@ export async function requireReplaceable(
 }
 
 /**
- * Rewrites each file atomically, preserving its encoding and mode.
+ * Rewrites each file, and preserves its encoding and metadata.
  * @param flag the files' label in error messages
  * @param backups more files, which are written first
  * @throws FileError file-invalid if another process has modified a file; no file is changed in that
@@ -77,11 +77,15 @@ export async function replaceTexts(
     flag,
   );
   const contents = await Promise.all(
-    changes.map(async ({ file: { bytes, path }, text }) => ({
-      file: outputFile(path, flag),
-      chunks: [encodedLike(bytes, text)],
-      mode: (await stat(path)).mode & 0o7777,
-    })),
+    changes.map(async ({ file: { bytes, path }, text }) => {
+      const content = encodedLike(bytes, text);
+      return {
+        file: outputFile(path, flag),
+        chunks: [content],
+        mode: (await stat(path)).mode & 0o7777,
+        overwrite: () => overwrite(path, bytes, content),
+      };
+    }),
   );
   await writeOutputFiles(
     [...backups, ...contents],
@@ -90,6 +94,32 @@ export async function replaceTexts(
       for (const { file } of changes) await requireUnchanged(file);
     },
   );
+}
+
+/**
+ * Writes into the existing file, because a new one would lose its owner, ACL, extended attributes and
+ * hard links. After a crash, the staged copy remains. Returns false if the file is read-only.
+ */
+async function overwrite(
+  path: string,
+  original: Buffer,
+  content: Buffer,
+): Promise<boolean> {
+  const handle = await open(path, "r+").catch(() => null);
+  if (handle === null) return false;
+  try {
+    // Synchronous, so that a signal handler cannot exit between the two.
+    writeFileSync(handle.fd, content);
+    ftruncateSync(handle.fd, content.length);
+    await handle.sync();
+    return true;
+  } catch (thrown) {
+    await handle.truncate(original.length);
+    await handle.write(original, 0, original.length, 0);
+    throw thrown;
+  } finally {
+    await handle.close();
+  }
 }
 
 async function requireUnchanged({

@@ -219,7 +219,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     if (module === null) return;
     const checked = await compiler.check(module, lastingDemand(demand));
     if (checked.kind !== "done") return;
-    const { moduleKind, fromGo = false } = checked;
+    const { moduleKind, fromGo = false, largeFunctions } = checked;
     const onSnapshot = snapshotHandlerFor(
       module,
       moduleKind,
@@ -228,7 +228,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
       demand,
     );
     if (onSnapshot === undefined) return;
-    await builder.build(module, moduleKind, {
+    await builder.build({ ...module, largeFunctions }, moduleKind, {
       onSnapshot,
       logFields,
       demand,

@@ -73,13 +73,13 @@ export function createAotCompiler(
         loadError(module, failure);
       const checked = await compiler.check(module);
       if (checked.kind !== "done") throw refusal(checkError(checked));
-      const { fromGo = false, moduleKind: kind } = checked;
+      const { fromGo = false, largeFunctions, moduleKind: kind } = checked;
       const packedPath = join(directory, `${cpu}.zst`);
       // Same rule as the server: only Go modules initialize slowly enough to need a snapshot.
       const wantsSnapshot = maySnapshot && fromGo && kind !== "component";
       const compiled = await compiler.compileFor(
         cpu,
-        module,
+        { ...module, largeFunctions },
         kind,
         packedPath,
         wantsSnapshot,

@@ -1,21 +1,17 @@
 import { errorText } from "../../common/errors.js";
-import type {
-  LogFields,
-  Logger,
-  ModuleFile,
-  ModuleKind,
-} from "../../common/ports.js";
+import type { LogFields, Logger, ModuleKind } from "../../common/ports.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
 import { PREEMPTED } from "./compile-jobs.js";
 import type { CompileExtras, Compiler, SnapshotResult } from "./compiler.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { type IncrementalCompile, scopedRef } from "./incremental-cache.js";
+import type { CheckedFile } from "./large-functions.js";
 import { type ArtifactRef, nativeError, type NativeEngine } from "../native.js";
 
 /** Compiles modules to artifacts and seals them with an HMAC, so that they can be loaded. */
 export interface ArtifactBuilder {
   build(
-    module: ModuleFile,
+    module: CheckedFile,
     kind: ModuleKind,
     options: BuildOptions,
   ): Promise<BuiltArtifact | SealFailure | CompileFailure>;
@@ -91,7 +87,7 @@ export function createArtifactBuilder(
   }
 
   async function buildOnce(
-    module: ModuleFile,
+    module: CheckedFile,
     kind: ModuleKind,
     { isBaseline = false, isKept = true, ...options }: BuildOptions,
   ): Promise<BuiltArtifact | SealFailure | CompileFailure> {

@@ -15,6 +15,7 @@ import type {
   CompilerRun,
   SnapshotOutcome,
 } from "./compiler-process.js";
+import type { Allowance } from "./large-functions.js";
 
 /** A job's queue, and the resources that it needs to start. */
 interface JobRequirements extends Partial<Omit<QueuedJob, "preempt">> {
@@ -41,6 +42,7 @@ export interface JobControl {
   readonly signal: AbortSignal;
   /** Unset if its queue's memory is unlimited. */
   readonly memoryBytes: number | undefined;
+  readonly allowance?: Allowance;
 }
 
 type Work = (control: JobControl) => CompilerRun | Promise<CompilerRun>;

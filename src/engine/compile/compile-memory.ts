@@ -1,5 +1,6 @@
 /** The memory that compiler processes need and get. */
 import type { CompileFailure } from "./compiler-process.js";
+import { type Allowance, NO_ALLOWANCE } from "./large-functions.js";
 
 const MEBIBYTE = 1024 * 1024;
 /**
@@ -25,6 +26,10 @@ const GO_USED_PER_BYTE = 20.4;
  * threads. The exact figure depends on the number of functions, and on buffers that double.
  */
 const GO_MIN_USED_PER_CODE_BYTE = 24;
+/** The 2 MB `init` of aws-sdk-go v1 needs 1.1 GB while it is compiled. */
+const USED_PER_FUNCTION_BYTE = 560;
+/** Allows for buffers that double. */
+const ADDRESS_SPACE_PER_FUNCTION_BYTE = 1024;
 
 /**
  * The compiler's part of `--memory-budget`, besides `--max-total-compile-memory`. In a queue with
@@ -51,10 +56,12 @@ export const NO_BUDGET: CompileBudget = {
 export function compileMemoryBytes(
   moduleBytes: number,
   withSnapshot: boolean,
+  { functionBytes }: Allowance = NO_ALLOWANCE,
 ): number {
   return (
     BASE_ADDRESS_SPACE_BYTES +
     ADDRESS_SPACE_PER_BYTE * moduleBytes +
+    ADDRESS_SPACE_PER_FUNCTION_BYTE * functionBytes +
     (withSnapshot ? SNAPSHOT_ADDRESS_SPACE_BYTES : 0)
   );
 }
@@ -73,10 +80,14 @@ export function minGoCompileBytes(codeBytes: number): number {
 }
 
 /** The size up to which a module is expected to compile with `maxBytes` of memory. */
-export function largestCompilableBytes(maxBytes: number): number {
+export function largestCompilableBytes(
+  maxBytes: number,
+  { functionBytes }: Allowance = NO_ALLOWANCE,
+): number {
   return Math.min(
     (maxBytes - BASE_USED_BYTES) / USED_PER_BYTE,
     maxBytes / GO_USED_PER_BYTE,
+    (maxBytes - USED_PER_FUNCTION_BYTE * functionBytes) / USED_PER_BYTE,
   );
 }
 
@@ -85,14 +96,19 @@ export function overBudget(
   moduleBytes: number,
   maxBytes: number,
   budget: CompileBudget,
+  allowance: Allowance = NO_ALLOWANCE,
 ): CompileFailure {
   const estimate = Math.max(
     BASE_USED_BYTES + USED_PER_BYTE * moduleBytes,
     GO_USED_PER_BYTE * moduleBytes,
+    USED_PER_FUNCTION_BYTE * allowance.functionBytes +
+      USED_PER_BYTE * moduleBytes,
   );
   // If the estimate was too low, only the address space limit is certain to be enough.
   const bytes =
-    estimate > maxBytes ? estimate : compileMemoryBytes(moduleBytes, false);
+    estimate > maxBytes
+      ? estimate
+      : compileMemoryBytes(moduleBytes, false, allowance);
   return {
     kind: "over-budget",
     text: `it needs more than the ${mebibytes(maxBytes)} MiB that the runtime has for compiling: give the runtime ${budget.limitFor(bytes)}, or publish precompiled code with \`module push --compiled-code-key\``,

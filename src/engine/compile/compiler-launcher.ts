@@ -17,6 +17,7 @@ import {
   runCompiler,
 } from "./compiler-process.js";
 import type { IncrementalCompile } from "./incremental-cache.js";
+import { NO_ALLOWANCE } from "./large-functions.js";
 
 const MEBIBYTE = 1024 * 1024;
 const BASE_CPU_SECONDS = 20;
@@ -25,6 +26,8 @@ const BASE_CPU_SECONDS = 20;
  * the templates take up to 2.6 s per MiB, so this leaves a fivefold margin.
  */
 const CPU_SECONDS_PER_MEBIBYTE = 15;
+/** A huge function takes 15 s per MiB. */
+const CPU_SECONDS_PER_FUNCTION_MEBIBYTE = 60;
 /** Each thread's stack and heap count against the address-space limit. */
 const MAX_THREADS = 4;
 const PROGRESS_INTERVAL_MS = 5_000;
@@ -63,18 +66,23 @@ export function createLauncher(
   metrics: Pick<Metrics, "compileEnded">,
 ): Launcher {
   const start: Launcher["start"] = (module, task, control, stdin) => {
-    const { memoryBytes, signal } = control;
+    const { allowance = NO_ALLOWANCE, memoryBytes, signal } = control;
     const mebibytes = Math.ceil(module.sizeBytes / MEBIBYTE);
+    const extraSeconds = Math.ceil(
+      (CPU_SECONDS_PER_FUNCTION_MEBIBYTE * allowance.functionBytes) / MEBIBYTE,
+    );
+    const maxThreads = allowance.isSingleThreaded ? 1 : MAX_THREADS;
     const job = {
       task,
       modulePath: module.filePath,
       digest: module.digest,
       sizeBytes: module.sizeBytes,
       stackLimitBytes,
-      cpuLimitSeconds: BASE_CPU_SECONDS + CPU_SECONDS_PER_MEBIBYTE * mebibytes,
-      addressSpaceBytes: compileMemoryBytes(module.sizeBytes, false),
+      cpuLimitSeconds:
+        BASE_CPU_SECONDS + CPU_SECONDS_PER_MEBIBYTE * mebibytes + extraSeconds,
+      addressSpaceBytes: compileMemoryBytes(module.sizeBytes, false, allowance),
       memoryBytes,
-      threads: Math.min(MAX_THREADS, availableParallelism()),
+      threads: Math.min(maxThreads, availableParallelism()),
     };
     return runCompiler(job, signal, stdin);
   };

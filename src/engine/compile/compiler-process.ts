@@ -9,6 +9,7 @@ import {
   startNativeProcess,
 } from "../../util/native-process.js";
 import { compilerPath } from "../native.js";
+import type { LargeFunctions } from "./large-functions.js";
 
 const MEBIBYTE = 1024 * 1024;
 const MAX_REASON_CHARS = 1_000;
@@ -108,6 +109,8 @@ export const SNAPSHOT_SUFFIX = ".snapshot";
 export type CompileFailure = CompileFailureCause & {
   /** Details that can differ between attempts. Logged only. */
   readonly detail?: string;
+  /** Whether the platform would get higher limits for the same module. */
+  readonly isOnlyForTenants?: boolean;
 };
 
 type CompileFailureCause =
@@ -140,6 +143,7 @@ export type CompilerOutcome =
       readonly fromGo?: boolean;
       /** The size of a Go module's code section. */
       readonly goCodeBytes?: number;
+      readonly largeFunctions?: LargeFunctions;
       /** Set if the artifact was written to the spare path: the error from the primary path. */
       readonly spared?: string;
       /** Set if the job wrote precompiled code. */
@@ -300,12 +304,15 @@ function parseOutcome(line: string | undefined): CompilerOutcome | null {
   const fields = fieldsOf(line);
   const { kind, fromGo, codeBytes, spared, code, message } = fields;
   if (kind === "core" || kind === "component" || kind === "inner") {
+    const largeFunctions = fields["largeFunctions"] as
+      LargeFunctions | undefined;
     const packed = parsePackedCode(fields);
     const incremental = parseIncrementalReport(fields);
     return {
       kind: "done",
       moduleKind: kind,
       ...(fromGo === true && { fromGo, goCodeBytes: Number(codeBytes) }),
+      ...(largeFunctions && { largeFunctions }),
       ...(typeof spared === "string" && {
         spared: printable(spared, MAX_REASON_CHARS),
       }),

@@ -1,6 +1,10 @@
 import { statSync } from "node:fs";
 
-import { lastingDemand, PLATFORM_DEMAND } from "../../common/demand.js";
+import {
+  includesPlatform,
+  lastingDemand,
+  PLATFORM_DEMAND,
+} from "../../common/demand.js";
 import {
   type CacheQuota,
   type Clock,
@@ -31,6 +35,13 @@ import {
   type SnapshotBounds,
 } from "./compiler-process.js";
 import {
+  type Allowance,
+  allowanceFor,
+  type CheckedFile,
+  NO_ALLOWANCE,
+  largestFunctionAdvice,
+} from "./large-functions.js";
+import {
   runSnapshotJob,
   type StepSnapshotRequest,
   type StepSnapshotResult,
@@ -53,7 +64,7 @@ export interface Compiler {
    * is complete.
    */
   compile(
-    module: ModuleFile,
+    module: CheckedFile,
     kind: ModuleKind,
     artifactPath: string,
     extras?: CompileExtras,
@@ -64,7 +75,7 @@ export interface Compiler {
    */
   compileFor(
     cpu: string,
-    module: ModuleFile,
+    module: CheckedFile,
     kind: ModuleKind,
     packedPath: string,
     wantsSnapshot: boolean,
@@ -155,6 +166,7 @@ interface CompileRequest {
   readonly kind: ModuleKind;
   readonly artifactPath: string;
   readonly extras: CompileExtras;
+  readonly allowance: Allowance;
 }
 
 /** No child process starts before the first job. */
@@ -205,26 +217,40 @@ export function createCompiler(
           ? !isSmall(module) &&
             minGoCompileBytes(outcome.goCodeBytes ?? 0) > large.maxBytes
           : outcome.kind === "over-budget" && lane === large;
-      return isTooLarge
-        ? overBudget(module.sizeBytes, large.maxBytes, budget)
-        : outcome;
+      if (!isTooLarge) return outcome;
+      const largeFunctions =
+        outcome.kind === "done" ? outcome.largeFunctions : undefined;
+      const checked = { ...module, largeFunctions };
+      const allowance = allowanceFor(checked);
+      const failure = overBudget(
+        module.sizeBytes,
+        large.maxBytes,
+        budget,
+        allowance,
+      );
+      return withLargestFunction(failure, checked, allowance);
     },
     async compile(module, kind, artifactPath, extras = {}) {
-      const request = { module, kind, artifactPath, extras };
+      const { demand = PLATFORM_DEMAND, isBaseline = false } = extras;
+      const allowance =
+        includesPlatform(demand) && !isBaseline
+          ? allowanceFor(module)
+          : NO_ALLOWANCE;
+      const request = { module, kind, artifactPath, extras, allowance };
       const { sizeBytes } = module;
       // The memory for a snapshot does not depend on the module size.
       const minBytes = extras.onSnapshot
         ? compileMemoryBytes(sizeBytes, true)
         : 1;
-      if (isSmall(module) && small.maxBytes >= minBytes) {
-        const outcome = await compileIn(small, request);
-        // A small module with very large functions is retried with more memory.
-        if (outcome?.kind !== "over-budget") return outcome;
-      }
-      const outcome = await compileIn(large, request);
-      return outcome?.kind === "over-budget"
-        ? overBudget(sizeBytes, large.maxBytes, budget)
-        : outcome;
+      const startsSmall = isSmall(module) && small.maxBytes >= minBytes;
+      let outcome = await compileIn(startsSmall ? small : large, request);
+      // A small module with very large functions is retried with more memory.
+      if (startsSmall && outcome?.kind === "over-budget")
+        outcome = await compileIn(large, request);
+      if (outcome?.kind === "over-budget")
+        outcome = overBudget(sizeBytes, large.maxBytes, budget, allowance);
+      if (outcome === null || outcome.kind === "spared") return outcome;
+      return withLargestFunction(outcome, module, allowance);
     },
     async compileFor(cpu, module, kind, packedPath, wantsSnapshot) {
       const task = {
@@ -235,11 +261,13 @@ export function createCompiler(
         cpu,
         snapshot: wantsSnapshot ? snapshotBounds : null,
       };
+      const allowance = allowanceFor(module);
       return await new Promise((resolve) => {
         void jobs
           .run(
             { lane: isSmall(module) ? small : large },
-            (control) => launcher.compile(module, task, control),
+            (control) =>
+              launcher.compile(module, task, { ...control, allowance }),
             (ended, taken) => {
               if (ended.kind !== "done" || taken === "preempted") return;
               resolve({
@@ -249,7 +277,8 @@ export function createCompiler(
             },
           )
           .then((outcome) => {
-            if (outcome.kind !== "done") resolve(outcome);
+            if (outcome.kind !== "done")
+              resolve(withLargestFunction(outcome, module, allowance));
           });
       });
     },
@@ -282,7 +311,7 @@ export function createCompiler(
 
   async function compileIn(
     lane: CompileQueue,
-    { module, kind, artifactPath, extras }: CompileRequest,
+    { module, kind, artifactPath, extras, allowance }: CompileRequest,
   ): ReturnType<Compiler["compile"]> {
     const { isBaseline = false, onSnapshot, sparePath = null } = extras;
     const { demand = PLATFORM_DEMAND, isForSnapshot = false } = extras;
@@ -304,7 +333,11 @@ export function createCompiler(
         yields: extras.yields,
         demand: isForSnapshot ? lastingDemand(demand) : demand,
         isBaseline: isBaseline && !isSmall(module),
-        memoryBytes: compileMemoryBytes(module.sizeBytes, withSnapshot),
+        memoryBytes: compileMemoryBytes(
+          module.sizeBytes,
+          withSnapshot,
+          allowance,
+        ),
         disk: {
           digest: module.digest,
           bytes: CODE_BYTES_PER_MODULE_BYTE * module.sizeBytes,
@@ -314,7 +347,12 @@ export function createCompiler(
         isPreemptible: preemptsSnapshots && withSnapshot,
       },
       async (control) => {
-        const run = await launcher.compile(module, task, control, extras);
+        const run = await launcher.compile(
+          module,
+          task,
+          { ...control, allowance },
+          extras,
+        );
         await run.outcome;
         writtenBytes += fileBytes(artifactPath);
         writtenBytes += extras.incremental?.writtenBytes ?? 0;
@@ -342,6 +380,27 @@ export function createCompiler(
     const { spared } = outcome;
     return spared === undefined ? null : { kind: "spared", text: spared };
   }
+}
+
+/** Names the function that may have caused a compile to exceed its limits. */
+function withLargestFunction(
+  failure: CompileFailure,
+  module: CheckedFile,
+  given: Allowance,
+): CompileFailure {
+  const { largeFunctions } = module;
+  const { functionBytes } = allowanceFor(module);
+  const mayBeCause =
+    failure.kind === "exhausted" ||
+    (failure.kind === "over-budget" && functionBytes > 0);
+  if (largeFunctions === undefined || !mayBeCause) return failure;
+  const text = `${failure.text}. ${largestFunctionAdvice(largeFunctions)}`;
+  if (given.functionBytes === functionBytes) return { ...failure, text };
+  return {
+    ...failure,
+    text: `${text}. With module.from, such a module needs precompiled code`,
+    isOnlyForTenants: true,
+  };
 }
 
 /** Returns 0 if the file is missing or the cache directory is unusable. */

@@ -1,15 +1,21 @@
 import type { Clock, Logger, Metrics, ModuleFile } from "../../common/ports.js";
 import { type CompilerOptions, createCompiler } from "./compiler.js";
 import { checkError, loadError } from "../load/load-failure.js";
+import type { LargeFunctions } from "./large-functions.js";
+
+export interface CheckResult {
+  readonly abi: 1 | 2;
+  readonly largeFunctions: LargeFunctions | undefined;
+}
 
 /** Validates a module's structure without compiling it or starting a sandbox. */
 export interface ModuleChecker {
   /**
-   * Returns the module's ABI version if a sandbox with these limits would accept it for
+   * Resolves if a sandbox with these limits would accept the module for
    * compilation.
    * @throws EngineError module-invalid, module-changed, load-failed
    */
-  check(module: ModuleFile): Promise<1 | 2>;
+  check(module: ModuleFile): Promise<CheckResult>;
   /** Kills running checks. */
   close(): void;
 }
@@ -26,7 +32,8 @@ export function createModuleChecker(
     async check(module) {
       const checked = await compiler.check(module);
       if (checked.kind !== "done") throw loadError(module, checkError(checked));
-      return checked.moduleKind === "core" ? 1 : 2;
+      const { largeFunctions, moduleKind } = checked;
+      return { abi: moduleKind === "core" ? 1 : 2, largeFunctions };
     },
     close() {
       compiler.close();

@@ -1,6 +1,10 @@
 import { LRUCache } from "lru-cache";
 
-import { demandOf, SharedDemand } from "../../common/demand.js";
+import {
+  demandOf,
+  includesPlatform,
+  SharedDemand,
+} from "../../common/demand.js";
 import type { Digest, ModuleHandle, RequestScope } from "../../common/ports.js";
 import { awaitInScope } from "../../common/request-scope.js";
 import { createArtifactLoader } from "./artifact-loader.js";
@@ -29,6 +33,8 @@ import { createUpgrades } from "./upgrades.js";
 
 /** How long a permanent failure is cached. */
 const FAILURE_TTL_MS = 600_000;
+/** How often a module that cannot be compiled is searched for newly published precompiled code. */
+const CODE_SEARCH_INTERVAL_MS = 30_000;
 const MAX_CACHED_FAILURES = 10_000;
 
 /** Loads modules into memory. */
@@ -51,6 +57,11 @@ export interface CompiledModules {
     module: ModuleHandle,
     scope: RequestScope,
   ): (() => Promise<boolean>) | null;
+}
+
+interface CachedFailure {
+  readonly failure: ModuleFailure;
+  searchedAtMs: number;
 }
 
 /** A load in progress. */
@@ -78,7 +89,7 @@ export function createCompiledModules(
     helpers,
   );
   const flights = new Map<Digest, Flight>();
-  const failures = new LRUCache<Digest, ModuleFailure>({
+  const failures = new LRUCache<Digest, CachedFailure>({
     ...entryLimit(MAX_CACHED_FAILURES),
     ttl: FAILURE_TTL_MS,
     ttlResolution: 0,
@@ -123,18 +134,30 @@ export function createCompiledModules(
     scope: RequestScope,
     maySnapshot: boolean,
   ): Promise<StoredLease> {
-    const cached =
-      failures.get(module.digest) ?? failures.get(scopedKey(module));
-    if (cached !== undefined) throw loadError(module, cached);
+    const isBoundBy = ({ isOnlyForTenants }: ModuleFailure): boolean =>
+      isOnlyForTenants !== true || !includesPlatform(demandOf(scope));
+    const failedKey = failures.has(module.digest)
+      ? module.digest
+      : scopedKey(module);
+    const cached = failures.get(failedKey);
+    const known = cached && isBoundBy(cached.failure) ? cached : undefined;
+    if (known !== undefined && !startsCodeSearch(known, module))
+      throw loadError(module, known.failure);
     const flight =
-      flights.get(module.digest) ?? startFlight(module, scope, maySnapshot);
+      flights.get(module.digest) ??
+      startFlight(
+        module,
+        scope,
+        maySnapshot,
+        known && { failure: known.failure, key: failedKey },
+      );
     flight.demand.join(demandOf(scope));
     flight.race.join(module);
     const failure = await waitFor(flight.done, flight.progress, module, scope);
     // Another cache scope's incremental cache entries may have caused the failure.
     const { key } = flight.progress;
     const applies = key === module.digest || key === scopedKey(module);
-    if (failure?.kind === "unloadable" && applies)
+    if (failure?.kind === "unloadable" && applies && isBoundBy(failure))
       throw loadError(module, failure);
     // A download error applies only to the caller whose location and credential caused it.
     const own = flight.race.failureOf(module);
@@ -146,15 +169,30 @@ export function createCompiledModules(
     );
   }
 
+  /** Whether it is time to look for precompiled code again. If so, records the search. */
+  function startsCodeSearch(
+    cached: CachedFailure,
+    { findCode }: ModuleHandle,
+  ): boolean {
+    if (findCode === undefined || cached.failure.code !== "compile-failed")
+      return false;
+    const nowMs = clock.monotonicMs();
+    if (nowMs - cached.searchedAtMs < CODE_SEARCH_INTERVAL_MS) return false;
+    cached.searchedAtMs = nowMs;
+    return true;
+  }
+
+  /** @param known the cached failure of the compile, and its key */
   function startFlight(
     module: ModuleHandle,
     scope: RequestScope,
     maySnapshot: boolean,
+    known?: { readonly failure: ModuleFailure; readonly key: Digest },
   ): Flight {
     const { digest } = module;
     const demand = new SharedDemand(demandOf(scope));
     const progress: LoadProgress = {
-      key: digest,
+      key: known?.key ?? digest,
       tier: "disk",
       compiling: false,
       sinceMs: clock.monotonicMs(),
@@ -169,13 +207,18 @@ export function createCompiledModules(
       logFields: scope.logFields,
       snapshots: maySnapshot ? parts.snapshots : null,
       isUpgrade: false,
+      knownFailure: known?.failure,
     };
     const done = loadUncached(job)
       .catch(unexpectedFailure)
       .then((failure) => {
         flights.delete(digest);
-        if (failure?.kind === "unloadable" && failure.permanent)
-          failures.set(progress.key, failure);
+        if (failure === null) failures.delete(progress.key);
+        else if (failure.kind === "unloadable" && failure.permanent && !known)
+          failures.set(progress.key, {
+            failure,
+            searchedAtMs: clock.monotonicMs(),
+          });
         return failure;
       });
     const flight = { race, done, progress, demand };

@@ -23,6 +23,8 @@ export interface ModuleFailure {
   /** Details that can differ between calls. Logged only. */
   readonly detail: string | undefined;
   readonly permanent: boolean;
+  /** See {@link CompileFailure}. */
+  readonly isOnlyForTenants?: boolean | undefined;
 }
 
 export function transientFailure(
@@ -84,11 +86,14 @@ export function compileError(failure: CompileFailure): ModuleFailure {
       );
     case "exhausted":
     case "over-budget":
-      return permanentFailure(
-        "compile-failed",
-        `it could not be compiled: ${failure.text}`,
-        failure.detail,
-      );
+      return {
+        ...permanentFailure(
+          "compile-failed",
+          `it could not be compiled: ${failure.text}`,
+          failure.detail,
+        ),
+        isOnlyForTenants: failure.isOnlyForTenants,
+      };
     case "changed":
       return transientFailure("module-changed", failure.text, failure.detail);
     case "io":

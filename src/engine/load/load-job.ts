@@ -72,6 +72,8 @@ export interface LoadJob {
   readonly snapshots: Snapshots | null;
   /** Whether the job replaces baseline code that is already in memory. */
   readonly isUpgrade: boolean;
+  /** Set if the job only looks for precompiled code, because the compile has failed before. */
+  readonly knownFailure?: LoadFailure | undefined;
   /** Set for an upgrade; see `CompileExtras`. */
   readonly yields?: () => boolean;
   /** Aborted once precompiled code is in memory. The job then stops, and counts as a success. */

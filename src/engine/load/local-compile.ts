@@ -46,6 +46,7 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
 
   return async (job) => {
     const { race, progress, isUpgrade } = job;
+    if (job.knownFailure !== undefined) return job.knownFailure;
     const module = await race.run();
     if (module === null) return { kind: "unfetched" };
     if (job.signal?.aborted) return null;
@@ -109,7 +110,8 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
   ): Promise<(BuiltArtifact & { readonly key: Digest }) | LoadFailure> {
     const { demand, digest, logFields, progress, signal } = job;
     const cache = cacheFor(module, checked, job, options.isBaseline === true);
-    const built = await builder.build(module, checked.moduleKind, {
+    const file = { ...module, largeFunctions: checked.largeFunctions };
+    const built = await builder.build(file, checked.moduleKind, {
       ...options,
       incremental: cache,
       demand,

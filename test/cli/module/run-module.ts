@@ -30,7 +30,7 @@ export async function runModule(argv: readonly string[], world: World = {}) {
     },
     createPolicyEngine: createTestPolicyEngine,
     createModuleChecker: () => ({
-      check: world.check ?? (() => Promise.resolve(1)),
+      check: async (module) => ({ abi: (await world.check?.(module)) ?? 1 }),
       close: () => undefined,
     }),
   };

@@ -7,8 +7,8 @@ import {
   messages,
   MiB,
   residentBytes,
-  scope,
   startEngine,
+  tenantScope,
   timed,
   type TestEngine,
 } from "../../support/engine.js";
@@ -39,7 +39,7 @@ describe("engine/compile/compile-bombs", () => {
     const before = residentBytes();
     const attempts = engine.compileAttempts();
 
-    const bomb = timed(engine.engine.load(module, scope()));
+    const bomb = timed(engine.engine.load(module, tenantScope("team-a")));
     const concurrent = await timed(engine.run(good));
     expect(engine.compileAttempts()).toBe(attempts);
     const { outcome } = await bomb;
@@ -51,7 +51,9 @@ describe("engine/compile/compile-bombs", () => {
     expect(message).toMatch(/CPU|memory|MiB| s\b/);
     expect(residentBytes() - before).toBeLessThan(100 * MiB);
 
-    const again = await timed(engine.engine.load(module, scope()));
+    const again = await timed(
+      engine.engine.load(module, tenantScope("team-a")),
+    );
     expect(again.outcome).toMatchObject({ reason: { code: "compile-failed" } });
     expect(engine.compileAttempts()).toBe(attempts + 1);
     good.release();
@@ -67,7 +69,9 @@ describe("engine/compile/compile-bombs", () => {
     const module = await engine.write(make());
     const compiled = engine.compileAttempts();
 
-    const { outcome } = await timed(engine.engine.load(module, scope()));
+    const { outcome } = await timed(
+      engine.engine.load(module, tenantScope("team-a")),
+    );
 
     expect(outcome).toMatchObject({ reason: { code: "module-invalid" } });
     expect(engine.compileAttempts()).toBe(compiled);
@@ -93,10 +97,14 @@ describe("engine/compile/compile-bombs", () => {
     async ({ make }) => {
       const module = await engine.write(make());
 
-      const first = await timed(engine.engine.load(module, scope()));
+      const first = await timed(
+        engine.engine.load(module, tenantScope("team-a")),
+      );
       // A second check or compile would fail with another error.
       await rm(module.filePath);
-      const second = await timed(engine.engine.load(module, scope()));
+      const second = await timed(
+        engine.engine.load(module, tenantScope("team-a")),
+      );
 
       expect(second.outcome.status).toBe(first.outcome.status);
       if (first.outcome.status === "rejected") {
@@ -115,7 +123,9 @@ describe("engine/compile/compile-bombs", () => {
     await delay(1_000);
     const before = residentBytes();
 
-    const { outcome } = await timed(engine.engine.load(module, scope()));
+    const { outcome } = await timed(
+      engine.engine.load(module, tenantScope("team-a")),
+    );
 
     expect(outcome.status).toBe("fulfilled");
     // Allows for one copy of the bytes during the check.

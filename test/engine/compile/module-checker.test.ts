@@ -41,7 +41,7 @@ describe("engine/compile/module-checker", () => {
   ])("returns the ABI version of $name", async ({ name, abi }) => {
     const module = await writeModule(dir, "Path m.wasm", await guest(name));
 
-    expect(await checker.check(module)).toBe(abi);
+    expect(await checker.check(module)).toEqual({ abi });
   });
 
   it("refuses an invalid module with the same error as the engine", async () => {

@@ -1186,6 +1186,24 @@ describe("engine/load/compiled-modules precompiled code", () => {
     findCode: vi.fn(findCode),
   });
 
+  it("finds code that is published after a failed compile within 30 s, and does not compile again", async () => {
+    const parts = setUp(0, { trustsCi: true });
+    parts.compile.mockResolvedValue({ kind: "over-budget", text: "too large" });
+    const module = withCodeSearch(() =>
+      Promise.resolve({ kind: "none", reason: "none was published" }),
+    );
+    for (const waitMs of [29_000, 1_000, 30_000]) {
+      expect(await failure(parts.loader, module)).toContain("too large");
+      await vi.advanceTimersByTimeAsync(waitMs);
+    }
+    module.findCode.mockResolvedValue(found);
+
+    await parts.loader.load(module, scope());
+
+    expect(module.findCode).toHaveBeenCalledTimes(3);
+    expect(parts.calls()).toMatchObject({ compiles: 1 });
+  });
+
   it("uses precompiled code without checking or compiling the module, and records a metric", async () => {
     const parts = setUp(0, { trustsCi: true });
     const module = withCodeSearch(() => Promise.resolve(found));

@@ -93,6 +93,7 @@ async function followMigration({ dir, run, write }, module) {
   const report = await run(compare);
   expect(report).toContain("2 of 2 the same");
   expect(report).toMatch(/discard the module's warm-up .* random bytes/u);
+  expect(report).not.toContain("--save-request");
   await run(push);
 
   const both = "--composition old.yaml --new-composition";

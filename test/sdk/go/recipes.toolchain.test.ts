@@ -160,11 +160,20 @@ describe.skipIf(missingTool("go"))("the migration recipes in Go", () => {
       );
 
     const server = await startEditedServer(fn, env);
-    expect(
-      await run(
-        `${CLI} module compare ${server} out/recipes.wasm --xrs xr.yaml --composition composition.yaml --module-dir out --allow-egress ${RECIPE_FLAGS}`,
-      ),
-    ).toContain("1 of 1 the same");
+    const report = await run(
+      `${CLI} module compare ${server} out/recipes.wasm --xrs xr.yaml --composition composition.yaml --module-dir out --allow-egress ${RECIPE_FLAGS}`,
+    );
+    expect(report).toContain("1 of 1 the same");
+
+    // The module has no warm-up request. The printed command saves one, without a secret.
+    const [saveWarmUp] = /module run .* --save-request warmup\.json/u.exec(
+      report,
+    );
+    const saved = await run(
+      `${CLI} ${saveWarmUp} >/dev/null 2>&1; cat warmup.json`,
+    );
+    expect(JSON.parse(saved)).toHaveProperty("observed.composite.resource");
+    expect(saved).not.toContain("credentials");
 
     // `render` reuses the compiled code of the comparison.
     expect(await expectReads(run)).toContain("account=123456789012");

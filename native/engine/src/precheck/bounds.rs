@@ -10,7 +10,7 @@ const WASM_PAGE_BYTES: u64 = 64 << 10;
 
 // Cranelift is super-linear in the size of one body and in its locals; the rest bounds what the
 // validator and the compiler hold. Go's largest guests have 100,000 data segments.
-const MAX_BODY_BYTES: usize = 4 << 20;
+pub const MAX_BODY_BYTES: usize = 4 << 20;
 const MAX_LOCALS: u64 = 50_000;
 const MAX_FUNCTIONS: u64 = 250_000;
 const MAX_TYPES: u64 = 100_000;

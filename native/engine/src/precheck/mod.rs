@@ -21,6 +21,7 @@ use wasmtime::Engine;
 use crate::failure::LoadError;
 use crate::inner::{InnerModule, inner_module};
 use bounds::Bounds;
+pub use bounds::MAX_BODY_BYTES;
 use component::{TopLevelNames, check_component, has_all_levels};
 pub(crate) use core_module::names_go_as_its_language;
 use core_module::{CoreHost, can_run_inner, check_core};

@@ -57,6 +57,24 @@ impl Sandbox {
         };
         within_time(check).await.err()
     }
+
+    /// Whether it is a Go module that can have a snapshot, and supplies no warm-up request for it.
+    pub async fn lacks_warm_up_request(
+        &self,
+        module: &CompiledModule,
+        bounds: &SnapshotBounds,
+        step_env: &[(String, String)],
+    ) -> bool {
+        let Some(starter) = starter_for(module, bounds, step_env) else {
+            return false;
+        };
+        let _ticking = self.activate();
+        let Ok(mut instance) = starter.start(Duration::ZERO, None).await else {
+            return false;
+        };
+        let sample = instance.warm_up_request().await;
+        sample.is_ok_and(|sample| sample.is_empty())
+    }
 }
 
 /// `None` if it is not a Go module.

@@ -33,7 +33,11 @@ import { readRecordingBytes } from "../text.js";
 import { listFiles } from "../directories/list-files.js";
 import { REQUESTS } from "../directories/wanted.js";
 import { fileLabel, nameOfFile, STDIN } from "../stdin.js";
-import { excluder, type Search } from "../directories/input-files.js";
+import {
+  excluder,
+  noteSkipped,
+  type Search,
+} from "../directories/input-files.js";
 
 /**
  * One entry of a recording file: a recorded request, a gap (a marker for an unrecorded request) or
@@ -158,7 +162,7 @@ export async function readRecordings(
   options?: ReadOptions,
 ): Promise<Recordings> {
   const { recordings } = await readEntries(locations, options);
-  return requireRequests(recordings, locations);
+  return await requireRequests(recordings, locations, options);
 }
 
 /** Like {@link readRecordings}, but also accepts files of plain requests, which have no `kind`. */
@@ -170,7 +174,9 @@ export async function readRecordingsOrPlain(
   const isPlain =
     recordings.requests.length + recordings.gaps.length === 0 &&
     plain.some(({ json }) => json.kind === "ok" && !("kind" in json.value));
-  return isPlain ? plain : requireRequests(recordings, locations);
+  return isPlain
+    ? plain
+    : await requireRequests(recordings, locations, options);
 }
 
 async function readEntries(
@@ -212,23 +218,36 @@ async function readEntries(
 }
 
 /** @throws FileError file-invalid if there is no recorded request */
-function requireRequests(
+async function requireRequests(
   found: Recordings,
   locations: readonly string[],
-): Recordings {
+  { exclude = [] }: ReadOptions = {},
+): Promise<Recordings> {
   const { gaps, requests, unreadable } = found;
   if (requests.length > 0) return found;
   const [first] = unreadable;
   const [gap] = gaps;
-  const expected = gap
-    ? gapText(gap)
-    : "expected the output of `module recorded` for a server's --record-dir";
+  const expected = gap ? gapText(gap) : await expectedFiles(locations, exclude);
   throw new FileError(
     "file-invalid",
     first === undefined
       ? `no request is recorded in ${listed(locations.map(fileLabel))}: ${expected}`
       : `${first.where}: ${first.reason}`,
   );
+}
+
+async function expectedFiles(
+  locations: readonly string[],
+  exclude: readonly string[],
+): Promise<string> {
+  const skipped: string[] = [];
+  await noteSkipped(locations, REQUESTS, {
+    exclude,
+    onUnread: (file) => skipped.push(fileLabel(file)),
+  });
+  return skipped.length === 0
+    ? "expected the output of `module recorded` for a server's --record-dir"
+    : `skipped ${listed(skipped)}, expected requests as JSON, in ${REQUESTS.extensions.join(" or ")} files`;
 }
 
 /**

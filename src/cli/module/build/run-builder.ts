@@ -1,5 +1,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
+import { realpath } from "node:fs/promises";
+import { basename, dirname, isAbsolute, join } from "node:path";
 
 import { errnoOf } from "../../../common/errors.js";
 import type { Environment } from "../../../config/config.js";
@@ -38,7 +40,7 @@ export async function runBuilder(
   const child = spawn(program, args, {
     cwd,
     // Go takes its working directory from PWD, where a symbolic link would hide the overlay.
-    env: { ...env, PWD: cwd },
+    env: { ...env, PWD: cwd, GOWORK: await workspaceFile(env, cwd) },
     stdio: ["ignore", "pipe", "pipe"],
   });
   let stdout = "";
@@ -76,4 +78,16 @@ export async function runBuilder(
   const output = (stderr + stdout).trim();
   if (output === "") throw new Error(`${program} exited with ${exitCode}`);
   throw new BuilderFailure(output, exitCode);
+}
+
+/** Go compares paths as text, so GOWORK must have no symbolic link if the working directory has none. */
+async function workspaceFile(
+  { GOWORK: file }: Environment,
+  cwd: string,
+): Promise<string | undefined> {
+  if (file === undefined || !isAbsolute(file)) return file;
+  if ((await realpath(cwd)) !== cwd) return file;
+  // Go reports a missing directory.
+  const directory = await realpath(dirname(file)).catch(() => dirname(file));
+  return join(directory, basename(file));
 }

@@ -1,7 +1,6 @@
 /** Step credentials that the files supply, and those that a module does not get. */
 import { type JsonObject, toJson } from "@bufbuild/protobuf";
 
-import { ANY_CREDENTIAL } from "../../../admission/index.js";
 import { quoted } from "../../../common/errors.js";
 import {
   type Credentials,
@@ -10,7 +9,10 @@ import {
 import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { objectOrEmpty } from "../../files/objects/fields.js";
 import type { FoundModule } from "../../common/find-module.js";
-import { requiredCredentials } from "../shared/grant-rules.js";
+import {
+  receivesCredential,
+  requiredCredentials,
+} from "../shared/grant-rules.js";
 import type { Needs } from "./advice/needs.js";
 import type { Sample } from "./samples/samples.js";
 import { pullCredentialOf } from "./samples/side-requests.js";
@@ -81,13 +83,7 @@ export function credentialNeeds(
 }
 
 function receives(version: Version, name: string): boolean {
-  if (isServer(version)) return true;
-  const { credentials = [], env = [] } = version.manifest?.requires ?? {};
-  return (
-    credentials.includes(name) ||
-    credentials.includes(ANY_CREDENTIAL) ||
-    env.some(({ credential }) => credential === name)
-  );
+  return isServer(version) || receivesCredential(version.manifest, name);
 }
 
 function credentialNames(request: JsonObject): string[] {

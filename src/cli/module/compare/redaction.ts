@@ -7,8 +7,10 @@ import {
   RunFunctionRequestSchema,
 } from "../../../gen/run_function_pb.js";
 import type { Pair } from "../../common/options.js";
+import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Selector } from "../../pipeline/composition.js";
+import type { FieldLocation } from "./diff/differences.js";
 import type { Finding } from "./finding.js";
 import type { CompareContext, Run } from "./rounds.js";
 import type { Sample } from "./samples/samples.js";
@@ -28,7 +30,7 @@ export function suppliedPart(request: RunFunctionRequest): RunFunctionRequest {
 /** The requests are encoded on first use, because most findings have no text. */
 export function requestRedactor(
   getRequests: () => readonly RunFunctionRequest[],
-  { secretEnv }: CompareContext,
+  { secretEnv }: Pick<CompareContext, "secretEnv">,
 ): Redact {
   let redactors: Redact[] | undefined;
   return (text) => {
@@ -37,6 +39,24 @@ export function requestRedactor(
     );
     return redactors.reduce((rest, redact) => redact(rest), text);
   };
+}
+
+/** For a server's startup log, which precedes any request. It may read a secret from its own files. */
+export function startupRedactor(
+  secretEnv: readonly Pair[],
+  secrets: readonly KubernetesObject[],
+): Redact {
+  const items = secrets.map(({ object }) => ({ resource: object }));
+  const request = create(RunFunctionRequestSchema, {
+    requiredResources: { secrets: { items } },
+  });
+  // The log is redacted line by line.
+  const lines = secretEnv.flatMap(([name, value]) =>
+    value.split(/\r?\n/u).map((line, at): Pair => [`${name} ${at}`, line]),
+  );
+  return requestRedactor(() => [request], {
+    secretEnv: [...secretEnv, ...lines],
+  });
 }
 
 /** @param runs the sample's runs, which may have required Secrets */
@@ -84,20 +104,31 @@ function redactMatch(
 }
 
 export function redactFinding(finding: Finding, redact: Redact): Finding {
-  const { differences, failure, notes, reason } = finding;
+  const { differences, failure, generated, notes, reason, unstable } = finding;
   const hasSecret = (value: unknown): boolean =>
     typeof value === "string"
       ? redact(value) !== value
-      : Object.values(value ?? {}).some(hasSecret);
+      : Object.entries(value ?? {})
+          .flat()
+          .some(hasSecret);
+  const redactLocation = <T extends FieldLocation>(one: T): T => ({
+    ...one,
+    name: one.name && redact(one.name),
+    kind: one.kind && redact(one.kind),
+    field: one.field && redact(one.field),
+  });
   return {
     ...finding,
     reason: reason === null ? null : redact(reason),
     failure: typeof failure === "string" ? redact(failure) : null,
     notes: notes.map((note) => redact(note)),
     differences: differences.map((one) => ({
-      ...one,
+      ...redactLocation(one),
+      ...(one.reason !== undefined && { reason: redact(one.reason) }),
       isSecret: one.isSecret || hasSecret(one.old) || hasSecret(one.new),
     })),
+    ...(unstable && { unstable: unstable.map(redactLocation) }),
+    ...(generated && { generated: generated.map(redactLocation) }),
   };
 }
 

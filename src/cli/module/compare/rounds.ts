@@ -43,7 +43,7 @@ import type { Both, Side } from "./sides.js";
 import type { Needs } from "./advice/needs.js";
 import { findUnmet, type Unmet } from "./unmet.js";
 import type { Call } from "./variation/observations.js";
-import { isServer, type Versions } from "./versions.js";
+import { isServer, serverOf, type Versions } from "./versions.js";
 
 /** The two versions, and the runtime that runs modules. */
 export interface CompareContext {
@@ -57,10 +57,12 @@ export interface CompareContext {
   readonly hasOperatorPolicy: boolean;
   /** The variables of `--env`, if they apply to the modules. */
   readonly env: readonly Pair[] | undefined;
-  /** The variables of `--env` that a module gets from a credential. */
+  /** The variables of `--env` that a module gets from a credential, or that look secret. */
   readonly secretEnv: readonly Pair[];
   /** Collects what the requests lack. */
   readonly needs: Needs[];
+  /** Collects the duration of each call that ran as it would in the cluster. */
+  readonly durationsMs: Both<number[]>;
 }
 
 /** The result of running one version on a request. */
@@ -83,6 +85,8 @@ export interface Run
   /** The message of the error that a server returned instead of a response. */
   readonly grpcError: string | null;
   readonly call: Call;
+  /** One for each call that the function responded to. */
+  readonly durationsMs: readonly number[];
 }
 
 /** The results of both versions. */
@@ -161,9 +165,14 @@ export function createRoundRunner(
         endUnixMs: nowMs(),
         isRestart: skipsSnapshot,
       };
+      if (!skipsSnapshot) shared.durationsMs[side].push(...run.durationsMs);
       return { ...run, call };
     };
-    const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
+    // A concurrent run would delay the handling of a server's response, and so distort its duration.
+    const [old, next] =
+      serverOf(shared.versions) === undefined
+        ? await Promise.all([runOf("old"), runOf("new")])
+        : [await runOf("old"), await runOf("new")];
     const { context, desired, observed } = encoded.old.request;
     return { old, new: next, given: { context, desired }, observed };
   };
@@ -237,7 +246,7 @@ interface EncodedRequest {
 async function runModule(
   encoded: EncodedRequest,
   options: ReplayOptions & { readonly module: FoundModule },
-  { allowsEgress, env, parts, pool, versions }: CompareContext,
+  { allowsEgress, env, isLive, parts, pool, versions }: CompareContext,
 ): Promise<Omit<Run, "call">> {
   const request = moduleRequest(
     encoded.request,
@@ -272,6 +281,11 @@ async function runModule(
     requests: replays.flatMap(({ requests }) => requests),
     denials: replays.flatMap(({ denials }) => denials),
     egressFailures: replays.flatMap(({ egressFailures }) => egressFailures),
+    // Unless calls are live, they run concurrently, so wall time would include waiting for a core.
+    durationsMs: replays.flatMap(
+      ({ explanation, usage }) =>
+        (isLive ? explanation.stagesMs.run : usage?.computeMs) ?? [],
+    ),
     code,
     hasRun: stagesMs?.run !== undefined,
     isToolFailure: TOOL_FAILURES.has(code ?? ""),
@@ -285,7 +299,9 @@ async function runServer(
   label: string,
   { parts, pool }: CompareContext,
 ): Promise<Omit<Run, "call">> {
+  const durationsMs: number[] = [];
   const common = {
+    durationsMs,
     calls: [],
     requests: [],
     denials: [],
@@ -297,7 +313,9 @@ async function runServer(
   const call = async (next: RunFunctionRequest) => {
     lastRequest = next;
     const bytes = toBinary(RunFunctionRequestSchema, next);
-    const response = await server.call(bytes, label);
+    const response = await server.call(bytes, label, (durationMs) =>
+      durationsMs.push(durationMs),
+    );
     // A replay gives a module's response the same default.
     response.meta ??= create(ResponseMetaSchema, { ttl: {} });
     return response;

@@ -3,7 +3,9 @@ import {
   readStepEnv,
   requirementsOf,
 } from "../../../admission/index.js";
+import type { EnvVariable } from "../../../common/ports.js";
 import { createRequestScope } from "../../../common/request-scope.js";
+import type { Engine, ModuleLease } from "../../../engine/index.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { FoundModule } from "../../common/find-module.js";
 import { envFields } from "../../common/env-option.js";
@@ -57,15 +59,33 @@ export async function discardedWarmUp(
   { engine }: Runtime,
 ): Promise<string[]> {
   if (!isServer(old) || isServer(next)) return [];
-  const { found, manifest } = next;
+  const reason = await diagnose(next, env, engine(), (lease, stepEnv) =>
+    engine().whyNoWarmUp(lease, stepEnv),
+  );
+  return reason === null ? [] : [discardedWarmUpText(reason)];
+}
+
+export function lacksWarmUp(
+  module: FoundModule,
+  env: readonly Pair[],
+  { engine }: Runtime,
+): Promise<boolean> {
+  return diagnose(module, env, engine(), (lease, stepEnv) =>
+    engine().lacksWarmUpRequest(lease, stepEnv),
+  );
+}
+
+async function diagnose<T>(
+  { found, manifest }: FoundModule,
+  env: readonly Pair[],
+  engine: Engine,
+  query: (lease: ModuleLease, stepEnv: readonly EnvVariable[]) => Promise<T>,
+): Promise<T> {
   const stepEnv = readStepEnv(
     envFields(literalVariables(env, manifest))["env"],
   );
-  const lease = await engine().load(found.module, scope, manifest?.snapshot);
-  const reason = await engine()
-    .whyNoWarmUp(lease, stepEnv)
-    .finally(() => lease.release());
-  return reason === null ? [] : [discardedWarmUpText(reason)];
+  const lease = await engine.load(found.module, scope, manifest?.snapshot);
+  return await query(lease, stepEnv).finally(() => lease.release());
 }
 
 /**

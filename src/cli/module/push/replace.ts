@@ -34,11 +34,19 @@ import {
   type TextFile,
 } from "../../pin/text-file.js";
 import { matchesFunction } from "../../pipeline/functions.js";
+import { compositionPolicyFor } from "../shared/composition-policy.js";
 import { requiredCredentials } from "../shared/grant-rules.js";
 import { shellWord } from "../shared/shell-word.js";
-import { literalVariables, switchedInput } from "../shared/switched-input.js";
+import { switchWarnings } from "../shared/switch-warnings.js";
+import {
+  literalVariables,
+  switchedInput,
+  unknownFunctionText,
+} from "../shared/switched-input.js";
 import { moduleObject } from "../shared/yaml-snippets.js";
 import { credentialsExample } from "../step/module-step.js";
+import { isHelmTemplate } from "./helm-template.js";
+import { overlayWarnings } from "./overlays.js";
 import { rollbackFileOf } from "./rollback-file.js";
 import {
   readStepsFile,
@@ -65,6 +73,9 @@ export interface Replacement extends ReplaceOptions {
 }
 
 const FLAG = "--pin";
+const NEW_MANIFEST =
+  "If wasmfn.yaml has changed, restore the Composition and switch it again";
+const NEW_VERSION = `To publish a new version, change the tag in the step and omit --replace. ${NEW_MANIFEST}`;
 /** Stands for the digest until the module is published. */
 const ANY_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
@@ -86,22 +97,21 @@ export async function findReplacement(
     .map((file) => ({ ...file, steps: file.steps.filter(isReplaced) }))
     .filter((file) => file.steps.length > 0);
   const switched = steps.filter((step) => usesReference(step, ref));
-  if (files.length + switched.length === 0) {
-    const names = listed(
-      steps.map((step) => quoted(step.functionName)),
-      20,
-    );
-    throw refusal(
-      `no step calls the function ${quoted(options.replace)}, expected ${names || "a Composition in --pin"}`,
-    );
-  }
+  if (files.length + switched.length === 0)
+    throw refusal(noStepText(options.replace, steps, ref));
   const converted = steps
     .filter(isReplaced)
     .find(({ input }) => isWasmInput(input));
   if (converted !== undefined)
     throw refusal(
-      `${converted.where} runs a module already, expected the name of a container's function`,
+      `${converted.where} runs a module already, expected the name of a container's function. ${NEW_VERSION}`,
     );
+  const values = (options.env ?? []).map(([, value]) => value).join();
+  for (const { name, path, text } of files)
+    if ([name, path].some((file) => isHelmTemplate(file, text + values)))
+      throw refusal(
+        `${fileLabel(name)} is a Helm template, and an edit can change what it renders: switch the output of helm template, and copy the new step into the chart`,
+      );
   await requireReplaceable(files, FLAG);
   const rollbackFiles: OutputContent[] = [];
   for (const file of files) {
@@ -154,6 +164,13 @@ export async function writeReplacement(
   print: Print,
 ): Promise<void> {
   const { env = [], files, functionName, replace, rollbackFiles } = replacement;
+  for (const { input, where } of replacement.switched)
+    if (input?.["compositionPolicy"] !== compositionPolicyFor(manifest))
+      print(
+        warningText(
+          `${where} is switched already, and keeps a compositionPolicy that differs from the one for this module. ${NEW_MANIFEST}`,
+        ),
+      );
   if (files.length === 0) {
     print(`no step calls ${quoted(replace)} any more`);
     return;
@@ -172,21 +189,36 @@ export async function writeReplacement(
     const changes = [
       `switched from ${escaped(replace)} to ${functionName}`,
       "added the module and its compositionPolicy",
-      ...(names.length === 0 ? [] : [`set ${listed(names)} in env`]),
+      ...(names.length === 0
+        ? []
+        : [`set ${listed(names)} in env, as plain text`]),
       ...(input === null ? [] : ["moved its input to config"]),
     ];
     print(`${where}: ${changes.join("; ")}`);
   }
-  for (const { name, steps } of files) {
-    const objects = steps.map(({ container }) => container);
-    for (const warning of applyWarnings(name, objects))
-      print(warningText(warning));
-  }
+  for (const warning of await warningsFor(replacement, manifest))
+    print(warningText(warning));
   if (rollbackFiles.length === 0) return;
   const flags = rollbackFiles.map(
     ({ file }) => `--filename ${shellWord(file.path)}`,
   );
   print(`to roll back, run: kubectl apply ${flags.join(" ")}`);
+}
+
+async function warningsFor(
+  { env = [], exclude = [], files, pin }: Replacement,
+  manifest: ModuleManifest | null,
+): Promise<string[]> {
+  const allSteps = files.flatMap(({ steps }) => steps);
+  const warnings = [
+    ...switchWarnings(allSteps, manifest, env),
+    ...(await overlayWarnings(files, pin, exclude)),
+  ];
+  for (const { name, steps } of files) {
+    const objects = steps.map(({ container }) => container);
+    warnings.push(...applyWarnings(name, objects));
+  }
+  return warnings;
 }
 
 async function readFiles(
@@ -212,10 +244,31 @@ async function readFiles(
   return [...new Map(files.map((file) => [file.path, file])).values()];
 }
 
-function usesReference({ input }: WrittenStep, ref: OciReference): boolean {
+function noStepText(
+  name: string,
+  steps: readonly WrittenStep[],
+  ref: OciReference,
+): string {
+  const modules = steps.filter(({ input }) => isWasmInput(input));
+  const own = modules.find((step) =>
+    referenceOf(step).includes(`/${ref.repository}:`),
+  );
+  if (own !== undefined)
+    return `${own.where} is switched already. ${NEW_VERSION}`;
+  const text = unknownFunctionText(name, steps);
+  return modules.length === 0
+    ? text
+    : `${text}. Its step may be switched already. ${NEW_VERSION}`;
+}
+
+/** The step's reference without its digest, or "". */
+function referenceOf({ input }: WrittenStep): string {
   const { oci } = objectOrEmpty(input?.["module"]);
-  const [name] = textOrEmpty(objectOrEmpty(oci)["ref"]).split("@");
-  return `${name ?? ""}@${ANY_DIGEST}` === pinnedText(ref, ANY_DIGEST);
+  return textOrEmpty(objectOrEmpty(oci)["ref"]).split("@")[0] ?? "";
+}
+
+function usesReference(step: WrittenStep, ref: OciReference): boolean {
+  return `${referenceOf(step)}@${ANY_DIGEST}` === pinnedText(ref, ANY_DIGEST);
 }
 
 function inputFactory(

@@ -1,6 +1,7 @@
 /** Finds the steps of a file that call a function, and rewrites them. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { quoted } from "../../../common/errors.js";
 import { createSkipCounter } from "../../files/directories/skipped.js";
 import { FileError } from "../../files/error.js";
 import {
@@ -18,6 +19,7 @@ import { applyEdits } from "../../files/yaml/text-edits.js";
 import { type ObjectSource, readYaml } from "../../files/yaml/yaml.js";
 import { withoutServerFields } from "../../pin/exports.js";
 import { locationText } from "../../pin/named-modules.js";
+import type { SwitchedStep } from "../shared/switch-warnings.js";
 import { stepEdits } from "./step-edits.js";
 
 export interface StepsFile {
@@ -27,13 +29,14 @@ export interface StepsFile {
   readonly steps: readonly WrittenStep[];
 }
 
-export interface WrittenStep {
+export interface WrittenStep extends SwitchedStep {
   /** For example `composition.yaml:12: step hello`. */
   readonly where: string;
+  /** Its position in the pipeline. */
+  readonly index: number;
   /** A Function's name, or a package. */
   readonly functionName: string;
   readonly input: JsonObject | null;
-  readonly credentials: ReadonlySet<string>;
   readonly object: JsonObject;
   readonly source: ObjectSource;
   /** The Composition or Operation that has the step. */
@@ -54,9 +57,15 @@ export function readStepsFile(name: string, text: string): StepsFile {
     .flatMap(({ object, pipeline }) => {
       const container = objectOrEmpty(object.value);
       const items = pipeline ? list(member(pipeline.spec, "pipeline")) : [];
-      return items.map((field) => ({ container, field }));
+      const operation = pipeline?.isOperation ? describe(container) : null;
+      return items.map((field, index) => ({
+        container,
+        field,
+        index,
+        operation,
+      }));
     });
-  const steps = fields.flatMap(({ container, field }): WrittenStep[] => {
+  const steps = fields.flatMap(({ field, ...position }): WrittenStep[] => {
     const object = objectOrEmpty(field.value);
     const source = sources.get(object);
     if (source === undefined) return [];
@@ -74,11 +83,16 @@ export function readStepsFile(name: string, text: string): StepsFile {
         credentials: credentialsOf(field),
         object,
         source,
-        container,
+        ...position,
       },
     ];
   });
   return { name, text, steps, documents: documents.map(({ value }) => value) };
+}
+
+function describe({ kind, metadata }: JsonObject): string {
+  const name = textOrEmpty(objectOrEmpty(metadata)["name"]);
+  return `the ${textOrEmpty(kind)} ${quoted(name, 253)}`;
 }
 
 /**

@@ -2,6 +2,7 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
+import { createInterface } from "node:readline";
 import { setImmediate, setTimeout } from "node:timers/promises";
 
 import { errnoOf, quoted } from "../../../common/errors.js";
@@ -17,6 +18,17 @@ export interface NativeServer {
   stop(): Promise<void>;
 }
 
+export interface NativeServerOptions {
+  /** Receives a function that describes the wait for the server, for progress lines. */
+  readonly onStart?: (describeWait: () => string) => void;
+  /** By default, a free port is used. */
+  readonly wantedPort?: number | undefined;
+  /** Applied to each line of output. */
+  readonly redact?: (text: string) => string;
+}
+
+/** After this long, a command that does not listen is probably not compiling any more. */
+const LONG_COMPILE_MS = 5 * 60_000;
 const HOST = "127.0.0.1";
 const POLL_INTERVAL_MS = 20;
 const STOP_TIMEOUT_MS = 1_000;
@@ -25,19 +37,22 @@ const SIGNALS = ["SIGHUP", "SIGINT", "SIGTERM"] as const;
 /**
  * Runs the command with the flags that the servers of Crossplane's SDKs take, and waits until it
  * listens. The command may compile first, so there is no time limit. Its output goes to stderr.
- * @param onStart called with the address that the command must serve
- * @param wantedPort by default, a free one
  * @throws ConfigError flag-invalid if the command ends first
  */
 export async function startNativeServer(
   command: string,
   env: Environment,
-  onStart?: (address: string) => void,
-  wantedPort?: number,
+  { onStart, redact, wantedPort }: NativeServerOptions = {},
 ): Promise<NativeServer> {
   const port = wantedPort ?? (await probePort(0));
   const address = `${HOST}:${port}`;
-  onStart?.(address);
+  const longCompile = AbortSignal.timeout(LONG_COMPILE_MS);
+  onStart?.(() => {
+    const hint = longCompile.aborted
+      ? "if the server has started, check that it gets --insecure and --address"
+      : "a first compile can take minutes";
+    return `waiting for --native's server to listen on ${address}; ${hint}`;
+  });
   const child = spawn(
     "/bin/sh",
     ["-c", `${command.trimEnd()} --insecure --address ${address}`],
@@ -48,9 +63,15 @@ export async function startNativeServer(
   const closed = once(child, "close");
   let isForwarding = true;
   for (const output of [child.stdout, child.stderr])
-    output.on("data", (chunk: Buffer) => {
-      if (isForwarding) process.stderr.write(chunk);
-    });
+    if (redact === undefined)
+      output.on("data", (chunk: Buffer) => {
+        if (isForwarding) process.stderr.write(chunk);
+      });
+    else
+      // A chunk may end within a secret.
+      createInterface({ input: output }).on("line", (line) => {
+        if (isForwarding) process.stderr.write(`${redact(line)}\n`);
+      });
 
   const signalGroup = (signal: NodeJS.Signals): void => {
     try {
@@ -90,17 +111,12 @@ export async function startNativeServer(
       await stop();
       throw new ConfigError(
         "flag-invalid",
-        `--native: expected ${quoted(command, 1_000)} to serve the function with --insecure --address ${address}, but it exited with ${status}`,
+        `--native: expected ${quoted(redact?.(command) ?? command, 1_000)} to serve the function with --insecure --address ${address}, but it exited with ${status}`,
       );
     }
     await setTimeout(POLL_INTERVAL_MS);
   }
   return { address, port, mute, stop };
-}
-
-/** Describes the wait for a command's server, for progress lines. */
-export function listenerText(address: string): string {
-  return `--native's server to listen on ${address}; the command must pass --insecure and --address on to it`;
 }
 
 /** Waits without keeping the process alive. */

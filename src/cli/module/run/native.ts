@@ -26,11 +26,7 @@ import {
   callWithFallback,
   createGrpcClient,
 } from "../../pipeline/function-client.js";
-import {
-  listenerText,
-  type NativeServer,
-  startNativeServer,
-} from "./native-server.js";
+import { type NativeServer, startNativeServer } from "./native-server.js";
 
 export interface NativeFunction {
   /**
@@ -72,7 +68,7 @@ export async function openNativeFunction(
     readModuleManifest: () => Promise.resolve(manifest),
   };
 
-  let waitingFor = "--native's server";
+  let describeWait = (): string => "waiting for --native's server";
   let server: Promise<NativeServer> | undefined;
   async function run(request: RunRequest): Promise<Uint8Array> {
     const variables = [...(request.stepEnv ?? []), ...request.env].map(
@@ -84,12 +80,11 @@ export async function openNativeFunction(
         ...env,
         ...Object.fromEntries(variables),
       },
-      (address) => {
-        waitingFor = listenerText(address);
-      },
+      { onStart: (describe) => (describeWait = describe) },
     );
     const { address } = await server;
-    waitingFor = `the response of --native's server on ${address}`;
+    describeWait = () =>
+      `waiting for the response of --native's server on ${address}`;
     return await send(address, withConfigAsInput(request.bytes));
   }
 
@@ -115,7 +110,7 @@ export async function openNativeFunction(
       await server;
       return response;
     },
-    describeWait: () => `waiting for ${waitingFor}`,
+    describeWait: () => describeWait(),
     async close() {
       const started = await server?.catch(() => undefined);
       await started?.stop();

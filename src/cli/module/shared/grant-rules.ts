@@ -127,3 +127,16 @@ function setOf(texts: readonly string[]): string {
 function literal(text: string): string {
   return JSON.stringify(text);
 }
+
+/** Whether a module gets a step's credential, whole or as a variable. */
+export function receivesCredential(
+  manifest: ModuleManifest | null,
+  name: string,
+): boolean {
+  const { credentials = [], env = [] } = manifest?.requires ?? {};
+  return (
+    credentials.includes(name) ||
+    credentials.includes(ANY_CREDENTIAL) ||
+    env.some(({ credential }) => credential === name)
+  );
+}

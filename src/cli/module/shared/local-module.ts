@@ -1,7 +1,7 @@
 import { open, stat } from "node:fs/promises";
 
 import { checkAbi, type ManifestLayer } from "../../../admission/index.js";
-import type { PrecompiledVariant } from "../../../engine/index.js";
+import type { CheckResult, PrecompiledVariant } from "../../../engine/index.js";
 import { escaped } from "../../../common/errors.js";
 import { withModuleName } from "../../../function/index.js";
 import {
@@ -22,9 +22,8 @@ import type { Print } from "../../common/exit-code.js";
 import { openRuntime } from "../../common/open-runtime.js";
 
 /** A module file that a runtime with the same flags would accept. */
-export interface LocalModule {
+export interface LocalModule extends CheckResult {
   readonly file: ModuleFile;
-  readonly abi: 1 | 2;
   /** null = the module has no manifest. */
   readonly manifest: ManifestLayer | null;
 }
@@ -51,82 +50,6 @@ export async function checkModule(
   print: Print,
   scope: RequestScope,
 ): Promise<LocalModule> {
-  const checker = host.createModuleChecker(
-    engineOptions(config),
-    host.clock,
-    silentLogger,
-    noMetrics,
-  );
-  try {
-    return await readModule(
-      wasmFile,
-      manifestOption,
-      config,
-      print,
-      scope,
-      (file) => checker.check(file),
-    );
-  } finally {
-    checker.close();
-  }
-}
-
-/** Options for {@link compileModule}. */
-export interface CompileModuleOptions {
-  /** `null` = compile only for this machine. */
-  readonly compileForOthers: CompileForOthers | null;
-  /** Whether cached baseline code, such as from `module run`, is enough to accept the module. */
-  readonly acceptsBaselineCode: boolean;
-}
-
-/**
- * Validates a module and its manifest as the runtime would. It compiles the module unless it is
- * cached, and runs none of its code.
- * @throws the error with which the runtime would refuse it; FileError
- */
-export async function compileModule(
-  wasmFile: string,
-  manifestOption: ManifestOption,
-  config: Settings,
-  host: ModuleHost,
-  print: Print,
-  scope: RequestScope,
-  { compileForOthers, acceptsBaselineCode }: CompileModuleOptions,
-): Promise<LocalModule> {
-  return await readModule(
-    wasmFile,
-    manifestOption,
-    config,
-    print,
-    scope,
-    async (file, maySnapshot) => {
-      print(
-        `compiling ${file.description} (${file.sizeBytes} bytes), unless it is cached`,
-      );
-      const precompiled =
-        compileForOthers && (await compileForOthers(file, maySnapshot));
-      return await compiledAbi(
-        file,
-        precompiled,
-        acceptsBaselineCode,
-        config,
-        host,
-        print,
-        scope,
-      );
-    },
-  );
-}
-
-/** @param abiOf validates the module and returns its ABI */
-async function readModule(
-  wasmFile: string,
-  manifestOption: ManifestOption,
-  config: Settings,
-  print: Print,
-  scope: RequestScope,
-  abiOf: (file: ModuleFile, maySnapshot: boolean) => Promise<1 | 2>,
-): Promise<LocalModule> {
   await requireFilePath(wasmFile);
   const file = await findModuleFile(wasmFile, config.maxModuleBytes, scope);
   const { description } = file;
@@ -136,9 +59,50 @@ async function readModule(
     description,
     print,
   );
-  const abi = await abiOf(file, manifest?.manifest.snapshot ?? true);
-  if (manifest !== null) checkAbi(manifest.manifest, description, abi);
-  return { file, abi, manifest };
+  const checker = host.createModuleChecker(
+    engineOptions(config),
+    host.clock,
+    silentLogger,
+    noMetrics,
+  );
+  const checked = await checker.check(file).finally(() => checker.close());
+  if (manifest !== null) checkAbi(manifest.manifest, description, checked.abi);
+  return { ...checked, file, manifest };
+}
+
+/**
+ * Validates a module and its manifest as the runtime would, and runs none of its code. Only the
+ * server's own compiler counts, so cached baseline code does not replace the compile.
+ * @param compileForOthers null = compile only for this machine
+ * @throws the error with which the runtime would refuse it; FileError
+ */
+export async function compileModule(
+  wasmFile: string,
+  manifestOption: ManifestOption,
+  config: Settings,
+  host: ModuleHost,
+  print: Print,
+  scope: RequestScope,
+  compileForOthers: CompileForOthers | null = null,
+): Promise<LocalModule> {
+  // The engine does not check a cached module, which may have been compiled with other limits.
+  const local = await checkModule(
+    wasmFile,
+    manifestOption,
+    config,
+    host,
+    print,
+    scope,
+  );
+  const { file, manifest } = local;
+  print(
+    `compiling ${file.description} (${file.sizeBytes} bytes), unless it is cached`,
+  );
+  const maySnapshot = manifest?.manifest.snapshot ?? true;
+  const precompiled =
+    compileForOthers && (await compileForOthers(file, maySnapshot));
+  await requireLoadable(file, precompiled, config, host, print, scope);
+  return local;
 }
 
 /**
@@ -197,20 +161,18 @@ export async function describeForPublication({
   }
 }
 
-async function compiledAbi(
+async function requireLoadable(
   file: ModuleFile,
   precompiled: readonly PrecompiledVariant[] | null,
-  acceptsBaselineCode: boolean,
   config: Settings,
   host: ModuleHost,
   print: Print,
   scope: RequestScope,
-): Promise<1 | 2> {
+): Promise<void> {
   const runtime = await openRuntime(config, host, {
     // Precompiled code is only validated here, so it is not added to the user's cache.
     cache: precompiled === null ? "user" : "temporary",
     engine: {
-      ...(acceptsBaselineCode && { baselineOnDisk: "enough" }),
       trustedCodeKeys: precompiled && (() => new Set([LOCAL_CODE_KEY])),
     },
   });
@@ -229,7 +191,6 @@ async function compiledAbi(
       throw withModuleName(thrown, file.description);
     });
     lease.release();
-    return lease.abi;
   } finally {
     await runtime.close([file.digest]);
   }

@@ -2,9 +2,12 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { ModuleManifest } from "../../../admission/index.js";
+import { listed, quoted } from "../../../common/errors.js";
 import { envFields } from "../../common/env-option.js";
 import type { FoundModule } from "../../common/find-module.js";
 import type { Pair } from "../../common/options.js";
+import { isWasmInput } from "../../files/objects/steps.js";
+import type { Step } from "../../pipeline/composition.js";
 import { convertedInput } from "../../pipeline/function-modules.js";
 import { compositionPolicyFor } from "./composition-policy.js";
 
@@ -33,4 +36,16 @@ export function literalVariables(
 ): Pair[] {
   const secret = manifest?.requires.env.map(({ name }) => name) ?? [];
   return env.filter(([name]) => !secret.includes(name));
+}
+
+/** Lists the functions that can be switched, which never include function-wasm. */
+export function unknownFunctionText(
+  name: string,
+  steps: readonly Pick<Step, "functionName" | "input">[],
+): string {
+  const names = steps
+    .filter(({ input }) => !isWasmInput(input))
+    .map(({ functionName }) => quoted(functionName));
+  const expected = listed(names, 20) || "a Composition that calls it";
+  return `no step calls the function ${quoted(name)}, expected ${expected}`;
 }

@@ -1,4 +1,4 @@
-import { chmod, readFile } from "node:fs/promises";
+import { chmod, link, readFile, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -150,6 +150,7 @@ describe("cli/module/push --replace", () => {
     });
     const ref = `${registry.host}/${REPOSITORY}:v1`;
     return {
+      dir,
       ref,
       read: (name) => readFile(join(dir, "apis", name)),
       replace: (args) =>
@@ -181,7 +182,7 @@ describe("cli/module/push --replace", () => {
     expect(parse((await read("b.yaml")).toString("utf16le"))).toEqual(of(want));
     expect(stdout).toContain('Credential::"api"');
     expect(stderr).toMatch(
-      /b\.yaml:\d+: step a: switched .* set PRICE in env/u,
+      /b\.yaml:\d+: step a: switched .* set PRICE in env, as plain text/u,
     );
 
     expect((await replace(ARGS)).code).toBe(0);
@@ -214,6 +215,156 @@ describe("cli/module/push --replace", () => {
     expect(JSON.parse(switched).metadata).toEqual(original.metadata);
     expect(JSON.parse(await read("a.yaml.before-hello"))).toEqual(original);
     expect(await read("a.yaml.before-ready")).toEqual(switched);
+  });
+
+  it("keeps the file's inode, and so its owner, attributes and hard links", async () => {
+    const { dir, read, replace } = setUp();
+    const file = join(dir, "apis/a.yaml");
+    await link(file, join(dir, "copy"));
+    const { ino, mode } = await stat(file);
+
+    await replace(ARGS);
+
+    expect(await stat(file)).toMatchObject({ ino, mode, nlink: 2 });
+    expect(String(await read("../copy"))).toContain("function-wasm");
+  });
+
+  it("warns about a withheld credential, and about each variable that looks secret", async () => {
+    const { replace } = setUp({ "wasmfn.yaml": { abi: 1 } });
+    const secret = [
+      "GITHUB_TOKEN",
+      "DB_PASS",
+      "apiKey",
+      "AWS_SECRET_ACCESS_KEY",
+    ];
+    const plain = ["TOKEN_URL", "SECRET_NAME", "KEYCLOAK_REALM", "PATH_PREFIX"];
+    const flags = [...secret, ...plain].map((name) => `--env ${name}=hunter2`);
+
+    const { stderr } = await replace(
+      `--pin apis --replace hello ${flags.join(" ")} --env DB_URL=postgres://app:hunter2@db`,
+    );
+
+    expect(stderr).toContain(`will not get the step's credential "api"`);
+    expect(stderr.match(/\w+(?= looks like a secret)/gu)).toEqual([
+      ...secret,
+      "DB_URL",
+    ]);
+  });
+
+  it("explains a repeated switch with another tag or manifest", async () => {
+    const { dir, ref, replace } = setUp();
+    await replace(ARGS);
+
+    const { stderr } = await runModule(
+      `push ${dir}/hello.wasm ${ref}.1 --pin ${dir}/apis --replace hello`.split(
+        " ",
+      ),
+    );
+    const changed = await replace(
+      "--pin apis --replace hello --overwrite --no-manifest",
+    );
+
+    expect(stderr).toMatch(/step a is switched already.*omit --replace/u);
+    expect(changed.stderr).toContain("keeps a compositionPolicy that differs");
+  });
+
+  it.each([
+    ["templates/b.yaml", '{{ include "a" . | nindent 10 }}', 2],
+    ["templates/deep/b.yaml", "{{ `{{ .observed }}` }}", 2],
+    ["files/b.yaml", "{{ toYaml $.Values.a | nindent 10 }}", 2],
+    ["files/b.yaml", "{{ toYaml .observed | nindent 10 }}", 0],
+    ["templates/b.yaml", "no action", 0],
+    ["../templates/b.yaml", "{{ .observed }}", 0],
+  ])("a chart's %s with %s exits with %d", async (name, size, want) => {
+    const { replace } = setUp({
+      "apis/chart/Chart.yaml": "name: shop",
+      [`apis/chart/${name}`]: stringify(of({ ...STEP, input: { size } })),
+    });
+
+    const { code, stderr } = await replace(ARGS);
+
+    expect(code).toBe(want);
+    expect(stderr.includes("b.yaml is a Helm template")).toBe(want === 2);
+  });
+
+  it("names each Kustomize overlay that depends on the old step, and no other", async () => {
+    const target = { kind: "Composition" };
+    const at = (path, op = "replace", value = 1) => ({
+      op,
+      path: `/spec/pipeline/${path}`,
+      value,
+    });
+    const patching = (...operations) => ({
+      patches: [{ target, patch: stringify(operations) }],
+    });
+    const replacing = (path) => ({
+      replacements: [
+        {
+          targets: [{ select: target, fieldPaths: [`spec.pipeline.${path}`] }],
+        },
+      ],
+    });
+    const affected = {
+      field: patching(at("0/input/size")),
+      config: patching(at("0/input/config/replicas")),
+      input: patching(at("0/input")),
+      function: patching(at("0/functionRef/name")),
+      copy: patching({ op: "copy", from: at("0/input").path, path: "/a" }),
+      renumbered: patching(at("0", "add", OTHER), at("1/input/size")),
+      added: patching(at("-", "add", STEP)),
+      merged: { patches: [{ patch: stringify(of(STEP)) }] },
+      named: replacing("[step=a].input.size"),
+      selected: replacing("[functionRef.name=hello].input.size"),
+      source: {
+        replacements: [
+          { source: { ...target, fieldPath: "spec.pipeline.0.input.size" } },
+        ],
+      },
+      transformer: {
+        transformers: [
+          stringify({
+            kind: "ReplacementTransformer",
+            ...replacing("*.input.size"),
+          }),
+        ],
+      },
+      specification: {
+        configurations: [
+          stringify({ images: [{ path: "spec/pipeline[]/input/image" }] }),
+        ],
+      },
+    };
+    const unaffected = {
+      suffix: { nameSuffix: "-eu" },
+      neighbour: {
+        ...patching(at("1/input/size")),
+        ...replacing("[step=b].input.size"),
+      },
+      secret: patching(at("0/credentials/0/secretRef/name")),
+      unrelated: {
+        patches: [
+          { ...affected.field.patches[0], target: { name: "another" } },
+        ],
+      },
+      excluded: affected.field,
+    };
+    const overlays = Object.entries({ ...affected, ...unaffected }).map(
+      ([name, content]) => [
+        `${name}/kustomization.yaml`,
+        { resources: ["../apis"], ...content },
+      ],
+    );
+    const { replace } = setUp({
+      "apis/kustomization.yaml": { resources: ["a.yaml"] },
+      ...Object.fromEntries(overlays),
+    });
+
+    const { code, stderr } = await replace(`${ARGS} --exclude excluded`);
+
+    expect(code).toBe(0);
+    expect(stderr.match(/\w+(?=\/kustomization\.yaml)/gu).sort()).toEqual(
+      Object.keys(affected).sort(),
+    );
   });
 
   it.each([

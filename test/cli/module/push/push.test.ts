@@ -202,6 +202,7 @@ requires:
     const dir = dirOf({ "c.wasm": component });
 
     const outcome = await push([join(dir, "c.wasm"), target("v1")], {
+      check: () => Promise.resolve(2),
       engine: loadingAs(2),
     });
 

@@ -151,7 +151,7 @@ describe("module run --native", () => {
     );
   });
 
-  it("names the address that it waits for if the command drops its flags", async () => {
+  it("names the address that it waits for, and does not blame a slow command's flags", async () => {
     const { dir } = setUp();
     const args = ["module", "run", "--native", "sleep 600; true"];
     const child = spawn(process.execPath, [PROGRAM, ...args], {
@@ -166,7 +166,9 @@ describe("module run --native", () => {
     try {
       await expect
         .poll(() => stderr)
-        .toMatch(/to listen on 127\.0\.0\.1:\d+; .* --address/u);
+        .toMatch(
+          /to listen on 127\.0\.0\.1:\d+; a first compile can take minutes\n/u,
+        );
     } finally {
       child.kill("SIGINT");
       await closed;
@@ -201,6 +203,28 @@ describe("module run --native", () => {
 });
 
 describe("module compare --native", () => {
+  it("redacts secrets in the server's startup log", async () => {
+    const { run } = setUp({
+      "fn.wasm": await cannedModule({}),
+      "secret.yaml": {
+        apiVersion: "v1",
+        kind: "Secret",
+        metadata: { name: "db" },
+        stringData: { password: "hunter2-of-a-file" },
+      },
+      "slow.sh":
+        'echo "token=$API_TOKEN" >&2; printf "db=hunter2-of"; sleep 0.2; printf %s -a-file',
+    });
+
+    const output = await run(
+      `${RUN.replace(/run$/u, "compare")} --native 'sh slow.sh' fn.wasm --requests unread.json --env API_TOKEN=hunter2-token --function-credentials secret.yaml`,
+      2,
+    );
+
+    expect(output).toContain("token=(left out)\n");
+    expect(output).toContain("db=(left out)\n");
+  });
+
   it("passes the variables, restarts the server after a crash, and stops it", async () => {
     const { isServerRunning, run } = setUp({
       "fn.wasm": await cannedModule({}),

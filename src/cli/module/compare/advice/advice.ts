@@ -4,6 +4,7 @@ import { listed } from "../../../../common/errors.js";
 import type { Print } from "../../../common/exit-code.js";
 import type { FoundModule } from "../../../common/find-module.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
+import type { Pair } from "../../../common/options.js";
 import { kubectlType } from "../../../crossplane/observed.js";
 import type { TypeMeta } from "../../../files/objects/kubernetes-object.js";
 import { STDIN } from "../../../files/stdin.js";
@@ -150,7 +151,7 @@ function manifestAdvice(
   ];
 }
 
-/** The command that applies the compared edit. It omits the values of variables, which may be secrets. */
+/** The command that applies the compared edit. */
 export function pushAdvice(
   file: string,
   { manifest }: FoundModule,
@@ -162,12 +163,10 @@ export function pushAdvice(
     ...(newManifest === undefined
       ? []
       : [`--manifest ${shellWord(newManifest)}`]),
-    `--pin ${composition === STDIN ? "<file>" : shellWord(composition)}`,
+    `--pin ${pathWord(composition)}`,
     ...exclude.map((pattern) => `--exclude ${shellWord(pattern)}`),
     `--replace ${shellWord(functionName)}`,
-    ...literalVariables(env, manifest).map(
-      ([name]) => `--env ${shellWord(name)}=<value>`,
-    ),
+    ...envFlags(env, manifest),
   ];
   const caveat =
     notCompared.length === 0
@@ -177,6 +176,20 @@ export function pushAdvice(
     text: `to publish the module and switch the function's steps${caveat}:`,
     lines: [words.join(" ")],
   };
+}
+
+/** Omits the values, which may be secrets. */
+export function envFlags(
+  env: readonly Pair[],
+  manifest: ModuleManifest | null,
+): string[] {
+  return literalVariables(env, manifest).map(
+    ([name]) => `--env ${shellWord(name)}=<value>`,
+  );
+}
+
+export function pathWord(path: string): string {
+  return path === STDIN ? "<file>" : shellWord(path);
 }
 
 function distinct<T>(items: readonly T[]): T[] {

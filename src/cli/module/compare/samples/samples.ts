@@ -3,6 +3,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import type { RunFunctionRequest } from "../../../../gen/run_function_pb.js";
 import type { XrStyle } from "../../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../../files/requests/recorded-requests.js";
+import type { SwitchedStep } from "../../shared/switch-warnings.js";
 import type { ComparedResponse } from "../diff/differences.js";
 import type { Unaffected } from "../xrs/unaffected.js";
 
@@ -18,6 +19,8 @@ export interface Sample {
   readonly absent?: ReadonlySet<string> | undefined;
   /** The file location that the request was read from. */
   readonly where: string;
+  /** The values of `--xr` and `--xr-name` that select its XR, if that is from `--xrs`. */
+  readonly exportedXr?: { readonly file: string; readonly name: string };
   /** The request in protojson. */
   readonly request: JsonObject;
   /** The request of the new version, if its step is edited. */
@@ -76,7 +79,8 @@ export interface Samples {
 /** The steps that `module push --replace` would switch. */
 export interface ReplacedSteps {
   readonly functionName: string;
-  /** Those of them without a sample, as `<Composition>/<step>`. */
+  readonly steps: readonly SwitchedStep[];
+  /** Those of Compositions without a sample, as `<Composition>/<step>`. */
   readonly notCompared: readonly string[];
 }
 

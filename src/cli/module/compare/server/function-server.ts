@@ -39,7 +39,11 @@ export interface FunctionServer {
    * @param label names the request in later messages, if it crashes the server
    * @throws ServerFailure; ConfigError flag-invalid if the server is not a function's
    */
-  call(request: Uint8Array, label: string): Promise<RunFunctionResponse>;
+  call(
+    request: Uint8Array,
+    label: string,
+    onResponse: (durationMs: number) => void,
+  ): Promise<RunFunctionResponse>;
   close(): Promise<void> | void;
 }
 
@@ -106,14 +110,18 @@ export async function openFunctionServer(
   return {
     name,
     target,
-    async call(request, label) {
+    async call(request, label, onResponse) {
       if (client === null)
         throw new ServerFailure(
           `${name} has not restarted since it closed the connection during ${lostDuring}`,
         );
       const deadlineMs = clock.nowMs() + CALL_TIMEOUT_SECONDS * 1_000;
+      const startedAtMs = clock.monotonicMs();
       const outcome = await callWithFallback(client, request, deadlineMs);
-      if (outcome.kind === "ok") return decode(outcome.response, name);
+      if (outcome.kind === "ok") {
+        onResponse(clock.monotonicMs() - startedAtMs);
+        return decode(outcome.response, name);
+      }
       const { code, details } = outcome;
       if (code === status.UNIMPLEMENTED)
         throw refuse(`${name} does not serve RunFunction, expected a function`);

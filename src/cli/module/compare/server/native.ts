@@ -4,30 +4,31 @@ import type { Print } from "../../../common/exit-code.js";
 import { withProgress } from "../../../common/guest-log.js";
 import type { Pair } from "../../../common/options.js";
 import {
-  listenerText,
   type NativeServer,
   startNativeServer,
 } from "../../run/native-server.js";
+import type { Redact } from "../redaction.js";
 import { type FunctionServer, openFunctionServer } from "./function-server.js";
 
 /** @throws ConfigError flag-invalid if the server does not start */
 export async function openNativeServer(
   command: string,
   variables: readonly Pair[],
+  redact: Redact,
   host: RuntimeHost,
   print: Print,
 ): Promise<FunctionServer> {
   // A pod's time zone is UTC.
   const env = { ...host.env, TZ: "UTC", ...Object.fromEntries(variables) };
-  let address = "";
-  const onStart = (chosen: string): void => {
-    address = chosen;
+  let describeWait = (): string => "";
+  const onStart = (describe: () => string): void => {
+    describeWait = describe;
   };
-  async function start(port?: number): Promise<NativeServer> {
+  async function start(wantedPort?: number): Promise<NativeServer> {
     const started = await withProgress(
       print,
-      startNativeServer(command, env, onStart, port),
-      () => `waiting for ${listenerText(address)}`,
+      startNativeServer(command, env, { onStart, redact, wantedPort }),
+      () => describeWait(),
     );
     // The log of hundreds of calls would bury the report, and may contain their secrets.
     started.mute();
@@ -41,7 +42,7 @@ export async function openNativeServer(
   }
   try {
     const server = await openFunctionServer(
-      `grpc://${address}`,
+      `grpc://${running.address}`,
       "--native",
       host.clock,
       restart,

@@ -5,6 +5,7 @@ import { isWasmInput } from "../../../files/objects/steps.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { FunctionModules } from "../../../pipeline/function-modules.js";
 import { matchesFunction, requireSteps } from "../../../pipeline/functions.js";
+import { unknownFunctionText } from "../../shared/switched-input.js";
 import type { SampleChoice } from "../samples/samples.js";
 import { type Versions, modulesOf } from "../versions.js";
 
@@ -21,6 +22,7 @@ export function findServerFunction(
   versions: Versions,
 ): string | null {
   if (module !== undefined) return null;
+  if (given !== undefined) refuseIfSwitched(given, steps);
   const digests = modulesOf(versions).map(({ found }) => found.module.digest);
   const runsOtherModule = ({ functionName }: Step) =>
     [...modules].some(
@@ -52,5 +54,17 @@ export function findServerFunction(
       [...names].map((one) => quoted(one)),
       20,
     )} with --function, or one step with --step`,
+  );
+}
+
+/** Explains why a comparison that is repeated after the switch finds no step. */
+function refuseIfSwitched(name: string, steps: readonly Step[]): void {
+  if (steps.some((step) => matchesFunction(name, step.functionName))) return;
+  const switched = steps.filter(({ input }) => isWasmInput(input ?? undefined));
+  if (switched.length === 0) return;
+  const stepNames = listed(switched.map((step) => quoted(step.name)));
+  throw new FileError(
+    "file-invalid",
+    `--function: ${unknownFunctionText(name, steps)}. If its step is switched already (${stepNames}), restore the Composition from Git or its .before- file, and repeat the command`,
   );
 }

@@ -5,6 +5,7 @@ import { versionGap } from "../../../crossplane/observed.js";
 import { candidateOf } from "../../../crossplane/selection.js";
 import { isDeleting } from "../../../crossplane/xr/deletion.js";
 import { storedReferences } from "../../../crossplane/xr/identity.js";
+import { idleState } from "../../../crossplane/xr/stored-xr.js";
 import { FileError } from "../../../files/error.js";
 import { list, path } from "../../../files/objects/fields.js";
 import {
@@ -16,13 +17,8 @@ import {
 import { withFlagPrefix } from "../../../files/flag-prefix.js";
 import { filterByXr } from "../../../files/requests/recorded-requests.js";
 import { isWasmInput } from "../../../files/objects/steps.js";
-import {
-  COMPOSITIONS,
-  FUNCTIONS,
-  xrsOfKinds,
-} from "../../../files/directories/wanted.js";
+import { FUNCTIONS, xrsOfKinds } from "../../../files/directories/wanted.js";
 import type { Search } from "../../../files/directories/input-files.js";
-import { fileLabel } from "../../../files/stdin.js";
 import {
   chooseComposition,
   readPipeline,
@@ -62,6 +58,10 @@ import type {
 import { findServerFunction } from "../server/steps.js";
 import { type Unaffected, whyUnaffected } from "./unaffected.js";
 import { isServer, modulesOf, serverOf } from "../versions.js";
+import {
+  type CompositionFiles,
+  readCompositionFiles,
+} from "./composition-files.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { type CheckPinned, createPinnedCheck } from "./pinned-module.js";
@@ -86,8 +86,7 @@ export interface CompositionOptions extends SampleChoice {
 }
 
 /** State shared by all XRs. */
-interface Shared {
-  readonly compositions: readonly KubernetesObject[];
+interface Shared extends CompositionFiles {
   /** Null without `--new-composition`. */
   readonly newCompositions: readonly KubernetesObject[] | null;
   readonly checkPinned: CheckPinned;
@@ -114,15 +113,16 @@ export async function compositionSamples(
   compareContext: CompareContext,
 ): Promise<Samples> {
   const { search } = files;
-  const compositions = await withFlagPrefix("--composition", () =>
-    readCompositions(options.composition, search),
+  const { compositions, operationSteps } = await withFlagPrefix(
+    "--composition",
+    () => readCompositionFiles(options.composition, search),
   );
   const { newComposition } = options;
-  const newCompositions =
+  const edited =
     newComposition === undefined
       ? null
       : await withFlagPrefix("--new-composition", () =>
-          readCompositions(newComposition, search),
+          readCompositionFiles(newComposition, search),
         );
   if (options.functionModule !== undefined)
     checkFunctionModules(compositions.flatMap(stepsOf), options.functionModule);
@@ -145,7 +145,8 @@ export async function compositionSamples(
   const shared = {
     serverFunction,
     compositions,
-    newCompositions,
+    operationSteps,
+    newCompositions: edited?.compositions ?? null,
     checkPinned: createPinnedCheck(compareContext, note),
     types,
     options,
@@ -167,16 +168,22 @@ export async function compositionSamples(
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
-  for (const { name, ...found } of selected(exported, options)) {
+  for (const { file, name, ...found } of selected(exported, options)) {
     const reason = missingXrOfClaim(found.xr, names, types);
     const results: SampleResult[] =
       reason === null
         ? await samplesOf(name, found, shared)
         : [{ kind: "unusable", reason }];
+    const { name: xrName, namespace } = found.xr;
+    const exportedXr = {
+      file,
+      name: namespace === "" ? xrName : `${namespace}/${xrName}`,
+    };
     for (const result of results)
       if (result.kind === "other-composition") otherComposition.push(name);
       else if (result.kind === "other-module") withoutStep.push(name);
-      else if (result.kind === "sample") samples.push(result.sample);
+      else if (result.kind === "sample")
+        samples.push({ ...result.sample, exportedXr });
       else if (result.kind === "unaffected")
         unaffected.push({ name, reason: result.reason });
       else unusable.push({ ...result, name });
@@ -214,14 +221,24 @@ function replacementOf(
   const { compositions, newCompositions, serverFunction } = shared;
   if (serverFunction === null || newCompositions !== null) return undefined;
   const compared = new Set(samples.map(({ stepKey }) => stepKey));
-  const keys = compositions.flatMap((composition) =>
+  const steps = compositions.flatMap((composition) =>
     stepsOf(composition)
       .filter((step) => callsServer(step, shared))
-      .map((step) => stepKeyOf(composition, step)),
+      .map((step) => ({
+        where: stepKeyOf(composition, step),
+        credentials: new Set(step.credentials.map(({ name }) => name)),
+        operation: null,
+      })),
+  );
+  const inOperations = shared.operationSteps.filter((step) =>
+    callsServer(step, shared),
   );
   return {
     functionName: serverFunction,
-    notCompared: keys.filter((key) => !compared.has(key)),
+    steps: [...steps, ...inOperations],
+    notCompared: steps
+      .map(({ where }) => where)
+      .filter((key) => !compared.has(key)),
   };
 }
 
@@ -281,11 +298,21 @@ async function samplesOf(
   const reason = isExplicit(options)
     ? null
     : whyUnaffected(xr.object, input, composition, found);
-  if (reason !== null) return [{ kind: "unaffected", reason }];
+  if (reason !== null) {
+    const isIdle = idleState(xr.object, composition, found) !== null;
+    if (isSwitched || isIdle) return [{ kind: "unaffected", reason }];
+    // Every XR must move before the container can be removed.
+    note(
+      "XRs with compositionUpdatePolicy: Manual or a revision selector were compared too: they call the container until you move them to the new revision",
+    );
+  }
   const edited = editedPipeline(composition, found, written, steps, shared);
   if (typeof edited === "string")
     return [{ kind: "unusable", reason: `--new-composition: ${edited}` }];
-  if (files.observed === null && (storedReferences(found) ?? []).length > 0)
+  const lacksExport =
+    files.observed === null && (storedReferences(found) ?? []).length > 0;
+  const hasServer = serverOf(compareContext.versions) !== undefined;
+  if (lacksExport)
     note(
       "the XRs were compared without their existing resources, because --observed-resources is not given",
     );
@@ -303,6 +330,8 @@ async function samplesOf(
   const atUnixMs = compareContext.parts.clock.nowMs();
   const routed = {
     ...shared,
+    // Against a server, a missing export is as inconclusive as an empty one.
+    files: lacksExport && hasServer ? { ...files, observed: [] } : files,
     atUnixMs,
     name,
     found,
@@ -403,7 +432,10 @@ function routesOf(steps: readonly Step[], shared: Shared): Map<string, Route> {
   return routes;
 }
 
-function callsServer(step: Step, { serverFunction }: Shared): boolean {
+function callsServer(
+  step: Pick<Step, "functionName">,
+  { serverFunction }: Shared,
+): boolean {
   return (
     serverFunction !== null &&
     matchesFunction(serverFunction, step.functionName)
@@ -431,19 +463,6 @@ function skippedNote(names: readonly string[], why: string): string[] {
   return names.length === 0
     ? []
     : [`skipped because ${why}: ${listed(names, 3)}`];
-}
-
-async function readCompositions(
-  location: string,
-  search: Search,
-): Promise<KubernetesObject[]> {
-  const objects = await findObjects(location, COMPOSITIONS, search);
-  const found = objects.filter(({ kind }) => kind === "Composition");
-  if (found.length > 0) return found;
-  throw new FileError(
-    "file-invalid",
-    `${fileLabel(location)}: expected a Composition, got ${namesOf(objects) || "nothing"}`,
-  );
 }
 
 /** Returns no steps for a Composition without a pipeline. */

@@ -32,7 +32,12 @@ export interface NamedXr {
   /** The XR's name in the format that recordings use. */
   readonly name: string;
   readonly xr: KubernetesObject;
+  readonly file: string;
 }
+
+/** Crossplane's own kinds are never XRs. An XR's group may also end in crossplane.io. */
+const CROSSPLANE_API =
+  /^(?:apiextensions|ops|pkg|meta\.pkg|protection|secrets)\.crossplane\.io\//u;
 
 /** Returns the XRs sorted by name. If a name occurs twice, the later XR takes precedence. */
 export async function readXrs(
@@ -43,12 +48,13 @@ export async function readXrs(
   const xrs = await readInputs(locations, wanted, search, async (file) => {
     const text = await readExportText(file);
     if (text === "") search.onUnread?.(file, EMPTY_EXPORT);
-    return parseObjects(text, file);
+    return parseObjects(text, file).map((xr) => ({ file, xr }));
   });
   const found = new Map<string, NamedXr>();
-  for (const xr of xrs) {
+  for (const { file, xr } of xrs) {
+    if (CROSSPLANE_API.test(xr.apiVersion)) continue;
     const name = logXrOf(xr.kind, xr.namespace, xr.name) ?? "";
-    found.set(`${xr.apiVersion} ${name}`, { name, xr });
+    found.set(`${xr.apiVersion} ${name}`, { file, name, xr });
   }
   return [...found.values()].sort((a, b) => compare(a.name, b.name));
 }

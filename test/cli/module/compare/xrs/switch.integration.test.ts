@@ -753,6 +753,7 @@ describe("a comparison before the switch", () => {
     writePipeline("original.yaml", { ...ORIGINAL, credentials: CREDENTIALS });
     write("xrs.yaml", listOf(xr("a/blog"), xr("a/shop", { crossplane })));
     write("none.yaml", listOf());
+    write("files.yaml", existing("files"));
     write("next.yaml", { abi: 1 });
     const args = `${url} signed.wasm --xrs xrs.yaml --composition original.yaml --new-manifest next.yaml`;
     const signed = `${args} --function-credentials signer.yaml`;
@@ -769,11 +770,128 @@ describe("a comparison before the switch", () => {
     expect(requests).toHaveLength(1);
     write("next.yaml", printedManifest(stderr));
     expectReport(
-      await compare(`${signed} --env A=hunter2`),
+      await compare(`${signed} -o files.yaml --env A=hunter2`),
       0,
       "module push signed.wasm <registry/repository:tag> --manifest next.yaml --pin original.yaml --replace function-shop --env A=<value>\n",
     );
   });
+
+  it("is inconclusive without the resources that an XR lists, unlike a comparison of two modules", async () => {
+    const { url } = await serveShop();
+    const crossplane = { resourceRefs: [{ ...BUCKET, name: "files" }] };
+    write("xrs.yaml", xr("a/shop", { crossplane }));
+    writePipeline("original.yaml", ORIGINAL);
+    const args = "shop.wasm --xrs xrs.yaml --composition original.yaml";
+
+    const result = await compare(`${url} ${args}`);
+
+    expectReport(result, 2, "kubectl get bucket.v1.storage.example.org ");
+    expect(result.stderr).not.toMatch(/module push|median/u);
+    writePipeline("original.yaml", SWITCHED);
+    expectReport(
+      await compare(`shop.wasm ${args}`),
+      0,
+      "without their existing resources",
+    );
+  });
+
+  it.each([
+    {
+      compositionUpdatePolicy: "Manual",
+      compositionRevisionRef: { name: "old" },
+    },
+    { compositionRevisionSelector: { matchLabels: { channel: "stable" } } },
+  ])("covers an XR that stays on its revision: %j", async (crossplane) => {
+    const { url } = await serveShop();
+    write("xrs.yaml", xr("a/shop", { crossplane }));
+    writePipeline("original.yaml", ORIGINAL);
+    const args = "--xrs xrs.yaml --composition original.yaml";
+
+    expectReport(
+      await compare(`${url} shop.wasm ${args}`),
+      0,
+      "until you move them",
+    );
+    expectReport(await compare(`${url} files.wasm ${args}`), 1, "removed");
+  });
+
+  it("prints the times and what the push would do beyond the comparison, but no note about Crossplane's kinds", async () => {
+    const { url } = await serveShop();
+    write("example/xr.yaml", xr("a/shop"));
+    writePipeline("example/composition.yaml", ORIGINAL);
+    const pipeline = [READY, { ...ORIGINAL, credentials: CREDENTIALS }];
+    write("example/nightly.yaml", {
+      apiVersion: "ops.crossplane.io/v1alpha1",
+      kind: "CronOperation",
+      metadata: { name: "nightly" },
+      spec: { operationTemplate: { spec: { pipeline } } },
+    });
+
+    const { lines, stderr } = await compare(
+      `${url} shop.wasm --xrs example --composition example --env API_TOKEN=hunter2`,
+    );
+
+    expect(lines).toEqual(["XBucket/a/shop | the same", "1 of 1 the same"]);
+    expect(stderr.trimEnd().split("\n")).toEqual(
+      [
+        /median time per call: old [\d.]+ ms over gRPC, new [\d.]+ ms in the sandbox$/u,
+        /step shop: --replace also switches the CronOperation "nightly"/u,
+        /step shop: the module will not get the step's credential "signer"/u,
+        /--env API_TOKEN looks like a secret/u,
+        /to publish the module/u,
+        /^function-wasm module push/u,
+      ].map((pattern) => expect.stringMatching(pattern)),
+    );
+  });
+
+  it("explains that the step is switched already", async () => {
+    const { url } = await serveShop();
+    writePipeline("original.yaml", SWITCHED, READY);
+
+    const result = await compare(
+      `${url} shop.wasm ${XRS} --function function-shop`,
+    );
+
+    expectReport(
+      result,
+      2,
+      'switched already ("shop"), restore the Composition',
+    );
+    expect(result.stderr).not.toContain('"function-wasm"');
+  });
+
+  it("names the YAML files in a directory without requests in JSON", async () => {
+    write("in-yaml/first.yaml", "observed: {}");
+
+    expectReport(
+      await compare("shop.wasm shop.wasm --requests in-yaml"),
+      2,
+      "first.yaml, expected requests as JSON",
+    );
+  });
+
+  it.each(["text", "json", "markdown"])(
+    "redacts a secret in names, kinds, paths and keys (%s)",
+    async (format) => {
+      const key = "hunter2-of-the-file";
+      const { url } = await serve(() => ({
+        context: { [key]: 1, list: [{ [key]: 1 }] },
+        desired: {
+          resources: {
+            [`user-${key}`]: { resource: { ...BUCKET, kind: key } },
+          },
+        },
+      }));
+      writePipeline("original.yaml", { ...ORIGINAL, credentials: CREDENTIALS });
+
+      const result = await compare(
+        `${url} files.wasm ${XRS} --function-credentials signer.yaml --new-manifest granted.yaml --output ${format}`,
+      );
+
+      expectReport(result, 1, "user-(left out)");
+      expect(result.stdout + result.stderr).not.toContain("hunter2");
+    },
+  );
 
   it("applies the policy that the switch will write, and redacts a secret variable", async () => {
     const { url } = await serve(() => ({

@@ -1,0 +1,87 @@
+/** What a passing comparison reports about speed. */
+import { basename, dirname, join } from "node:path";
+
+import type { FoundModule } from "../../../common/find-module.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
+import { isWasmInput } from "../../../files/objects/steps.js";
+import { WARM_UP_FILE } from "../../init/go-entry.js";
+import { operatorPolicyFor } from "../../shared/grant-rules.js";
+import { shellWord } from "../../shared/shell-word.js";
+import type { Options } from "../options.js";
+import { sampleRedactor } from "../redaction.js";
+import type { CompareContext } from "../rounds.js";
+import type { Sample } from "../samples/samples.js";
+import { SIDES } from "../sides.js";
+import { isServer } from "../versions.js";
+import { type Advice, envFlags, pathWord } from "./advice.js";
+
+const MAX_INLINE_CONFIG_CHARS = 1_000;
+
+/** Returns null unless both sides have responded. */
+export function medianTimes({
+  durationsMs,
+  versions,
+}: CompareContext): string | null {
+  const times: string[] = [];
+  for (const side of SIDES) {
+    const sorted = durationsMs[side].toSorted((a, b) => a - b);
+    const median = sorted[Math.floor(sorted.length / 2)];
+    if (median === undefined) return null;
+    const where = isServer(versions[side]) ? "over gRPC" : "in the sandbox";
+    times.push(`${side} ${median.toFixed(1)} ms ${where}`);
+  }
+  return `median time per call: ${times.join(", ")}`;
+}
+
+/** The command that saves a compared request as a Go module's warm-up request. */
+export function warmUpAdvice(
+  file: string,
+  { manifest }: FoundModule,
+  sample: Sample,
+  compareContext: CompareContext,
+  options: Options,
+): Advice {
+  const directory = dirname(file);
+  const project = basename(directory) === "out" ? dirname(directory) : ".";
+  const words = [
+    `function-wasm module run ${shellWord(file)}`,
+    ...requestFlags(sample, compareContext, options),
+    ...envFlags(options.env ?? [], manifest),
+    // A warm-up has no grants either.
+    ...(operatorPolicyFor(manifest) === null ? [] : ["--no-manifest"]),
+    `--save-request ${shellWord(join(project, WARM_UP_FILE))}`,
+  ];
+  return {
+    text: "a warm-up request can make this Go module faster. Save one, read it, because it is published with the module, and build again:",
+    lines: [words.join(" ")],
+  };
+}
+
+function requestFlags(
+  sample: Sample,
+  compareContext: CompareContext,
+  options: Options,
+): string[] {
+  const { exportedXr, newRequest, request } = sample;
+  if (exportedXr === undefined) return ["--request <file with one request>"];
+  const paths = {
+    "--xr": exportedXr.file,
+    "--xrd": options.xrd,
+    "--observed-resources": options.observedResources ?? options.observed,
+    "--required-resources": options.requiredResources ?? options.extraResources,
+  };
+  const flags = Object.entries(paths).flatMap(([flag, given = []]) =>
+    [given].flat().map((path) => `${flag} ${pathWord(path)}`),
+  );
+  flags.push(`--xr-name ${shellWord(exportedXr.name)}`);
+
+  const { input } = newRequest ?? request;
+  const config = isWasmInput(input) ? objectOrEmpty(input)["config"] : input;
+  if (config === undefined) return flags;
+  const json = JSON.stringify(config);
+  const isPrintable =
+    json.length <= MAX_INLINE_CONFIG_CHARS &&
+    sampleRedactor(sample, [], compareContext)(json) === json;
+  const value = isPrintable ? shellWord(json) : "<file with the step's input>";
+  return [...flags, `--config ${value}`];
+}

@@ -1,0 +1,55 @@
+/** What a switch does that a passing comparison does not show. `module compare` and `module push` both print it. */
+import type { ModuleManifest } from "../../../admission/index.js";
+import { escaped, listed, quoted } from "../../../common/errors.js";
+import type { Pair } from "../../common/options.js";
+import { receivesCredential } from "./grant-rules.js";
+import { literalVariables } from "./switched-input.js";
+
+export interface SwitchedStep {
+  /** Identifies the step in messages. */
+  readonly where: string;
+  readonly credentials: ReadonlySet<string>;
+  /** The kind and name of its Operation, or null in a Composition. */
+  readonly operation: string | null;
+}
+
+const SECRET_NAME =
+  /token|secret|passw(?:or)?d|passphrase|credential|(?:api|access|private)key|(?:^|_)(?:auth|dsn|key|pass|pat)$|_pwd$/iu;
+/** Such a variable only refers to a secret, or describes it. */
+const REFERENCE_NAME = /_(?:dir|file|name|namespace|path|ttl|url)$/iu;
+const URL_WITH_PASSWORD = /^[a-z][\w+.:-]*\/\/[^/@:\s]*:[^/@\s]+@/iu;
+
+export function looksSecret([name, value]: Pair): boolean {
+  if (URL_WITH_PASSWORD.test(value)) return true;
+  return value !== "" && SECRET_NAME.test(name) && !REFERENCE_NAME.test(name);
+}
+
+/** @param env the variables of `--env` */
+export function switchWarnings(
+  steps: readonly SwitchedStep[],
+  manifest: ModuleManifest | null,
+  env: readonly Pair[],
+): string[] {
+  const warnings: string[] = [];
+  for (const { credentials, operation, where } of steps) {
+    if (operation !== null)
+      warnings.push(
+        `${where}: --replace also switches ${operation}, and no comparison of XRs covers it: preview it with render, or skip its file with --exclude`,
+      );
+    const withheld = [...credentials].filter(
+      (name) => !receivesCredential(manifest, name),
+    );
+    if (withheld.length > 0)
+      warnings.push(
+        `${where}: the module will not get the step's ${withheld.length === 1 ? "credential" : "credentials"} ${listed(
+          withheld.map((name) => quoted(name)),
+          20,
+        )}: list each that the function reads in requires.credentials of wasmfn.yaml, and build again`,
+      );
+  }
+  for (const [name] of literalVariables(env, manifest).filter(looksSecret))
+    warnings.push(
+      `--env ${escaped(name)} looks like a secret, and --replace writes it to the Composition as plain text: declare a secret in requires.env of wasmfn.yaml instead (see docs/migration.md#secrets-and-http-apis)`,
+    );
+  return warnings;
+}
