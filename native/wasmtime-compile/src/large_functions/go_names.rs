@@ -20,7 +20,8 @@ struct Memory<'a>(Vec<(u64, &'a [u8])>);
 /// `position` is that in the code section. The table lists the functions in the same order.
 pub(super) fn name_of(section: DataSectionReader<'_>, position: u32) -> Option<String> {
     let segments = section.into_iter().take(MAX_SEGMENTS);
-    let memory = Memory(segments.map_while(|data| placed(&data.ok()?)).collect());
+    let mut memory = Memory(segments.map_while(|data| placed(&data.ok()?)).collect());
+    memory.0.sort_by_key(|(address, _)| *address);
     let header = memory.find(&HEADER)?;
     if u64::from(position) >= memory.word(header + COUNT_FIELD) {
         return None;

@@ -22,7 +22,8 @@ fn module_with(sizes: &[usize]) -> Module {
     module
 }
 
-/// A line table at `start` that names the second of two functions. Its zeros are omitted.
+/// A line table at `start` that names the second of two functions. As in the linker's output, its
+/// zeros are omitted, and the segments are not in address order.
 fn line_table(start: u32, name: &str) -> DataSection {
     let (functions, record, names) = (80_u8, 24_u8, 120_u8);
     let parts: [(u64, &[u8]); 7] = [
@@ -35,7 +36,7 @@ fn line_table(start: u32, name: &str) -> DataSection {
         (u64::from(names + 7), name.as_bytes()),
     ];
     let mut section = DataSection::new();
-    for (offset, bytes) in parts {
+    for (offset, bytes) in parts.into_iter().rev() {
         let address = i32::try_from(u64::from(start) + offset).unwrap();
         section.active(0, &ConstExpr::i32_const(address), bytes.to_vec());
     }
