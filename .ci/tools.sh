@@ -51,16 +51,16 @@ apt_install() {
   apt-get update --quiet && apt-get install --quiet --yes --no-install-recommends "$@"
 }
 
-# Extracts only promtool, because installing Debian's prometheus package starts a server.
+# Extracts only promtool and prometheus, because installing Debian's prometheus package starts a server.
 install_promtool() {
-  "$PROMTOOL_DIR/promtool" --version >/dev/null 2>&1 && return
+  { "$PROMTOOL_DIR/promtool" --version && "$PROMTOOL_DIR/prometheus" --version; } >/dev/null 2>&1 && return
   mkdir -p "$PROMTOOL_DIR" && cd "$PROMTOOL_DIR" && retry fetch_promtool
 }
 
 fetch_promtool() {
   apt-get update --quiet && apt-get download --quiet prometheus &&
     dpkg-deb --fsys-tarfile prometheus_*.deb |
-    tar --extract --strip-components=3 ./usr/bin/promtool &&
+    tar --extract --strip-components=3 ./usr/bin/promtool ./usr/bin/prometheus &&
     rm prometheus_*.deb
 }
 

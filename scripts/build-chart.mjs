@@ -16,14 +16,17 @@ import { XpkgError } from "./lib/xpkg/xpkg-error.mjs";
 const root = path.dirname(import.meta.dirname);
 
 await runScript(
-  "node scripts/build-chart.mjs --package <reference with digest> [--output <dir>]",
+  "node scripts/build-chart.mjs --package <reference with digest> [--runbook-base-url <url>] [--output <dir>]",
   {
     options: {
       package: { type: "string", default: "" },
+      "runbook-base-url": { type: "string", default: "" },
       output: { type: "string", default: "." },
     },
   },
-  ({ values: { package: reference, output } }) => {
+  ({
+    values: { package: reference, "runbook-base-url": runbooks, output },
+  }) => {
     if (!/^[\w.:/-]+@sha256:[0-9a-f]{64}$/u.test(reference))
       throw new UsageError(
         `--package: expected a reference with a digest, found "${reference}"`,
@@ -41,7 +44,9 @@ await runScript(
       const values = readFileSync(file, "utf8");
       writeFileSync(
         file,
-        values.replace(/^package: ""$/mu, `package: "${reference}"`),
+        values
+          .replace(/^package: ""$/mu, `package: "${reference}"`)
+          .replace(/(?<=runbookBaseUrl: )""/u, () => JSON.stringify(runbooks)),
       );
       const { error, status } = spawnSync(
         "helm",

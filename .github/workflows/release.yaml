@@ -158,7 +158,8 @@ jobs:
           package=ghcr.io/${GITHUB_REPOSITORY,,}
           chart=$package/charts/function-wasm
           skopeo copy --all --digestfile digest oci:function-wasm-oci "docker://$package:$GITHUB_REF_NAME"
-          node scripts/build-chart.mjs --package "$package:$GITHUB_REF_NAME@$(cat digest)" --output chart
+          node scripts/build-chart.mjs --package "$package:$GITHUB_REF_NAME@$(cat digest)" --output chart \
+            --runbook-base-url "$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME"
           helm push chart/function-wasm-*.tgz "oci://$package/charts" 2>&1 | tee pushed
           {
             echo "package=$package"

@@ -25,6 +25,7 @@ import {
   memoryBudgetCpu,
   responseMemory,
 } from "./memory-budget.js";
+import { metrics } from "./metrics.js";
 import { neighbours } from "./neighbours.js";
 import { perMegabyte } from "./per-megabyte.js";
 import { platform } from "./platform.js";
@@ -57,6 +58,7 @@ export const cases: readonly Case[] = [
   exportsCase,
   start,
   warm,
+  metrics,
   throughput,
   recording,
   perMegabyte,

@@ -140,6 +140,14 @@ monitoring:
   alerts: true
   # Labels that your Prometheus selects them by.
   labels: {}
+  # Metrics for each module, which reveal module locations to anyone who can scrape the pods.
+  byModule: true
+  # The URL of the directory that contains docs/, for each alert's runbook_url. A released chart has a default.
+  runbookBaseUrl: ""
+  # A ConfigMap for Grafana's dashboard sidecar, with the label grafana_dashboard: "1" and these labels.
+  dashboard:
+    enabled: false
+    labels: {}
 
 # Admits Crossplane, Prometheus and replicas, and allows DNS, replicas and the egress rules below.
 networkPolicy:

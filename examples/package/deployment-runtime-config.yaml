@@ -7,7 +7,7 @@ spec:
   deploymentTemplate:
     metadata:
       annotations:
-        checksum/spec: "3765bce4143c"
+        checksum/spec: "4c4c045792df"
     spec:
       replicas: 2
       revisionHistoryLimit: 10
@@ -87,6 +87,7 @@ spec:
                 - --sandbox-policy-file=/policy/policy.cedar
                 - --peer-address=:9444
                 - --peers=function-wasm-peers.crossplane-system.svc:9444
+                - --metrics-by-module
               # A pod that is short of CPU may take minutes to start, and must not fail its liveness probe.
               startupProbe:
                 httpGet:

@@ -32,7 +32,11 @@ import type { JsonObject } from "../util/formats/json.js";
 import { createManifestCache } from "./manifest/manifest-cache.js";
 import type { ModuleManifest } from "./manifest/manifest.js";
 import { findValidationErrors } from "./validation-errors.js";
-import type { FromChoice } from "./module-choice.js";
+import {
+  type FromChoice,
+  type ModuleChoice,
+  readModuleChoice,
+} from "./module-choice.js";
 import { readModuleFrom } from "./module-from.js";
 import {
   hasResponseRules,
@@ -132,6 +136,11 @@ export interface Admission {
    * @throws AdmissionError
    */
   readInput(input: JsonObject, replacesFrom?: boolean): AdmittedInput;
+  /**
+   * Reads only the module of a refused Input, to name it in metrics. The result must not be loaded.
+   * @throws AdmissionError
+   */
+  readModuleOnly(input: JsonObject): ModuleChoice;
   /**
    * Returns every validation error of an Input. The first is the error that {@link readInput}
    * throws.
@@ -297,6 +306,13 @@ export function createAdmission(options: AdmissionOptions): Admission {
 
   return {
     readInput,
+
+    readModuleOnly: (input) =>
+      readModuleChoice(
+        input["module"],
+        { allowUnpinnedTags: true, moduleDirSet: true },
+        parsers,
+      ),
 
     async validationErrors(input) {
       const { errors, repaired } = findValidationErrors(input, readInput);

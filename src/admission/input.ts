@@ -1,6 +1,7 @@
 import type {
   EnvVariable,
   RemoteSource,
+  LimitSources,
   RunLimits,
   SourceParsers,
 } from "../common/ports.js";
@@ -18,7 +19,12 @@ import {
 } from "./fields.js";
 import { guestfnHint } from "./guestfn-input.js";
 import type { JsonObject, JsonValue } from "../util/formats/json.js";
-import { type LimitCeilings, limitFields, readRunLimits } from "./limits.js";
+import {
+  type LimitCeilings,
+  limitFields,
+  limitSourcesOf,
+  readRunLimits,
+} from "./limits.js";
 import { type ModuleChoice, readModuleChoice } from "./module-choice.js";
 import {
   type ProfileName,
@@ -46,6 +52,7 @@ export interface AdmittedInput {
   /** Cedar text, not yet compiled, at most 1 MiB and never blank; null = the Input has none. */
   readonly compositionPolicy: string | null;
   readonly limits: RunLimits;
+  readonly limitSources: LimitSources;
   /** Literal environment variables, sorted by name. Absent if the Input has none. */
   readonly env?: readonly EnvVariable[];
   /** The response cache settings; null = no caching, so every call runs the module. */
@@ -123,12 +130,14 @@ export function admitInput(
   const profile = readProfile(fields, limits, enforced ?? null);
   const env = readStepEnv(fields.get("env"));
   const ttl = fields.get("ttl");
+  const runLimits = readRunLimits(limits, ceilings, profile !== null);
   return {
     apiVersion,
     deprecated: apiVersion === DEPRECATED_API_VERSION,
     ...choice,
     compositionPolicy,
-    limits: readRunLimits(limits, ceilings, profile !== null),
+    limits: runLimits,
+    limitSources: limitSourcesOf(limits, runLimits, ceilings),
     responseCache: readResponseCache(fields.get("responseCache")),
     configFrom,
     ...(env.length > 0 && { env }),

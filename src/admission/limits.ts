@@ -1,5 +1,5 @@
 import { escaped } from "../common/errors.js";
-import type { RunLimits } from "../common/ports.js";
+import type { LimitSources, RunLimits } from "../common/ports.js";
 import { AdmissionError } from "./error.js";
 import {
   describe,
@@ -67,6 +67,36 @@ export function readRunLimits(
       readMemoryBytes(limits.get("memory"), ceilings) ??
       Math.min(defaults.memoryBytes, ceilings.memoryBytes),
     concurrency: readCount(limits, "concurrency", 1),
+  };
+}
+
+/** Names what set each of the limits that {@link readRunLimits} returned. */
+export function limitSourcesOf(
+  fields: Fields,
+  { memoryBytes, timeoutMs }: RunLimits,
+  ceilings: LimitCeilings,
+): LimitSources {
+  const sourceOf = (
+    field: string,
+    flag: string,
+    isCeiling: boolean,
+  ): string => {
+    if (fields.get(field) !== undefined) return `limits.${field}`;
+    return isCeiling
+      ? flag
+      : `the restricted profile's default limits.${field}`;
+  };
+  return {
+    timeout: sourceOf(
+      "timeout",
+      "--module-timeout",
+      timeoutMs === ceilings.timeoutMs,
+    ),
+    memory: sourceOf(
+      "memory",
+      "--module-memory-limit",
+      memoryBytes === ceilings.memoryBytes,
+    ),
   };
 }
 

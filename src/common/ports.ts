@@ -208,6 +208,12 @@ export interface RunLimits {
   readonly concurrency: number | null;
 }
 
+/** The flags or fields that set a run's limits, for errors. */
+export interface LimitSources {
+  readonly timeout: string;
+  readonly memory: string;
+}
+
 /** How much of its limits a run used. */
 export interface RunUsage {
   readonly computeMs: number;
@@ -454,7 +460,15 @@ export interface EnvVariable {
  * The outcome of a request. `refused`: admission denied it. `fatal`: the module returned a fatal
  * result. `error`: any other failure.
  */
-export type RequestOutcome = "ok" | "refused" | "error" | "fatal" | "skipped";
+export type RequestOutcome = (typeof REQUEST_OUTCOMES)[number];
+
+export const REQUEST_OUTCOMES = [
+  "ok",
+  "refused",
+  "error",
+  "fatal",
+  "skipped",
+] as const;
 
 /** The outcome of a run. `timeout` covers both an expired time limit and cancellation. */
 export type RunOutcome = "ok" | "error" | "timeout";
@@ -518,15 +532,36 @@ export const RECORD_OUTCOMES = [
 ] as const;
 export type RecordOutcome = (typeof RECORD_OUTCOMES)[number];
 
+/** What is known about a request's module, for metric labels. */
+export interface RequestedModule {
+  /** The field path of `module.from` until the XR's choice is permitted; null if the Input names no valid module. */
+  readonly source: ModuleSource | string | null;
+  /** Whether the XR chooses the module. */
+  readonly isTenant: boolean;
+}
+
+/** The cached results that replace a registry's response during an outage. */
+export const REGISTRY_FALLBACKS = [
+  "expected-digest",
+  "last-digest",
+  "access",
+] as const;
+
 /**
  * Metrics recorder. Label values are bounded and never contain a digest. They name a module only if
  * the operator opts in, or calls had to wait for it.
  */
 export interface Metrics {
-  requestEnded(outcome: RequestOutcome): void;
+  /** Records a request's outcome and duration, including every wait. */
+  requestEnded(
+    outcome: RequestOutcome,
+    seconds: number,
+    module: RequestedModule,
+  ): void;
   /** Records a module download or, for a Path source, the time to read and hash the file. */
   moduleFetched(source: Lowercase<ModuleSource["type"]>, seconds: number): void;
   tagResolved(source: TagResolutionSource): void;
+  registryFallbackUsed(cached: (typeof REGISTRY_FALLBACKS)[number]): void;
   blobLookedUp(event: CacheEvent): void;
   /** Records a lookup in the in-memory cache of compiled modules. */
   compiledLookedUp(event: "hit" | "miss"): void;
@@ -556,8 +591,8 @@ export interface Metrics {
   runEnded(
     outcome: RunOutcome,
     seconds: number,
-    source: ModuleSource,
-    memoryBytes: number,
+    module: RequestedModule,
+    usage: RunUsage,
   ): void;
   /** Records a wait. `holder` is the name of the group that held most of the resource. */
   waitedFor(resource: SharedResource, holder: string, seconds: number): void;

@@ -150,7 +150,9 @@ export function openRun(
     signal: AbortSignal,
   ): Promise<HttpResponse> {
     if (!takeToken(digest))
-      throw overBudget("this module exceeded its limit of requests per minute");
+      throw overBudget(
+        "this module exceeded its limit of requests per minute (--egress-rate-limit-per-minute)",
+      );
     const poolKey = { digest, addressFilter, origin: hop.target.url.origin };
     const response = await sendPooled(hop, body, poolKey, trace, signal);
     if (response !== null) return response;

@@ -286,6 +286,7 @@ async function runInSandbox(
   const runRequest: RunRequest = {
     bytes,
     limits: step.input.limits,
+    limitSources: step.input.limitSources,
     env,
     stepEnv: step.input.env,
     egress:

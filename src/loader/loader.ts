@@ -221,6 +221,7 @@ export function createLoader(
     timeouts,
     clock,
     logger,
+    metrics,
   });
   const ociParts = {
     images,

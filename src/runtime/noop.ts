@@ -13,6 +13,7 @@ export const silentLogger: Logger = {
 export const noMetrics: Metrics = {
   requestEnded: () => undefined,
   moduleFetched: () => undefined,
+  registryFallbackUsed: () => undefined,
   tagResolved: () => undefined,
   blobLookedUp: () => undefined,
   compiledLookedUp: () => undefined,

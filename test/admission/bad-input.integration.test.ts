@@ -161,7 +161,7 @@ describe("admission/bad-input", () => {
     {
       name: "loops in wasmfn_run",
       guest: "hostile/loop-run",
-      want: /limits\.timeout.*1000 ms/,
+      want: /limits\.timeout.*1s/,
     },
     {
       name: "returns an error",

@@ -29,6 +29,10 @@ const POLICY = "permit (principal, action, resource);";
 describe("admission/input", () => {
   it("admits a minimal Input, with the operator's ceilings as limits", () => {
     expect(admit(input({ module: PATH_MODULE }))).toEqual({
+      limitSources: {
+        timeout: "--module-timeout",
+        memory: "--module-memory-limit",
+      },
       apiVersion: "wasm.fn.crossplane.io/v1",
       deprecated: false,
       module: {

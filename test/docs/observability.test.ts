@@ -15,7 +15,9 @@ interface Panel {
   readonly id: number;
   readonly title: string;
   readonly description: string;
-  readonly type: "row" | "timeseries";
+  readonly type: "row" | "table" | "timeseries";
+  /** The panels of a collapsed row. */
+  readonly panels?: readonly Panel[];
   readonly gridPos: Readonly<Record<"h" | "w" | "x" | "y", number>>;
   readonly datasource: { readonly uid: string };
   readonly fieldConfig: { readonly defaults: { readonly unit: string } };
@@ -60,7 +62,7 @@ const rules = parse(
 ) as Rules;
 const metricsDoc = textOf("docs/metrics.md");
 
-const charts = dashboard.panels.filter(({ type }) => type !== "row");
+const charts = dashboard.panels.flatMap((panel) => panel.panels ?? [panel]);
 const alerts = rules.groups.flatMap((group) => group.rules);
 
 /** Labels that a scraper adds. */
@@ -188,7 +190,8 @@ describe("docs/observability/grafana-dashboard.json", () => {
       "datasource",
       "job",
     ]);
-    const ids = dashboard.panels.map(({ id }) => id);
+    expect(dashboard.templating.list[1]).toMatchObject({ includeAll: false, multi: false });
+    const ids = [...new Set([...dashboard.panels, ...charts])].map(({ id }) => id);
     expect(new Set(ids).size).toBe(ids.length);
   });
 
@@ -216,7 +219,7 @@ describe("docs/observability/grafana-dashboard.json", () => {
         // A legend can use only labels that the aggregation keeps, or that the scraper adds.
         const legend = [...legendFormat.matchAll(/\{\{(\w+)\}\}/g)];
         const named = legend.map(([, label]) => label);
-        const available = /\b(?:sum|min)\b/.test(expr) ? labels : targetLabels;
+        const available = /\b(?:sum|min|max)\b/.test(expr) ? labels : targetLabels;
         expect(available).toEqual(expect.arrayContaining(named));
         expect(legendFormat).not.toBe("");
       }
@@ -275,7 +278,7 @@ describe("charts/function-wasm/files/prometheus-alerts.yaml", () => {
 
   it("uses only labels in annotations that the alert's query keeps", () => {
     for (const { alert, expr, annotations } of alerts) {
-      const available = /\b(?:sum|min)\b/.test(expr)
+      const available = /\b(?:sum|min|max)\b/.test(expr)
         ? readPromql(expr).labels
         : targetLabels;
       const used = Object.values(annotations)

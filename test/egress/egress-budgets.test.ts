@@ -309,7 +309,7 @@ describe("egress/egress: budgets", () => {
           .send(buildRequest({ url: URL_ }), never),
       );
     const limited =
-      "sandbox.egress: this module exceeded its limit of requests per minute";
+      "sandbox.egress: this module exceeded its limit of requests per minute (--egress-rate-limit-per-minute)";
 
     expect([await send(), await send(), await send()]).toEqual([
       ...["end", "end", limited],

@@ -481,7 +481,7 @@ describe("engine/engine run", () => {
       expect(runs[0]?.memoryLimitBytes).toBe(want);
       runs[0]?.done(null, failed("memory"));
       expect((await refused).message).toContain(
-        `it ran out of memory, ${boundBy} is ${want} bytes: `,
+        `it ran out of memory, ${boundBy} is ${want / MiB}Mi: `,
       );
     },
   );

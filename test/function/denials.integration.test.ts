@@ -119,7 +119,7 @@ describe("function/denials", () => {
       feature: "memory",
       body: GROW_BY_1_GIB,
       code: "run-memory",
-      want: "limits.memory",
+      want: "--module-memory-limit is 512Mi",
     },
     {
       feature: "files",

@@ -162,6 +162,7 @@ export function recordingMetrics(): Metrics & { readonly counted: string[] } {
     memoryDenied: (reason, count) => counted.push(`denied ${reason} ${count}`),
     egressEnded: (outcome) => counted.push(`egress ${outcome}`),
     moduleFetched: (source) => counted.push(`fetched ${source}`),
+    registryFallbackUsed: (cached) => counted.push(`fallback ${cached}`),
     tagResolved: (source) => counted.push(`tag ${source}`),
     blobLookedUp: (event) => counted.push(`blob ${event}`),
     cacheSwept: (cache) => counted.push(`swept ${cache}`),

@@ -44,7 +44,7 @@ const [[, ...COLUMNS], , ...ROWS] = /### Withdraw trust\n.*?\n(\|.*?)\n\n/su
 /** The gauges for which the chart alerts when they are 0. */
 const ALERT_GAUGES = textOf(
   "charts/function-wasm/files/prometheus-alerts.yaml",
-).match(/\w+(?=\) == 0)/gu);
+).match(/\w+(?=\{.*\}\) == 0)/gu);
 
 function replaceFile(file, content) {
   if (content === null) return rmSync(file);

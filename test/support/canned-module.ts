@@ -63,3 +63,18 @@ export function echoWithoutMeta(): Promise<Uint8Array> {
         (i64.or (i64.shl (i64.add (local.get $skip) (i64.const 8)) (i64.const 32))
                 (i64.sub (i64.extend_i32_u (local.get $length)) (local.get $skip)))))`);
 }
+
+/** A module that grows to this size, or traps if it cannot, and then sleeps. */
+export function workload({ ms = 0, mebibytes = 1 }) {
+  return assembleText(`(module
+    (import "wasi_snapshot_preview1" "poll_oneoff" (func $poll (param i32 i32 i32 i32) (result i32)))
+    (memory (export "memory") 1)
+    (func (export "wasmfn_alloc") (param i32) (result i32) (i32.const 1024))
+    (func (export "wasmfn_run") (param i32 i32) (result i64)
+      (if (i32.lt_s (memory.grow (i32.const ${mebibytes * 16 - 1})) (i32.const 0)) (then unreachable))
+      ;; A subscription to the monotonic clock.
+      (i32.store (i32.const 16) (i32.const 1))
+      (i64.store (i32.const 24) (i64.const ${ms * 1e6}))
+      (drop (call $poll (i32.const 0) (i32.const 64) (i32.const 1) (i32.const 128)))
+      (i64.const 0)))`);
+}

@@ -14,6 +14,7 @@ export type Tool =
   | "oras"
   | "openssl"
   | "poetry"
+  | "prometheus"
   | "promtool"
   | "python3"
   | "rustc"
@@ -66,6 +67,7 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
   openssl: { args: ["version"], missing: "openssl is not installed" },
   poetry: { args: ["--version"], missing: "poetry is not installed" },
   uv: { args: ["--version"], missing: "uv is not installed" },
+  prometheus: { args: ["--version"], missing: "prometheus is not installed" },
   promtool: { args: ["--version"], missing: "promtool is not installed" },
   python3: {
     args: ["-c", "import pty"],

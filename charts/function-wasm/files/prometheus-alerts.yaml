@@ -1,36 +1,68 @@
 # Alert rules for Prometheus (`rule_files`); for the Prometheus operator, put `groups` under `spec` of a
-# PrometheusRule. The numbers are where to begin: a function that serves experiments may fail more often.
+# PrometheusRule. The chart replaces the job matcher with that of its own PodMonitor: do the same if you
+# have several installations. The thresholds are starting points.
 # Where a burst is normal, as in a rollout, `for` is longer than the range: a burst stays in the range
 # for its whole length.
 groups:
   - name: function-wasm
     rules:
       - alert: FunctionWasmAbsent
-        expr: absent(function_wasm_module_runs_in_flight)
+        expr: absent(function_wasm_module_runs_in_flight{job=~".+"})
         for: 10m
         labels:
           severity: critical
         annotations:
-          summary: No metrics of function-wasm
-          description: Prometheus has scraped no function-wasm for ten minutes. Composite resources whose Compositions use it are not reconciled.
+          summary: No metrics from function-wasm {{ $labels.job }}
+          description: Prometheus has scraped no pod for ten minutes. If none is running, the composite resources that use it are not reconciled.
           runbook: docs/metrics.md#functionwasmabsent
+
+      # `for` outlasts a cold start, during which calls fail until their module is compiled.
+      - alert: FunctionWasmModuleFails
+        expr: |
+          sum by (job, module) (rate(function_wasm_module_requests_by_module_total{job=~".+",owner="platform",outcome=~"error|fatal|refused"}[5m]))
+            / sum by (job, module) (rate(function_wasm_module_requests_by_module_total{job=~".+",owner="platform"}[5m])) > 0.5
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Module {{ $labels.module }} fails in {{ $labels.job }}
+          description: "{{ $value | humanizePercentage }} of the calls of {{ $labels.module }} end in a fatal result, so their composite resources are not reconciled."
+          runbook: docs/metrics.md#functionwasmmodulefails
+
+      # The second ratio applies only without --metrics-by-module, and includes tenants' calls.
+      - alert: FunctionWasmFatalResults
+        expr: |
+          (
+            sum by (job) (rate(function_wasm_module_requests_by_module_total{job=~".+",owner="platform",outcome="fatal"}[5m]))
+              / sum by (job) (rate(function_wasm_module_requests_by_module_total{job=~".+",owner="platform"}[5m]))
+            or
+            sum by (job) (rate(function_wasm_module_requests_total{job=~".+",outcome="fatal"}[5m]))
+              / sum by (job) (rate(function_wasm_module_requests_total{job=~".+"}[5m]))
+          ) > 1 / 3
+        for: 15m
+        labels:
+          severity: warning
+        annotations:
+          summary: Modules of {{ $labels.job }} return fatal results
+          description: "{{ $value | humanizePercentage }} of the calls end in a module's own fatal result."
+          runbook: docs/metrics.md#functionwasmfatalresults
 
       - alert: FunctionWasmRequestsFail
         expr: |
-          sum by (job) (rate(function_wasm_module_requests_total{outcome="error"}[5m]))
-            / sum by (job) (rate(function_wasm_module_requests_total[5m])) > 0.05
+          sum by (job) (rate(function_wasm_module_requests_total{job=~".+",outcome="error"}[5m]))
+            / sum by (job) (rate(function_wasm_module_requests_total{job=~".+"}[5m])) > 0.05
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: Requests of {{ $labels.job }} fail
-          description: "{{ $value | humanizePercentage }} of the requests got no answer from their module: it could not be had, or its run failed."
+          description: "{{ $value | humanizePercentage }} of the requests failed, because their module could not be loaded or its run failed."
           runbook: docs/metrics.md#functionwasmrequestsfail
 
       - alert: FunctionWasmRequestsRefused
         expr: |
-          sum by (job) (rate(function_wasm_module_requests_total{outcome="refused"}[10m]))
-            / sum by (job) (rate(function_wasm_module_requests_total[10m])) > 0.2
+          sum by (job) (rate(function_wasm_module_requests_total{job=~".+",outcome="refused"}[10m]))
+            / sum by (job) (rate(function_wasm_module_requests_total{job=~".+"}[10m])) > 0.2
         for: 30m
         labels:
           severity: info
@@ -41,30 +73,30 @@ groups:
 
       - alert: FunctionWasmRunsTimeOut
         expr: |
-          sum by (job) (rate(function_wasm_module_run_duration_seconds_count{outcome="timeout"}[5m]))
-            / sum by (job) (rate(function_wasm_module_run_duration_seconds_count[5m])) > 0.05
+          sum by (job) (rate(function_wasm_module_run_duration_seconds_count{job=~".+",outcome="timeout"}[5m]))
+            / sum by (job) (rate(function_wasm_module_run_duration_seconds_count{job=~".+"}[5m])) > 0.05
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: Runs of {{ $labels.job }} are cut
-          description: "{{ $value | humanizePercentage }} of the runs did not end in time."
+          summary: Runs of {{ $labels.job }} time out
+          description: "{{ $value | humanizePercentage }} of the runs exceeded their timeout or deadline."
           runbook: docs/metrics.md#functionwasmrunstimeout
 
       - alert: FunctionWasmRunsWait
         expr: |
           histogram_quantile(0.99,
-            sum by (job, le) (rate(function_wasm_module_queue_duration_seconds_bucket[5m]))) > 1
+            sum by (job, le) (rate(function_wasm_module_queue_duration_seconds_bucket{job=~".+"}[5m]))) > 1
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: Runs of {{ $labels.job }} wait for a slot or memory
-          description: One run in a hundred waits longer than {{ $value | humanizeDuration }}.
+          description: The 99th percentile of queue time is {{ $value | humanizeDuration }}.
           runbook: docs/metrics.md#functionwasmrunswait
 
       - alert: FunctionWasmRunMemoryExhausted
-        expr: sum by (job) (increase(function_wasm_module_memory_denials_total{reason="pool"}[15m])) > 0
+        expr: sum by (job) (increase(function_wasm_module_memory_denials_total{job=~".+",reason="pool"}[15m])) > 0
         for: 15m
         labels:
           severity: warning
@@ -74,7 +106,7 @@ groups:
           runbook: docs/metrics.md#functionwasmrunmemoryexhausted
 
       - alert: FunctionWasmTenantThrottled
-        expr: sum by (job, reason) (increase(function_wasm_throttled_total[5m])) > 0
+        expr: sum by (job, reason) (increase(function_wasm_throttled_total{job=~".+"}[5m])) > 0
         for: 15m
         labels:
           severity: warning
@@ -83,38 +115,41 @@ groups:
           description: "Calls have been refused for 15 minutes ({{ $labels.reason }}). The log names the tenant."
           runbook: docs/metrics.md#functionwasmtenantthrottled
 
+      # An older runtime exports only the second counter.
       - alert: FunctionWasmTagsUnanswered
-        expr: sum by (job) (rate(function_wasm_module_tag_resolutions_total{source="pointer"}[10m])) > 0
+        expr: |
+          sum by (job) (rate(function_wasm_registry_fallbacks_total{job=~".+"}[10m])) > 0
+            or sum by (job) (rate(function_wasm_module_tag_resolutions_total{job=~".+",source="pointer"}[10m])) > 0
         for: 30m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.job }} asks for tags in vain"
-          description: A registry has not answered for half an hour. Its tags lead to the digests they last had.
+          summary: "{{ $labels.job }} cannot reach a registry"
+          description: Cached modules still run, but nothing new can be pulled from that registry. Do not restart the pods.
           runbook: docs/metrics.md#functionwasmtagsunanswered
 
       - alert: FunctionWasmCacheTampered
-        expr: sum by (job) (increase(function_wasm_module_cache_events_total{cache="blob",event="stale"}[1h])) > 0
+        expr: sum by (job) (increase(function_wasm_module_cache_events_total{job=~".+",cache="blob",event="stale"}[1h])) > 0
         for: 1m
         labels:
           severity: warning
         annotations:
           summary: The cache of {{ $labels.job }} was damaged
-          description: "Files that were not what their names say: {{ $value | humanize }} in an hour. None of them was used."
+          description: "Files that did not match their digest: {{ $value | humanize }} in an hour. None of them was used."
           runbook: docs/metrics.md#functionwasmcachetampered
 
       - alert: FunctionWasmPolicyNotReloaded
-        expr: min by (job) (function_wasm_policy_last_reload_successful) == 0
+        expr: min by (job) (function_wasm_policy_last_reload_successful{job=~".+"}) == 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} cannot read its operator policy"
-          description: The operator policy was changed to something that cannot be used. The last good one is still in force.
+          description: The operator policy is invalid. Running pods keep the previous one, but new pods cannot start, so do not restart them. Check a fix with `function-wasm validate composition.yaml --sandbox-policy-file policy.cedar`.
           runbook: docs/metrics.md#functionwasmpolicynotreloaded
 
       - alert: FunctionWasmTrustNotReloaded
-        expr: min by (job, file) (function_wasm_trust_last_reload_successful) == 0
+        expr: min by (job, file) (function_wasm_trust_last_reload_successful{job=~".+"}) == 0
         for: 5m
         labels:
           severity: critical
@@ -124,57 +159,57 @@ groups:
           runbook: docs/metrics.md#functionwasmtrustnotreloaded
 
       - alert: FunctionWasmSignedManifestsRefused
-        expr: sum by (job, state) (function_wasm_signed_manifests{state=~"refused|unusable"}) > 0
+        expr: sum by (job, state) (function_wasm_signed_manifests{job=~".+",state=~"refused|unusable"}) > 0
         for: 5m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} has signed module manifests that are {{ $labels.state }}"
-          description: A module may be missing, or an old one still run. The log says which file it is, and why.
+          description: A module may be missing, or an old one may still run. The log says which file it is, and why.
           runbook: docs/metrics.md#functionwasmsignedmanifestsrefused
 
       - alert: FunctionWasmCertificatesNotReloaded
-        expr: min by (job) (function_wasm_certificate_last_reload_successful) == 0
+        expr: min by (job) (function_wasm_certificate_last_reload_successful{job=~".+"}) == 0
         for: 5m
         labels:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} cannot read its certificates"
-          description: The certificates were changed to a set that cannot be used. The last good one is still in use, until it expires.
+          description: The new certificates are invalid. Running pods keep the previous ones until they expire, but new pods cannot start.
           runbook: docs/metrics.md#functionwasmcertificatesnotreloaded
 
       - alert: FunctionWasmClientsRefused
         expr: |
           sum by (job, reason) (
-            increase(function_wasm_clients_refused_total{reason=~"untrusted|expired|not-for-clients|distrusts-us"}[10m])) > 0
+            increase(function_wasm_clients_refused_total{job=~".+",reason=~"untrusted|expired|not-for-clients|distrusts-us"}[10m])) > 0
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.job }} refuses clients"
-          description: "{{ $value | humanize }} connections in ten minutes failed over certificates ({{ $labels.reason }}). Where they are Crossplane's, no call gets here."
+          description: "{{ $value | humanize }} connections in ten minutes failed certificate verification ({{ $labels.reason }}). If the client is Crossplane, all of its calls fail."
           runbook: docs/metrics.md#functionwasmclientsrefused
 
       - alert: FunctionWasmEventLoopBlocked
         expr: |
-          nodejs_eventloop_lag_p99_seconds > 0.25
-            and on (job, instance) function_wasm_module_runs_in_flight
+          nodejs_eventloop_lag_p99_seconds{job=~".+"} > 0.25
+            and on (job, instance) function_wasm_module_runs_in_flight{job=~".+"}
         for: 10m
         labels:
           severity: warning
         annotations:
-          summary: "{{ $labels.instance }} is slow to read and answer"
-          description: The event loop is {{ $value | humanizeDuration }} late, or more, once in a hundred times.
+          summary: "{{ $labels.instance }} has high event loop lag"
+          description: The 99th percentile of event loop lag is {{ $value | humanizeDuration }}.
           runbook: docs/metrics.md#functionwasmeventloopblocked
 
       - alert: FunctionWasmFileDescriptorsExhausted
         expr: |
-          process_open_fds / process_max_fds > 0.8
-            and on (job, instance) function_wasm_module_runs_in_flight
+          process_open_fds{job=~".+"} / process_max_fds{job=~".+"} > 0.8
+            and on (job, instance) function_wasm_module_runs_in_flight{job=~".+"}
         for: 10m
         labels:
           severity: warning
         annotations:
           summary: "{{ $labels.instance }} runs out of file descriptors"
-          description: "{{ $value | humanizePercentage }} of the file descriptors it may have are open."
+          description: "{{ $value | humanizePercentage }} of the file descriptor limit is in use."
           runbook: docs/metrics.md#functionwasmfiledescriptorsexhausted

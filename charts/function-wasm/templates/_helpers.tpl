@@ -33,6 +33,11 @@ matchLabels:
   pkg.crossplane.io/function: {{ .name | quote }}
 {{- end }}
 
+{{/* The job label that the Prometheus operator gives to the PodMonitor's targets. */}}
+{{- define "function-wasm.job" -}}
+{{ .namespace }}/{{ .name }}
+{{- end }}
+
 {{/*
 The security contexts of the pod and of each container, as JSON. Neither is ever empty, because Crossplane
 replaces a missing one with its own, which has user 2000.

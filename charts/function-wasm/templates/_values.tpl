@@ -34,7 +34,7 @@ compiledCode: {}
 signedManifests: {}
 recording: { maxSize: 256 }
 serviceAccount: { create: true }
-monitoring: { alerts: true, labels: {} }
+monitoring: { alerts: true, byModule: true, labels: {}, dashboard: {} }
 networkPolicy: {}
 podDisruptionBudget: { maxUnavailable: 1 }
 openshift: {}

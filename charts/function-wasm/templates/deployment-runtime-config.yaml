@@ -180,6 +180,10 @@ spec:
                 - --record-dir=/cache/recorded
                 - --record-max-size={{ int $v.recording.maxSize }}
                 {{- end }}
+                {{- /* The flag would override the user's variable. */}}
+                {{- if and $v.monitoring.enabled $v.monitoring.byModule (not (contains "METRICS_BY_MODULE" (toJson $v.extraEnv))) }}
+                - --metrics-by-module
+                {{- end }}
                 {{- range $v.args }}
                 - {{ quote . }}
                 {{- end }}

@@ -1,8 +1,9 @@
 import type { Denial } from "../../common/denials.js";
-import type { Group } from "../../common/group.js";
+import { type Group, isTenant } from "../../common/group.js";
 import type {
   Clock,
   EnvVariable,
+  LimitSources,
   Logger,
   Metrics,
   ModuleSource,
@@ -29,6 +30,8 @@ import {
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
 import type { Slot } from "./slots.js";
 import { startTimer } from "../../common/request-scope.js";
+import { formatGoDuration } from "../../util/formats/duration.js";
+import { formatQuantity } from "../../util/formats/quantity.js";
 
 /**
  * How long a run may overrun its limit before the caller gets an error without waiting for the
@@ -41,6 +44,8 @@ export interface RunRequest {
   /** RunFunctionRequest bytes; not modified. */
   readonly bytes: Uint8Array;
   readonly limits: RunLimits;
+  /** By default, errors name the Input's fields. */
+  readonly limitSources?: LimitSources;
   /** The variables that were granted from credentials. They never enter a snapshot. */
   readonly env: readonly EnvVariable[];
   /** The step's literal variables, sorted by name. A snapshot may keep them. Default: none. */
@@ -87,10 +92,7 @@ export interface RunRequest {
 /** A run request with its effective memory limit. */
 export interface BoundedRunRequest extends RunRequest {
   /** The setting that determined `limits.memoryBytes`. */
-  readonly memoryBoundBy:
-    | "limits.memory"
-    | "--max-total-run-memory"
-    | "the limit under --memory-budget";
+  readonly memoryBoundBy: string;
   readonly maySnapshot: boolean;
   /** Returns the snapshot that was taken with `stepEnv`. Called when the run starts. */
   readonly findStepSnapshot?: (() => NativeModule | null) | undefined;
@@ -117,7 +119,7 @@ export function run(
   slot: Slot,
 ): Promise<Uint8Array> {
   const { native, runs, clock, metrics } = parts;
-  const { limits } = request;
+  const { group, limits, source } = request;
   const startedAtMs = clock.monotonicMs();
   const bounds: RunBounds = {
     timeoutMs: limits.timeoutMs,
@@ -157,13 +159,14 @@ export function run(
       const seconds = runMs / 1000;
       let reported: Promise<void> | undefined;
       try {
+        const usage = { computeMs, memoryBytes };
         metrics.runEnded(
           outcomeOf(report?.failure),
           seconds,
-          request.source,
-          memoryBytes,
+          { source, isTenant: group !== undefined && isTenant(group) },
+          usage,
         );
-        request.onUsage?.({ computeMs, memoryBytes });
+        request.onUsage?.(usage);
         if (report !== null) reported = applyReport(report, request, metrics);
       } finally {
         // The run keeps its slot while it logs, so that its share limits the log too.
@@ -338,7 +341,7 @@ function explain(
 ): string {
   switch (kind) {
     case "timeout":
-      return `it ran longer than limits.timeout allows: ${String(request.limits.timeoutMs)} ms of compute`;
+      return `it ran longer than ${request.limitSources?.timeout ?? "limits.timeout"} allows: ${formatGoDuration(request.limits.timeoutMs)}`;
     case "deadline":
       return "the request's deadline passed during the run: deadline exceeded";
     case "cancelled":
@@ -359,5 +362,5 @@ function explain(
 }
 
 function outOfMemory({ limits, memoryBoundBy }: BoundedRunRequest): string {
-  return `it ran out of memory, ${memoryBoundBy} is ${String(limits.memoryBytes)} bytes`;
+  return `it ran out of memory, ${memoryBoundBy} is ${formatQuantity(limits.memoryBytes)}`;
 }

@@ -157,7 +157,10 @@ function capMemory(
   const { limits } = request;
   const memoryBytes = maxRunBytes(options);
   if (limits.memoryBytes <= memoryBytes)
-    return { memoryBoundBy: "limits.memory", ...request };
+    return {
+      memoryBoundBy: request.limitSources?.memory ?? "limits.memory",
+      ...request,
+    };
   return {
     ...request,
     limits: { ...limits, memoryBytes },

@@ -1,9 +1,18 @@
-import { Counter, Gauge, Histogram, type Registry } from "prom-client";
+import {
+  Counter,
+  Gauge,
+  type Histogram,
+  type MetricValueWithName,
+  type Registry,
+} from "prom-client";
+
+/** Prometheus ignores samples that are older than this, so no scrape interval is longer. */
+const MAXIMUM_WINDOW_MS = 5 * 60_000;
 
 export interface MetricDefinition<L extends string> {
   readonly name: string;
   readonly help: string;
-  /** Label names. To bound cardinality, their values are constants or pass {@link seriesByName}. */
+  /** Label names. To bound cardinality, their values are constants or limited to {@link MAX_NAMES}. */
   readonly labels: readonly L[];
 }
 
@@ -14,7 +23,7 @@ export type SeriesLabels<L extends string> = Readonly<Record<L, string>>;
  * Returns factories for a registry's metrics. A factory registers a metric and returns a series
  * constructor. That constructor exposes one series and returns its update function.
  *
- * Counters and gauges are plain numbers that the registry collects at scrape time. prom-client
+ * All series are plain numbers that the registry collects at scrape time. prom-client
  * builds a key and validates every label on each update, which is too slow for the request path.
  */
 export function metricFactories(registry: Registry) {
@@ -59,27 +68,103 @@ export function metricFactories(registry: Registry) {
       };
     },
 
-    /** `buckets` are upper bounds in seconds. */
-    histogram<L extends string>(
-      { name, help, labels }: MetricDefinition<L>,
-      buckets: readonly number[],
-    ) {
-      const histogram = new Histogram<L>({
+    /**
+     * A gauge of the largest recent value. A value stays for at least {@link MAXIMUM_WINDOW_MS}, and
+     * until it has been scraped, so `max_over_time()` is exact with any number of scrapers.
+     */
+    recentMaximum<L extends string>({
+      name,
+      help,
+      labels,
+    }: MetricDefinition<L>) {
+      const series: (Series<L> & { previous: number })[] = [];
+      let hasWindowEnded = true;
+      new Gauge({
         name,
         help,
         labelNames: labels,
-        buckets: [...buckets],
         registers,
+        collect() {
+          if (hasWindowEnded) {
+            hasWindowEnded = false;
+            setTimeout(
+              () => (hasWindowEnded = true),
+              MAXIMUM_WINDOW_MS,
+            ).unref();
+            for (const one of series) {
+              one.previous = one.value;
+              one.value = 0;
+            }
+          }
+          for (const { labels, previous, value } of series)
+            this.set(labels, Math.max(previous, value));
+        },
       });
-      return (labels: SeriesLabels<L>): ((seconds: number) => void) => {
-        histogram.zero(labels);
-        const one = histogram.labels(labels);
-        return (seconds) => {
-          one.observe(seconds);
+      return (labels: SeriesLabels<L>): ((amount: number) => void) => {
+        const one = { labels, value: 0, previous: 0 };
+        series.push(one);
+        return (amount) => {
+          one.value = Math.max(one.value, amount);
+        };
+      };
+    },
+
+    /** `bounds` are the buckets' upper bounds, in ascending order. */
+    histogram<L extends string>(
+      { name, help }: MetricDefinition<L>,
+      bounds: readonly number[],
+    ) {
+      const series: HistogramSeries[] = [];
+      const get = () => ({
+        name,
+        help,
+        type: "histogram",
+        values: series.flatMap((one) => samplesOf(name, one)),
+      });
+      // prom-client's Histogram cannot be filled at scrape time. Its registry needs only these members.
+      registry.registerMetric({ name, get } as unknown as Histogram);
+      return (labels: SeriesLabels<L>): ((amount: number) => void) => {
+        const buckets = bounds.map((bound) => ({ bound, count: 0 }));
+        const one = { labels, buckets, sum: 0, count: 0 };
+        series.push(one);
+        return (amount) => {
+          one.sum += amount;
+          one.count += 1;
+          const bucket = buckets.find(({ bound }) => amount <= bound);
+          if (bucket !== undefined) bucket.count += 1;
         };
       };
     },
   };
+}
+
+interface HistogramSeries {
+  readonly labels: SeriesLabels<string>;
+  /** Not cumulative. */
+  readonly buckets: readonly { bound: number; count: number }[];
+  sum: number;
+  count: number;
+}
+
+function samplesOf(
+  name: string,
+  { buckets, count, labels, sum }: HistogramSeries,
+): MetricValueWithName<string>[] {
+  const metricName = `${name}_bucket`;
+  let cumulative = 0;
+  return [
+    ...buckets.map((bucket) => {
+      cumulative += bucket.count;
+      return {
+        metricName,
+        labels: { le: bucket.bound, ...labels },
+        value: cumulative,
+      };
+    }),
+    { metricName, labels: { le: "+Inf", ...labels }, value: count },
+    { metricName: `${name}_sum`, labels, value: sum },
+    { metricName: `${name}_count`, labels, value: count },
+  ];
 }
 
 /**
@@ -97,7 +182,7 @@ export function seriesOf<V, A extends unknown[]>(
 }
 
 /** Bounds label cardinality for the life of the process, because tenants can choose any number of names. */
-const MAX_NAMES = 100;
+export const MAX_NAMES = 100;
 
 /**
  * Like {@link seriesOf}, for names that are not known up front. A name's series appears with its first

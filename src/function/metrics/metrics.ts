@@ -4,6 +4,8 @@ import { FIELD_OF_TYPE } from "../../common/describe-source.js";
 import {
   type Metrics,
   RECORD_OUTCOMES,
+  REGISTRY_FALLBACKS,
+  REQUEST_OUTCOMES,
   SNAPSHOT_MISSES,
   THROTTLE_REASONS,
   UNCACHEABLE_REASONS,
@@ -60,7 +62,7 @@ const results = ["ok", "error"] as const;
 
 /**
  * Creates an independent set of metrics. All fixed series exist from the start. A gRPC method's
- * series appear when its service is added, and a module's when it first runs.
+ * series appear when its service is added, and a module's with its first request.
  * @param options per-module metrics are off by default
  */
 export function createMetrics(
@@ -99,6 +101,17 @@ function addOwnMetrics(
     help: "Requests handled, by outcome.",
     labels: ["outcome"],
   });
+  const countRequest = seriesOf(REQUEST_OUTCOMES, (outcome) =>
+    requests({ outcome }),
+  );
+  const recordLatency = make.histogram(
+    {
+      name: "function_wasm_module_request_duration_seconds",
+      help: "Duration of requests, including every wait.",
+      labels: [],
+    },
+    runBuckets,
+  )({});
   const runs = make.histogram(
     {
       name: "function_wasm_module_run_duration_seconds",
@@ -118,7 +131,7 @@ function addOwnMetrics(
     },
     MEMORY_BUCKETS,
   )({});
-  const moduleRan = addModuleMetrics(make, options);
+  const byModule = addModuleMetrics(make, options);
   const queue = make.histogram(
     {
       name: "function_wasm_module_queue_duration_seconds",
@@ -192,6 +205,11 @@ function addOwnMetrics(
     name: "function_wasm_module_tag_resolutions_total",
     help: "Tag resolutions, by source of the result.",
     labels: ["source"],
+  });
+  const fallbacks = make.counter({
+    name: "function_wasm_registry_fallbacks_total",
+    help: "Lookups that used the cache because the registry was unreachable, by what was cached.",
+    labels: ["cached"],
   });
   const cacheEvents = make.counter({
     name: "function_wasm_module_cache_events_total",
@@ -279,14 +297,15 @@ function addOwnMetrics(
       uncacheable({ reason }),
     ),
     responseCacheBytes: responseBytes({}),
-    requestEnded: seriesOf(
-      ["ok", "refused", "error", "fatal", "skipped"],
-      (outcome) => requests({ outcome }),
-    ),
-    runEnded(outcome, seconds, source, memoryBytes) {
+    requestEnded(outcome, seconds, module) {
+      countRequest(outcome);
+      recordLatency(seconds);
+      byModule?.requestEnded(outcome, seconds, module);
+    },
+    runEnded(outcome, seconds, module, usage) {
       runEnded(outcome, seconds);
-      runMemory(memoryBytes);
-      moduleRan(source, seconds, memoryBytes);
+      runMemory(usage.memoryBytes);
+      byModule?.runEnded(outcome, seconds, module, usage);
     },
     runQueued: queue({}),
     waitedFor: addQueueWaits(make),
@@ -315,6 +334,9 @@ function addOwnMetrics(
     ),
     tagResolved: seriesOf(["registry", "pointer", "cache"], (source) =>
       tags({ source }),
+    ),
+    registryFallbackUsed: seriesOf(REGISTRY_FALLBACKS, (cached) =>
+      fallbacks({ cached }),
     ),
     compiledLookedUp: seriesOf(["hit", "miss"], (event) =>
       cacheEvents({ cache: "compiled", event }),

@@ -59,7 +59,7 @@ const EXPLANATIONS: Record<Reason, string> = {
   "slow-load": `a module has been loading for more than ${SLOW_WAIT_MS / 1000} s, and ${MAX_WAITING} of its calls are already waiting; the load continues, and Crossplane will retry`,
   "slow-run": `its calls are queued for too long, and at least ${MAX_WAITING} of them are already running or waiting; Crossplane will retry`,
   timeouts:
-    "its runs keep timing out; deploy a module that finishes within limits.timeout, and Crossplane will retry",
+    "its runs keep timing out; deploy a module that finishes within the time limit, and Crossplane will retry",
 };
 
 /** One call of a tenant. It starts in the load phase. */

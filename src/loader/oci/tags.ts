@@ -394,8 +394,9 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
       );
     }
     metrics.tagResolved("cache");
+    metrics.registryFallbackUsed("expected-digest");
     if (logOnce.shouldLog(pointerKey(ref), expected)) {
-      logger.info(
+      logger.warn(
         {
           ...logFields,
           ref: pointerKey(ref),
@@ -451,6 +452,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
         `the tag resolved to ${digest} ${age} ago, which is not in the cache for this step`,
       );
     metrics.tagResolved("pointer");
+    metrics.registryFallbackUsed("last-digest");
     const outage = outageOf(key, digest, {
       ...logFields,
       ageMs,

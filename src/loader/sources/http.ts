@@ -20,7 +20,6 @@ import {
 } from "../cache/blobs.js";
 import {
   LoaderError,
-  type LoaderErrorCode,
   refuse,
   withModulePrefix,
   withDetail,
@@ -34,6 +33,7 @@ import { sniffStream } from "../transport/content-sniffing.js";
 import { MAX_MODULE_MANIFEST_BYTES } from "../limits.js";
 import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
 import { detachedScope } from "../../common/request-scope.js";
+import { formatQuantity } from "../../util/formats/quantity.js";
 
 /** A module source on a web server. */
 export type HttpSource = Extract<ModuleSource, { type: "HTTP" }>;
@@ -81,8 +81,8 @@ interface Target {
 interface SizeLimit {
   readonly maxBytes: number;
   readonly what: string;
-  /** The error code for a body that exceeds the limit. */
-  readonly code: LoaderErrorCode;
+  /** The flag that sets the limit, if any. */
+  readonly flag?: string;
 }
 
 /** A redirect target, or null if it is not a valid module URL. */
@@ -93,15 +93,14 @@ const MAX_REDIRECT_CHAINS = 1_000;
 const MANIFEST_LIMIT: SizeLimit = {
   maxBytes: MAX_MODULE_MANIFEST_BYTES,
   what: "its manifest",
-  code: "module-too-large",
 };
 
 export function createHttpModules(deps: HttpModulesDeps): HttpModules {
   const { send, proofs, blobs, manifests } = deps;
   const moduleLimit: SizeLimit = {
     maxBytes: deps.maxModuleBytes,
-    what: "the file, by --max-module-size,",
-    code: "module-too-large",
+    what: "the file",
+    flag: "--max-module-size",
   };
   /** The redirect chain of each verified download, keyed by digest and URL. */
   const hopsOf = new LRUCache<string, readonly Hop[]>({
@@ -231,14 +230,19 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
 /** Streams a response body, and throws if it exceeds the limit. */
 async function* readLimited(
   response: HttpResponse,
-  { code, maxBytes, what }: SizeLimit,
+  { flag, maxBytes, what }: SizeLimit,
 ): AsyncGenerator<Uint8Array, void, undefined> {
   try {
     yield* streamBounded(response, maxBytes, what);
   } catch (thrown) {
     const isTooLarge =
       thrown instanceof LoaderError && thrown.code === "answer-too-large";
-    throw isTooLarge ? refuse(code, thrown.message, thrown) : thrown;
+    if (!isTooLarge) throw thrown;
+    const reason =
+      flag === undefined
+        ? thrown.message
+        : `${what} is too large, ${flag} allows ${formatQuantity(maxBytes)}`;
+    throw refuse("module-too-large", reason, thrown);
   }
 }
 

@@ -80,3 +80,8 @@ function parseError(text: string, reason: string): DurationResult {
     message: `${quoted(text)} is not a Go duration such as 5s: ${reason}`,
   };
 }
+
+/** Formats milliseconds as an exact Go duration, such as `30s` or `250ms`. */
+export function formatGoDuration(ms: number): string {
+  return ms < 1000 ? `${ms}ms` : `${ms / 1000}s`;
+}

@@ -97,3 +97,11 @@ function parseError(text: string, reason: string): QuantityResult {
     message: `${quoted(text)} is not a Kubernetes quantity such as 128Mi: ${reason}`,
   };
 }
+
+/** Formats bytes as an exact quantity, such as `512Mi` or `100M`, or otherwise as `1001 bytes`. */
+export function formatQuantity(bytes: number): string {
+  const units = { Gi: 2 ** 30, Mi: 2 ** 20, G: 1e9, M: 1e6, Ki: 2 ** 10 };
+  for (const [suffix, size] of Object.entries(units))
+    if (bytes >= size && bytes % size === 0) return `${bytes / size}${suffix}`;
+  return `${bytes} bytes`;
+}

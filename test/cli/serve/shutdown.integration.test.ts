@@ -124,7 +124,7 @@ describe.concurrent("cli/serve/shutdown", () => {
     });
 
     expect(ending).toEqual([
-      expect.stringContaining("limits.timeout allows: 4000 ms"),
+      expect.stringContaining("limits.timeout allows: 4s"),
     ]);
     expect(code).toBe(0);
   });

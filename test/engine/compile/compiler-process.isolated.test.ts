@@ -144,7 +144,7 @@ describe("engine/compile/compiler-process check", () => {
     {
       name: "a module whose initial memory exceeds the run limit",
       module: '(module (memory (export "memory") 1025))',
-      want: /^its initial memory takes 67174400 bytes, more than .* of 67108864 bytes$/,
+      want: /^its initial memory takes 65600Ki, more than .* of 64Mi$/,
     },
     {
       name: "a file that is not WebAssembly",

@@ -197,7 +197,7 @@ describe("engine/compile/compiler with the real compiler", () => {
       expect(await limited().check(file)).toEqual({
         kind: "over-budget",
         text: expect.stringMatching(
-          /more than the 100 MiB .* a --max-total-compile-memory of 341,/u,
+          /more than the 100 MiB .* a --max-total-compile-memory of 651,/u,
         ),
       });
     });

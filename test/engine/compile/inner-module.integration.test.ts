@@ -121,7 +121,7 @@ describe.skipIf(missingTool("go"))("engine/compile/inner-module Go", () => {
     {
       name: "exceeds limits.memory",
       request: "allocate 100000000",
-      want: /limits.memory is 67108864 bytes/,
+      want: /limits.memory is 64Mi/,
     },
     { name: "sleeps", request: "sleep 5", want: /true$/ },
     {

@@ -33,7 +33,7 @@ import { assembleText } from "../../support/guests.js";
 
 const memoryBytes = 16 * MiB;
 const OUT_OF_MEMORY =
-  /^module Path module-\d+\.wasm failed: it ran out of memory, limits\.memory is 16777216 bytes: host memory for its HTTP requests, responses, streams and handles counts against the limit$/;
+  /^module Path module-\d+\.wasm failed: it ran out of memory, limits\.memory is 16Mi: host memory for its HTTP requests, responses, streams and handles counts against the limit$/;
 
 let engine: TestEngine;
 let client: Egress;

@@ -75,7 +75,7 @@ describe("engine/run/memory", () => {
 
     expect(error.code).toBe("run-memory");
     expect(error.message).toMatch(/limits\.memory/);
-    expect(error.message).toContain("65536");
+    expect(error.message).toContain("64Ki");
     lease.release();
   });
 
@@ -90,7 +90,7 @@ describe("engine/run/memory", () => {
     );
 
     expect(error.code).toBe("run-memory");
-    expect(error.message).toMatch(/limits\.memory is 2097152 bytes/);
+    expect(error.message).toMatch(/limits\.memory is 2Mi/);
     lease.release();
   });
 

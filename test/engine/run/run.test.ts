@@ -186,7 +186,7 @@ describe("engine/run/run failures", () => {
     {
       kind: "timeout",
       code: "run-timeout",
-      want: "it ran longer than limits.timeout allows: 1000 ms of compute",
+      want: "it ran longer than limits.timeout allows: 1s",
     },
     {
       kind: "deadline",
@@ -201,7 +201,7 @@ describe("engine/run/run failures", () => {
     {
       kind: "memory",
       code: "run-memory",
-      want: "it ran out of memory, limits.memory is 67108864 bytes: what happened",
+      want: "it ran out of memory, limits.memory is 64Mi: what happened",
     },
     { kind: "trap", code: "run-trap", want: "what happened" },
     {

@@ -151,7 +151,7 @@ describe("function/metrics/metrics-server", () => {
   ])("negotiates the format for $name", async ({ accept, want }) => {
     const { metrics, exposition } = createMetrics();
     const server = await serve({ exposition });
-    metrics.requestEnded("skipped");
+    metrics.requestEnded("skipped", 0.5, null);
 
     const reply = await send(server, accept === undefined ? {} : { accept });
 

@@ -37,6 +37,10 @@ const list: Readonly<Record<string, Listed>> = {
   function_wasm_module_run_duration_seconds: histogram(
     by("outcome", "ok", "error", "timeout"),
   ),
+  function_wasm_module_request_duration_seconds: histogram([{}]),
+  function_wasm_registry_fallbacks_total: counter(
+    by("cached", "expected-digest", "last-digest", "access"),
+  ),
   function_wasm_module_run_memory_bytes: histogram([{}]),
   function_wasm_module_queue_duration_seconds: histogram([{}]),
   function_wasm_queue_wait_seconds_total: counter(
@@ -223,11 +227,11 @@ describe("function/metrics/metrics", () => {
   it("records each event in its own series", async () => {
     const { metrics, exposition } = createMetrics();
 
-    metrics.requestEnded("ok");
-    metrics.requestEnded("ok");
-    metrics.requestEnded("refused");
-    metrics.runEnded("timeout", 0.25, null, 0);
-    metrics.runEnded("ok", 0.002, null, 0);
+    metrics.requestEnded("ok", 0.5, null);
+    metrics.requestEnded("ok", 0.5, null);
+    metrics.requestEnded("refused", 0.5, null);
+    metrics.runEnded("timeout", 0.25, null, { memoryBytes: 0 });
+    metrics.runEnded("ok", 0.002, null, { memoryBytes: 0 });
     metrics.runQueued(0);
     metrics.runsInFlight(3);
     metrics.runsInFlight(2);
@@ -255,6 +259,8 @@ describe("function/metrics/metrics", () => {
     expect(countedOf(await scrape(exposition))).toEqual([
       'module_requests_total{outcome="ok"} 2',
       'module_requests_total{outcome="refused"} 1',
+      "module_request_duration_seconds_sum{} 1.5",
+      "module_request_duration_seconds_count{} 3",
       'module_run_duration_seconds_sum{outcome="ok"} 0.002',
       'module_run_duration_seconds_count{outcome="ok"} 1',
       'module_run_duration_seconds_sum{outcome="timeout"} 0.25',
@@ -402,8 +408,8 @@ describe("function/metrics/metrics", () => {
 
   it("exposes the same values in both formats across concurrent scrapes", async () => {
     const { metrics, exposition } = createMetrics();
-    metrics.requestEnded("refused");
-    metrics.runEnded("ok", 1, null, 0);
+    metrics.requestEnded("refused", 0.5, null);
+    metrics.runEnded("ok", 1, null, { memoryBytes: 0 });
 
     const accepts = [undefined, "text/plain", undefined, "text/plain"];
     const pages = await Promise.all(accepts.map(exposition));
@@ -432,7 +438,7 @@ describe("function/metrics/metrics", () => {
     const one = createMetrics();
     const other = createMetrics();
 
-    one.metrics.requestEnded("ok");
+    one.metrics.requestEnded("ok", 0.5, null);
 
     expect(countedOf(await scrape(other.exposition))).toEqual([
       ...reloadGauges.map((name) => `${name}{} 1`),

@@ -1,9 +1,9 @@
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { createMetrics } from "../../../src/function/metrics/metrics.js";
 import type { ModuleSource } from "../../../src/common/ports.js";
 import { sourceParsers as parsers } from "../../support/source-parsers.js";
-import { readMetricsPage } from "../../support/metrics-page.js";
+import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 
 const METRIC = "function_wasm_module_run_duration_by_module_seconds";
 const DIGEST = `sha256:${"a".repeat(64)}`;
@@ -25,7 +25,7 @@ const file = (path: string): ModuleSource => ({
   ...{ type: "Path", path, manifestPath: null },
 });
 
-/** Records one run for each source, and returns the rendered metrics. */
+/** Records one run for each source, and returns the rendered metrics. Files named `hook…` are tenants'. */
 async function scrapeAfter(
   sources: readonly ModuleSource[],
   metricsByModule = true,
@@ -33,7 +33,13 @@ async function scrapeAfter(
   const { metrics, exposition } = createMetrics({
     ...{ metricsByModule, moduleDir: "/modules" },
   });
-  for (const source of sources) metrics.runEnded("ok", 0.5, source, 1000);
+  for (const source of sources)
+    metrics.runEnded(
+      "ok",
+      0.5,
+      { source, isTenant: /^hook/u.test(source.path) },
+      { computeMs: 500, memoryBytes: 1000 },
+    );
   return (await exposition(undefined)).body;
 }
 
@@ -84,6 +90,50 @@ describe("function/metrics/module-metrics", () => {
 
     expect(Object.keys(counts)).toHaveLength(101);
     expect(counts).toMatchObject({ "0.wasm": 2, "99.wasm": 1, other: 3 });
+  });
+
+  it("names a platform's module after any number of tenants' modules", async () => {
+    const hooks = Array.from({ length: 300 }, (_, n) => file(`hook-${n}.wasm`));
+
+    const page = await scrapeAfter([
+      ...hooks,
+      file("platform.wasm"),
+      file("other"),
+    ]);
+
+    expect(Object.keys(countsIn(page))).toHaveLength(102);
+    expect(countsIn(page)).toMatchObject({ "platform.wasm": 1, other: 201 });
+    expect(page.match(/module="platform.wasm"/gu)).toHaveLength(41);
+  });
+
+  it("keeps the longest run until it is scraped and for five minutes, and then drops it", async () => {
+    vi.useFakeTimers({ toFake: ["setTimeout"] });
+    onTestFinished(() => vi.useRealTimers());
+    const { metrics, exposition } = createMetrics({
+      metricsByModule: true,
+      moduleDir: null,
+    });
+    const run = (computeMs) =>
+      metrics.runEnded(
+        "ok",
+        9,
+        { source: file("m"), isTenant: false },
+        { computeMs, memoryBytes: 1 },
+      );
+    async function longestAfter(minutes) {
+      vi.advanceTimersByTime(minutes * 60_000);
+      const page = readMetricsPage((await exposition(undefined)).body);
+      return sampleOf(page, "function_wasm_module_run_duration_max_seconds", {
+        module: "m",
+      });
+    }
+
+    run(1_200);
+    run(30);
+    expect(await longestAfter(60)).toBe(1.2);
+    run(20);
+    expect(await longestAfter(4)).toBe(1.2);
+    expect(await longestAfter(1)).toBe(0.02);
   });
 
   it("escapes newlines in a label and truncates a long one", async () => {

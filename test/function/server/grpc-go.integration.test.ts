@@ -179,7 +179,7 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
       expect(result.code).toBe("OK");
       expect(
         readResponse(Buffer.from(result.responseHex, "hex")).fatal,
-      ).toMatch(/spin\.wasm.*limits\.timeout allows: 200 ms/);
+      ).toMatch(/spin\.wasm.*limits\.timeout allows: 200ms/);
       expect(result.elapsedUs).toBeGreaterThanOrEqual(200_000);
     });
 

@@ -525,6 +525,7 @@ describe("loader/cache/access-checks, through the loader", () => {
 
     test.advance(7 * DAY_MS - 60_000);
     expect(await load(test, source, OWNER)).toEqual(WASM);
+    expect(test.counted).toContain("fallback access");
     test.advance(60_000);
 
     await expect(load(test, source, OWNER)).rejects.toMatchObject({

@@ -531,7 +531,7 @@ describe("loader/oci/registry: layers", () => {
     {
       name: "a module above --max-module-size",
       layer: () => gzipSync(tar({ ...FN, data: Buffer.alloc(MIB + 1) })),
-      want: /"fn\.wasm" in the layer has 1048577 bytes, --max-module-size allows 1048576$/u,
+      want: /"fn\.wasm" in the layer has 1048577 bytes, --max-module-size allows 1Mi$/u,
     },
   ])("refuses $name without storing a module", async ({ layer, want }) => {
     const bytes = layer();
@@ -551,7 +551,7 @@ describe("loader/oci/registry: layers", () => {
 
     expect(error.code).toBe("module-too-large");
     expect(error.message).toContain(
-      `: its layer has ${WASM.length} bytes, --max-module-size allows ${WASM.length - 1}`,
+      `: its layer has ${WASM.length} bytes, --max-module-size allows ${WASM.length - 1} bytes`,
     );
     expect(count("GET blobs")).toBe(0);
   });

@@ -194,7 +194,7 @@ describe("loader/sources/http", () => {
           load(open({ maxModuleBytes }), at("/m?hunter2")),
         ).rejects.toMatchObject({
           code: "module-too-large",
-          message: `cannot resolve module: module HTTP ${server.url}/m: the file, by --max-module-size, is too large, expected at most ${maxModuleBytes} bytes`,
+          message: `cannot resolve module: module HTTP ${server.url}/m: the file is too large, --max-module-size allows ${maxModuleBytes} bytes`,
           detail: expect.stringContaining(`got ${got}`) as string,
         });
         expect(cachedFiles()).toEqual([]);

@@ -153,7 +153,7 @@ mod more_tests {
       );
 
     it.each([
-      ["--config={case: memory}", /limits.memory.* add memory to/u],
+      ["--config={case: memory}", /--module-memory-limit.* add memory to/u],
       ["--config={case: http}", /no egress is granted.* add http to/u],
       ["--config={case: large-file}", /64 MiB.* add files to/u],
       ["--config={case: many-files}", /1,024 files.* add files to/u],

@@ -31,12 +31,6 @@ interface Rules {
   }[];
 }
 
-interface Dashboard {
-  readonly panels: readonly {
-    readonly targets?: readonly { readonly expr: string }[];
-  }[];
-}
-
 /** Samples one minute apart, in promtool's notation: `first+step x times`. */
 type Series = Readonly<Record<string, string>>;
 
@@ -52,6 +46,7 @@ interface Firing {
 
 const RUN_SECONDS = "function_wasm_module_run_duration_seconds_count";
 const QUEUE_SECONDS = "function_wasm_module_queue_duration_seconds_bucket";
+const BY_MODULE = "function_wasm_module_requests_by_module_total";
 const MINUTES = 120;
 
 /** Series of a healthy server: it has traffic, and its failures stay below the alert thresholds. */
@@ -88,6 +83,26 @@ const firings: readonly Firing[] = [
     series: {},
     at: "10m",
     labels: { severity: "critical" },
+  },
+  {
+    alert: "FunctionWasmModuleFails",
+    series: {
+      [`${BY_MODULE}{job="fn",module="m",owner="platform",outcome="ok"}`]: `0+1x${MINUTES}`,
+      [`${BY_MODULE}{job="fn",module="m",owner="platform",outcome="fatal"}`]: `0+3x${MINUTES}`,
+    },
+    at: "16m",
+    labels: { severity: "warning", job: "fn", module: "m" },
+    value: "75%",
+  },
+  {
+    alert: "FunctionWasmFatalResults",
+    series: {
+      'function_wasm_module_requests_total{job="fn",outcome="ok"}': `0+50x${MINUTES}`,
+      'function_wasm_module_requests_total{job="fn",outcome="fatal"}': `0+50x${MINUTES}`,
+    },
+    at: "16m",
+    labels: { severity: "warning", job: "fn" },
+    value: "50%",
   },
   {
     alert: "FunctionWasmRequestsFail",
@@ -248,28 +263,11 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
     );
   });
 
-  it("accepts the dashboard's queries", () => {
-    const { panels } = JSON.parse(
-      readFileSync(dashboardFile, "utf8"),
-    ) as Dashboard;
-    const queries = panels.flatMap(({ targets = [] }) => targets);
-    const rules = queries.map(({ expr }, index) => ({
-      record: `query_${index}`,
-      expr: expr.replaceAll("$__rate_interval", "5m"),
-    }));
-
-    expect(queries.length).toBeGreaterThan(0);
-    expect(
-      promtool(
-        "check",
-        "rules",
-        writeYaml({ groups: [{ name: "all", rules }] }),
-      ),
-    ).toMatchObject({ code: 0 });
-  });
-
   it("accepts the /metrics output for a plain curl", async () => {
-    const { exposition } = createMetrics();
+    const { exposition } = createMetrics({
+      metricsByModule: true,
+      moduleDir: null,
+    });
     const { body } = await exposition("*/*");
 
     expect(promtoolWithStdin(body, "check", "metrics")).toEqual({

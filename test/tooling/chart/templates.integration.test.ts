@@ -209,9 +209,6 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
       maxUnavailable: 1,
       selector: SELECTOR,
     });
-    expect(find("PrometheusRule").spec).toEqual(
-      parse(textOf("charts/function-wasm/files/prometheus-alerts.yaml")),
-    );
   });
 
   it("closes the metrics port when metricsFrom is empty", () => {
@@ -433,18 +430,32 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
   it("packages the chart with the release's version and Function package reference", async () => {
     const dir = tempDir();
     const { version } = JSON.parse(textOf("package.json"));
+    const runbookBaseUrl = "https://git.example.org/function-wasm/blob/v1";
 
     await promisify(execFile)(
       process.execPath,
-      ["scripts/build-chart.mjs", "--package", PACKAGE, "--output", dir],
+      [
+        "scripts/build-chart.mjs",
+        "--package",
+        PACKAGE,
+        "--runbook-base-url",
+        runbookBaseUrl,
+        "--output",
+        dir,
+      ],
       { cwd: root },
     );
 
-    expect(template({}, join(dir, `function-wasm-${version}.tgz`))).toBe(
-      template({ package: PACKAGE }).replaceAll(
-        "function-wasm-0.0.0",
-        `function-wasm-${version}`,
+    expect(
+      template(
+        { monitoring: { enabled: true } },
+        join(dir, `function-wasm-${version}.tgz`),
       ),
+    ).toBe(
+      template({
+        package: PACKAGE,
+        monitoring: { enabled: true, runbookBaseUrl },
+      }).replaceAll("function-wasm-0.0.0", `function-wasm-${version}`),
     );
   });
 });

@@ -139,9 +139,19 @@ impl Bounds {
             return Ok(());
         }
         Err(invalid(format!(
-            "its initial {what} takes {bytes} bytes, more than the runtime's --module-memory-limit of {} bytes",
-            self.memory_limit_bytes
+            "its initial {what} takes {}, more than the runtime's --module-memory-limit of {}",
+            quantity(bytes),
+            quantity(self.memory_limit_bytes)
         )))
+    }
+}
+
+/// Formats a size exactly, and as a flag's value where possible.
+fn quantity(bytes: u64) -> String {
+    match bytes.trailing_zeros() {
+        20.. => format!("{}Mi", bytes >> 20),
+        10.. => format!("{}Ki", bytes >> 10),
+        _ => format!("{bytes} bytes"),
     }
 }
 

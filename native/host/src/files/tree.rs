@@ -17,7 +17,7 @@ const MAX_NODES: usize = 1_024;
 const MAX_NAME_BYTES: usize = 255;
 const MAX_PATH_BYTES: usize = 4_096;
 
-const TOO_MANY_BYTES: &str = "/tmp is full: it holds 64 MiB, and at most half of limits.memory";
+const TOO_MANY_BYTES: &str = "/tmp is full: it holds 64 MiB, and at most half of the memory limit";
 const TOO_MANY_NODES: &str = "/tmp is full: it holds 1,024 files and directories";
 
 type Result<T> = std::result::Result<T, ErrorCode>;

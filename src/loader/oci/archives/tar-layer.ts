@@ -1,5 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import { LoaderError, refuse } from "../../error.js";
+import { formatQuantity } from "../../../util/formats/quantity.js";
 import { type ByteReader, byteReader, rest } from "./byte-reader.js";
 import { gunzip } from "./gunzip.js";
 import { tarArchive, type TarEntry } from "./tar-archive.js";
@@ -126,7 +127,7 @@ function checkModule(entry: TarEntry, maxModuleBytes: number): void {
   if (entry.sizeBytes > maxModuleBytes) {
     throw refuse(
       "module-too-large",
-      `${name} in the layer has ${entry.sizeBytes} bytes, --max-module-size allows ${maxModuleBytes}`,
+      `${name} in the layer has ${entry.sizeBytes} bytes, --max-module-size allows ${formatQuantity(maxModuleBytes)}`,
     );
   }
 }

@@ -3,6 +3,7 @@ import type {
   Clock,
   Digest,
   Logger,
+  Metrics,
   RequestScope,
 } from "../../../common/ports.js";
 import {
@@ -107,6 +108,7 @@ export interface ImagesDependencies {
   readonly timeouts: Timeouts;
   readonly clock: Clock;
   readonly logger: Logger;
+  readonly metrics: Metrics;
 }
 
 export function createImages(parts: ImagesDependencies): Images {
@@ -295,6 +297,7 @@ export function createImages(parts: ImagesDependencies): Images {
           accessKey(access),
           clock.monotonicMs() + RECHECK_BACKOFF_MS,
         );
+        parts.metrics.registryFallbackUsed("access");
         logger.warn(
           { ...scope.logFields, digest, reason: textWithDetail(thrown) },
           "cannot re-verify access; using the earlier verification",

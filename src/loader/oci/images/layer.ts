@@ -2,6 +2,7 @@ import { MAX_MODULE_MANIFEST_BYTES } from "../../limits.js";
 import { quoted } from "../../../common/errors.js";
 import type { Digest } from "../../../common/ports.js";
 import { type LoaderError, refuse } from "../../error.js";
+import { formatQuantity } from "../../../util/formats/quantity.js";
 import type { Descriptor } from "./descriptor.js";
 import type { ImageManifest } from "./image-manifest.js";
 
@@ -93,7 +94,7 @@ export function checkLayerSize(
   if (sizeBytes <= maxModuleBytes) return;
   throw refuse(
     "module-too-large",
-    `its layer has ${sizeBytes} bytes, --max-module-size allows ${maxModuleBytes}`,
+    `its layer has ${sizeBytes} bytes, --max-module-size allows ${formatQuantity(maxModuleBytes)}`,
   );
 }
 

@@ -3,6 +3,7 @@ import { lstat, realpath } from "node:fs/promises";
 import { errnoOf, escaped } from "../../../common/errors.js";
 import type { ModuleFile, RequestScope } from "../../../common/ports.js";
 import { LoaderError, type LoaderErrorCode } from "../../error.js";
+import { formatQuantity } from "../../../util/formats/quantity.js";
 import { hashFile } from "../../store/hash-file.js";
 
 const MAX_SHOWN_CHARS = 1_000;
@@ -35,7 +36,7 @@ export async function statModuleFile(
   if (stats.size > maxModuleBytes) {
     throw refuse(
       "module-too-large",
-      `the file has ${String(stats.size)} bytes, --max-module-size allows ${maxModuleBytes}`,
+      `the file has ${String(stats.size)} bytes, --max-module-size allows ${formatQuantity(maxModuleBytes)}`,
     );
   }
   return { filePath, stats };

@@ -4,6 +4,7 @@ import { errnoOf, escaped } from "../../../common/errors.js";
 import type { Clock, ModuleFile, RequestScope } from "../../../common/ports.js";
 import { createDigestCache } from "./digest-cache.js";
 import { LoaderError, type LoaderErrorCode } from "../../error.js";
+import { formatQuantity } from "../../../util/formats/quantity.js";
 import { createPathCache } from "./path-cache.js";
 import type { FileDigests } from "../../store/file-digests.js";
 
@@ -155,7 +156,7 @@ function checkFile(
     throw refuse(
       "module-too-large",
       subject === "module Path"
-        ? `the file has ${String(stats.size)} bytes, --max-module-size allows ${String(maxBytes)}`
+        ? `the file has ${String(stats.size)} bytes, --max-module-size allows ${formatQuantity(maxBytes)}`
         : `the file has ${String(stats.size)} bytes, a module manifest may have ${String(maxBytes)}`,
     );
   }

@@ -297,7 +297,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
         input: { limits: { timeout: "3s" } },
       },
       code: 1,
-      want: [expect.stringMatching(/^fails: .* limits\.timeout .* 3000 ms/u)],
+      want: [expect.stringMatching(/^fails: .* limits\.timeout .* 3s/u)],
     },
     {
       name: "an Input that the local flags refuse as inconclusive",

@@ -513,7 +513,7 @@ requires:
       content: Buffer.alloc(1024 * 1024 + 1),
       argv: ["--max-module-size=1"],
       code: 1,
-      want: /1048577 bytes, --max-module-size allows 1048576$/,
+      want: /1048577 bytes, --max-module-size allows 1Mi$/,
     },
     {
       name: "a missing file",

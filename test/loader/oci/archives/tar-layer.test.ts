@@ -218,7 +218,7 @@ describe("loader/oci/archives/tar-layer", () => {
         name: "a module above --max-module-size",
         layer: tar({ name: "fn.wasm", data: Buffer.alloc(MIB + 1) }),
         code: "module-too-large",
-        want: '"fn.wasm" in the layer has 1048577 bytes, --max-module-size allows 1048576',
+        want: '"fn.wasm" in the layer has 1048577 bytes, --max-module-size allows 1Mi',
       },
       {
         name: "a header that declares almost 8 GiB",

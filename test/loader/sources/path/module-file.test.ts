@@ -54,7 +54,7 @@ describe("loader/sources/path/module-file", () => {
       name: "a file that is too large",
       make: (file: string) => writeFileSync(file, "123456789"),
       code: "module-too-large",
-      want: "the file has 9 bytes, --max-module-size allows 8",
+      want: "the file has 9 bytes, --max-module-size allows 8 bytes",
     },
   ])("refuses $name", async ({ make, code, want }) => {
     make(path.join(dir, "fn.wasm"));

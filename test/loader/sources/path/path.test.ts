@@ -287,13 +287,13 @@ describe("loader/sources/path/path", () => {
         name: "a file one byte too large",
         modulePath: "large",
         code: "module-too-large",
-        want: "the file has 1001 bytes, --max-module-size allows 1000",
+        want: "the file has 1001 bytes, --max-module-size allows 1000 bytes",
       },
       {
         name: "a 1 TiB file",
         modulePath: "huge",
         code: "module-too-large",
-        want: "the file has 1099511627776 bytes, --max-module-size allows 1000",
+        want: "the file has 1099511627776 bytes, --max-module-size allows 1000 bytes",
       },
       {
         name: "a symbolic link loop",
