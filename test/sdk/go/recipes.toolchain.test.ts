@@ -54,6 +54,9 @@ func (*Function) RunFunction(ctx context.Context, req *fnv1.RunFunctionRequest) 
 	if err != nil {
 		return nil, err
 	}
+	if xr.Resource.GetNamespace() == "offline" {
+		return rsp, nil
+	}
 	${recipe("go", "rsp.Requirements")}
 	${recipe("go", "GetCredentials")}
 	response.Normalf(rsp, "owner=%s classes=%d tokenLength=%d", namespace.GetLabels()["owner"], len(classes), len(token))
@@ -165,15 +168,16 @@ describe.skipIf(missingTool("go"))("the migration recipes in Go", () => {
     );
     expect(report).toContain("1 of 1 the same");
 
-    // The module has no warm-up request. The printed command saves one, without a secret.
-    const [saveWarmUp] = /module run .* --save-request warmup\.json/u.exec(
-      report,
-    );
-    const saved = await run(
-      `${CLI} ${saveWarmUp} >/dev/null 2>&1; cat warmup.json`,
-    );
-    expect(JSON.parse(saved)).toHaveProperty("observed.composite.resource");
-    expect(saved).not.toContain("credentials");
+    // The printed command saves a warm-up request, but not one that a server would discard.
+    expect(report).toContain("an XR that succeeds without credentials");
+    const [save] = /module run .* --save-request warmup\.json/u.exec(report);
+    expect(await run(`${CLI} ${save}`, 1)).toContain("nothing was saved");
+    const metadata = { name: "shop", namespace: "offline" };
+    fn.write({ "offline.yaml": { ...RECIPE_FILES["xr.yaml"], metadata } });
+    const offline = save
+      .replace("xr.yaml", "offline.yaml")
+      .replace("team-a", "offline");
+    expect(await run(`${CLI} ${offline}`)).toContain("saved the request");
 
     // `render` reuses the compiled code of the comparison.
     expect(await expectReads(run)).toContain("account=123456789012");

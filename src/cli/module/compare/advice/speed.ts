@@ -43,16 +43,19 @@ export function warmUpAdvice(
 ): Advice {
   const directory = dirname(file);
   const project = basename(directory) === "out" ? dirname(directory) : ".";
+  const needsGrants = operatorPolicyFor(manifest) !== null;
   const words = [
     `function-wasm module run ${shellWord(file)}`,
     ...requestFlags(sample, compareContext, options),
     ...envFlags(options.env ?? [], manifest),
-    // A warm-up has no grants either.
-    ...(operatorPolicyFor(manifest) === null ? [] : ["--no-manifest"]),
+    ...(needsGrants ? ["--no-manifest"] : []),
     `--save-request ${shellWord(join(project, WARM_UP_FILE))}`,
   ];
+  const condition = needsGrants
+    ? ", if you have an XR that succeeds without credentials, files and HTTP requests"
+    : "";
   return {
-    text: "a warm-up request can make this Go module faster. Save one, read it, because it is published with the module, and build again:",
+    text: `a warm-up request can make this Go module faster${condition}. Save one, read it, because it is published with the module, and build again:`,
     lines: [words.join(" ")],
   };
 }
