@@ -137,3 +137,6 @@ func allocate(sizes []string) string {
 	runtime.ReadMemStats(&after)
 	return strconv.Itoa(int(after.NumGC-before.NumGC)) + " after " + strconv.Itoa(int(before.NumForcedGC))
 }
+
+// This guest uses none of the libraries that the adapter warms up.
+func warmUpLibraries() {}
