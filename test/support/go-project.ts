@@ -56,7 +56,8 @@ export async function buildSandboxGuest(dir: string): Promise<string> {
   cpSync(join(root, "test/guests/go-sandbox"), dir, { recursive: true });
   const adapter = readdirSync(join(TEMPLATE, "wasmfn"))
     .filter(
-      (name) => name.endsWith("_wasip1.go") && !/^(?:host|logger)_/u.test(name),
+      (name) =>
+        name.endsWith("_wasip1.go") && !/^(?:host|logger|warm_up)_/u.test(name),
     )
     .map((name) => `wasmfn/${name}`);
   for (const path of ["build", ...BUILD_FILES, ...adapter])

@@ -53,3 +53,5 @@ func wasmfnRun(request *byte, size uint32) uint64 {
 	response := field(0x1a, "\x08\x03"+field(0x12, Respond(unsafe.String(request, size))))
 	return uint64(uintptr(unsafe.Pointer(unsafe.StringData(response))))<<32 | uint64(len(response))
 }
+
+func warmUpLibraries() {}
