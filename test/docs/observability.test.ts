@@ -190,8 +190,13 @@ describe("docs/observability/grafana-dashboard.json", () => {
       "datasource",
       "job",
     ]);
-    expect(dashboard.templating.list[1]).toMatchObject({ includeAll: false, multi: false });
-    const ids = [...new Set([...dashboard.panels, ...charts])].map(({ id }) => id);
+    expect(dashboard.templating.list[1]).toMatchObject({
+      includeAll: false,
+      multi: false,
+    });
+    const ids = [...new Set([...dashboard.panels, ...charts])].map(
+      ({ id }) => id,
+    );
     expect(new Set(ids).size).toBe(ids.length);
   });
 
@@ -219,7 +224,9 @@ describe("docs/observability/grafana-dashboard.json", () => {
         // A legend can use only labels that the aggregation keeps, or that the scraper adds.
         const legend = [...legendFormat.matchAll(/\{\{(\w+)\}\}/g)];
         const named = legend.map(([, label]) => label);
-        const available = /\b(?:sum|min|max)\b/.test(expr) ? labels : targetLabels;
+        const available = /\b(?:sum|min|max)\b/.test(expr)
+          ? labels
+          : targetLabels;
         expect(available).toEqual(expect.arrayContaining(named));
         expect(legendFormat).not.toBe("");
       }
