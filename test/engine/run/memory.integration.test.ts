@@ -48,7 +48,7 @@ describe("engine/run/memory", () => {
     {
       name: "initial memory",
       guest: "hostile/memory-too-large",
-      want: /initial memory.*4294967296/,
+      want: /initial memory.*4096Mi/,
     },
     {
       name: "initial table",
