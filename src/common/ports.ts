@@ -552,7 +552,7 @@ export const REGISTRY_FALLBACKS = [
  * the operator opts in, or calls had to wait for it.
  */
 export interface Metrics {
-  /** Records a request's outcome and duration, including every wait. */
+  /** Records a request's outcome and latency, including pulls, compiles and queue time. */
   requestEnded(
     outcome: RequestOutcome,
     seconds: number,

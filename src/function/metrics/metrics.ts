@@ -107,7 +107,7 @@ function addOwnMetrics(
   const recordLatency = make.histogram(
     {
       name: "function_wasm_module_request_duration_seconds",
-      help: "Duration of requests, including every wait.",
+      help: "Request latency, including pulls, compiles and queue time.",
       labels: [],
     },
     runBuckets,

@@ -97,7 +97,7 @@ function registerMetrics(make: Factories): (module: string) => ModuleSeries {
   const latency = make.histogram(
     {
       name: "function_wasm_module_request_duration_by_module_seconds",
-      help: "Duration of requests, including every wait, by module.",
+      help: "Request latency, including pulls, compiles and queue time, by module.",
       labels: ["module"],
     },
     REQUEST_BUCKETS,
