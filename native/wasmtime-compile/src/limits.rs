@@ -9,6 +9,7 @@ const NICENESS: i32 = 10;
 /// Makes the out-of-memory killer choose the compiler before the server, whose score a kubelet sets to
 /// up to 999. Since Kubernetes 1.28 on cgroup v2, it then kills the whole container anyway, unless the
 /// node sets `singleProcessOOMKill`. [`limit_memory`] is what protects the server.
+#[cfg(target_os = "linux")]
 const OOM_SCORE: &str = "1000";
 /// Between the signal that says that the CPU time is over and the one that nothing survives. That
 /// one would look like the out-of-memory killer's.
