@@ -52,7 +52,7 @@ const rules = [
   ...Object.entries(mayImport).map(([folder, others]) => ({
     name: `${folder}-imports-lower-layers-only`,
     comment:
-      "Pass the value in as an argument. Shared types go to src/common/ports.ts.",
+      "Pass the value in as an argument. Shared types go to src/common/ports/.",
     from: { path: `^src/${folder}/` },
     to: {
       path: "^src/",

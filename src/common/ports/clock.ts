@@ -1,0 +1,5 @@
+/** Milliseconds, as from `Date.now()` (`nowMs`) and `performance.now()` (`monotonicMs`). */
+export interface Clock {
+  nowMs(): number;
+  monotonicMs(): number;
+}
