@@ -120,7 +120,12 @@ export default defineConfig(
       ],
       "@typescript-eslint/switch-exhaustiveness-check": "error",
       eqeqeq: "error",
-      "no-restricted-syntax": ["error", noCrashSignals, noDefaultExport],
+      "no-restricted-syntax": [
+        "error",
+        noCrashSignals,
+        noDefaultExport,
+        noLiteralSpread,
+      ],
     },
   },
   {
@@ -134,6 +139,7 @@ export default defineConfig(
         noCrashSignals,
         noDefaultExport,
         noElapsedTimeBound,
+        noLiteralSpread,
         noTestRetry,
       ],
     },
@@ -147,12 +153,6 @@ export default defineConfig(
         ...["fetch", "WebSocket", "EventSource", "XMLHttpRequest"].map(
           (name) => ({ name, message: useTheClient }),
         ),
-      ],
-      "no-restricted-syntax": [
-        "error",
-        noCrashSignals,
-        noDefaultExport,
-        noLiteralSpread,
       ],
     },
   },

@@ -70,7 +70,13 @@ export async function pushModule(
   flags: readonly string[] = [],
 ): Promise<Uint8Array> {
   const { stdout } = await promisify(execFile)(process.execPath, [
-    ...[PROGRAM, "module", "push", file, target, "--no-manifest", ...flags],
+    PROGRAM,
+    "module",
+    "push",
+    file,
+    target,
+    "--no-manifest",
+    ...flags,
   ]);
   return runFunctionRequest({
     modulePath: file,

@@ -51,8 +51,14 @@ await runScript(
       const { error, status } = spawnSync(
         "helm",
         [
-          ...["package", chart, "--destination", output],
-          ...["--version", version, "--app-version", version],
+          "package",
+          chart,
+          "--destination",
+          output,
+          "--version",
+          version,
+          "--app-version",
+          version,
         ],
         { stdio: "inherit" },
       );

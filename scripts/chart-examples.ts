@@ -19,7 +19,9 @@ for (const name of [
   const rendered = execFileSync(
     "helm",
     [
-      ...["template", "function-wasm", join(root, "charts/function-wasm")],
+      "template",
+      "function-wasm",
+      join(root, "charts/function-wasm"),
       "--namespace=crossplane-system",
       "--set=package=registry.example.org/function-wasm:v0.1.0",
       "--set=monitoring.enabled=true",

@@ -50,8 +50,14 @@ function install(file, prefix) {
   const { status, error } = spawnSync(
     "npm",
     [
-      ...["install", "--global", "--offline", "--prefix", prefix],
-      ...["--cache", path.join(prefix, "cache"), file],
+      "install",
+      "--global",
+      "--offline",
+      "--prefix",
+      prefix,
+      "--cache",
+      path.join(prefix, "cache"),
+      file,
     ],
     { stdio: ["ignore", "ignore", "inherit"] },
   );

@@ -69,7 +69,8 @@ function signingsOfV3(): Record<string, Sign> {
   run("cosign", "signing-config", "create", "--out", "none.json");
   const bundle = ["--signing-config", "none.json"];
   const sigTag = [
-    ...["--new-bundle-format=false", "--use-signing-config=false"],
+    "--new-bundle-format=false",
+    "--use-signing-config=false",
     "--tlog-upload=false",
   ];
   const sign = (key: string, flags: readonly string[]) => (ref: string) =>
@@ -108,13 +109,25 @@ function signingsOfV2(version: string): Record<string, Sign> {
     "v2-rsa": sign("rsa"),
     "v2-p256-referrer": sign("p256", ...REFERRER),
     "v2-p256-options": sign(
-      ...["p256", "--recursive", "--record-creation-timestamp"],
-      ...["--annotations", "team=a", "--sign-container-identity", "a.test/b"],
+      "p256",
+      "--recursive",
+      "--record-creation-timestamp",
+      "--annotations",
+      "team=a",
+      "--sign-container-identity",
+      "a.test/b",
     ),
     "v2-p256-certificate"(ref) {
       run(
-        ...["openssl", "req", "-x509", "-key", "p256.pem"],
-        ...["-subj", "/CN=signer", "-out", "signer.crt"],
+        "openssl",
+        "req",
+        "-x509",
+        "-key",
+        "p256.pem",
+        "-subj",
+        "/CN=signer",
+        "-out",
+        "signer.crt",
       );
       sign("p256", "--certificate", "signer.crt")(ref);
     },
@@ -131,7 +144,11 @@ function signingsOfV2(version: string): Record<string, Sign> {
 function verify(name: string, digest: string): void {
   const key = /p256|p384|rsa/u.exec(name)?.[0] ?? "";
   run(
-    ...["cosign", "verify", "--key", `${key}.pub`, "--allow-http-registry"],
+    "cosign",
+    "verify",
+    "--key",
+    `${key}.pub`,
+    "--allow-http-registry",
     "--insecure-ignore-tlog",
     ...(name.endsWith("referrer") ? ["--experimental-oci11"] : []),
     `${registry.authority}/${name}@${digest}`,
@@ -145,8 +162,14 @@ function cosign(
   flags: readonly string[],
 ): void {
   run(
-    ...["cosign", what, "--key", `${key}.key`, "--allow-http-registry"],
-    ...["--yes", ...flags, ref],
+    "cosign",
+    what,
+    "--key",
+    `${key}.key`,
+    "--allow-http-registry",
+    "--yes",
+    ...flags,
+    ref,
   );
 }
 
@@ -162,8 +185,12 @@ function makeKeys(): ReadonlyMap<string, string> {
     const pem = privateKey.export({ type: "pkcs8", format: "pem" });
     writeFileSync(join(dir, `${name}.pem`), pem);
     run(
-      ...["cosign", "import-key-pair", "--key", `${name}.pem`],
-      ...["--output-key-prefix", name],
+      "cosign",
+      "import-key-pair",
+      "--key",
+      `${name}.pem`,
+      "--output-key-prefix",
+      name,
     );
     const spki = publicKey.export({ type: "spki", format: "pem" });
     publicKeys.set(name, spki.toString());

@@ -28,9 +28,16 @@ export const presence: Case = {
     const { paths, keysFile, inboxDir } = await writeManifests(dir);
     const open = () =>
       openPresence({
-        ...{ coordinate: "bench", reservedAliases: [], keysFile, inboxDir },
-        ...{ stateDir: join(dir, "state"), writes: true, moduleDir: null },
-        ...{ parsers, logger: silentLogger, onStates: () => undefined },
+        coordinate: "bench",
+        reservedAliases: [],
+        keysFile,
+        inboxDir,
+        stateDir: join(dir, "state"),
+        writes: true,
+        moduleDir: null,
+        parsers,
+        logger: silentLogger,
+        onStates: () => undefined,
       });
     // The first open writes the state records.
     (await open()).close();
@@ -109,14 +116,17 @@ function timeNode(argv: readonly string[]): number {
 
 function timeGate(host: Awaited<ReturnType<typeof openPresence>>): number {
   const gate = createGate({
-    ...{ presence: host, audit: null },
+    presence: host,
+    audit: null,
     onDecided: () => undefined,
   });
   const ref = parsers.parseReference("ghcr.io/example/module-7:v1");
   if (ref.kind === "error") throw new Error(ref.message);
   const source: ModuleSource = {
-    ...{ type: "OCI", ref: ref.value },
-    ...{ expectedDigest: null, credentials: null },
+    type: "OCI",
+    ref: ref.value,
+    expectedDigest: null,
+    credentials: null,
   };
   const calls = 100_000;
   const startedAtMs = performance.now();
@@ -154,7 +164,10 @@ function manifest(number: number) {
   const address = `oci://ghcr.io/example/${name}`;
   return {
     schema: "codefly/module-manifest/v1",
-    ...{ binding: name, alias: name, kind: "module", generation: 1 },
+    binding: name,
+    alias: name,
+    kind: "module",
+    generation: 1,
     host: { coordinate: "bench", domain: "bench" },
     release: { publisher: "bench", name, version: "1.0.0" },
     workloads: [{ service: "run", container: "run" }],

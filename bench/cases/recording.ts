@@ -123,11 +123,16 @@ async function throughput(
         const results = await bench.client.load({
           targets: ORDER.map((name, at) => ({
             name: `${name}-${at}`,
-            ...{ address: addresses[name], method: "v1" },
+            address: addresses[name],
+            method: "v1",
             requestFile: request,
           })),
-          ...{ rounds: 1, roundCalls, warmupCalls: 200 },
-          ...{ concurrency: 64, deadlineMs: 10_000, maxDurationMs: 60_000 },
+          rounds: 1,
+          roundCalls,
+          warmupCalls: 200,
+          concurrency: 64,
+          deadlineMs: 10_000,
+          maxDurationMs: 60_000,
         });
         rounds.push(roundOf(requireAllOk(results)));
       }

@@ -32,7 +32,8 @@ export const signatures: Case = {
       await writeFile(keyFile, signed.publicKey);
       const start = (name: string, ...flags: readonly string[]) =>
         startFunction({
-          ...{ moduleDir: bench.moduleDir, flags },
+          moduleDir: bench.moduleDir,
+          flags,
           cacheDir: join(bench.workDir, `signatures-${name}`),
         });
       const results = await withServers(
@@ -40,12 +41,17 @@ export const signatures: Case = {
         (servers) =>
           bench.client.load({
             targets: servers.map(({ address }, index) => ({
-              ...{ name: `server-${index}`, address, method: "v1" },
+              name: `server-${index}`,
+              address,
+              method: "v1",
               requestFile: file,
             })),
             rounds: bench.quick ? 500 : 5_000,
-            ...{ roundCalls: 1, warmupCalls: 500, concurrency: 1 },
-            ...{ deadlineMs: 30_000, maxDurationMs: 180_000 },
+            roundCalls: 1,
+            warmupCalls: 500,
+            concurrency: 1,
+            deadlineMs: 30_000,
+            maxDurationMs: 180_000,
           }),
       );
       const [resultUs = NaN, baselineUs = NaN] = requireAllOk(results).map(
@@ -58,7 +64,9 @@ export const signatures: Case = {
           baseline: `unsigned ${formatUs(baselineUs)}`,
           comparison: formatRatio(resultUs / baselineUs),
           target: checkTarget(resultUs / baselineUs, {
-            ...{ kind: "at-most", limit: 1.05, unit: "× unsigned" },
+            kind: "at-most",
+            limit: 1.05,
+            unit: "× unsigned",
           }),
         },
       ];

@@ -44,7 +44,10 @@ export async function unpackImage(image: Image, tree: string): Promise<void> {
     const options = ["--extract", "--preserve-permissions", "--numeric-owner"];
     await promisify(execFile)("tar", [
       ...options,
-      ...["--file", file, "--directory", tree],
+      "--file",
+      file,
+      "--directory",
+      tree,
     ]);
     await rm(file);
   }
@@ -111,8 +114,16 @@ async function startContainer(options: ContainerOptions): Promise<Container> {
   const child = spawn(
     "/usr/bin/unshare",
     [
-      ...["--mount", "--propagation", "private", "--"],
-      ...["/bin/sh", "-c", script, "sh", ...settings.Entrypoint, ...args],
+      "--mount",
+      "--propagation",
+      "private",
+      "--",
+      "/bin/sh",
+      "-c",
+      script,
+      "sh",
+      ...settings.Entrypoint,
+      ...args,
     ],
     {
       stdio: ["ignore", "ignore", "pipe"],

@@ -26,7 +26,13 @@ const SOURCE_FOLDERS = [...EXAMPLES.map((name) => `examples/${name}`), "sdk"];
 
 /** The folders that builds and tests create. */
 const BUILT = new Set([
-  ...["out", "node_modules", "target", ".venv", "build", "gen", "__pycache__"],
+  "out",
+  "node_modules",
+  "target",
+  ".venv",
+  "build",
+  "gen",
+  "__pycache__",
 ]);
 
 /**

@@ -49,8 +49,14 @@ function crates(root) {
   const { error, status, stdout, stderr } = spawnSync(
     "cargo",
     [
-      ...["tree", "--locked", "--workspace", "--manifest-path", manifest],
-      ...["--edges=normal,no-proc-macro", "--prefix=none", "--format={p}|{l}|"],
+      "tree",
+      "--locked",
+      "--workspace",
+      "--manifest-path",
+      manifest,
+      "--edges=normal,no-proc-macro",
+      "--prefix=none",
+      "--format={p}|{l}|",
     ],
     { encoding: "utf8" },
   );

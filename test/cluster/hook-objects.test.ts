@@ -157,7 +157,12 @@ describe("the admission policy", () => {
     // With another field manager, Crossplane would first patch the decoy.
     kubectl(
       [
-        ...["apply", "--server-side", "--as", TENANT, "-f", "-"],
+        "apply",
+        "--server-side",
+        "--as",
+        TENANT,
+        "-f",
+        "-",
         "--field-manager=apiextensions.crossplane.io/composed",
       ],
       decoy,

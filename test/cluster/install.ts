@@ -185,13 +185,21 @@ function publishPackage({ registry, insecureHost }: Options): string {
   run(process.execPath, ["scripts/build-image.mjs", "--output", image]);
   run(process.execPath, [
     "scripts/build-xpkg.mjs",
-    ...["--image", image, "--oci-layout", layout],
-    ...["--output", inWorkspace("function-wasm.xpkg")],
+    "--image",
+    image,
+    "--oci-layout",
+    layout,
+    "--output",
+    inWorkspace("function-wasm.xpkg"),
   ]);
   run("skopeo", [
-    ...["copy", "--all", "--digestfile", digest],
+    "copy",
+    "--all",
+    "--digestfile",
+    digest,
     `--dest-tls-verify=${String(insecureHost === undefined)}`,
-    ...[`oci:${layout}`, `docker://${ref}`],
+    `oci:${layout}`,
+    `docker://${ref}`,
   ]);
   return `${ref}@${readFileSync(digest, "utf8")}`;
 }

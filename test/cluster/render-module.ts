@@ -30,7 +30,8 @@ const REQUIREMENTS = {
   resources: {
     missing: { ...configMap, namespace: NAMESPACE, matchName: "missing" },
     labelled: {
-      ...{ ...configMap, namespace: NAMESPACE },
+      ...configMap,
+      namespace: NAMESPACE,
       matchLabels: { labels: { role: "settings" } },
     },
   },

@@ -34,7 +34,9 @@ const SERVER_FIELDS = [
   "status",
 ];
 const SECRET = {
-  ...{ apiVersion: "v1", kind: "Secret", type: "Opaque" },
+  apiVersion: "v1",
+  kind: "Secret",
+  type: "Opaque",
   metadata: { namespace: NAMESPACE, name: "given" },
   stringData: { key: "value" },
 };
@@ -50,7 +52,8 @@ function pipelineOf(module: "reporter" | "operation-reporter") {
   return [
     { ...stepOf(module), step: "first" },
     {
-      ...{ ...stepOf(module), step: "second" },
+      ...stepOf(module),
+      step: "second",
       requirements: { requiredResources: [given] },
     },
   ];
@@ -78,11 +81,15 @@ function definitionsOf(kind: string, scope: string) {
       kind: "CompositeResourceDefinition",
       metadata: { name: `${name}s.${group}` },
       spec: {
-        ...{ group, scope, names: { kind, plural: `${name}s` } },
+        group,
+        scope,
+        names: { kind, plural: `${name}s` },
         defaultCompositionRevisionSelector: { matchLabels: { a: "b" } },
         versions: [
           {
-            ...{ name: version, served: true, referenceable: true },
+            name: version,
+            served: true,
+            referenceable: true,
             schema: { openAPIV3Schema },
           },
         ],
@@ -94,7 +101,8 @@ function definitionsOf(kind: string, scope: string) {
       metadata: { name, labels: { a: "b" } },
       spec: {
         compositeTypeRef: { apiVersion: API_VERSION, kind },
-        ...{ mode: "Pipeline", pipeline: pipelineOf("reporter") },
+        mode: "Pipeline",
+        pipeline: pipelineOf("reporter"),
         ...(isLegacy && { writeConnectionSecretsToNamespace: NAMESPACE }),
       },
     },
@@ -126,8 +134,12 @@ function builtByRender(...args: string[]) {
   const stdout = run(
     process.execPath,
     [
-      ...["dist/main.js", "render", ...args, "-r"],
-      ...["-e", save("required", existing)],
+      "dist/main.js",
+      "render",
+      ...args,
+      "-r",
+      "-e",
+      save("required", existing),
       ...(insecureHost ? ["--insecure-registry", insecureHost] : []),
     ],
     { env: { ...process.env, XDG_CACHE_HOME: inWorkspace("cache") } },
@@ -169,7 +181,9 @@ function withoutOwnContext([first, ...rest]) {
 beforeAll(() => {
   createNamespace(NAMESPACE);
   const settings = (name: string) => ({
-    ...{ apiVersion: "v1", kind: "ConfigMap", data: { name } },
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    data: { name },
     metadata: { namespace: NAMESPACE, name, labels: { role: "settings" } },
   });
   create(settings("b"), settings("a"), SECRET);
@@ -185,7 +199,9 @@ describe.each([
     const { composition, xrd } = definitionsOf(kind, scope);
     const named = (name: string) =>
       labelled({
-        ...{ apiVersion: API_VERSION, kind, spec: { absent: null } },
+        apiVersion: API_VERSION,
+        kind,
+        spec: { absent: null },
         metadata: {
           name,
           ...(scope === "Namespaced" && { namespace: NAMESPACE }),
@@ -195,8 +211,11 @@ describe.each([
     const stored = () => exported(kind, "compared", "-n", NAMESPACE);
     const render = (object: object, ...flags: string[]) =>
       builtByRender(
-        ...[save("xr", object), save("composition", composition)],
-        ...["--xrd", save("xrd", xrd), ...flags],
+        save("xr", object),
+        save("composition", composition),
+        "--xrd",
+        save("xrd", xrd),
+        ...flags,
       );
 
     beforeAll(() => {
@@ -261,7 +280,8 @@ it("render and Crossplane send equal requests for an Operation", async ({
   skip,
 }) => {
   const operation = {
-    ...{ apiVersion: "ops.crossplane.io/v1alpha1", kind: "Operation" },
+    apiVersion: "ops.crossplane.io/v1alpha1",
+    kind: "Operation",
     metadata: { name: "function-wasm-test-render" },
     spec: { mode: "Pipeline", pipeline: pipelineOf("operation-reporter") },
   };

@@ -100,7 +100,8 @@ describe("restarts", () => {
     const { apiVersion, kind, module } = input;
     define("RestartedApp", "Namespaced", [
       {
-        ...{ step, functionRef },
+        step,
+        functionRef,
         input: { apiVersion, kind, module, configFrom: "spec.script" },
       },
     ]);

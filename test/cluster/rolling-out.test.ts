@@ -122,21 +122,17 @@ function fetchAndCompare() {
   const { stdout, stderr } = spawnSync(
     process.execPath,
     [
-      ...[
-        `${root}/dist/main.js`,
-        "module",
-        "compare",
-        "sizes-v1/sizes.wasm",
-        "sizes-v2/sizes.wasm",
-      ],
-      ...[
-        "--requests",
-        "recorded.jsonl",
-        "--live-xrs",
-        "xrs.yaml",
-        "--output",
-        "json",
-      ],
+      `${root}/dist/main.js`,
+      "module",
+      "compare",
+      "sizes-v1/sizes.wasm",
+      "sizes-v2/sizes.wasm",
+      "--requests",
+      "recorded.jsonl",
+      "--live-xrs",
+      "xrs.yaml",
+      "--output",
+      "json",
     ],
     {
       cwd: inWorkspace(),
@@ -158,11 +154,9 @@ beforeAll(async () => {
   createNamespace(NAMESPACE);
   create(
     ...NAMES.map((name) => ({
-      ...{
-        apiVersion: API_VERSION,
-        kind: "XBucket",
-        metadata: { name, namespace: NAMESPACE },
-      },
+      apiVersion: API_VERSION,
+      kind: "XBucket",
+      metadata: { name, namespace: NAMESPACE },
       spec: {
         script: { engine: usesPostgres(name) ? "postgres" : "mysql" },
         crossplane: selecting("stable"),

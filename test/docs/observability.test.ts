@@ -78,7 +78,7 @@ const startupCounters = [
 let families: readonly MetricFamily[];
 beforeAll(async () => {
   const { grpc, exposition } = createMetrics({
-    ...{ metricsByModule: true, moduleDir: null },
+    metricsByModule: true, moduleDir: null,
   });
   for (const name of serviceNames) grpc.addService(rawServiceDefinition(name));
   families = readMetricsPage((await exposition(undefined)).body);

@@ -62,7 +62,8 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         dockerConfigFor(registry.authority),
       );
       program = await programs.start([
-        ...["--registry-ca", `${registry.authority}=${registry.caFile ?? ""}`],
+        "--registry-ca",
+        `${registry.authority}=${registry.caFile ?? ""}`,
       ]);
     });
     afterAll(async () => {

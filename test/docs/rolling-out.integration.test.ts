@@ -71,7 +71,8 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
       );
       const recordDir = at("pod/cache/recorded");
       const server = await startFunction({
-        ...{ moduleDir: at("pod"), cacheDir: at("pod/cache/modules") },
+        moduleDir: at("pod"),
+        cacheDir: at("pod/cache/modules"),
         flags: [
           "--record-dir",
           recordDir,

@@ -312,7 +312,9 @@ describe("egress/egress: budgets", () => {
       "sandbox.egress: this module exceeded its limit of requests per minute (--egress-rate-limit-per-minute)";
 
     expect([await send(), await send(), await send()]).toEqual([
-      ...["end", "end", limited],
+      "end",
+      "end",
+      limited,
     ]);
     expect(await send(other)).toBe("end");
     nowMs = 999;
@@ -322,7 +324,9 @@ describe("egress/egress: budgets", () => {
     expect(await send()).toBe(limited);
     nowMs = 1_000_000;
     expect([await send(), await send(), await send()]).toEqual([
-      ...["end", "end", limited],
+      "end",
+      "end",
+      limited,
     ]);
   });
 

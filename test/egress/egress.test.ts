@@ -17,7 +17,12 @@ describe("egress/egress", () => {
     const rig = await rigs.http(async (request, response) => {
       const { headers, method, url } = request;
       response.writeHead(201, [
-        ...["X-One", "caf\u00e9", "X-One", "two", "Keep-Alive", "timeout=5"],
+        "X-One",
+        "caf\u00e9",
+        "X-One",
+        "two",
+        "Keep-Alive",
+        "timeout=5",
       ]);
       response.end(
         JSON.stringify({ method, url, headers, body: await bodyOf(request) }),

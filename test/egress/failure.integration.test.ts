@@ -177,7 +177,8 @@ describe("egress/failure", () => {
     const { fatal } = await report(
       await component(servers.denied),
       2,
-      ...["--context", `found=${secret}`],
+      "--context",
+      `found=${secret}`,
     );
 
     expect(fatal).toBe(

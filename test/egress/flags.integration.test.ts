@@ -56,8 +56,10 @@ describe("egress/flags", () => {
     );
     writeFileSync(at("policy.cedar"), POLICY);
     flags = [
-      ...["--sandbox-policy-file", at("policy.cedar")],
-      ...["--egress-proxy", `http://me:hunter2@${proxy.authority}`],
+      "--sandbox-policy-file",
+      at("policy.cedar"),
+      "--egress-proxy",
+      `http://me:hunter2@${proxy.authority}`,
     ];
   });
   afterAll(() => Promise.all([proxy.stop(), servers.close()]));

@@ -57,8 +57,10 @@ describe("egress/request-limit", () => {
   function start(...flags: string[]): Promise<Program> {
     return programs.start([
       ...CHART_DEFAULTS,
-      ...["--module-dir", programs.dir()],
-      ...["--sandbox-policy-file", at("policy.cedar")],
+      "--module-dir",
+      programs.dir(),
+      "--sandbox-policy-file",
+      at("policy.cedar"),
       ...flags,
     ]);
   }

@@ -317,8 +317,13 @@ describe("engine/engine run", () => {
     await running;
 
     expect(counted).toEqual([
-      ...["compiled miss", "loaded 1", "artifact hit"],
-      ...["queued 0", "running 1", "run ok 0.03", "running 0"],
+      "compiled miss",
+      "loaded 1",
+      "artifact hit",
+      "queued 0",
+      "running 1",
+      "run ok 0.03",
+      "running 0",
     ]);
   });
 

@@ -14,17 +14,17 @@ const required = vi.hoisted(() => ({
 vi.mock("node:module", () => ({ createRequire: () => required.load }));
 
 describe("engine/native nativeError", () => {
-  it.each([
-    ...(["invalid", "absent", "stale", "unmappable"] as const),
-    ...(["io", "internal"] as const),
-  ])("parses the code %s", (code) => {
-    const error = new Error(`[${code}] expected this, got [io] that`);
+  it.each(["invalid", "absent", "stale", "unmappable", "io", "internal"])(
+    "parses the code %s",
+    (code) => {
+      const error = new Error(`[${code}] expected this, got [io] that`);
 
-    expect(nativeError(error)).toEqual({
-      code,
-      text: "expected this, got [io] that",
-    });
-  });
+      expect(nativeError(error)).toEqual({
+        code,
+        text: "expected this, got [io] that",
+      });
+    },
+  );
 
   it.each([
     {

@@ -52,7 +52,9 @@ describe("engine/toolchains", { timeout: TIMEOUT_MS }, () => {
   describe.skipIf(missingTool("go"))("Go", () => {
     it("uses embedded time zone data, and gets ENOENT for a missing file", async () => {
       const module = await build("go", "go", [
-        ...["build", "-buildmode=c-shared", "-tags=timetzdata"],
+        "build",
+        "-buildmode=c-shared",
+        "-tags=timetzdata",
       ]);
 
       expect(messages(await engine.call(module))).toEqual([
@@ -62,7 +64,8 @@ describe("engine/toolchains", { timeout: TIMEOUT_MS }, () => {
 
     it("sends an HTTP request with wasmfn.http", async () => {
       const module = await build("go-http", "go", [
-        ...["build", "-buildmode=c-shared"],
+        "build",
+        "-buildmode=c-shared",
       ]);
       const rig = await rigs.http(echo, {});
 
@@ -91,7 +94,11 @@ describe("engine/toolchains", { timeout: TIMEOUT_MS }, () => {
 
   it.skipIf(missingTool("clang"))("runs a program in C", async () => {
     const module = await build("c", "clang", [
-      ...["--target=wasm32-wasi", "-Os", "-Wall", "-Werror", "program.c"],
+      "--target=wasm32-wasi",
+      "-Os",
+      "-Wall",
+      "-Werror",
+      "program.c",
     ]);
 
     expect(messages(await engine.call(module))).toEqual([

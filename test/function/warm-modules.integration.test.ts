@@ -38,7 +38,8 @@ describe("function/warm-modules", () => {
 
   async function start(...modules: readonly string[]): Promise<Program> {
     return await programs.start([
-      ...["--module-dir", moduleDir],
+      "--module-dir",
+      moduleDir,
       ...modules.flatMap((module) => ["--warm-modules", module]),
     ]);
   }
@@ -110,7 +111,8 @@ describe("function/warm-modules", () => {
     async ({ entry, want }) => {
       const good = `ghcr.io/example/greeter@${DIGEST}`;
       const { code, stderr } = await programs.startExpectingExit([
-        ...["--warm-modules", `${good},${entry}`],
+        "--warm-modules",
+        `${good},${entry}`,
       ]);
 
       expect(code).toBe(2);

@@ -117,7 +117,8 @@ describe("function/warm-modules", () => {
 
   it("applies the operator's signature requirement", async () => {
     const signature = {
-      ...{ key: "k", location: "l" },
+      key: "k",
+      location: "l",
       trusts: () => Promise.resolve(false),
     };
     const { warm, contexts } = setUp({ signature });

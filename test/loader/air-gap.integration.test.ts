@@ -69,21 +69,26 @@ describe.skipIf(isSkipped)("loader/air-gap", () => {
     if (module === undefined) throw new Error(`no fixture ${fixture}`);
     await publishSigned(outside.authority, repository, module);
     await run(
-      ...[process.execPath, PROGRAM, "module", "compile"],
-      ...[
-        `${via}/${repository}@${module.subject}`,
-        "--compiled-code-key",
-        "code.pem",
-      ],
+      process.execPath,
+      PROGRAM,
+      "module",
+      "compile",
+      `${via}/${repository}@${module.subject}`,
+      "--compiled-code-key",
+      "code.pem",
     );
     return module.subject;
   }
 
   async function serve(ref: string, ...flags: string[]) {
     const program = await programs.start([
-      ...["--cosign-key", at("cosign.pub")],
-      ...["--compiled-code-public-key", at("code.pub")],
-      ...["--cache-dir", at(crypto.randomUUID()), ...flags],
+      "--cosign-key",
+      at("cosign.pub"),
+      "--compiled-code-public-key",
+      at("code.pub"),
+      "--cache-dir",
+      at(crypto.randomUUID()),
+      ...flags,
     ]);
     const { messages } = await program.call({
       module: { type: "OCI", oci: { ref } },
@@ -128,10 +133,8 @@ describe.skipIf(isSkipped)("loader/air-gap", () => {
       expect(
         await serve(
           `${source}@${digest}`,
-          ...[
-            "--registry-mirror",
-            `${outside.authority}=${inside.authority}/mirror`,
-          ],
+          "--registry-mirror",
+          `${outside.authority}=${inside.authority}/mirror`,
           "--registry-mirror-only",
         ),
       ).toEqual(COMPLETE);
@@ -142,13 +145,18 @@ describe.skipIf(isSkipped)("loader/air-gap", () => {
     const digest = await publish("p256", "synced");
 
     await run(
-      ...["skopeo", "sync", "--all", "--src", "docker", "--dest", "docker"],
-      ...[
-        "--src-tls-verify=false",
-        "--dest-tls-verify=false",
-        "--insecure-policy",
-      ],
-      ...[`${outside.authority}/synced`, inside.authority],
+      "skopeo",
+      "sync",
+      "--all",
+      "--src",
+      "docker",
+      "--dest",
+      "docker",
+      "--src-tls-verify=false",
+      "--dest-tls-verify=false",
+      "--insecure-policy",
+      `${outside.authority}/synced`,
+      inside.authority,
     );
 
     expect(await serve(`${inside.authority}/synced@${digest}`)).toEqual(
@@ -160,8 +168,12 @@ describe.skipIf(isSkipped)("loader/air-gap", () => {
     const digest = await publish("p256", "bare");
 
     await run(
-      ...["oras", "cp", "--from-plain-http", "--to-plain-http"],
-      ...[`${outside.authority}/bare:v1`, `${inside.authority}/bare:v1`],
+      "oras",
+      "cp",
+      "--from-plain-http",
+      "--to-plain-http",
+      `${outside.authority}/bare:v1`,
+      `${inside.authority}/bare:v1`,
     );
 
     const { messages } = await serve(`${inside.authority}/bare@${digest}`);

@@ -44,8 +44,10 @@ describe("loader/resource-usage", () => {
       () => null,
     );
     return await programs.start([
-      ...["--module-dir", moduleDir],
-      ...["--artifact-key-file", keyFile],
+      "--module-dir",
+      moduleDir,
+      "--artifact-key-file",
+      keyFile,
       ...flags,
     ]);
   }

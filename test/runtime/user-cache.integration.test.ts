@@ -39,10 +39,7 @@ describe("runtime/user-cache", () => {
   /** Starts a server, calls it once, and returns its log messages. */
   async function serveOnce(env: NodeJS.ProcessEnv = {}) {
     const { child, stderr } = start(
-      [
-        ...["serve", "--insecure", "--address", "127.0.0.1:0"],
-        ...["--module-dir", dir],
-      ],
+      ["serve", "--insecure", "--address", "127.0.0.1:0", "--module-dir", dir],
       env,
     );
     const lines = () =>
@@ -79,7 +76,7 @@ describe("runtime/user-cache", () => {
     expect(before).toHaveLength(1);
 
     expect(await run("module", "run", at("hello.wasm"))).toMatchObject({
-      ...{ code: 0 },
+      code: 0,
     });
     expect(compiled()).toEqual(before);
     const { messages } = await serveOnce();
@@ -128,7 +125,8 @@ describe("runtime/user-cache", () => {
     expect(messages).not.toContain("compiled");
     const here = expect.stringMatching(/^127\.0\.0\.1:/u) as string;
     expect(listening).toMatchObject({
-      ...{ metricsAddress: here, healthAddress: here },
+      metricsAddress: here,
+      healthAddress: here,
     });
   });
 

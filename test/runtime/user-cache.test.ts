@@ -43,7 +43,8 @@ describe("runtime/user-cache", () => {
     put(nameOf("d"), 10);
 
     await cache.close({
-      ...{ ...NOTHING, compiledDir },
+      ...NOTHING,
+      compiledDir,
       usedSince: () => [`sha256:${"a".repeat(64)}`],
     });
 

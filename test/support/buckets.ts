@@ -32,13 +32,13 @@ export function withBuckets(workspace) {
         }) => {
           const hash = createHash("sha256").update(readFileSync(at(module)));
           return JSON.stringify({
-            ...{
-              kind: "RecordedRequest",
-              version: 1,
-              time: TIME,
-              outcome: "ok",
-            },
-            ...{ resource: `XBucket/${name}`, leftOut: [], ...about },
+            kind: "RecordedRequest",
+            version: 1,
+            time: TIME,
+            outcome: "ok",
+            resource: `XBucket/${name}`,
+            leftOut: [],
+            ...about,
             module: {
               type: "Path",
               location: module,

@@ -86,8 +86,12 @@ export async function renderExample(
   return await run(process.execPath, [
     PROGRAM,
     "render",
-    ...[xrFile, composition, "--timeout", "3m"],
-    ...["--target", target],
+    xrFile,
+    composition,
+    "--timeout",
+    "3m",
+    "--target",
+    target,
     ...(options.observed === undefined
       ? []
       : ["--observed-resources", options.observed]),

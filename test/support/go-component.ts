@@ -45,7 +45,9 @@ async function adapter(): Promise<Uint8Array> {
   const { stdout } = await run(
     "cargo",
     [
-      ...["metadata", "--locked", "--format-version=1"],
+      "metadata",
+      "--locked",
+      "--format-version=1",
       `--filter-platform=${host}`,
       `--manifest-path=${join(root, "native/Cargo.toml")}`,
     ],

@@ -60,8 +60,18 @@ export function hugeFunction(sizeBytes: number): Uint8Array {
 export function hugeInitializer(blocks: number): Uint8Array {
   // Each block may call `wasmfn_alloc`, and keeps the result.
   const block = Uint8Array.of(
-    ...[op.block, op.emptyBlock, op.localGet, 0, op.br_if, 0],
-    ...[...i32Const(1), op.call, 0, op.localSet, 0, op.end],
+    op.block,
+    op.emptyBlock,
+    op.localGet,
+    0,
+    op.br_if,
+    0,
+    ...i32Const(1),
+    op.call,
+    0,
+    op.localSet,
+    0,
+    op.end,
   );
   const code = Buffer.alloc(blocks * block.length, block);
   return assembleCoreModule({ extraFunctions: [{ locals: 1, code }] });
@@ -80,9 +90,11 @@ export function compileBomb(locals: number, loops: number): Uint8Array {
     const local = leb128(index);
     parts.push(
       concat([
-        ...[Uint8Array.of(op.localGet), local],
-        ...[Uint8Array.of(...i32Const(1), op.i32Add)],
-        ...[Uint8Array.of(op.localSet), local],
+        Uint8Array.of(op.localGet),
+        local,
+        Uint8Array.of(...i32Const(1), op.i32Add),
+        Uint8Array.of(op.localSet),
+        local,
       ]),
     );
   }

@@ -1,8 +1,16 @@
 import type { CelRule, StructuralSchema } from "./crd.js";
 
 const REMOVABLE = [
-  ...["type", "x-kubernetes-int-or-string", "enum", "pattern", "allOf"],
-  ...["minLength", "maxLength", "minimum", "maximum", "maxItems"],
+  "type",
+  "x-kubernetes-int-or-string",
+  "enum",
+  "pattern",
+  "allOf",
+  "minLength",
+  "maxLength",
+  "minimum",
+  "maximum",
+  "maxItems",
 ];
 
 /** The path segment of a list's items. */

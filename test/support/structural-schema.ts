@@ -4,9 +4,20 @@ import { celEnvironment, type CelRule, type StructuralSchema } from "./crd.js";
 
 const ANYWHERE = ["description", "type"];
 const VALIDATIONS = [
-  ...["enum", "pattern", "minLength", "maxLength", "minimum", "maximum"],
-  ...["items", "maxItems"],
-  ...["required", "properties", "allOf", "anyOf", "oneOf", "not"],
+  "enum",
+  "pattern",
+  "minLength",
+  "maxLength",
+  "minimum",
+  "maximum",
+  "items",
+  "maxItems",
+  "required",
+  "properties",
+  "allOf",
+  "anyOf",
+  "oneOf",
+  "not",
 ];
 const EXTENSIONS = [
   "x-kubernetes-validations",

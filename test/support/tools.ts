@@ -36,8 +36,15 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
   // Link as `examples/c/build` does, to detect a clang without wasi-libc.
   clang: {
     args: [
-      ...["--target=wasm32-wasi", "-mexec-model=reactor"],
-      ...["-include", "stdlib.h", "-x", "c", "-", "-o", "/dev/null"],
+      "--target=wasm32-wasi",
+      "-mexec-model=reactor",
+      "-include",
+      "stdlib.h",
+      "-x",
+      "c",
+      "-",
+      "-o",
+      "/dev/null",
     ],
     input: "int main(void) { return 0; }",
     missing: "there is no clang that links for wasm32-wasi",
@@ -76,8 +83,10 @@ const PROBES: Readonly<Record<Tool, Probe>> = {
   // Emit to stdout: rustc would replace /dev/null with a regular file.
   rustc: {
     args: [
-      ...["--target=wasm32-wasip1", "--crate-type=lib"],
-      ...["--emit=dep-info=-", "-"],
+      "--target=wasm32-wasip1",
+      "--crate-type=lib",
+      "--emit=dep-info=-",
+      "-",
     ],
     input: "",
     missing: "there is no Rust for wasm32-wasip1",

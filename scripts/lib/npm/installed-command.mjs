@@ -21,19 +21,34 @@ const TIMEOUT_MS = 120_000;
 const OTHER_USER = 65_534;
 
 const INPUT = [
-  ...["go/xr.yaml", "go/composition.yaml", "go/wasmfn.yaml"],
+  "go/xr.yaml",
+  "go/composition.yaml",
+  "go/wasmfn.yaml",
   "package/policy.cedar",
 ];
 /** Files of `module init` that npm is liable to omit from a package. */
 const EASILY_OMITTED = [
-  ...["new/.gitignore", "new/.npmrc", "db/.gitignore", "db/.npmrc"],
-  ...["db/package-lock.json", "db/.github/workflows/module.yaml"],
+  "new/.gitignore",
+  "new/.npmrc",
+  "db/.gitignore",
+  "db/.npmrc",
+  "db/package-lock.json",
+  "db/.github/workflows/module.yaml",
 ];
 const RENDER = ["render", "xr.yaml", "composition.yaml", "-r"];
 const SERVE = [
-  ...["serve", "--insecure", "--module-dir", ".", "--cache-dir", "cache"],
-  ...["--address", "127.0.0.1:0"],
-  ...["--metrics-address", "127.0.0.1:0", "--health-address", "127.0.0.1:0"],
+  "serve",
+  "--insecure",
+  "--module-dir",
+  ".",
+  "--cache-dir",
+  "cache",
+  "--address",
+  "127.0.0.1:0",
+  "--metrics-address",
+  "127.0.0.1:0",
+  "--health-address",
+  "127.0.0.1:0",
 ];
 
 /**

@@ -33,8 +33,14 @@ const READ_FROM_PACKAGES = [
 
 /** Of its package.json: the rest is about building it. */
 const KEPT_FIELDS = new Set([
-  ...["name", "version", "description", "license", "private"],
-  ...["type", "engines", "bin"],
+  "name",
+  "version",
+  "description",
+  "license",
+  "private",
+  "type",
+  "engines",
+  "bin",
 ]);
 
 /**

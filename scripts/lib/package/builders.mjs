@@ -92,7 +92,10 @@ export async function buildImage(machine, build, archive) {
   const hasBuildx =
     builder === "docker" && probe(builder, "buildx", "version").status === 0;
   const options = [
-    ...["--platform", platform, "--tag", tag],
+    "--platform",
+    platform,
+    "--tag",
+    tag,
     // Otherwise a container or remote builder keeps the image in its own cache.
     ...(hasBuildx ? ["--load"] : []),
     // The others cache layers by default.

@@ -15,7 +15,12 @@ describe("admission/cedar/wasm-memory", () => {
     expect([...withMemoryMaximum(wasm, 3)]).toEqual([
       ...header,
       ...custom,
-      ...[5, 4, 1, 1, 2, 3],
+      5,
+      4,
+      1,
+      1,
+      2,
+      3,
       ...custom,
     ]);
   });

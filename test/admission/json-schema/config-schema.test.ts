@@ -1274,7 +1274,9 @@ describe("admission/manifest/config-schema", () => {
             const message = check(config);
             const valid = message === null;
             expect({ schema, config, message, valid }).toEqual({
-              ...{ schema, config, message },
+              schema,
+              config,
+              message,
               valid: validate(config),
             });
           }

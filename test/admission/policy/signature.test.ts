@@ -95,8 +95,10 @@ describe("admission/policy/signature", () => {
     expect(await requirement?.trusts(signer)).toBe(true);
     const location = "ghcr.io/secure/x";
     expect(calls).toEqual([
-      ...[noPrincipal, { action: "requireSignature", location }],
-      ...[noPrincipal, { action: "trustSigner", location, ...signer }],
+      noPrincipal,
+      { action: "requireSignature", location },
+      noPrincipal,
+      { action: "trustSigner", location, ...signer },
     ]);
   });
 

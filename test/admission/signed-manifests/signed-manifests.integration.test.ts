@@ -56,11 +56,16 @@ describe("admission/signed-manifests", () => {
     writeFileSync(at("release.pem"), signer.privatePem);
     writeFileSync(at("keys.yaml"), keysFile([signer], ["example-org"]));
     flags = [
-      ...["--module-dir", at("modules")],
-      ...["--host-coordinate", "example-org/prod"],
-      ...["--signed-manifest-keys", at("keys.yaml")],
-      ...["--signed-manifest-dir", at("inbox")],
-      ...["--signed-manifest-state-dir", at("state")],
+      "--module-dir",
+      at("modules"),
+      "--host-coordinate",
+      "example-org/prod",
+      "--signed-manifest-keys",
+      at("keys.yaml"),
+      "--signed-manifest-dir",
+      at("inbox"),
+      "--signed-manifest-state-dir",
+      at("state"),
     ];
   });
 

@@ -14,14 +14,22 @@ import {
 
 const time = { lastTransitionTime: "2024-01-01T00:00:00Z" };
 const responsive = {
-  ...{ type: "Responsive", status: "True", reason: "WatchCircuitClosed" },
+  type: "Responsive",
+  status: "True",
+  reason: "WatchCircuitClosed",
   ...time,
 };
 const synced = {
-  ...{ type: "Synced", status: "True", reason: "ReconcileSuccess", ...time },
+  type: "Synced",
+  status: "True",
+  reason: "ReconcileSuccess",
+  ...time,
 };
 const available = {
-  ...{ type: "Ready", status: "True", reason: "Available", ...time },
+  type: "Ready",
+  status: "True",
+  reason: "Available",
+  ...time,
 };
 
 /** An XR as `kubectl get -o yaml` prints it. */
@@ -84,7 +92,8 @@ describe("cli/render parity with Crossplane", () => {
         { spec: { crossplane: { resourceRefs: [{ name: want }] } } },
         {
           metadata: {
-            ...{ name: want, generateName: "thing-" },
+            name: want,
+            generateName: "thing-",
             ownerReferences: [{ uid, controller: true }],
           },
         },
@@ -195,7 +204,8 @@ describe("cli/render parity with Crossplane", () => {
 
     expect((await run()).documents).toEqual([
       {
-        ...{ apiVersion: "example.org/v1", kind: "XThing" },
+        apiVersion: "example.org/v1",
+        kind: "XThing",
         metadata: { name: "thing", namespace: "team-a" },
         spec: { crossplane: { resourceRefs: [] } },
         status: { conditions: [responsive, synced, available] },
@@ -216,7 +226,9 @@ spec: {group: example.org, names: {kind: XThing}, versions: [{name: v1}]}
     const requests = await serve(() => ({
       conditions: [
         {
-          ...{ type: "Done", status: Status.CONDITION_TRUE, reason: "R" },
+          type: "Done",
+          status: Status.CONDITION_TRUE,
+          reason: "R",
           target: Target.COMPOSITE_AND_CLAIM,
         },
       ],
@@ -253,9 +265,12 @@ spec: {group: example.org, names: {kind: XThing}, versions: [{name: v1}]}
     });
     expect(documents).toEqual([
       {
-        ...{ apiVersion: "example.org/v1", kind: "XThing" },
+        apiVersion: "example.org/v1",
+        kind: "XThing",
         metadata: {
-          ...{ name: "thing", namespace: "team-a", generation: 4 },
+          name: "thing",
+          namespace: "team-a",
+          generation: 4,
           uid: "6f1c2f6e-0000-4000-8000-000000000001",
         },
         spec: {
@@ -325,7 +340,10 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
       conditions: [
         { ...synced, observedGeneration: 4 },
         {
-          ...{ type: "Ready", status: "False", reason: "Deleting", ...time },
+          type: "Ready",
+          status: "False",
+          reason: "Deleting",
+          ...time,
           observedGeneration: 4,
         },
       ],
@@ -336,13 +354,19 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
       field: 'annotations: {crossplane.io/paused: "true"}',
       conditions: [
         {
-          ...{ type: "Synced", status: "False", reason: "ReconcilePaused" },
+          type: "Synced",
+          status: "False",
+          reason: "ReconcilePaused",
           message:
             "Reconciliation (including deletion) is paused via the pause annotation",
-          ...{ observedGeneration: 4, ...time },
+          observedGeneration: 4,
+          ...time,
         },
         {
-          ...{ type: "Ready", status: "False", reason: "Creating", ...time },
+          type: "Ready",
+          status: "False",
+          reason: "Creating",
+          ...time,
           observedGeneration: 3,
         },
       ],
@@ -361,7 +385,8 @@ metadata: {name: a-1, namespace: team-a, annotations: {crossplane.io/composition
       const { code, documents, stderr } = await run();
 
       expect({ code, stderr, calls: requests.length }).toEqual({
-        ...{ code: 0, calls: 0 },
+        code: 0,
+        calls: 0,
         stderr: `render: XThing thing ${want}: Crossplane runs no pipeline for it\n`,
       });
       expect(documents).toMatchObject([

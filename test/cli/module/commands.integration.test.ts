@@ -185,7 +185,9 @@ describe.skipIf(!haveDockerRegistry())("cli/module/commands", () => {
 
   it("pulls nothing when the manifest's output directory is missing", async () => {
     const outcome = await run([
-      ...["pull", ref("v2"), `--output-file=${dir}/x.wasm`],
+      "pull",
+      ref("v2"),
+      `--output-file=${dir}/x.wasm`,
       `--manifest-file=${dir}/gone/wasmfn.yaml`,
     ]);
 

@@ -110,11 +110,13 @@ describe("cli/module/recorded", () => {
 
   it("distinguishes an empty directory from a missing one", async () => {
     expect(await run("recorded", dir)).toEqual({
-      ...{ code: 0, stdout: "" },
+      code: 0,
+      stdout: "",
       stderr: `module recorded: no request is recorded in ${dir} yet\n`,
     });
     expect(await run("recorded", at("none"))).toMatchObject({
-      ...{ code: 2, stdout: "" },
+      code: 2,
+      stdout: "",
       stderr: expect.stringContaining("ENOENT") as string,
     });
   });
@@ -125,8 +127,12 @@ describe("cli/module/recorded", () => {
     const request = { ...GREETER.request, input };
     writeFileSync(at("one.json"), JSON.stringify({ ...GREETER, request }));
     const ran = await run(
-      ...["run", at("echo.wasm"), "--request", at("one.json")],
-      ...["--output", "json"],
+      "run",
+      at("echo.wasm"),
+      "--request",
+      at("one.json"),
+      "--output",
+      "json",
     );
 
     expect(ran.stderr).toBe(

@@ -34,7 +34,8 @@ function pinned(text, digests = []) {
     { name: "f.yaml", text },
     modules,
     modules.map((_, i) => digests[i] ?? NEW),
-    ...[selector, parsers],
+    selector,
+    parsers,
   );
 }
 
@@ -224,7 +225,9 @@ module:
       withDigests(
         { name: "f.yaml", text },
         modules,
-        ...[[null, null], selector, parsers],
+        [null, null],
+        selector,
+        parsers,
       ),
     ).toBe(text);
   });
@@ -237,8 +240,12 @@ module:
     { maxLength: 2 },
   );
   const fields = fc.record({
-    ...{ quote, keyQuote: quote, indent: blanks, gap: blanks },
-    ...{ comment, between },
+    quote,
+    keyQuote: quote,
+    indent: blanks,
+    gap: blanks,
+    comment,
+    between,
     lineBreak: fc.constantFrom("\n", "\r\n"),
     digest: fc.constantFrom("none", "ref", "expectedDigest", "both"),
     style: fc.constantFrom("block", "flow", "lines"),

@@ -36,14 +36,16 @@ describe("cli/pin", () => {
     const outcome = await pin([file]);
 
     expect(outcome).toEqual({
-      ...{ code: 0, stderr: "" },
+      code: 0,
+      stderr: "",
       stdout: `${file}:15: step greet: ${registry.authority}/greeter:v1 pinned to ${digest}\n`,
     });
     expect(await readFile(file, "utf8")).toBe(
       composition(`            expectedDigest: ${digest}\n`),
     );
     expect(await pin([file, "--check"])).toEqual({
-      ...{ code: 0, stderr: "" },
+      code: 0,
+      stderr: "",
       stdout: `${file}:15: step greet: ${registry.authority}/greeter:v1 is pinned to ${digest}\n`,
     });
   });
@@ -107,7 +109,8 @@ kind: ConfigMap
 
     const file = join(dir, "a.yaml");
     expect(await pin([file, "--check"])).toEqual({
-      ...{ code: 0, stdout: "" },
+      code: 0,
+      stdout: "",
       stderr: `\
 pin: ${file}:9: step chosen: skipped: the composite resource chooses its module (module.from)
 pin: ${file}:11: step web: skipped: its module is of type "HTTP", not "OCI"

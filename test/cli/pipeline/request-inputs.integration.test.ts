@@ -15,14 +15,17 @@ const listOf = (...items: object[]) => ({
   items,
 });
 const secret = (name: string) => ({
-  ...{ apiVersion: "v1", kind: "Secret", metadata: { name, namespace: "a" } },
+  apiVersion: "v1",
+  kind: "Secret",
+  metadata: { name, namespace: "a" },
   stringData: { key: MARK },
 });
 const observed = (
   metadata: object,
   fields: object = { status: { engine: MARK } },
 ) => ({
-  ...{ apiVersion: "rds.example.org/v1", kind: "Instance" },
+  apiVersion: "rds.example.org/v1",
+  kind: "Instance",
   metadata: {
     name: "db",
     namespace: "a",
@@ -40,7 +43,8 @@ const xrd = (spec: object) => ({
   apiVersion: "apiextensions.crossplane.io/v2",
   kind: "CompositeResourceDefinition",
   spec: {
-    ...{ group: "example.org", names: { kind: "XBucket" } },
+    group: "example.org",
+    names: { kind: "XBucket" },
     versions: [
       {
         name: "v1",

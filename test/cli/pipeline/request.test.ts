@@ -22,7 +22,8 @@ const file = (name, ...objects) =>
 function composed(metadata = {}, fields = {}) {
   const annotations = { "crossplane.io/composition-resource-name": "note" };
   return {
-    ...{ ...configMap, ...fields },
+    ...configMap,
+    ...fields,
     metadata: { name: "note", namespace: "team-a", annotations, ...metadata },
   };
 }
@@ -73,7 +74,8 @@ describe("cli/render request", () => {
       const other = composed({ ...metadata, name: "other" });
 
       const { request, stderr, xr } = await rendered(
-        ...["-o", await file("o.yaml", other, own)],
+        "-o",
+        await file("o.yaml", other, own),
       );
 
       expect(request.observed.resources.note.resource).toEqual(own);
@@ -86,7 +88,8 @@ describe("cli/render request", () => {
       const other = composed(controlledBy("XChild", "child", "other"));
 
       const { request, stderr } = await rendered(
-        ...["-o", await file("o.yaml", other)],
+        "-o",
+        await file("o.yaml", other),
       );
 
       expect(request.observed.resources).toEqual({});
@@ -98,7 +101,8 @@ describe("cli/render request", () => {
       const written = composed({ ...own.metadata, namespace: undefined });
 
       const { request, stderr } = await rendered(
-        ...["-o", await file("o.yaml", written)],
+        "-o",
+        await file("o.yaml", written),
       );
 
       expect(request.observed.resources.note.resource).toEqual(own);
@@ -121,8 +125,10 @@ describe("cli/render request", () => {
         );
 
         const { required, stderr } = await rendered(
-          ...["-e", await file("base.yaml", base, base)],
-          ...["-e", await file("prod.yaml", prod)],
+          "-e",
+          await file("base.yaml", base, base),
+          "-e",
+          await file("prod.yaml", prod),
         );
 
         expect(required).toEqual([prod]);
@@ -134,7 +140,8 @@ describe("cli/render request", () => {
       await requiring(configMap);
 
       const { required } = await rendered(
-        ...["-o", await file("o.yaml", composed())],
+        "-o",
+        await file("o.yaml", composed()),
       );
 
       expect(required).toEqual([composed()]);
@@ -177,7 +184,8 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
       const secret = { ...type, metadata, stringData: { a: "b" } };
 
       const { request, required } = await rendered(
-        ...["-e", await file("e.yaml", secret)],
+        "-e",
+        await file("e.yaml", secret),
       );
 
       const { data } = request.credentials.c.source.value;
@@ -189,7 +197,8 @@ requirements: {requiredResources: [{requirementName: r, apiVersion: v1, kind: Se
   describe("with --xrd", () => {
     const withXrd = async (properties, fields, ...flags) =>
       await rendered(
-        ...["--xrd", await write("xrd.yaml", xrdJson(properties, fields))],
+        "--xrd",
+        await write("xrd.yaml", xrdJson(properties, fields)),
         ...flags,
       );
 

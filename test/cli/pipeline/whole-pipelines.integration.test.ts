@@ -9,9 +9,11 @@ import { useInProcessWorkspace } from "../../support/harness/in-process.js";
 import { composition, inputOf, xr } from "../../support/buckets.js";
 
 const functions = (annotations: Record<string, object>) => ({
-  ...{ apiVersion: "v1", kind: "List" },
+  apiVersion: "v1",
+  kind: "List",
   items: Object.entries(annotations).map(([name, given]) => ({
-    ...{ apiVersion: "pkg.crossplane.io/v1", kind: "Function" },
+    apiVersion: "pkg.crossplane.io/v1",
+    kind: "Function",
     metadata: { name, annotations: given },
   })),
 });
@@ -247,11 +249,9 @@ describe("pipelines with other functions", () => {
       await cannedModule(desiring({}, { name: "made" })),
     );
     write("operation.yaml", {
-      ...{
-        apiVersion: "ops.crossplane.io/v1alpha1",
-        kind: "Operation",
-        metadata: { name: "op" },
-      },
+      apiVersion: "ops.crossplane.io/v1alpha1",
+      kind: "Operation",
+      metadata: { name: "op" },
       spec: composition({ ours: {} }).spec,
     });
 

@@ -279,7 +279,8 @@ spec:
         requirements: {
           resources: {
             r: {
-              ...{ apiVersion: "v1", kind: "ConfigMap" },
+              apiVersion: "v1",
+              kind: "ConfigMap",
               match: { case: "matchName", value: "c" },
             },
           },

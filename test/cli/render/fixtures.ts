@@ -135,7 +135,8 @@ export async function runWith(
   flags: readonly string[] = [],
 ): Promise<Outcome> {
   const host = {
-    ...{ clock, env: {} },
+    clock,
+    env: {},
     openLocalHost: () => Promise.reject(new Error("nothing runs here")),
   };
   const { server } = rig;

@@ -249,12 +249,7 @@ metadata:
     const unknown = [0xfa, 0x3f, 0x01, 0x07];
     const entry = [0x0a, 1, 0x61, 0x12, unknown.length, ...unknown];
     const desired = [0x12, entry.length, ...entry];
-    const bytes = new Uint8Array([
-      0x12,
-      desired.length,
-      ...desired,
-      ...[0x22, 0],
-    ]);
+    const bytes = new Uint8Array([0x12, desired.length, ...desired, 0x22, 0]);
     const requests = await serve((_request, n) =>
       n === 1 ? bytes : { context: { k: "v" } },
     );
@@ -710,14 +705,20 @@ spec: {package: "${reference}"}
     const data = Object.fromEntries(
       [
         "yes y NO off 1e3 0o17 017 1_000 0x1F 12:30 2024-01-01 << = ~ null .5",
-        ...["", " a", "a: b", "- x", "#x", "a\nb", "a\tb\n", "\u2028", "ünï"],
-        ...[
-          "\u001b[2J",
-          "\u009b2J\nx",
-          "\u202egnp.exe",
-          "👩\u200d🚀",
-          "\u{e0041}x",
-        ],
+        "",
+        " a",
+        "a: b",
+        "- x",
+        "#x",
+        "a\nb",
+        "a\tb\n",
+        "\u2028",
+        "ünï",
+        "\u001b[2J",
+        "\u009b2J\nx",
+        "\u202egnp.exe",
+        "👩\u200d🚀",
+        "\u{e0041}x",
       ]
         .flatMap((text, i) => (i === 0 ? text.split(" ") : [text]))
         .flatMap((text, i) => [
@@ -1150,7 +1151,8 @@ metadata:
   it("lists its exit codes in the help", () => {
     const program = new Command();
     addRenderCommand(program, {
-      ...{ clock, env: {} },
+      clock,
+      env: {},
       openLocalHost: () => Promise.reject(new Error("nothing runs here")),
     });
     const { written, restore } = captureWrites();

@@ -60,14 +60,14 @@ describe("serve: a bad flag value stops startup and names the flag", () => {
     const keys = join(programs.dir(), "keys.yaml");
     writeFileSync(keys, keysFile([createSigner()], ["acme"]));
     return [
-      ...["--signed-manifests=enforce", "--host-coordinate=acme/prod"],
-      ...[
-        "--signed-manifest-keys",
-        keys,
-        "--signed-manifest-dir",
-        programs.dir(),
-      ],
-      ...["--signed-manifest-state-dir", join(programs.dir(), "state")],
+      "--signed-manifests=enforce",
+      "--host-coordinate=acme/prod",
+      "--signed-manifest-keys",
+      keys,
+      "--signed-manifest-dir",
+      programs.dir(),
+      "--signed-manifest-state-dir",
+      join(programs.dir(), "state"),
     ];
   }
 

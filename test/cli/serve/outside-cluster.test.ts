@@ -17,7 +17,9 @@ const LOCAL = ["--insecure", "--address", "127.0.0.1:9443"];
 describe("cli/serve/outside-cluster HTTP endpoints", () => {
   const allInterfaces = (port: number) => ({ host: null, port });
   const loopback = (host: string, port: number) => ({
-    ...{ host, port, orFreePort: true },
+    host,
+    port,
+    orFreePort: true,
   });
   const endpointsOf = (argv: readonly string[], env: Environment = {}) =>
     endpointAddressesOf(settingsOf(argv, env), env);
@@ -53,7 +55,8 @@ describe("cli/serve/outside-cluster HTTP endpoints", () => {
     const env = { METRICS_ADDRESS: ":8080" };
 
     expect(endpointsOf([...LOCAL, "--health-address="], env)).toEqual({
-      ...{ metrics: allInterfaces(8080), health: null },
+      metrics: allInterfaces(8080),
+      health: null,
     });
   });
 });
@@ -80,7 +83,7 @@ describe("cli/serve/outside-cluster cache", () => {
     const modeOf = (path: string) =>
       statSync(join(HOME, ".cache/function-wasm", path)).mode & 0o777;
     expect([modeOf("compiled"), modeOf("compiled/key")]).toEqual([
-      ...[0o700, 0o600],
+      0o700, 0o600,
     ]);
   });
 

@@ -72,7 +72,10 @@ describe("cli/serve/scarce-resources in a pod with scarce resources", () => {
     mkdirSync(modules);
     writeFileSync(join(modules, "m.wasm"), await guest("v1/echo"));
     const program = await programs.start([
-      ...["--module-dir", modules, "--max-request-memory", "40"],
+      "--module-dir",
+      modules,
+      "--max-request-memory",
+      "40",
     ]);
     const megabytes = (name: "VmHWM" | "VmRSS") => {
       const status = readFileSync(`/proc/${program.pid}/status`, "utf8");

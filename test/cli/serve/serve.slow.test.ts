@@ -120,11 +120,15 @@ async function fetchEndpoint(address: string, path: string): Promise<string> {
 }
 
 const insecure = [
-  ...["--cache-dir", join(tempDir(), "cache")],
+  "--cache-dir",
+  join(tempDir(), "cache"),
   "--insecure",
-  ...["--address", "127.0.0.1:0"],
-  ...["--metrics-address", "127.0.0.1:0"],
-  ...["--health-address", "127.0.0.1:0"],
+  "--address",
+  "127.0.0.1:0",
+  "--metrics-address",
+  "127.0.0.1:0",
+  "--health-address",
+  "127.0.0.1:0",
 ];
 
 const moduleDir = dirOf({ "m.wasm": "module" });
@@ -175,7 +179,10 @@ describe("cli/serve", () => {
     const host = createTestHost({ ENGINE_WORKERS: "2" });
 
     await host.run(
-      ...["serve", ...insecure, "--module-memory-limit", "64"],
+      "serve",
+      ...insecure,
+      "--module-memory-limit",
+      "64",
       "--no-enable-memory-cache",
     );
 
@@ -293,7 +300,9 @@ describe("cli/serve", () => {
       return warmed;
     });
     await host.run(
-      ...[...insecure, "--module-dir", moduleDir],
+      ...insecure,
+      "--module-dir",
+      moduleDir,
       "--warm-modules=path:m.wasm",
     );
     await expect.poll(() => isWarming).toBe(true);
@@ -434,7 +443,9 @@ describe.skipIf(missingTool("openssl"))("cli/serve with TLS", () => {
     const host = createTestHost({ INSECURE: "true" });
     await host.run(
       ...insecure.filter((flag) => flag !== "--insecure"),
-      ...["--insecure=false", "--tls-certs-dir", maker.directory],
+      "--insecure=false",
+      "--tls-certs-dir",
+      maker.directory,
     );
     return host;
   }
@@ -718,8 +729,10 @@ describe("cli/serve loader", () => {
     const host = createTestHost();
     await host.run(
       ...insecure,
-      ...["--cache-dir", join(tempDir(), "cache")],
-      ...["--warm-modules", reference],
+      "--cache-dir",
+      join(tempDir(), "cache"),
+      "--warm-modules",
+      reference,
     );
     await expect
       .poll(() => host.lines.map(({ message }) => message))

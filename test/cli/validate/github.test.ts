@@ -141,7 +141,9 @@ describe("cli/validate --output github", () => {
       typeof line === "string" ? line : line.name,
     );
     expect(names).toEqual([
-      ...["error", "error", "error"],
+      "error",
+      "error",
+      "error",
       "0 admitted, 2 refused with 3 errors, 0 warnings",
     ]);
     expect(stdout[0]).toMatchObject({

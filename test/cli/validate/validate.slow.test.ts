@@ -2279,7 +2279,9 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
 
     it("ignores environment variables that apply only to serve", async () => {
       const env = {
-        ...{ DEBUG: "express:*", ADDRESS: "here", TTL: "for ever" },
+        DEBUG: "express:*",
+        ADDRESS: "here",
+        TTL: "for ever",
         COSIGN_TUF_REFRESH: "1h",
       };
 

@@ -181,16 +181,17 @@ export const NAME_MUTATORS: Record<string, Mutator> = {
   ),
   "unusual name": addingAs(({ random }) =>
     random.pick(
-      ...[
-        "",
-        "hook-",
-        "hook",
-        "Hook-a",
-        " hook-a",
-        "constructor",
-        "hook-../bucket",
-      ],
-      ...["hook-A b", "hook-\u00e9\n", "hook-\0", `hook-${"x".repeat(300)}`],
+      "",
+      "hook-",
+      "hook",
+      "Hook-a",
+      " hook-a",
+      "constructor",
+      "hook-../bucket",
+      "hook-A b",
+      "hook-\u00e9\n",
+      "hook-\0",
+      `hook-${"x".repeat(300)}`,
     ),
   ),
 };
@@ -234,22 +235,30 @@ export const RESOURCE_MUTATORS: Record<string, Mutator> = {
     const { resource } = anyResource(hook, situation);
     const usual = resource.apiVersion;
     resource.apiVersion = situation.random.pick<unknown>(
-      ...[
-        `core/${usual}`,
-        `/${usual}`,
-        `${usual}/`,
-        `${usual} `,
-        usual.toUpperCase(),
-      ],
-      ...[usual.replace("v1", "v2"), `${usual}beta1`, "", undefined, 1],
+      `core/${usual}`,
+      `/${usual}`,
+      `${usual}/`,
+      `${usual} `,
+      usual.toUpperCase(),
+      usual.replace("v1", "v2"),
+      `${usual}beta1`,
+      "",
+      undefined,
+      1,
     );
   },
   kind(hook, situation) {
     const { resource } = anyResource(hook, situation);
     const usual = resource.kind;
     resource.kind = situation.random.pick<unknown>(
-      ...[usual.toLowerCase(), `${usual}List`, `\uFEFF${usual}`],
-      ...["Secret", "ServiceAccount", "List", "", undefined],
+      usual.toLowerCase(),
+      `${usual}List`,
+      `\uFEFF${usual}`,
+      "Secret",
+      "ServiceAccount",
+      "List",
+      "",
+      undefined,
     );
   },
   "Secret reference"(hook, situation) {

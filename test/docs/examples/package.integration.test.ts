@@ -13,11 +13,15 @@ describe("examples/package", () => {
     const { status, stdout, stderr } = spawnSync(
       process.execPath,
       [
-        ...[PROGRAM, "validate"],
+        PROGRAM,
+        "validate",
         path.join(examples, "composition.yaml"),
-        ...["--xr", path.join(examples, "xr.yaml")],
-        ...["--sandbox-policy-file", path.join(examples, "policy.cedar")],
-        ...["--function-name", "function-wasm"],
+        "--xr",
+        path.join(examples, "xr.yaml"),
+        "--sandbox-policy-file",
+        path.join(examples, "policy.cedar"),
+        "--function-name",
+        "function-wasm",
       ],
       { encoding: "utf8", env: { PATH: process.env["PATH"] } },
     );

@@ -231,7 +231,8 @@ describe("engine/artifacts/artifact-store after a process was killed", () => {
     UNNAMED.flatMap(({ name }) => [
       { name, trust: "a key", options: {} },
       {
-        ...{ name, trust: "--trust-cache-dir" },
+        name,
+        trust: "--trust-cache-dir",
         options: { artifactKey: null, trustCacheDir: true },
       },
     ]),
@@ -257,7 +258,10 @@ describe("engine/artifacts/artifact-store after a process was killed", () => {
       slowModule(2_000_000),
     );
     const server = startProgram(PROGRAM, {
-      ...{ cacheDir, key: KEY, module: slow, stop: null },
+      cacheDir,
+      key: KEY,
+      module: slow,
+      stop: null,
     } satisfies ArtifactJob);
     const compiler = await vi.waitUntil(() => compilerOf(server.pid), {
       timeout: WAIT_TIMEOUT_MS,

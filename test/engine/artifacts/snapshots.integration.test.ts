@@ -91,8 +91,13 @@ describe.skipIf(missingTool("go"))(
 
       const values = (name: string) => runs.map((run) => run.get(name));
       for (const name of [
-        ...["top", "legacy-top", "select", "crypto"],
-        ...["nanoseconds", "seconds", "time-chacha8"],
+        "top",
+        "legacy-top",
+        "select",
+        "crypto",
+        "nanoseconds",
+        "seconds",
+        "time-chacha8",
       ])
         expect(new Set(values(name)).size, name).toBe(runs.length);
       // A small map has few iteration orders.
@@ -255,11 +260,9 @@ describe.skipIf(missingTool("go"))(
         const cacheDir = join(dir, `cache-${behaviour}`);
         const outcomes: string[] = [];
         const engine = await start({
-          ...{
-            artifactKey,
-            cacheDir,
-            timeoutLimitMs: behaviour === "spins" ? 1_000 : 60_000,
-          },
+          artifactKey,
+          cacheDir,
+          timeoutLimitMs: behaviour === "spins" ? 1_000 : 60_000,
           metrics: {
             ...noMetrics,
             snapshotEnded: (outcome) => outcomes.push(outcome),

@@ -20,8 +20,10 @@ beforeEach(() => {
   dir = tempDir();
   checker = createModuleChecker(
     {
-      ...{ stackLimitBytes: 512 * 1024, memoryLimitBytes: 512 * MiB },
-      ...{ timeoutLimitMs: 1_000, maxResponseBytes: MiB },
+      stackLimitBytes: 512 * 1024,
+      memoryLimitBytes: 512 * MiB,
+      timeoutLimitMs: 1_000,
+      maxResponseBytes: MiB,
       maxConcurrentCompiles: 1,
     },
     clock,

@@ -121,7 +121,9 @@ function setUp(
   const metrics = recordingMetrics();
   store = createModuleStore({ keepsIdle: true, maxModules }, clock);
   const compiler = {
-    ...{ check, compile, close: () => undefined },
+    check,
+    compile,
+    close: () => undefined,
     compileFor: () => Promise.reject(new Error("nothing is for others")),
     unpack: vi.fn<Compiler["unpack"]>((_code, _packedPath, path) => {
       written.add(path);
@@ -129,7 +131,12 @@ function setUp(
     }),
   };
   const precompiled = createPrecompiledModules({
-    ...{ native, artifacts, compiler, store, logger, metrics },
+    native,
+    artifacts,
+    compiler,
+    store,
+    logger,
+    metrics,
     trustedKeys: () => new Set([CI]),
     compatibilityHashes: ["v3", "v2"],
   });
@@ -380,7 +387,8 @@ describe("engine/load/compiled-modules baseline code", () => {
 
   it("stores baseline code under a separate file name and HMAC when no optimized code is needed", async () => {
     const parts = setUp(0, {
-      ...{ fastFirstCompile: true, baselineOnDisk: "enough" },
+      fastFirstCompile: true,
+      baselineOnDisk: "enough",
     });
 
     await parts.loader.load(large, scope());
@@ -388,7 +396,8 @@ describe("engine/load/compiled-modules baseline code", () => {
 
     expect(baselineFlags(parts)).toEqual([true]);
     expect(parts.load).toHaveBeenLastCalledWith({
-      ...{ filePath: onDisk, digest: `${large.digest}.quick` },
+      filePath: onDisk,
+      digest: `${large.digest}.quick`,
     });
     expect(parts.sealed.has(onDisk)).toBe(true);
   });
@@ -402,13 +411,16 @@ describe("engine/load/compiled-modules baseline code", () => {
 
     expect(baselineFlags(parts)).toEqual([]);
     expect(parts.counted).toEqual([
-      ...["compiled miss", "loaded 1", "artifact hit"],
+      "compiled miss",
+      "loaded 1",
+      "artifact hit",
     ]);
   });
 
   it("serves cached baseline code until optimized code replaces it", async () => {
     const parts = setUp(0, {
-      ...{ fastFirstCompile: true, baselineOnDisk: "improved" },
+      fastFirstCompile: true,
+      baselineOnDisk: "improved",
     });
     parts.sealed.set(onDisk, "core");
     const compile = slowCompile(parts);
@@ -494,7 +506,10 @@ describe("engine/load/compiled-modules metrics", () => {
     await parts.loader.load(m1, scope());
 
     expect(parts.counted).toEqual([
-      ...["compiled miss", "artifact miss", "loaded 1", "compiled hit"],
+      "compiled miss",
+      "artifact miss",
+      "loaded 1",
+      "compiled hit",
     ]);
   });
 
@@ -505,7 +520,9 @@ describe("engine/load/compiled-modules metrics", () => {
     await parts.loader.load(m1, scope());
 
     expect(parts.counted).toEqual([
-      ...["compiled miss", "loaded 2", "artifact hit"],
+      "compiled miss",
+      "loaded 2",
+      "artifact hit",
     ]);
   });
 
@@ -527,7 +544,9 @@ describe("engine/load/compiled-modules metrics", () => {
       await parts.loader.load(m1, scope());
 
       expect(parts.counted).toEqual([
-        ...["compiled miss", "artifact stale", "loaded 1"],
+        "compiled miss",
+        "artifact stale",
+        "loaded 1",
       ]);
     },
   );
@@ -543,7 +562,10 @@ describe("engine/load/compiled-modules metrics", () => {
     await Promise.all([first, second]);
 
     expect(parts.counted).toEqual([
-      ...["compiled miss", "compiled miss", "artifact miss", "loaded 1"],
+      "compiled miss",
+      "compiled miss",
+      "artifact miss",
+      "loaded 1",
     ]);
   });
 });
@@ -1173,7 +1195,10 @@ describe("engine/load/compiled-modules deadlines and cancellation", () => {
 
 describe("engine/load/compiled-modules precompiled code", () => {
   const code = {
-    ...{ kind: "core", signedBy: CI, digest: digestOf(9), sizeBytes: 1 },
+    kind: "core",
+    signedBy: CI,
+    digest: digestOf(9),
+    sizeBytes: 1,
     writeTo: () => Promise.resolve(),
   } as const;
   const found: PrecompiledLookup = {
@@ -1233,7 +1258,8 @@ describe("engine/load/compiled-modules precompiled code", () => {
       "writing the precompiled code fails",
       "refused",
       {
-        ...{ kind: "found", snapshot: null },
+        kind: "found",
+        snapshot: null,
         plain: { ...code, writeTo: () => Promise.reject(new Error("gone")) },
       } as const,
     ],

@@ -47,8 +47,15 @@ describe.skipIf(missingTool("clang"))("engine/run/private-tmp C", () => {
     dir = tempDir();
     const module = join(dir, "files.wasm");
     await promisify(execFile)("clang", [
-      ...["--target=wasm32-wasi", "-mexec-model=reactor", "-Os"],
-      ...["-Wall", "-Wextra", "-Werror", "-o", module, source],
+      "--target=wasm32-wasi",
+      "-mexec-model=reactor",
+      "-Os",
+      "-Wall",
+      "-Wextra",
+      "-Werror",
+      "-o",
+      module,
+      source,
     ]);
     engine = await startEngine();
     lease = await engine.load(await readFile(module));

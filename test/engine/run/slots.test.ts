@@ -550,7 +550,11 @@ describe("engine/run/slots metrics", () => {
     clients[1]?.release();
 
     expect(counted).toEqual([
-      ...["queued 0", "running 1", "queued 0", "running 2", "running 1"],
+      "queued 0",
+      "running 1",
+      "queued 0",
+      "running 2",
+      "running 1",
     ]);
   });
 
@@ -564,7 +568,11 @@ describe("engine/run/slots metrics", () => {
     first.release();
 
     expect(counted).toEqual([
-      ...["queued 0", "running 1", "running 0", "running 1", "queued 1.5"],
+      "queued 0",
+      "running 1",
+      "running 0",
+      "running 1",
+      "queued 1.5",
     ]);
   });
 

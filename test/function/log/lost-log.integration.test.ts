@@ -36,12 +36,21 @@ describe("function/log/lost-log", () => {
     const metrics = await freePort();
     const health = await freePort();
     const command = [
-      ...[process.execPath, PROGRAM, "serve", "--insecure", "--no-debug"],
-      ...["--address", `127.0.0.1:${grpc}`],
-      ...["--metrics-address", `127.0.0.1:${metrics}`],
-      ...["--health-address", `127.0.0.1:${health}`],
-      ...["--module-dir", join(dir, "modules")],
-      ...["--cache-dir", join(dir, "cache")],
+      process.execPath,
+      PROGRAM,
+      "serve",
+      "--insecure",
+      "--no-debug",
+      "--address",
+      `127.0.0.1:${grpc}`,
+      "--metrics-address",
+      `127.0.0.1:${metrics}`,
+      "--health-address",
+      `127.0.0.1:${health}`,
+      "--module-dir",
+      join(dir, "modules"),
+      "--cache-dir",
+      join(dir, "cache"),
     ];
     const caller = connect(`127.0.0.1:${grpc}`);
     onTestFinished(() => caller.close());
@@ -87,9 +96,13 @@ describe("function/log/lost-log", () => {
       const disk = join(dir, "disk");
       await mkdir(disk);
       const child = startWith("", [
-        ...["unshare", "--mount", "sh", "-c"],
+        "unshare",
+        "--mount",
+        "sh",
+        "-c",
         `mount -t tmpfs -o size=64k none ${disk} && exec "$@" 2>>${disk}/log`,
-        ...["sh", ...command],
+        "sh",
+        ...command,
       ]);
       await ready();
       const log = `/proc/${child.pid}/root${disk}/log`;

@@ -175,7 +175,9 @@ describe("function/log/readable-log", () => {
         expect(text).toMatch(/^[^\p{C}\p{Zl}\p{Zp}]*\n$/u);
         expect(readLogLine(text.slice(0, -1))).toEqual({
           ...(JSON.parse(JSON.stringify(fields)) as LogFields),
-          ...{ time: TIME, level: "info", msg: "message" },
+          time: TIME,
+          level: "info",
+          msg: "message",
         });
       }),
     );

@@ -131,17 +131,25 @@ const list: Readonly<Record<string, Listed>> = {
   function_wasm_presence_decisions_total: counter(
     by(
       "answer",
-      ...["present", "module-absent", "module-ambiguous", "authority-refused"],
+      "present",
+      "module-absent",
+      "module-ambiguous",
+      "authority-refused",
     ),
   ),
   function_wasm_signed_manifests: gauge(
-    by("state", ...["live", "withdrawn", "untrusted", "unusable", "refused"]),
+    by("state", "live", "withdrawn", "untrusted", "unusable", "refused"),
   ),
   function_wasm_clients_refused_total: counter(
     by(
       "reason",
-      ...["no-certificate", "untrusted", "expired", "not-for-clients"],
-      ...["distrusts-us", "no-http2", "handshake"],
+      "no-certificate",
+      "untrusted",
+      "expired",
+      "not-for-clients",
+      "distrusts-us",
+      "no-http2",
+      "handshake",
     ),
   ),
   grpc_server_started_total: counter([]),
@@ -167,10 +175,23 @@ const reloadGauges = [
 ];
 
 const grpcCodes = [
-  ...["OK", "Canceled", "Unknown", "InvalidArgument", "DeadlineExceeded"],
-  ...["NotFound", "AlreadyExists", "PermissionDenied", "ResourceExhausted"],
-  ...["FailedPrecondition", "Aborted", "OutOfRange", "Unimplemented"],
-  ...["Internal", "Unavailable", "DataLoss", "Unauthenticated"],
+  "OK",
+  "Canceled",
+  "Unknown",
+  "InvalidArgument",
+  "DeadlineExceeded",
+  "NotFound",
+  "AlreadyExists",
+  "PermissionDenied",
+  "ResourceExhausted",
+  "FailedPrecondition",
+  "Aborted",
+  "OutOfRange",
+  "Unimplemented",
+  "Internal",
+  "Unavailable",
+  "DataLoss",
+  "Unauthenticated",
 ];
 
 const formats = [

@@ -22,7 +22,9 @@ function http(text: string): ModuleSource {
 }
 
 const file = (path: string): ModuleSource => ({
-  ...{ type: "Path", path, manifestPath: null },
+  type: "Path",
+  path,
+  manifestPath: null,
 });
 
 /** Records one run for each source, and returns the rendered metrics. Files named `hook…` are tenants'. */
@@ -31,7 +33,8 @@ async function scrapeAfter(
   metricsByModule = true,
 ): Promise<string> {
   const { metrics, exposition } = createMetrics({
-    ...{ metricsByModule, moduleDir: "/modules" },
+    metricsByModule,
+    moduleDir: "/modules",
   });
   for (const source of sources)
     metrics.runEnded(

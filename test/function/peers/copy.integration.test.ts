@@ -53,7 +53,10 @@ describe("peers: copying compiled code", () => {
     const second = await start(["--peers", first.peer]);
     await first.stop();
     const third = await start([
-      ...["--peers", second.peer, "--warm-modules", step.module.oci.ref],
+      "--peers",
+      second.peer,
+      "--warm-modules",
+      step.module.oci.ref,
     ]);
 
     expect(await compiles(third)).toBe(0);

@@ -202,7 +202,9 @@ describe("peers: a missing, slow or faulty peer", () => {
       onTestFinished(() => maker.remove());
       const ca = maker.authority("ca", { subject: "/CN=ca" });
       const { cert, key } = maker.leaf({
-        ...{ name: "server", authority: "ca", usage: "serverAuth" },
+        name: "server",
+        authority: "ca",
+        usage: "serverAuth",
         subject: "/CN=127.0.0.1",
       });
       let requests = 0;

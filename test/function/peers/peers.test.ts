@@ -21,13 +21,17 @@ describe("peers: copy order", () => {
    */
   function order(...modules) {
     const files = modules.map(([name, tenant, ageMs]) => ({
-      ...{ name, digest: name, sizeBytes: 100 },
+      name,
+      digest: name,
+      sizeBytes: 100,
       modifiedAtMs: tenant === undefined ? NOW_MS - ageMs : NOW_MS,
     }));
     const uses = modules
       .filter(([, tenant]) => tenant !== undefined)
       .map(([digest, tenant, ageMs]) => ({
-        ...{ digest, tenant, atMs: NOW_MS - ageMs },
+        digest,
+        tenant,
+        atMs: NOW_MS - ageMs,
       }));
     return inCopyOrder(files, () => uses, clock).map(({ name }) => name);
   }
@@ -58,7 +62,11 @@ describe("peers: DNS", () => {
     const stepping = { ...clock, monotonicMs: () => (nowMs += msPerAttempt) };
     const { lines, logger } = recordingLogger();
     await copyFromPeers({
-      ...{ lookup, logger, clock: stepping, metrics: noMetrics, quota: null },
+      lookup,
+      logger,
+      clock: stepping,
+      metrics: noMetrics,
+      quota: null,
       peers: [{ host: "function-wasm.crossplane-system.svc", port: 9444 }],
       key: Buffer.alloc(32),
       timeoutMs: 600_000,
@@ -89,7 +97,9 @@ describe("peers: DNS", () => {
     const publishedAtMs = Date.now() + 35_000;
 
     reportUnresolvedPeers({
-      ...{ logger, metrics, signal: new AbortController().signal },
+      logger,
+      metrics,
+      signal: new AbortController().signal,
       peers: ["right", "wrong"].map((host) => ({ host, port: 9444 })),
       async lookup(host) {
         if (host === "right" && Date.now() > publishedAtMs)

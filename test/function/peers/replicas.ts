@@ -48,8 +48,13 @@ export function useReplicas() {
   ): Promise<Replica> {
     const program = await programs.start(
       [
-        ...["--cache-dir", cacheDir, "--peer-address", ":0"],
-        ...["--artifact-key-file", join(programs.dir(), "key"), ...flags],
+        "--cache-dir",
+        cacheDir,
+        "--peer-address",
+        ":0",
+        "--artifact-key-file",
+        join(programs.dir(), "key"),
+        ...flags,
       ],
       ["env", ...env],
     );

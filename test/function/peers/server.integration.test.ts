@@ -19,7 +19,12 @@ async function send(
 ) {
   const [host, port] = peer.split(":");
   const sent = request({
-    ...{ host, port, path, method, ...TLS_OPTIONS, agent: false },
+    host,
+    port,
+    path,
+    method,
+    ...TLS_OPTIONS,
+    agent: false,
     rejectUnauthorized: false,
     ...(psk && { pskCallback: () => ({ psk, identity: "function-wasm" }) }),
   });

@@ -37,7 +37,8 @@ describe("server recordings, read by module recorded and module compare", () => 
 
   async function start(...flags: string[]) {
     const server = await startFunction({
-      ...{ moduleDir: at("."), cacheDir: at("server-cache") },
+      moduleDir: at("."),
+      cacheDir: at("server-cache"),
       flags: ["--record-dir", at("recorded"), ...flags],
     });
     const client = connectFunction(server.address);
@@ -284,14 +285,13 @@ describe("server recordings, read by module recorded and module compare", () => 
       { name: "a/manual", generation: 1, spec: { crossplane: manual } },
     );
     write("live.yaml", {
-      ...{ apiVersion: "v1", kind: "List" },
+      apiVersion: "v1",
+      kind: "List",
       items: [
-        ...[
-          live("current"),
-          live("edited", { generation: 2 }),
-          live("missing"),
-          live("manual", {}, manual),
-        ],
+        live("current"),
+        live("edited", { generation: 2 }),
+        live("missing"),
+        live("manual", {}, manual),
         live("paused", { annotations: { "crossplane.io/paused": "true" } }),
         live("other", {}, { compositionRef: { name: "other" } }),
       ],

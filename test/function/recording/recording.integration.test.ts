@@ -50,7 +50,8 @@ const WITH_SECRETS = {
         apiVersion: "example.org/v1",
         kind: "XApp",
         metadata: {
-          ...{ name: "b", namespace: "team-a" },
+          name: "b",
+          namespace: "team-a",
           annotations: {
             "kubectl.kubernetes.io/last-applied-configuration":
               JSON.stringify(SECRET),
@@ -112,7 +113,8 @@ describe("function/recording", () => {
 
   async function start(...flags: readonly string[]) {
     const server = await startFunction({
-      ...{ moduleDir: join(dir, "modules"), cacheDir: join(dir, "cache") },
+      moduleDir: join(dir, "modules"),
+      cacheDir: join(dir, "cache"),
       flags: ["--record-dir", recordDir, ...flags],
     });
     const client = connectFunction(server.address);
@@ -131,7 +133,9 @@ describe("function/recording", () => {
   ): Promise<void> {
     const composite = {
       resource: {
-        ...{ apiVersion: "example.org/v1", kind: "XApp", spec },
+        apiVersion: "example.org/v1",
+        kind: "XApp",
+        spec,
         metadata: { name, namespace: "team-a" },
       },
     };
@@ -139,7 +143,8 @@ describe("function/recording", () => {
       observed: { composite },
       ...request,
       input: {
-        ...{ apiVersion: "wasm.fn.crossplane.io/v1", kind: "Input" },
+        apiVersion: "wasm.fn.crossplane.io/v1",
+        kind: "Input",
         module: { type: "Path", path: `${module}.wasm` },
         ...input,
       },
@@ -182,9 +187,13 @@ describe("function/recording", () => {
     expect(names()).toEqual(["XApp/team-a/a", "XApp/team-a/b"]);
     const b = recorded().find(({ resource }) => resource === "XApp/team-a/b");
     expect(b).toMatchObject({
-      ...{ kind: "RecordedRequest", version: 1, outcome: "ok" },
+      kind: "RecordedRequest",
+      version: 1,
+      outcome: "ok",
       module: {
-        ...{ location: "hello.wasm", type: "Path", artifact: null },
+        location: "hello.wasm",
+        type: "Path",
+        artifact: null,
         digest: expect.stringMatching(/^sha256:[0-9a-f]{64}$/) as string,
       },
       request: {
@@ -282,12 +291,26 @@ describe("function/recording", () => {
     async () => {
       const disk = mkdtempSync(join(dir, "disk-"));
       const child = spawn("unshare", [
-        ...["--mount", "sh", "-c"],
+        "--mount",
+        "sh",
+        "-c",
         `mount -t tmpfs -o size=64k none ${disk} && exec "$@"`,
-        ...["sh", process.execPath, PROGRAM, "serve", "--insecure"],
-        ...["--no-debug", "--metrics-address=", "--health-address="],
-        ...["--address", "127.0.0.1:0", "--cache-dir", join(dir, "cache")],
-        ...["--module-dir", join(dir, "modules"), "--record-dir", disk],
+        "sh",
+        process.execPath,
+        PROGRAM,
+        "serve",
+        "--insecure",
+        "--no-debug",
+        "--metrics-address=",
+        "--health-address=",
+        "--address",
+        "127.0.0.1:0",
+        "--cache-dir",
+        join(dir, "cache"),
+        "--module-dir",
+        join(dir, "modules"),
+        "--record-dir",
+        disk,
       ]);
       onTestFinished(async () => {
         child.kill("SIGKILL");

@@ -112,9 +112,11 @@ describe("function/recording/redact", () => {
     "redacts %s and its copies in every encoding",
     (path, location) => {
       const request = structuredClone({
-        ...{ context: COPIES, desired: { resources: { [PASSWORD]: {} } } },
+        context: COPIES,
+        desired: { resources: { [PASSWORD]: {} } },
         ...location,
-        ...{ meta: { tag: "c0ffee" }, requiredSchemas: {} },
+        meta: { tag: "c0ffee" },
+        requiredSchemas: {},
       }) as JsonObject;
       request["requiredSchemas"] = {
         a: { openapiV3: structuredClone(COPIES) },

@@ -116,12 +116,16 @@ describe('requires.credentials: ["*"]', () => {
       write(
         "secrets.yaml",
         ...names.map((name) => ({
-          ...{ apiVersion: "v1", kind: "Secret", metadata: secretOf(name) },
+          apiVersion: "v1",
+          kind: "Secret",
+          metadata: secretOf(name),
           stringData: { password: `value-of-${name}` },
         })),
       );
       const credentials = names.map((name) => ({
-        ...{ name, source: "Secret", secretRef: secretOf(name) },
+        name,
+        source: "Secret",
+        secretRef: secretOf(name),
       }));
       write("composition.yaml", {
         apiVersion: "apiextensions.crossplane.io/v1",
@@ -150,12 +154,12 @@ describe('requires.credentials: ["*"]', () => {
         const { code, output } = await run(
           process.execPath,
           [
-            ...[PROGRAM, ...command.split(" "), ...inputs],
-            ...[
-              "--function-credentials",
-              at("secrets.yaml"),
-              ...operatorPolicy(),
-            ],
+            PROGRAM,
+            ...command.split(" "),
+            ...inputs,
+            "--function-credentials",
+            at("secrets.yaml"),
+            ...operatorPolicy(),
           ],
           { XDG_CACHE_HOME: at("user-cache") },
         );

@@ -230,8 +230,12 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
     const sizeBytes = await sizeOfSnapshot();
     const limit = `${Math.ceil((2.5 * sizeBytes) / 1024)}Ki`;
     const { call, server, stop } = await start(
-      ...["--memory-budget", "512Mi", "--max-total-compile-memory", "8"],
-      ...["--max-env-snapshot-size", limit],
+      "--memory-budget",
+      "512Mi",
+      "--max-total-compile-memory",
+      "8",
+      "--max-env-snapshot-size",
+      limit,
     );
     onTestFinished(stop);
     const round = async () => {
@@ -275,23 +279,22 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
       const { stdout } = await promisify(execFile)(
         process.execPath,
         [
-          ...[PROGRAM, "module", "push", join(dir, "plain.wasm")],
-          ...[
-            `${registry.authority}/module:v1`,
-            "--no-manifest",
-            "--compiled-code-key",
-            key,
-          ],
+          PROGRAM,
+          "module",
+          "push",
+          join(dir, "plain.wasm"),
+          `${registry.authority}/module:v1`,
+          "--no-manifest",
+          "--compiled-code-key",
+          key,
         ],
         { env: { ...process.env, XDG_CACHE_HOME: join(dir, "user-cache") } },
       );
       const { call, server, stop, warm } = await start(
-        ...[
-          "--compiled-code-public-key",
-          publicKey,
-          "--cache-dir",
-          join(dir, "empty-cache"),
-        ],
+        "--compiled-code-public-key",
+        publicKey,
+        "--cache-dir",
+        join(dir, "empty-cache"),
       );
       onTestFinished(stop);
       const module = { type: "OCI", oci: { ref: stdout.split("\n")[0] } };
@@ -360,8 +363,12 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
     const { code, stdout, stderr } = await moduleRun(
       [
         join(dir, "plain.wasm"),
-        ...["--config", "{do: report-env}"],
-        ...["--env", "GREETING=a=$(B)$$", "--env", "EMPTY="],
+        "--config",
+        "{do: report-env}",
+        "--env",
+        "GREETING=a=$(B)$$",
+        "--env",
+        "EMPTY=",
       ],
       { XDG_CACHE_HOME: join(dir, "user-cache") },
     );

@@ -66,8 +66,13 @@ describe.skipIf(missingTool("go"))("function/server/caller-deadlines", () => {
     await writeFile(file, runFunctionRequest(request));
     const [listening] = program.lines("listening");
     const result = (await runGrpcGo(client, [
-      ...["call", "--address", String(listening?.["address"])],
-      ...["--request", file, "--deadline", `${DEADLINE_MS}ms`],
+      "call",
+      "--address",
+      String(listening?.["address"]),
+      "--request",
+      file,
+      "--deadline",
+      `${DEADLINE_MS}ms`,
       ...flags,
     ])) as CallResult;
     if (result.code !== "OK") return result.code;

@@ -296,8 +296,10 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
 
     /** The flags for a client that trusts one CA and optionally presents a certificate. */
     const flagsOf = (trusted: string, presented: string | null) => [
-      ...["--ca", join(trusted, "client", "ca.crt")],
-      ...["--server-name", "function-wasm.crossplane-system"],
+      "--ca",
+      join(trusted, "client", "ca.crt"),
+      "--server-name",
+      "function-wasm.crossplane-system",
       ...(presented === null
         ? []
         : [
@@ -316,7 +318,9 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
             execFileSync(
               "openssl",
               [
-                ...["verify", "-CAfile", join(certs, name, "ca.crt")],
+                "verify",
+                "-CAfile",
+                join(certs, name, "ca.crt"),
                 join(certs, name, "tls.crt"),
               ],
               { stdio: "pipe" },
@@ -368,7 +372,8 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
         const result = await call(
           server,
           runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
-          ...["--method", method],
+          "--method",
+          method,
           ...flagsOf(certs, join(certs, "client")),
         );
 
@@ -404,7 +409,10 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
             join(dir, trusted),
             presented === null ? null : join(dir, presented),
           ),
-          ...["--connect-within", "100ms", "--deadline", "500ms"],
+          "--connect-within",
+          "100ms",
+          "--deadline",
+          "500ms",
         );
 
         // The server closes the connection: a pending call waits until its deadline, and a started
@@ -423,7 +431,10 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
         strict,
         runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
         ...flagsOf(certs, join(certs, "client")),
-        ...["--connect-within", "100ms", "--deadline", "60s"],
+        "--connect-within",
+        "100ms",
+        "--deadline",
+        "60s",
       );
       await strict.logged("client refused");
       await cp(join(certs, "server", "ca.crt"), join(mounted, "ca.crt"));
@@ -435,7 +446,10 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
       const result = await call(
         server,
         runFunctionRequest({ modulePath: "echo.wasm", timeout: "5s" }),
-        ...["--connect-within", "100ms", "--deadline", "500ms"],
+        "--connect-within",
+        "100ms",
+        "--deadline",
+        "500ms",
       );
 
       expect(result.code).toBe("DeadlineExceeded");
@@ -451,8 +465,10 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
 
       beforeAll(async () => {
         aging = await serve(
-          ...["--tls-certs-dir", join(certs, "server")],
-          ...["--max-connection-age", "300ms"],
+          "--tls-certs-dir",
+          join(certs, "server"),
+          "--max-connection-age",
+          "300ms",
         );
         relay = await startRelay(aging.address);
       });
@@ -471,10 +487,18 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
         );
 
         const output = (await runGrpcGo(client, [
-          ...["load", "--round-calls", "100000", "--max-duration", "9s"],
-          ...["--concurrency", "8", "--connections", "4"],
+          "load",
+          "--round-calls",
+          "100000",
+          "--max-duration",
+          "9s",
+          "--concurrency",
+          "8",
+          "--connections",
+          "4",
           ...flagsOf(certs, join(certs, "client")),
-          ...["--target", `aging,${relay.address},v1,${file}`],
+          "--target",
+          `aging,${relay.address},v1,${file}`,
         ])) as { targets: { calls: number; codes: unknown }[] };
 
         const [target] = output.targets;
@@ -515,8 +539,14 @@ describe.skipIf(missingTool("go"))("function/server/grpc-go", () => {
       await writeFile(file, "any bytes");
 
       const output = (await runGrpcGo(client, [
-        ...["load", "--samples", "--round-calls", "150", "--connections", "2"],
-        ...["--target", `echo,${server.address},${ECHO_WHOLE},${file}`],
+        "load",
+        "--samples",
+        "--round-calls",
+        "150",
+        "--connections",
+        "2",
+        "--target",
+        `echo,${server.address},${ECHO_WHOLE},${file}`,
       ])) as { targets: Record<string, unknown>[] };
 
       const target = output.targets[0] ?? {};

@@ -54,8 +54,12 @@ describe("function/server/vanished-callers", () => {
     for (const [path, name] of modules)
       await writeFile(join(moduleDir, path), await guest(name));
     const program = await programs.start([
-      ...["--module-dir", moduleDir, "--module-timeout", "5m"],
-      ...["--max-concurrent-runs", "1"],
+      "--module-dir",
+      moduleDir,
+      "--module-timeout",
+      "5m",
+      "--max-concurrent-runs",
+      "1",
     ]);
     const [listening] = program.lines("listening");
     const running = async () => {

@@ -54,8 +54,17 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-files", () => {
     execFileSync(
       "openssl",
       [
-        ...["req", "-x509", "-newkey", "rsa:512", "-nodes", "-subj", "/CN=a"],
-        ...["-keyout", "weak.key", "-out", "weak.crt"],
+        "req",
+        "-x509",
+        "-newkey",
+        "rsa:512",
+        "-nodes",
+        "-subj",
+        "/CN=a",
+        "-keyout",
+        "weak.key",
+        "-out",
+        "weak.crt",
       ],
       { cwd: maker.directory, stdio: "pipe" },
     );

@@ -189,7 +189,10 @@ describe.skipIf(missingTool("openssl"))("function/tls/tls-reload", () => {
       dates: { from?: string; to: string },
     ) => {
       const { cert, key } = maker.leaf({
-        ...{ name, authority: "new-ca", usage: "serverAuth", ...dates },
+        name,
+        authority: "new-ca",
+        usage: "serverAuth",
+        ...dates,
       });
       return (to: string) => {
         copyFileSync(cert, join(to, "tls.crt"));

@@ -240,9 +240,13 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
   describe("startup", () => {
     async function run(...argv: string[]) {
       const { code, stderr } = await runCli([
-        ...["serve", "--cache-dir", made("cache-failed")],
-        ...["--metrics-address", "127.0.0.1:0"],
-        ...["--health-address", "127.0.0.1:0"],
+        "serve",
+        "--cache-dir",
+        made("cache-failed"),
+        "--metrics-address",
+        "127.0.0.1:0",
+        "--health-address",
+        "127.0.0.1:0",
         ...argv,
       ]);
       return { code, stderr };
@@ -253,7 +257,10 @@ describe.skipIf(missingTool("openssl"))("function/tls", () => {
       swap(certs, "new-serverAuth", "old-serverAuth", "new-ca");
 
       const { code, stderr } = await run(
-        ...["--address", "127.0.0.1:0", "--tls-certs-dir", certs],
+        "--address",
+        "127.0.0.1:0",
+        "--tls-certs-dir",
+        certs,
       );
 
       expect(code).toBe(1);

@@ -211,8 +211,10 @@ describe("loader/cache", () => {
     await registry.stop();
 
     const second = await start(
-      ...["--max-cache-size", "1"],
-      ...["--warm-modules", refOf(module)],
+      "--max-cache-size",
+      "1",
+      "--warm-modules",
+      refOf(module),
     );
     await second.logged("ready");
     await second.logged("cache swept");

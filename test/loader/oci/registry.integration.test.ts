@@ -89,9 +89,12 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         () => null,
       );
       return await programs.start([
-        ...["--registry-ca", `${registry.authority}=${registry.caFile ?? ""}`],
-        ...["--sandbox-policy-file", policyFile],
-        ...["--artifact-key-file", keyFile],
+        "--registry-ca",
+        `${registry.authority}=${registry.caFile ?? ""}`,
+        "--sandbox-policy-file",
+        policyFile,
+        "--artifact-key-file",
+        keyFile,
         // Log at the most verbose level, so that the secret check covers every line.
         "--debug",
         ...flags,
@@ -280,7 +283,8 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         const maker = createCertificateMaker();
         const caFile = maker.authority("other");
         const program = await programs.start([
-          ...["--registry-ca", `${registry.authority}=${caFile}`],
+          "--registry-ca",
+          `${registry.authority}=${caFile}`,
         ]);
         maker.remove();
 

@@ -69,7 +69,8 @@ describe("loader/oci/tag-resolver", () => {
     ).toHaveLength(2);
     expect(loader.counted.filter((line) => line.startsWith("tag"))).toEqual([
       "tag registry",
-      ...["tag cache", "tag cache"],
+      "tag cache",
+      "tag cache",
       "tag registry",
       "tag cache",
     ]);

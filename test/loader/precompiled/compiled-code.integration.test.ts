@@ -77,18 +77,19 @@ describe.skipIf(!haveDockerRegistry())(
     /** Pushes the module with precompiled code. */
     async function push(repository: string, key = "ci.pem") {
       const pushed = await run(
-        ...["module", "push", at("hello.wasm")],
-        ...[`${registry.authority}/${repository}:v1`],
-        ...["--compiled-code-key", at(key)],
+        "module",
+        "push",
+        at("hello.wasm"),
+        `${registry.authority}/${repository}:v1`,
+        "--compiled-code-key",
+        at(key),
       );
       expect(pushed.code, pushed.stderr).toBe(0);
       return pushed.stdout.split("\n", 1)[0] ?? "";
     }
 
     const startTrusting = (...flags: readonly string[]) =>
-      programs.start([
-        ...["--compiled-code-public-key", at("ci.pub"), ...flags],
-      ]);
+      programs.start(["--compiled-code-public-key", at("ci.pub"), ...flags]);
 
     const call = async (program: Program, ref: string) =>
       (await program.call({ module: { type: "OCI", oci: { ref } } })).messages;
@@ -175,7 +176,8 @@ describe.skipIf(!haveDockerRegistry())(
       const digest = sha256(text);
       await put(`${repository}/manifests/${digest}`, MANIFEST, manifest);
       await put(path, INDEX, {
-        ...{ schemaVersion: 2, mediaType: INDEX },
+        schemaVersion: 2,
+        mediaType: INDEX,
         manifests: [{ ...entry, digest, size: text.length }],
       });
     }
@@ -332,9 +334,12 @@ describe.skipIf(!haveDockerRegistry())(
       const publish = async (repository: string) => {
         const { code, stderr, stdout } = await runIn(
           env,
-          ...["module", "push", at("hello.wasm")],
-          ...[`${registry.authority}/${repository}:v1`],
-          ...["--compiled-code-key", at("ci.pem")],
+          "module",
+          "push",
+          at("hello.wasm"),
+          `${registry.authority}/${repository}:v1`,
+          "--compiled-code-key",
+          at("ci.pem"),
         );
         expect(code, stderr).toBe(0);
         const wasCompiled = / for x86-64-v2$/mu.test(stderr);
@@ -358,9 +363,7 @@ describe.skipIf(!haveDockerRegistry())(
       const target = `${registry.authority}/later:v1`;
       const ref = await copy("later", false);
       const compile = () =>
-        run(
-          ...["module", "compile", target, "--compiled-code-key", at("ci.pem")],
-        );
+        run("module", "compile", target, "--compiled-code-key", at("ci.pem"));
 
       expect((await compile()).code).toBe(0);
       const before = await referrersOf(ref);
@@ -385,7 +388,9 @@ describe.skipIf(!haveDockerRegistry())(
         artifactType: "x",
       };
       await put(`shared/manifests/${digest.replace(":", "-")}`, INDEX, {
-        ...{ schemaVersion: 2, mediaType: INDEX, manifests: [theirs] },
+        schemaVersion: 2,
+        mediaType: INDEX,
+        manifests: [theirs],
       });
 
       await push("shared");
@@ -537,8 +542,11 @@ describe.skipIf(!haveDockerRegistry())(
           flag.startsWith("ci.") ? at(flag) : flag,
         );
         const pushed = await run(
-          ...["module", "push", at("hello.wasm")],
-          ...[`${registry.authority}/wrong:v1`, ...files],
+          "module",
+          "push",
+          at("hello.wasm"),
+          `${registry.authority}/wrong:v1`,
+          ...files,
         );
 
         expect(pushed.code).toBe(2);

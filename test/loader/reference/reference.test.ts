@@ -198,9 +198,16 @@ describe("loader/reference/reference", () => {
       },
       ...[
         // IPv4-mapped, -compatible and -translated, NAT64, 6to4, Teredo
-        ...["::ffff:127.0.0.1", "::FFFF:7f00:1", "0:0:0:0:0:ffff:a00:1"],
-        ...["::127.0.0.1", "::2", "::ffff:0:7f00:1", "64:ff9b::7f00:1"],
-        ...["64:ff9b:1::7f00:1", "2002:7f00:1::1", "2001:0:a00:1::1"],
+        "::ffff:127.0.0.1",
+        "::FFFF:7f00:1",
+        "0:0:0:0:0:ffff:a00:1",
+        "::127.0.0.1",
+        "::2",
+        "::ffff:0:7f00:1",
+        "64:ff9b::7f00:1",
+        "64:ff9b:1::7f00:1",
+        "2002:7f00:1::1",
+        "2001:0:a00:1::1",
       ].map((address) => ({
         text: `[${address}]:5000/x:v1`,
         want: `registry ${embeddedIpv4(`[${address}]`)}`,

@@ -113,7 +113,8 @@ describe.skipIf(!haveDockerRegistry())("loader/signatures", () => {
     const without = await programs.start(flags);
     const program = await programs.start([
       ...flags,
-      ...["--cosign-key", keyFile(keyOf("p384"))],
+      "--cosign-key",
+      keyFile(keyOf("p384")),
     ]);
 
     expect((await program.call(moduleOf("unsigned"))).messages).toEqual([
@@ -139,12 +140,16 @@ describe.skipIf(!haveDockerRegistry())("loader/signatures", () => {
     const module = { ...bare, manifests, tags: { v1: bare.subject } };
     await publishSigned(mirror.authority, "p256", module);
     const flags = [
-      ...["--cosign-key", keyFile(keyOf("p256"))],
-      ...["--registry-mirror", `${registry.authority}=${mirror.authority}`],
+      "--cosign-key",
+      keyFile(keyOf("p256")),
+      "--registry-mirror",
+      `${registry.authority}=${mirror.authority}`,
     ];
     const alone = await programs.start([
-      ...[...flags, "--registry-mirror-only"],
-      ...["--cache-dir", join(programs.dir(), "alone")],
+      ...flags,
+      "--registry-mirror-only",
+      "--cache-dir",
+      join(programs.dir(), "alone"),
     ]);
     const program = await programs.start(flags);
 

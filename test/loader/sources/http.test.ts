@@ -743,8 +743,14 @@ describe("loader/sources/http", () => {
 
     const outcomes: unknown[] = [];
     for (const to of [
-      ...["/m", "/moved", "/gone", "/other", "/loop"],
-      ...["/away", "/large", "/broken"],
+      "/m",
+      "/moved",
+      "/gone",
+      "/other",
+      "/loop",
+      "/away",
+      "/large",
+      "/broken",
     ])
       outcomes.push(await attempt(at(`${to}?hunter2=1`)));
     for (const to of ["/wasmfn.yaml", "/gone", "/other"])

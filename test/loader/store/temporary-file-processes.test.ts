@@ -45,7 +45,8 @@ async function start(): Promise<Started> {
     [
       "-c",
       `ulimit -f ${MAX_BLOCKS} && exec "$0" "$1"`,
-      ...[process.execPath, bundled(PROGRAM)],
+      process.execPath,
+      bundled(PROGRAM),
     ],
     {
       stdio: ["ignore", "inherit", "inherit", "ipc"],

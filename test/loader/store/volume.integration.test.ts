@@ -28,16 +28,26 @@ const FALLBACK_USED =
  * files, because the checkout and Node may be readable only by root.
  */
 const AS_POD = [
-  ...["setpriv", `--reuid=${ID}`, `--regid=${ID}`, `--groups=${ID}`],
-  ...["--inh-caps=+dac_read_search", "--ambient-caps=+dac_read_search"],
+  "setpriv",
+  `--reuid=${ID}`,
+  `--regid=${ID}`,
+  `--groups=${ID}`,
+  "--inh-caps=+dac_read_search",
+  "--ambient-caps=+dac_read_search",
 ];
 
 /** A wrapper command that runs `mount` in a private mount namespace before starting the server. */
 function mounted(...mount: readonly string[]): readonly string[] {
   const script = `mount ${mount.join(" ")} && exec "$@"`;
   return [
-    ...["unshare", "--mount", "--propagation", "private"],
-    ...["sh", "-c", script, "sh"],
+    "unshare",
+    "--mount",
+    "--propagation",
+    "private",
+    "sh",
+    "-c",
+    script,
+    "sh",
   ];
 }
 
@@ -148,9 +158,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
     });
 
     it("runs modules from a noexec cache volume, and compiles them once", async () => {
-      const noexec = mounted(
-        ...["-t tmpfs -o noexec,nosuid,nodev tmpfs", volume],
-      );
+      const noexec = mounted("-t tmpfs -o noexec,nosuid,nodev tmpfs", volume);
       // Without the memory cache, each run loads the module from disk.
       const program = await programs.start(
         [...flags, "--no-enable-memory-cache"],

@@ -46,7 +46,8 @@ describe("sdk/typescript/package-managers: a workspace of another package manage
       "shared/package.json": { name: "shared", version: "1.0.0" },
       "shared/index.js": 'export const text = "from the workspace";',
       "fn/package.json": {
-        ...{ name: "fn", version: "1.0.0" },
+        name: "fn",
+        version: "1.0.0",
         dependencies: { [SDK]: "0.7.0", shared: range },
       },
       "fn/fn.ts": `import { text } from "shared";

@@ -114,7 +114,10 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
     const greeted = await run(PROGRAM, ...args, "--config", "{greeting: hi}");
     const refused = await run(
       PROGRAM,
-      ...[...args, "--no-manifest", "--config", "{labels: {team: 7}}"],
+      ...args,
+      "--no-manifest",
+      "--config",
+      "{labels: {team: 7}}",
     );
 
     expect(greeted).toMatchObject({ code: 0 });
@@ -152,7 +155,10 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
 
       const { code, stderr } = await run(
         PROGRAM,
-        ...["module", "run", "--native", "node wasmfn/serve.js throws.ts"],
+        "module",
+        "run",
+        "--native",
+        "node wasmfn/serve.js throws.ts",
       );
 
       expect(code).toBe(1);
@@ -228,8 +234,13 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
   it("renders with its Composition", async () => {
     const { code, stdout } = await run(
       PROGRAM,
-      ...["render", "xr.yaml", "composition.yaml", "--module-dir", "out"],
-      ...["--xrd", "xrd.yaml"],
+      "render",
+      "xr.yaml",
+      "composition.yaml",
+      "--module-dir",
+      "out",
+      "--xrd",
+      "xrd.yaml",
     );
 
     expect(code).toBe(0);

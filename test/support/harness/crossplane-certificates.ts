@@ -82,9 +82,20 @@ authorityKeyIdentifier = none
       );
       makeKey(name, bits, keyOf);
       openssl(
-        ...["req", "-x509", "-key", `${name}.key`, "-days", String(tenYears)],
-        ...["-subj", subject, "-set_serial", "2022"],
-        ...["-config", `${name}.cnf`, "-out", `${name}.crt`],
+        "req",
+        "-x509",
+        "-key",
+        `${name}.key`,
+        "-days",
+        String(tenYears),
+        "-subj",
+        subject,
+        "-set_serial",
+        "2022",
+        "-config",
+        `${name}.cnf`,
+        "-out",
+        `${name}.crt`,
       );
       return at(`${name}.crt`);
     },
@@ -135,15 +146,36 @@ ${usage === null ? "" : `extendedKeyUsage = ${usage}`}
       );
       makeKey(name, bits, keyOf);
       openssl(
-        ...["req", "-new", "-key", `${name}.key`, "-subj", subject],
-        ...["-config", `${name}.cnf`, "-out", `${name}.csr`],
+        "req",
+        "-new",
+        "-key",
+        `${name}.key`,
+        "-subj",
+        subject,
+        "-config",
+        `${name}.cnf`,
+        "-out",
+        `${name}.csr`,
       );
       openssl(
-        ...["ca", "-batch", "-notext", "-config", `${name}.cnf`],
-        ...["-cert", `${authority}.crt`, "-keyfile", `${authority}.key`],
-        ...["-startdate", `${from}000000Z`, "-enddate", `${to}000000Z`],
+        "ca",
+        "-batch",
+        "-notext",
+        "-config",
+        `${name}.cnf`,
+        "-cert",
+        `${authority}.crt`,
+        "-keyfile",
+        `${authority}.key`,
+        "-startdate",
+        `${from}000000Z`,
+        "-enddate",
+        `${to}000000Z`,
         ...(isPss ? ["-sigopt", "rsa_padding_mode:pss"] : []),
-        ...["-in", `${name}.csr`, "-out", `${name}.crt`],
+        "-in",
+        `${name}.csr`,
+        "-out",
+        `${name}.crt`,
       );
       return { cert: at(`${name}.crt`), key: at(`${name}.key`) };
     },

@@ -62,12 +62,21 @@ export function serveCommand(options: FunctionOptions): string[] {
   const { moduleDir, flags = [], nodeFlags = [], wrapper = [] } = options;
   return [
     ...wrapper,
-    ...[process.execPath, ...NODE_FLAGS, ...nodeFlags, PROGRAM, "serve"],
+    process.execPath,
+    ...NODE_FLAGS,
+    ...nodeFlags,
+    PROGRAM,
+    "serve",
     ...(flags.includes("--tls-certs-dir") ? [] : ["--insecure"]),
-    ...["--address", "127.0.0.1:0", "--metrics-address", "127.0.0.1:0"],
-    ...["--health-address", "127.0.0.1:0"],
+    "--address",
+    "127.0.0.1:0",
+    "--metrics-address",
+    "127.0.0.1:0",
+    "--health-address",
+    "127.0.0.1:0",
     ...(moduleDir === undefined ? [] : ["--module-dir", moduleDir]),
-    ...["--cache-dir", options.cacheDir],
+    "--cache-dir",
+    options.cacheDir,
     ...flags,
   ];
 }

@@ -403,7 +403,8 @@ function minuteBefore(at: string): string {
 
 function testRules(test: unknown) {
   return promtool(
-    ...["test", "rules"],
+    "test",
+    "rules",
     writeYaml({
       rule_files: [writeYaml(rulesWithoutProse(), "rules.yaml")],
       evaluation_interval: "1m",

@@ -91,8 +91,12 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
 
     it("starts with only the first chart release's values, as after --reuse-values", async () => {
       const added = [
-        ...["moduleFromProfile", "maxTotalCompileMemory", "maxCachedCodeSize"],
-        ...["maxRequestMemory", "maxConcurrentRuns", "peers"],
+        "moduleFromProfile",
+        "maxTotalCompileMemory",
+        "maxCachedCodeSize",
+        "maxRequestMemory",
+        "maxConcurrentRuns",
+        "peers",
       ];
       const values = Object.fromEntries(added.map((name) => [name, null]));
 

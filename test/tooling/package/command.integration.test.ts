@@ -78,12 +78,11 @@ describe.skipIf(["docker-registry", "helm", "skopeo"].some(missingTool))(
           `package: "${ref}"`,
         );
         exec("skopeo", [
-          ...[
-            "copy",
-            "--src-tls-verify=false",
-            `--src-authfile=${dir}/config.json`,
-          ],
-          ...[`docker://${ref.replace(":v0.1.0", "")}`, `dir:${dir}/pulled`],
+          "copy",
+          "--src-tls-verify=false",
+          `--src-authfile=${dir}/config.json`,
+          `docker://${ref.replace(":v0.1.0", "")}`,
+          `dir:${dir}/pulled`,
         ]);
         const { layers } = JSON.parse(
           readFileSync(`${dir}/pulled/manifest.json`, "utf8"),

@@ -48,12 +48,19 @@ const REFUSAL = expect.stringMatching(/^refused: ./) as unknown;
  */
 const REDUNDANT = new Set([
   // The API server and the runtime both look up the version before its schema.
-  ...[" required apiVersion", "apiVersion type", "apiVersion enum"],
-  ...[" required kind", "kind type", "kind enum"],
-  ...["module.type type", "profile type"],
+  " required apiVersion",
+  "apiVersion type",
+  "apiVersion enum",
+  " required kind",
+  "kind type",
+  "kind enum",
+  "module.type type",
+  "profile type",
   // A CEL rule already fails when `module` or its `type` is missing.
-  ...[" required module", "module required type"],
-  ...["module.http.manifestURL type", "module.http.manifestDigest type"],
+  " required module",
+  "module required type",
+  "module.http.manifestURL type",
+  "module.http.manifestDigest type",
   // The pattern bounds the length.
   "module.oci.expectedDigest maxLength",
   "module.oci.credentials maxLength",

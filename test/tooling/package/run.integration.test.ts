@@ -51,8 +51,15 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
       const packages = await readdir(path.join(tree, "app/node_modules"));
 
       expect((await readdir(path.join(tree, "app"))).sort()).toEqual([
-        ...["LICENSE", "THIRD-PARTY-LICENSES", "build", "dist", "node_modules"],
-        ...["package", "package.json", "proto", "wit"],
+        "LICENSE",
+        "THIRD-PARTY-LICENSES",
+        "build",
+        "dist",
+        "node_modules",
+        "package",
+        "package.json",
+        "proto",
+        "wit",
       ]);
       expect(packages).toEqual(expect.arrayContaining(["pino", "yaml"]));
       for (const name of ["typescript", "vitest", "esbuild", ".bin"])

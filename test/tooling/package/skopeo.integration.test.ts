@@ -39,11 +39,17 @@ describe.skipIf(missingTool("skopeo"))("tooling/package/skopeo", () => {
     const amd64 = ["--image", pathTo("amd64.tar")];
     build(
       ...amd64,
-      ...["--output", pathTo("f.xpkg"), "--oci-layout", pathTo("oci")],
+      "--output",
+      pathTo("f.xpkg"),
+      "--oci-layout",
+      pathTo("oci"),
     );
     build(
-      ...[...amd64, "--image", pathTo("arm64.tar")],
-      ...["--oci-layout", pathTo("both")],
+      ...amd64,
+      "--image",
+      pathTo("arm64.tar"),
+      "--oci-layout",
+      pathTo("both"),
     );
   });
 
@@ -86,7 +92,10 @@ describe.skipIf(missingTool("skopeo"))("tooling/package/skopeo", () => {
     (name) => {
       const inspected = inspect(
         `oci:${pathTo("both")}`,
-        ...["--override-arch", name, "--override-os", "linux"],
+        "--override-arch",
+        name,
+        "--override-os",
+        "linux",
       );
 
       expect(inspected.Architecture).toBe(name);

@@ -14,8 +14,11 @@ const AMD64 = 0x3e;
 const ARM64 = 0xb7;
 
 const MANIFEST = {
-  ...{ name: "function-wasm", version: "1.2.3", license: "Apache-2.0" },
-  ...{ type: "module", engines: { node: ">=20.19" } },
+  name: "function-wasm",
+  version: "1.2.3",
+  license: "Apache-2.0",
+  type: "module",
+  engines: { node: ">=20.19" },
   bin: { "function-wasm": "dist/main.js" },
 };
 
@@ -59,8 +62,12 @@ beforeEach(() => {
   write(addon, elf(ARM64, "2.2.5", "2.28"));
   write("node_modules/yaml/LICENSE", "theirs");
   for (const file of [
-    ...["package.json", "esm/package.json", "esm/cedar_wasm.js"],
-    ...["esm/cedar_wasm_bg.js", "esm/cedar_wasm_bg.wasm", "web/other.wasm"],
+    "package.json",
+    "esm/package.json",
+    "esm/cedar_wasm.js",
+    "esm/cedar_wasm_bg.js",
+    "esm/cedar_wasm_bg.wasm",
+    "web/other.wasm",
   ])
     write(`node_modules/@cedar-policy/cedar-wasm/${file}`, file);
   for (const name of [

@@ -46,7 +46,12 @@ describe("scripts/build-xpkg", () => {
       expect(
         script(
           "build-xpkg",
-          ...["--image", image, "--output", output, "--oci-layout", layout],
+          "--image",
+          image,
+          "--output",
+          output,
+          "--oci-layout",
+          layout,
         ),
       ).toEqual({ code: 0, output: "" });
       return { output, layout };
@@ -81,8 +86,11 @@ describe("scripts/build-xpkg", () => {
 
     const { code } = script(
       "build-xpkg",
-      ...[...images, "--output", path.join(scratch, "f.xpkg")],
-      ...["--oci-layout", layout],
+      ...images,
+      "--output",
+      path.join(scratch, "f.xpkg"),
+      "--oci-layout",
+      layout,
     );
 
     expect(code).toBe(0);
@@ -249,7 +257,8 @@ describe("scripts/build-xpkg", () => {
     const { code, output } = script(
       "build-xpkg",
       ...given,
-      ...["--output", path.join(dist(), "out.xpkg")],
+      "--output",
+      path.join(dist(), "out.xpkg"),
     );
 
     expect({ code, output }).toEqual({ code: 1, output: want() });
@@ -281,7 +290,12 @@ describe("scripts/build-xpkg", () => {
 
     const { code, output } = script(
       "build-xpkg",
-      ...["--image", image, "--output", file, "--oci-layout", dist()],
+      "--image",
+      image,
+      "--output",
+      file,
+      "--oci-layout",
+      dist(),
     );
 
     expect(code).toBe(2);

@@ -93,7 +93,11 @@ describe("support/record-programs", () => {
         spawn(process.execPath, ${JSON.stringify(printerArgs(word))}, { stdio: ${JSON.stringify(stdio)} });
       `;
       const running = promisify(execFile)(process.execPath, [
-        ...["--import", "tsx", "--input-type=module", "--eval", program],
+        "--import",
+        "tsx",
+        "--input-type=module",
+        "--eval",
+        program,
       ]);
 
       const { stdout, stderr } = await running;
@@ -130,7 +134,10 @@ describe("support/record-programs", () => {
 
   it("records a program that a shell starts", async () => {
     const child = spawn("/bin/sh", [
-      ...["-c", 'exec "$0" "$@"', process.execPath, ...printerArgs("behind")],
+      "-c",
+      'exec "$0" "$@"',
+      process.execPath,
+      ...printerArgs("behind"),
     ]);
 
     await ended(child);

@@ -45,12 +45,11 @@ describe("cli/render warnings", () => {
     });
 
     const warnings = await warningsOf({
-      ...{
-        a: named("example.org/v1"),
-        b: named("example.org/v2"),
-        c: named("other.org/v1"),
-      },
-      ...{ generated: configMap, again: configMap },
+      a: named("example.org/v1"),
+      b: named("example.org/v2"),
+      c: named("other.org/v1"),
+      generated: configMap,
+      again: configMap,
     });
 
     expect(warnings).toEqual([
@@ -248,16 +247,12 @@ describe("cli/render warnings", () => {
     const warnings = await warningsOf(
       {},
       {
-        ...{
-          conditions: [],
-          list: [{ known: 1, typo: 1 }, { typo: 2 }],
-          map: { any: "a" },
-        },
-        ...{
-          nested: { known: 1, typo: 1 },
-          open: { any: { thing: 1 } },
-          top: 1,
-        },
+        conditions: [],
+        list: [{ known: 1, typo: 1 }, { typo: 2 }],
+        map: { any: "a" },
+        nested: { known: 1, typo: 1 },
+        open: { any: { thing: 1 } },
+        top: 1,
       },
       `--xrd=${xrd}`,
     );

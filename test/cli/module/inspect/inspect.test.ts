@@ -202,7 +202,8 @@ compositionPolicy: |
 
     const requested = registry.requests.map(({ path }) => path.split("/")[4]);
     expect({ code, stderr, requested }).toEqual({
-      ...{ code: 0, stderr: "" },
+      code: 0,
+      stderr: "",
       // The OCI manifest, the module manifest, the referrers API and its fallback tag.
       requested: ["manifests", "blobs", "referrers", "manifests"],
     });

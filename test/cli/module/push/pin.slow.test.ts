@@ -80,7 +80,8 @@ describe("cli/module/push --pin", () => {
 
     const repository = `${registry.host}/${REPOSITORY}`;
     expect({ code, stdout, stderr }).toEqual({
-      ...{ code: 2, stdout: "" },
+      code: 2,
+      stdout: "",
       stderr: `module push: --pin: no step names ${repository}:v1, and nothing was published; ${dir}/a.yaml:5: Input/greeter has "${repository}:v0": write the tag v1 there first\n`,
     });
     expect(store.manifests.size).toBe(0);
@@ -405,7 +406,8 @@ module:
 
 function push(dir, ...files) {
   return runModule([
-    ...["push", join(dir, "greeter.wasm")],
+    "push",
+    join(dir, "greeter.wasm"),
     `${registry.host}/${REPOSITORY}:v1`,
     ...files.map((file) => `--pin=${join(dir, file)}`),
   ]);

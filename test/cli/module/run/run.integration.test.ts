@@ -36,7 +36,8 @@ describe("cli/module/run", () => {
     expect(first).toMatchObject({ code: 0, stderr: "" });
     const [result] = parseAllDocuments(first.stdout);
     expect(result?.toJS()).toMatchObject({
-      ...{ kind: "Result", severity: "SEVERITY_NORMAL" },
+      kind: "Result",
+      severity: "SEVERITY_NORMAL",
       message: "hello world",
     });
     const cacheFiles = () => readdirSync(at("cache"), { recursive: true });
@@ -68,7 +69,9 @@ describe("cli/module/run", () => {
 
   it("prints one JSON object, including the log, with --output json", async () => {
     const { code, stdout, stderr } = await run(
-      ...[at("log.wasm"), "--output", "json"],
+      at("log.wasm"),
+      "--output",
+      "json",
     );
 
     expect({ code, stderr }).toEqual({ code: 0, stderr: "" });
@@ -84,8 +87,15 @@ describe("cli/module/run", () => {
     );
     writeFileSync(at("echo-state.wasm"), await echoWithoutMeta());
     const { stdout } = await run(
-      ...[at("echo-state.wasm"), "--output", "json", "--xr", at("xr.yaml")],
-      ...["--observed", at("observed.yaml"), "--config", "{a: 1}"],
+      at("echo-state.wasm"),
+      "--output",
+      "json",
+      "--xr",
+      at("xr.yaml"),
+      "--observed",
+      at("observed.yaml"),
+      "--config",
+      "{a: 1}",
     );
 
     // The module echoes the request, so `observed` is read as `desired` and `input` as `context`.
@@ -105,8 +115,13 @@ describe("cli/module/run", () => {
     writeFileSync(at("out/echo.wasm"), await guest("v1/echo"));
     writeFileSync(at("manifest.yaml"), "name: echo\nabi: 1\n");
     const { stdout } = await run(
-      ...[at("out/echo.wasm"), "--output", "json"],
-      ...["--request", at("request.json"), "--manifest", at("manifest.yaml")],
+      at("out/echo.wasm"),
+      "--output",
+      "json",
+      "--request",
+      at("request.json"),
+      "--manifest",
+      at("manifest.yaml"),
     );
 
     expect(JSON.parse(stdout)).toMatchObject({
@@ -124,7 +139,9 @@ describe("cli/module/run", () => {
       "apiVersion: v1\nkind: ConfigMap\nmetadata: {name: a}\n",
     );
     const { code, stdout } = await run(
-      ...[at("requirements.wasm"), "--required-resources", at("required.yaml")],
+      at("requirements.wasm"),
+      "--required-resources",
+      at("required.yaml"),
     );
 
     expect(code).toBe(0);
@@ -150,8 +167,12 @@ spec:
     );
     const { code, stdout } = await runCli(
       [
-        ...["render", at("xr.yaml"), at("composition.yaml")],
-        ...["--module-dir", dir, "--include-function-results"],
+        "render",
+        at("xr.yaml"),
+        at("composition.yaml"),
+        "--module-dir",
+        dir,
+        "--include-function-results",
       ],
       options(),
     );
@@ -234,7 +255,8 @@ spec:
     const { code, stdout, stderr } = await run(at(file), ...flags);
 
     expect({ stdout, isFailure: code !== 0 }).toEqual({
-      ...{ stdout: "", isFailure: true },
+      stdout: "",
+      isFailure: true,
     });
     expect(stderr).toContain(want);
   });

@@ -63,7 +63,9 @@ ${pipeline}`,
   });
   const operator = `--sandbox-policy-file=${join(dir, "policy.cedar")}`;
   const { code, stderr, stdout } = await validate([
-    ...[join(dir, "composition.yaml"), "--resolve", "--output=json"],
+    join(dir, "composition.yaml"),
+    "--resolve",
+    "--output=json",
     ...(policy === "" ? [] : [operator]),
   ]);
   return { code, stderr, verdict: jsonLines(stdout)[0] };
@@ -255,7 +257,9 @@ describe("cli/module/step", () => {
       expect(parse(text.stdout)).toEqual([printedStep.step]);
       expect(printedStep.step.input.module.oci).toEqual({ ref: text.ref });
       expect(await validateStep(text.stdout)).toMatchObject({
-        ...{ code: 0, stderr: "", verdict: want },
+        code: 0,
+        stderr: "",
+        verdict: want,
       });
       expect(operatorPolicyIn(text.stdout)).toBe(
         printedStep.operatorPolicy ?? "",

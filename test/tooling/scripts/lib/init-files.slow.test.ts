@@ -62,7 +62,12 @@ describe("scripts/lib/init-files", () => {
 
   it("skips build output outside a git repository", () => {
     for (const dir of [
-      ...["out", "node_modules", "target", ".venv", "build", "__pycache__"],
+      "out",
+      "node_modules",
+      "target",
+      ".venv",
+      "build",
+      "__pycache__",
     ])
       write(`sdk/rust/template/${dir}/made`);
 
