@@ -3,7 +3,7 @@
 import { spawnSync } from "node:child_process";
 
 /**
- * @typedef {object} Report what either program answers, in JSON; without a number it is no answer
+ * @typedef {object} Report the JSON output of either auditor; a missing count means that it failed
  * @property {{ vulnerabilities?: { total: number } }} [metadata] npm's
  * @property {{ count: number }} [vulnerabilities] cargo's
  */

@@ -1,10 +1,10 @@
-// Makes the image that runs the program, as an archive, without Docker: of what `npm run build` made,
-// the packages it needs, and Node.
+// Builds the runtime's image as an archive, without Docker. It contains the output of `npm run
+// build`, the production dependencies and Node.
 //
 //   node scripts/build-image.mjs --output image.tar [--base base.tar]
 //
-// `--base` is an image with Node, as `docker save` writes it. Without it, this machine's own Node goes
-// in with the libraries it is linked with.
+// `--base` is an image with Node, in the format of `docker save`. Without it, the image gets this
+// machine's Node and its shared libraries.
 import path from "node:path";
 
 import { runScript, UsageError } from "./lib/xpkg/command.mjs";

@@ -1,10 +1,10 @@
-// Makes a package for npm of what `npm run build` made. npm installs it on the same kind of system,
-// without a registry and without Rust. Equal input gives equal bytes.
+// Builds a reproducible npm package from the output of `npm run build`. It installs on the same
+// operating system and architecture, without a registry or Rust.
 //
 //   node scripts/build-npm-package.mjs [--output <dir>] [--oldest-system "glibc 2.28"] [--python-extensions <dir>]
 //
-// With `--oldest-system` nothing is made when the package would not run there. Without
-// `--python-extensions` the Python template's native extensions come from the user's cache, or are built.
+// `--oldest-system` fails the build if the package would not run on that system. Without
+// `--python-extensions`, Python's native extensions come from the user's cache, or are built.
 import path from "node:path";
 
 import { compareVersions } from "./lib/npm/native-system.mjs";

@@ -1,6 +1,6 @@
-// Makes a Crossplane package of an image, without Docker: an .xpkg file for `crossplane xpkg push`,
-// and an OCI layout, with the annotation that archives cannot have, for all other tools. Equal
-// input gives equal bytes.
+// Builds a reproducible Crossplane package from an image, without Docker. It writes an .xpkg file for
+// `crossplane xpkg push`, and an OCI layout for other tools. Only the layout can carry the package
+// layer's annotation.
 //
 //   node scripts/build-xpkg.mjs --image image.tar [--image other-architecture.tar]
 //     [--package package] [--output function-wasm.xpkg] [--oci-layout dir]
@@ -53,7 +53,7 @@ await runScript(
     const names = about("--image", () =>
       archiveNames(output ?? "", images, files),
     );
-    // Before the archives, which are not to be left behind when the layout is refused.
+    // This comes first, so that an unusable layout directory leaves no archives behind.
     if (layout !== undefined) {
       refuseOutputsIn(layout, output === undefined ? [] : names);
       about("--oci-layout", () => makeLayoutDir(layout));

@@ -1,5 +1,5 @@
-// Makes the program in src/ and the packages it uses into a few files, which start in a third of the
-// time, and puts what `module init` writes beside them. It checks no types: that is `npm run typecheck`.
+// Bundles src/ and its dependencies, which cuts the startup time to a third, and copies the templates
+// of `module init` beside them. `npm run typecheck` checks the types.
 //
 //   node scripts/bundle.mjs <directory>
 import { readFile } from "node:fs/promises";
@@ -13,8 +13,8 @@ const root = path.dirname(import.meta.dirname);
 const outdir = path.resolve(process.argv[2] ?? "dist");
 
 /**
- * Packages that read .proto files from a folder beside their own, and so must go on knowing where
- * they were installed.
+ * These packages read .proto files relative to their own directory, so the bundle must keep their
+ * installed paths.
  *
  * @type {import("esbuild").Plugin}
  */
@@ -40,7 +40,7 @@ await build({
     main: "src/main.ts",
     "policy-worker": "src/admission/cedar/worker/policy-worker.ts",
     "record-worker": "src/function/recording/record-worker.ts",
-    // For bench/, which measures it alone.
+    // A separate entry point for the loader's benchmark.
     loader: "src/loader/index.ts",
   },
   bundle: true,
@@ -48,10 +48,10 @@ await build({
   format: "esm",
   platform: "node",
   target: "node20.19",
-  // It has a file of WebAssembly, and is loaded by its place.
+  // Cedar loads its WebAssembly file by path.
   external: ["@cedar-policy/cedar-wasm"],
   plugins: [protoReaders],
-  // What CommonJS packages ask Node for.
+  // The globals that CommonJS packages expect.
   banner: {
     js: 'import{createRequire as forPackages}from"node:module";const require=forPackages(import.meta.url);',
   },

@@ -1,6 +1,5 @@
-// Installs a package that build-npm-package.mjs made, as somebody without registry, clone and Rust
-// would, in a directory with blanks in its name, and uses the command. As root, it does that as another
-// user.
+// Installs a package from build-npm-package.mjs without a registry, a clone or Rust, and runs its
+// command. The directory has spaces in its name. Under root, the command runs as another user.
 //
 //   node scripts/check-npm-package.mjs <function-wasm-….tgz>
 import { spawnSync } from "node:child_process";

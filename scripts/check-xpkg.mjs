@@ -1,4 +1,4 @@
-// Checks packages from their bytes alone, and says in a sentence what is wrong.
+// Validates built Crossplane packages, and prints one line for each problem.
 //
 //   node scripts/check-xpkg.mjs <name.xpkg or directory of an OCI layout>...
 import { checkXpkg } from "./lib/xpkg/check.mjs";

@@ -1,11 +1,11 @@
-// Makes a module, runs it by itself and in a Composition's pipeline, and says how to go on.
-// Plain Node without dependencies; `npm run demo` sets the clone up first.
+// Builds a module, runs it alone and in a pipeline, and prints the next steps. `npm run demo` sets up
+// the clone first.
 import { spawnSync } from "node:child_process";
 import path from "node:path";
 
 const root = path.dirname(import.meta.dirname);
 const bin = path.join(root, "build", "bin");
-// Its build takes nothing but Node.
+// This example needs no toolchain other than Node.
 const example = path.join(root, "examples", "typescript");
 
 const steps = [

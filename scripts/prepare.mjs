@@ -1,5 +1,6 @@
-// npm runs this at `npm ci` in a clone, where the commands build what they need, and twice when it
-// installs from git: the second time with this variable, and then packs what is there.
+// npm runs this script during `npm ci` in a clone, where it need not build anything. An install from
+// Git runs it twice. The second run has the variable below, and must build, because npm then packs
+// the directory.
 import { spawnSync } from "node:child_process";
 
 if (process.env["npm_package_resolved"] === undefined) {

@@ -1,4 +1,4 @@
-// Prints what the page of a release says, or why a tag does not fit what is tagged.
+// Prints the release notes, or fails if the tag does not match the version.
 //
 //   node scripts/release-notes.mjs --tag v0.1.0 [--package <reference with digest>] [<file>…]
 import path from "node:path";

@@ -1,7 +1,6 @@
-// Makes a clone ready to run: npm packages, the native addon, dist/. Does only what changed.
-// `npm run demo`, `npm test` and `npm run build` run it before anything is installed, so it is plain
-// Node without dependencies; and this file stays readable by old versions of Node, which is why
-// everything newer is loaded after the version check.
+// Prepares a clone: installs the npm packages, and builds the native addon and dist/ if they are out
+// of date. It runs before anything is installed, so it has no dependencies. Old versions of Node must
+// be able to parse this file, so it imports newer code only after the version check.
 //
 //   node scripts/setup.mjs [--no-install]
 import { checkNode } from "./lib/node-version.mjs";

@@ -2,11 +2,11 @@ import { createHash } from "node:crypto";
 import { existsSync, readFileSync, readdirSync } from "node:fs";
 import path from "node:path";
 
-/** What cargo leaves in a folder of sources that is built by hand. */
+/** A manual cargo build writes this directory among the sources. */
 const CARGO_OUTPUT = new Set(["target"]);
 
 /**
- * The files below `dir` with the hash of what is in each, sorted by name, without build output.
+ * Hashes the files below `dir`, except build output. The result is sorted by path.
  *
  * @param {string} dir
  * @returns {Record<string, string>} path relative to `dir`, with `/` -> sha256 in hex
@@ -29,7 +29,7 @@ export function sha256(bytes) {
 }
 
 /**
- * What a small text file holds, or null when there is none.
+ * Reads a text file, or returns null if it does not exist.
  *
  * @param {string} file
  * @returns {string | null}
@@ -39,19 +39,19 @@ export function readText(file) {
 }
 
 /**
- * The files below a folder of `root`, in no order.
+ * Lists the files below a directory of `root`, unsorted.
  *
  * @param {string} root
  * @param {string} below relative to `root`
- * @param {ReadonlySet<string>} leftOut names of directories that are not looked at
+ * @param {ReadonlySet<string>} skipped the names of directories to skip
  * @returns {string[]} relative to `root`, with `/`
  */
-export function filesBelow(root, below, leftOut) {
+export function filesBelow(root, below, skipped) {
   return readdirSync(path.join(root, below), { withFileTypes: true }).flatMap(
     (entry) => {
       const name = path.posix.join(below, entry.name);
       if (entry.isDirectory()) {
-        return leftOut.has(entry.name) ? [] : filesBelow(root, name, leftOut);
+        return skipped.has(entry.name) ? [] : filesBelow(root, name, skipped);
       }
       return entry.isFile() ? [name] : [];
     },

@@ -18,7 +18,7 @@ import { SetupError } from "./setup-error.mjs";
 import { cargoEnv, cargoTargetDir, withTargetDir } from "./target-dir.mjs";
 import { checkToolchain } from "./toolchain.mjs";
 
-/** File names in build/native/, which src/engine/native.ts knows too. */
+/** The files in build/native/. src/engine/native.ts uses the same names. */
 const OUTPUTS = ["wasmtime-node.node", "wasmtime-compile"];
 const KEPT_BUILDS = 4;
 
@@ -84,7 +84,7 @@ function nativeStamp(machine) {
  * A release embeds the list of crates in the binaries with cargo-auditable, for scanners and SBOMs.
  *
  * @param {import("./setup.mjs").Machine} machine
- * @returns {string[]} what goes between `cargo` and `build`
+ * @returns {string[]} the arguments between `cargo` and `build`
  */
 function cargoWrapper({ env }) {
   return env["FUNCTION_WASM_AUDITABLE"] === "1" ? ["auditable"] : [];
@@ -92,7 +92,7 @@ function cargoWrapper({ env }) {
 
 /**
  * @param {import("./setup.mjs").Machine} machine
- * @returns {string[]} what cargo calls the OUTPUTS, in the same order
+ * @returns {string[]} cargo's file names for OUTPUTS, in the same order
  */
 function cargoOutputNames(machine) {
   switch (machine.platform) {
@@ -108,8 +108,8 @@ function cargoOutputNames(machine) {
 }
 
 /**
- * One invocation for the whole workspace: with another set of packages cargo unifies features
- * differently and compiles the world again.
+ * Builds the whole workspace in one invocation. With another set of packages, cargo would unify
+ * features differently, and recompile every dependency.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @returns {Promise<void>}
@@ -183,7 +183,7 @@ function isComplete(dir) {
 }
 
 /**
- * Drops all but the newest kept builds; each is tens of megabytes.
+ * Evicts the oldest cached builds, because each takes tens of megabytes.
  *
  * @param {string} dir
  */

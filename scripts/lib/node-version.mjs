@@ -1,5 +1,6 @@
 /**
- * One sentence when this Node is too old to run the program, else null. Old syntax only.
+ * Returns an error message if this Node is too old, or else null. Old versions of Node must be able
+ * to parse this file.
  *
  * @param {string} version as in `process.versions.node`
  * @returns {string | null}

@@ -6,7 +6,7 @@ import { run } from "./run.mjs";
 import { SetupError } from "./setup-error.mjs";
 
 /**
- * Runs `npm ci` unless node_modules already holds what package-lock.json asks for.
+ * Runs `npm ci` unless node_modules already matches package-lock.json.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @param {{ install: boolean }} options
@@ -21,16 +21,16 @@ export async function installPackages(machine, options) {
     throw new SetupError(`${why}: run npm ci first`);
   }
   machine.log(`${why}: running npm ci`);
-  // Whatever NODE_ENV says, the compiler and the test runner are needed.
+  // The compiler and the test runner are needed even with NODE_ENV=production.
   await run(machine, ["npm", "ci", "--include=dev"], { what: "npm ci" });
 }
 
 /**
  * npm writes node_modules/.package-lock.json when an install is complete, so comparing it with
- * package-lock.json also notices an install that was cut short or made by hand.
+ * package-lock.json also detects an interrupted or manual install.
  *
  * @param {string} root
- * @returns {string | null} null = everything is there
+ * @returns {string | null} null if node_modules is up to date
  */
 function whyInstall(root) {
   const wanted = readPackages(path.join(root, "package-lock.json"));

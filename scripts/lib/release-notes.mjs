@@ -6,15 +6,15 @@ import { attempt } from "./xpkg/attempt.mjs";
 import { XpkgError } from "./xpkg/xpkg-error.mjs";
 
 /**
- * What the page of a release says: what changed, where the Crossplane package is, and the digests of
- * the files beside it.
+ * Returns the release notes: the changes, the Crossplane package's reference and the digests of the
+ * release's files.
  *
  * @param {string} root the clone
  * @param {string} tag as in `v0.1.0`
  * @param {readonly string[]} references of packages in registries
  * @param {readonly string[]} files
  * @returns {string} Markdown
- * @throws {XpkgError} when the tag does not fit what is tagged
+ * @throws {XpkgError} if the tag does not match package.json and the changelog
  */
 export function releaseNotes(root, tag, references, files) {
   const { version } = /** @type {{ version: string }} */ (

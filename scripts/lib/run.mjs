@@ -6,18 +6,18 @@ import { SetupError } from "./setup-error.mjs";
 const HEARTBEAT_MS = 10_000;
 
 /**
- * Runs a program to its end, saying every ten seconds that it still runs.
+ * Runs a program until it exits, and logs its progress every ten seconds.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @param {string[]} command the program and its arguments
  * @param {object} options
  * @param {string} options.what names the step in messages
- * @param {Record<string, string | undefined>} [options.env] default the machine's
+ * @param {Record<string, string | undefined>} [options.env] defaults to `machine.env`
  * @param {(line: string) => boolean} [options.onLine] sees each line the program writes to stderr
  *   and returns true to have it printed; without it all output goes straight through
  * @param {(line: string) => void} [options.onOutputLine] receives each line of stdout, which is
  *   then not printed
- * @param {() => string} [options.progress] what to say every ten seconds, after the elapsed time
+ * @param {() => string} [options.progress] the text that follows the elapsed time in the log
  * @returns {Promise<void>} rejects with SetupError
  */
 export async function run(machine, command, options) {

@@ -1,4 +1,4 @@
-/** Something the person at the keyboard has to do; each line of the message says one thing. */
+/** An error that the user can fix. Its message has one problem per line. */
 export class SetupError extends Error {
   /** @override */
   name = "SetupError";

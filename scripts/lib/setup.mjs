@@ -9,7 +9,7 @@ import { SetupError } from "./setup-error.mjs";
 import { buildTypeScript } from "./typescript.mjs";
 
 /**
- * Everything setup needs to know about where it runs.
+ * The environment in which the setup runs.
  *
  * @typedef {object} Machine
  * @property {string} root the clone
@@ -21,7 +21,7 @@ import { buildTypeScript } from "./typescript.mjs";
  */
 
 /**
- * Installs and builds what changed since the last time.
+ * Installs the dependencies and builds the outputs that are out of date.
  *
  * @param {Machine} machine
  * @param {{ install: boolean }} options `install: false` leaves node_modules to the caller
@@ -40,7 +40,7 @@ export async function setup(machine, options) {
 }
 
 /**
- * @returns {Machine} the real one
+ * @returns {Machine} the environment of this process
  */
 export function thisMachine() {
   return {
@@ -56,7 +56,7 @@ export function thisMachine() {
 }
 
 /**
- * Prints what went wrong: the sentences alone when it is the user's to mend, else the stack.
+ * Prints the message of a SetupError, or the stack trace of any other error.
  *
  * @param {unknown} thrown
  */
@@ -71,14 +71,14 @@ export function reportFailure(thrown) {
 }
 
 /**
- * With build/bin on the PATH, whoever has a clone has the command.
+ * Links the CLI into build/bin, which users add to their PATH.
  *
  * @param {string} root
  */
 function linkCommand(root) {
   const link = path.join(root, "build/bin/function-wasm");
   if (existsSync(link)) return;
-  // It may lead nowhere.
+  // Removes a dangling link.
   rmSync(link, { force: true });
   mkdirSync(path.dirname(link), { recursive: true });
   symlinkSync("../../dist/main.js", link);

@@ -38,7 +38,7 @@ export function cargoTargetDir(machine) {
 }
 
 /**
- * The environment in which every cargo of this project runs.
+ * The environment for every cargo command of this project.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @returns {Record<string, string | undefined>}
@@ -53,8 +53,8 @@ export function cargoEnv(machine) {
 }
 
 /**
- * Runs `work` while no other clone builds in the same target directory, and makes cargo see what
- * differs between the clones.
+ * Runs `work` with a lock on the shared target directory, and makes cargo detect the files that
+ * differ between clones.
  *
  * @template T
  * @param {import("./setup.mjs").Machine} machine
@@ -96,7 +96,7 @@ export async function withTargetDir(machine, work) {
 function dateSources(machine, noteFile) {
   const nativeDir = path.join(machine.root, "native");
   const before = readNote(noteFile);
-  // The note does not know what a bare cargo has built, so an earlier time could hide a change.
+  // A cargo run outside these scripts is not recorded, so an earlier time could hide a change.
   const mayRunBareCargo =
     Boolean(machine.env["CARGO_TARGET_DIR"]) ||
     existsSync(path.join(nativeDir, "target"));
@@ -136,12 +136,13 @@ function readNote(file) {
 }
 
 /**
- * A lock file that its holder touches while it lives. One that stays untouched while we watch is
- * taken over; watching, and not comparing clocks, is right after a suspend and across containers.
+ * Acquires a lock file, and touches it as a heartbeat. A waiter takes over a lock whose heartbeat has
+ * stopped. It watches for changes instead of comparing clocks, which would be wrong after a suspend
+ * or across containers.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @param {string} file
- * @returns {Promise<() => void>} the release
+ * @returns {Promise<() => void>} a function that releases the lock
  */
 async function lock(machine, file) {
   let seen = touchedAtMs(file);

@@ -10,7 +10,7 @@ import { XpkgError } from "./xpkg/xpkg-error.mjs";
 /**
  * The licence texts of the npm packages and Rust crates that a release contains.
  *
- * @param {string} root the clone, built
+ * @param {string} root the clone, after `npm run build`
  * @returns {string}
  * @throws {XpkgError} when cargo fails
  */

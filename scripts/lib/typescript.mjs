@@ -12,13 +12,12 @@ import { hashFiles, readText, sha256 } from "./content.mjs";
 import { initFiles } from "./init-files.mjs";
 import { run } from "./run.mjs";
 
-/** A program of its own, which needs packages that setup may have to install first. */
+/** Runs as a child process, because its dependencies may not be installed when this file loads. */
 const BUNDLER = "scripts/bundle.mjs";
 const COPIER = "scripts/lib/init-files.mjs";
 
 /**
- * Bundles src/, its packages and what `module init` writes to dist/ when they, their settings or how
- * it is done changed.
+ * Rebuilds dist/ if the sources, dependencies, templates or build scripts have changed.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @returns {Promise<void>} rejects with SetupError
@@ -32,7 +31,8 @@ export async function buildTypeScript(machine) {
   }
 
   machine.log("bundling src/ to dist/");
-  // Beside dist/, whose programs may be running, and at its depth: source maps hold relative paths.
+  // dist/ may be in use, so build in a sibling directory, where the relative paths in source maps are
+  // the same.
   const made = path.join(machine.root, "dist.new");
   remove(made);
   const command = [process.execPath, BUNDLER, made];
@@ -45,7 +45,7 @@ export async function buildTypeScript(machine) {
 }
 
 /**
- * Whole, so that no file that was renamed away lives on.
+ * Replaces the whole directory, so that no obsolete file remains.
  *
  * @param {string} dir may be missing
  * @param {string} by

@@ -17,7 +17,7 @@ import { XpkgError } from "../xpkg/xpkg-error.mjs";
 
 const root = path.resolve(import.meta.dirname, "../../..");
 const TIMEOUT_MS = 120_000;
-/** Nobody, on Linux and on macOS. */
+/** An unprivileged user: `nobody` on Linux. */
 const OTHER_USER = 65_534;
 
 const INPUT = [
@@ -52,11 +52,11 @@ const SERVE = [
 ];
 
 /**
- * Uses an installed `function-wasm` as people do: it tells its version, runs a module, renders a
- * Composition, serves and ends. Root does so as another user.
+ * Smoke test of an installed `function-wasm`: prints the version, runs a module, renders a
+ * Composition, and starts and stops the server. Under root, it runs as another user.
  *
  * @param {string} command its path
- * @param {string} dir an empty directory that everybody may pass to
+ * @param {string} dir an empty directory that every user can access
  * @returns {Promise<void>} rejects with XpkgError
  */
 export async function checkCommand(command, dir) {
@@ -65,7 +65,7 @@ export async function checkCommand(command, dir) {
   if (isRoot) chownSync(dir, OTHER_USER, OTHER_USER);
   const options = {
     cwd: dir,
-    // Of the caller's programs Node alone: neither the clone's nor Rust's.
+    // The PATH has the caller's Node, but neither the clone's tools nor Rust.
     env: { PATH: `${path.dirname(process.execPath)}:/usr/bin:/bin`, HOME: dir },
     ...(isRoot ? { uid: OTHER_USER, gid: OTHER_USER } : {}),
   };
@@ -132,7 +132,7 @@ async function writeInput(dir) {
   writeFileSync(path.join(dir, "greeter.wasm"), await parse(text));
 }
 
-/** @returns {string} of the clone */
+/** @returns {string} the version in the clone's package.json */
 function version() {
   const manifest = /** @type {{ version: string }} */ (
     JSON.parse(readFileSync(path.join(root, "package.json"), "utf8"))
@@ -144,7 +144,7 @@ function version() {
  * @param {string} command
  * @param {string[]} args
  * @param {import("node:child_process").ExecFileOptions} options
- * @returns {Promise<string>} what it prints, or how it failed
+ * @returns {Promise<string>} the command's output, or its error
  */
 async function outputOf(command, args, options) {
   try {
@@ -160,8 +160,8 @@ async function outputOf(command, args, options) {
 }
 
 /**
- * @param {import("node:stream").Readable} log of a server
- * @returns {Promise<string>} where it listens, once it does; rejects when it ends before
+ * @param {import("node:stream").Readable} log the server's stderr
+ * @returns {Promise<string>} the listening address; rejects if the server exits first
  */
 function addressOf(log) {
   return new Promise((resolve, reject) => {

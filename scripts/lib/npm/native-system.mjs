@@ -2,11 +2,11 @@ import { architectureOf } from "../xpkg/elf.mjs";
 import { XpkgError } from "../xpkg/xpkg-error.mjs";
 
 /**
- * What a program or library runs on.
+ * The platform that a native binary requires.
  *
  * @typedef {object} NativeSystem
- * @property {string} os as npm calls it
- * @property {string} cpu as npm calls it
+ * @property {string} os a value of `os` in package.json
+ * @property {string} cpu a value of `cpu` in package.json
  * @property {{ name: string, version: string }} oldest as in `glibc 2.28`
  */
 
@@ -21,9 +21,9 @@ const BUILD_VERSION = 0x32;
 
 /**
  * @param {Buffer} bytes
- * @param {string} name for the message
+ * @param {string} name used in error messages
  * @returns {NativeSystem}
- * @throws {XpkgError} when it is for another system than Linux with glibc and macOS
+ * @throws {XpkgError} unless the binary is for macOS, or for Linux with glibc
  */
 export function nativeSystem(bytes, name) {
   const isMachO = bytes.length > 8 && bytes.readUInt32LE(0) === MACH_O_64;
@@ -47,7 +47,7 @@ export function compareVersions(a, b) {
 }
 
 /**
- * The newest version of which it wants a symbol: their names stand in its table of strings.
+ * Returns the newest glibc symbol version in the binary's string table.
  *
  * @param {Buffer} bytes
  * @param {string} name
@@ -74,7 +74,7 @@ function oldestMacOs(bytes, name) {
   let at = MACH_O_HEADER_BYTES;
   for (let left = bytes.readUInt32LE(16); left > 0; left--) {
     if (bytes.readUInt32LE(at) === BUILD_VERSION) {
-      // Two bytes, and one for each number after it.
+      // The major version has two bytes, and the minor and patch versions have one each.
       const version = bytes.readUInt32LE(at + 12);
       return `${String(version >>> 16)}.${String((version >>> 8) & 0xff)}`;
     }

@@ -15,10 +15,10 @@ import {
 /** @import { TarEntry } from "../xpkg/tar-writer.mjs" */
 /** @import { NativeSystem } from "./native-system.mjs" */
 
-/** npm takes what is in packages from below this name. */
+/** The top-level directory of an npm tarball. */
 const DIR = "package";
 
-/** What the bundle in dist/ does not hold, but reads from the packages that have it. */
+/** Files that the bundle reads from its dependencies at run time. */
 const READ_FROM_PACKAGES = [
   "@cedar-policy/cedar-wasm/package.json",
   "@cedar-policy/cedar-wasm/esm/package.json",
@@ -31,7 +31,7 @@ const READ_FROM_PACKAGES = [
   "grpc-health-check/proto",
 ];
 
-/** Of its package.json: the rest is about building it. */
+/** The fields of package.json that the published package keeps. The others are for development. */
 const KEPT_FIELDS = new Set([
   "name",
   "version",
@@ -44,10 +44,10 @@ const KEPT_FIELDS = new Set([
 ]);
 
 /**
- * The program as one package for npm that needs no other: npm installs it without a registry, and
- * refuses it on other systems. Equal input gives equal bytes on one version of Node.
+ * Builds a self-contained npm package, which installs without a registry and only on this platform.
+ * The result is reproducible with one version of Node.
  *
- * @param {string} root the clone, built
+ * @param {string} root the clone, after `npm run build`
  * @param {string} extensions the folder with the Python template's native extensions
  * @returns {{ file: string, bytes: Buffer, system: NativeSystem }} `file` is its name
  * @throws {XpkgError} when it was not built, or not for Linux with glibc or macOS
@@ -71,11 +71,11 @@ export function npmPackage(root, extensions) {
     ...own.filter(
       (entry) =>
         entry.path !== `${DIR}/package.json` &&
-        // Who debugs the program has a clone.
+        // Source maps are omitted, because debugging happens in a clone.
         !entry.path.endsWith(".js.map"),
     ),
     ...READ_FROM_PACKAGES.flatMap((name) =>
-      // Not where npm looks for dependencies, which it would want to be complete.
+      // Not in the top-level node_modules, where npm would expect complete packages.
       filesBelow(
         path.join(root, "node_modules", name),
         `${DIR}/dist/node_modules/${name}`,
@@ -101,7 +101,7 @@ export function npmPackage(root, extensions) {
 
 /**
  * @param {string} root
- * @returns {NativeSystem} on which all native parts run
+ * @returns {NativeSystem} the oldest system on which all native binaries run
  */
 function systemOf(root) {
   const systems = NATIVE_FILES.map((name) =>

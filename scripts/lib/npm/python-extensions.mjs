@@ -5,7 +5,7 @@ import path from "node:path";
 import { sha256 } from "../content.mjs";
 import { XpkgError } from "../xpkg/xpkg-error.mjs";
 
-/** Beside the command, where the Python template's build looks for them. */
+/** The directory beside the CLI in which the Python builder looks for the extensions. */
 export const PYTHON_EXTENSIONS = "python-extensions";
 
 const WASM_MAGIC = "\0asm";

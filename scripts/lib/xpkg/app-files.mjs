@@ -8,23 +8,23 @@ import { XpkgError } from "./xpkg-error.mjs";
 
 /** @import { TarEntry } from "./tar-writer.mjs" */
 
-/** Where the program lies in the image. */
+/** The runtime's directory in the image. */
 export const APP_DIR = "app";
 
-/** What `npm run build` makes of native/, and src/engine/native.ts looks for. */
+/** The binaries that `npm run build` compiles from native/, and src/engine/native.ts loads. */
 export const NATIVE_FILES = [
   "build/native/wasmtime-compile",
   "build/native/wasmtime-node.node",
 ];
 
-/** npm's notes, and links to programs that nobody starts. */
-const LEFT_OUT = new Set([".bin", ".package-lock.json"]);
+/** npm's own metadata and command links, which the runtime does not use. */
+const SKIPPED = new Set([".bin", ".package-lock.json"]);
 
 /**
- * The program as it is installed: its own files and the packages it needs at run time. Readable for
- * all, writable for nobody but root.
+ * Returns the runtime's files and production dependencies. All users can read them, and only root can
+ * write them.
  *
- * @param {string} root the clone, built
+ * @param {string} root the clone, after `npm run build`
  * @returns {TarEntry[]}
  * @throws {XpkgError} when it was not built, or npm fails
  */
@@ -42,10 +42,10 @@ export function appFiles(root) {
 }
 
 /**
- * What package.json lists in `files`, itself and the licence.
+ * Returns package.json, the licence and the paths in its `files` field.
  *
- * @param {string} root the clone, built
- * @param {string} dir where they are to lie
+ * @param {string} root the clone, after `npm run build`
+ * @param {string} dir their directory in the archive
  * @returns {TarEntry[]}
  * @throws {XpkgError} when it was not built
  */
@@ -64,7 +64,7 @@ export function ownFiles(root, dir) {
 }
 
 /**
- * The files with every directory above them, once.
+ * Adds one entry for each parent directory of the files.
  *
  * @param {readonly TarEntry[]} files
  * @returns {TarEntry[]}
@@ -91,15 +91,15 @@ function above(name) {
 }
 
 /**
- * @param {string} file a file, or a directory with all that is in it
- * @param {string} name what it is to be called
+ * @param {string} file a file, or a directory to read recursively
+ * @param {string} name its path in the archive
  * @returns {TarEntry[]}
  */
 export function filesBelow(file, name) {
   const stat = lstatSync(file);
   if (stat.isDirectory()) {
     return readdirSync(file)
-      .filter((entry) => !LEFT_OUT.has(entry))
+      .filter((entry) => !SKIPPED.has(entry))
       .flatMap((entry) =>
         filesBelow(path.join(file, entry), `${name}/${entry}`),
       );
@@ -107,7 +107,7 @@ export function filesBelow(file, name) {
   if (!stat.isFile()) {
     throw new XpkgError(`${file} is neither a file nor a directory`);
   }
-  // Not what the umask of whoever built it left: the image runs under any user.
+  // Ignores the builder's umask, because the image must run as any user.
   const mode = (stat.mode & 0o100) === 0 ? 0o644 : 0o755;
   return [{ path: name, mode, bytes: readFileSync(file) }];
 }

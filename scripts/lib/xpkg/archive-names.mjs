@@ -1,14 +1,13 @@
 import { XpkgError } from "./xpkg-error.mjs";
 
 /**
- * What the archive of each image is called: `name.xpkg` for one, `name-<architecture>.xpkg` for
- * several.
+ * Names the archives: `name.xpkg` for one image, or `name-<architecture>.xpkg` for several.
  *
  * @param {string} output as in `name.xpkg`
  * @param {readonly import("./image.mjs").Image[]} images
- * @param {readonly string[]} files where the images are from, for the message
+ * @param {readonly string[]} files the images' source files, for error messages
  * @returns {string[]}
- * @throws {XpkgError} when two are for one architecture
+ * @throws {XpkgError} if two images have the same architecture
  */
 export function archiveNames(output, images, files) {
   const architectures = images.map(({ config }) =>

@@ -1,14 +1,14 @@
 import { XpkgError } from "./xpkg-error.mjs";
 
 /**
- * Does something with a file, and says in a sentence why the system would not.
+ * Runs a file operation, and converts a system error to a message that names the file.
  *
  * @template T
  * @param {"read" | "write" | "make"} verb
  * @param {string} file
  * @param {() => T} work
  * @returns {T}
- * @throws {XpkgError} with the system's error code, or what `work` throws
+ * @throws {XpkgError} with the system's error code. Other errors are rethrown
  */
 export function attempt(verb, file, work) {
   try {
@@ -22,7 +22,7 @@ export function attempt(verb, file, work) {
 }
 
 /**
- * Puts what it is about before the message of an XpkgError.
+ * Runs `work`, and prefixes the message of its XpkgError with `subject`.
  *
  * @template T
  * @param {string} subject as in `--image base.tar`

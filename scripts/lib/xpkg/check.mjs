@@ -12,10 +12,10 @@ import { XpkgError } from "./xpkg-error.mjs";
 /** @import { JsonObject } from "./image.mjs" */
 
 /**
- * Checks a package from its bytes alone: every digest again, and what Crossplane asks of it.
+ * Verifies every digest of a built package, and validates it against Crossplane's rules.
  *
  * @param {string} place an .xpkg file, or the directory of an OCI layout
- * @returns {string[]} a sentence for each problem
+ * @returns {string[]} an error message for each problem
  */
 export function checkXpkg(place) {
   try {
@@ -24,7 +24,7 @@ export function checkXpkg(place) {
       const archive = attempt("read", place, () => readFileSync(place));
       return archiveProblems(filesIn(archive));
     }
-    // Before all that is in it is read: it may be any directory.
+    // Check this before reading the files, because the user may have named any directory.
     if (!existsSync(path.join(place, "oci-layout"))) {
       return ['is no OCI layout: there is no "oci-layout"'];
     }
@@ -143,7 +143,7 @@ function platformProblems(descriptors) {
     return `${String(os)}/${String(architecture)}`;
   });
   return [
-    // Crossplane itself always takes this one, whatever the nodes are.
+    // Crossplane always reads this platform's image, whatever the nodes' architecture.
     ...(platforms.includes("linux/amd64")
       ? []
       : ["the index has no image for linux/amd64, which Crossplane reads"]),

@@ -3,8 +3,8 @@ import { parseArgs } from "node:util";
 import { XpkgError } from "./xpkg-error.mjs";
 
 /**
- * Runs a script: what it throws for its user is printed and ends it with 1, a wrong command line
- * with 2. `--help` prints the usage instead.
+ * Runs a script, or prints its usage for `--help`. It prints an XpkgError and exits with 1, or a
+ * usage error and exits with 2.
  *
  * @template {import("node:util").ParseArgsConfig} C
  * @param {string} usage
@@ -30,7 +30,7 @@ export async function runScript(usage, config, work) {
   }
 }
 
-/** A command line that cannot be followed. */
+/** An invalid command line. */
 export class UsageError extends Error {
   /** @override */
   name = "UsageError";
@@ -41,7 +41,7 @@ export class UsageError extends Error {
  * @returns {boolean}
  */
 function asksForHelp({ options }) {
-  // Not strict: nobody who asks is told first what else is wrong.
+  // Lenient parsing lets --help work beside invalid arguments.
   const { values } = parseArgs({
     strict: false,
     options: { ...options, help: { type: "boolean", short: "h" } },

@@ -7,12 +7,12 @@ const ARCHITECTURES = new Map([
 ]);
 
 /**
- * The architecture that a program or library was built for, in the words of container images.
+ * Returns the architecture of an ELF binary, by its OCI name.
  *
  * @param {Buffer} bytes
- * @param {string} name for the message
+ * @param {string} name used in error messages
  * @returns {string}
- * @throws {XpkgError} when it is not one for Linux on amd64 or arm64
+ * @throws {XpkgError} unless the binary is for Linux on amd64 or arm64
  */
 export function architectureOf(bytes, name) {
   const isElf = bytes.length > 20 && bytes.readUInt32BE(0) === 0x7f454c46;

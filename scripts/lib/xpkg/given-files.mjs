@@ -13,16 +13,16 @@ import { XpkgError } from "./xpkg-error.mjs";
 
 /** @import { Image } from "./image.mjs" */
 
-/** A Buffer of Node 20 is no larger, and no sane image is. */
+/** The largest file that Node 20 reads into one Buffer. */
 const MAX_ARCHIVE_BYTES = 2 * 1024 * 1024 * 1024 - 1;
 
 /**
- * The image of an archive that a flag names.
+ * Reads the image archive that a flag names.
  *
  * @param {string} flag as in `--image`
  * @param {string} file
  * @returns {Image}
- * @throws {XpkgError} with flag and file, when it cannot be read, is 2 GiB or larger, or holds no image
+ * @throws {XpkgError} that names the flag and the file, when it cannot be read, is 2 GiB or larger, or holds no image
  */
 export function readImage(flag, file) {
   const archive = about(flag, () =>
@@ -37,11 +37,10 @@ export function readImage(flag, file) {
 }
 
 /**
- * Refuses a file of `--output` whose directory is not there or cannot be written, before any work is
- * done for it.
+ * Fails before the build if the directory of an `--output` file is missing or read-only.
  *
  * @param {string} file
- * @throws {XpkgError} with flag and file
+ * @throws {XpkgError} that names the flag and the file
  */
 export function checkOutput(file) {
   const dir = path.dirname(file);
@@ -57,7 +56,7 @@ export function checkOutput(file) {
  *
  * @param {string} file
  * @param {Buffer} bytes
- * @throws {XpkgError} with flag and file
+ * @throws {XpkgError} that names the flag and the file
  */
 export function writeOutput(file, bytes) {
   about("--output", () => {

@@ -16,8 +16,8 @@ import { XpkgError } from "./xpkg-error.mjs";
 /** @import { Image, JsonObject, Layer } from "./image.mjs" */
 
 /**
- * Reads the one image of an archive: what `docker save` writes, `.xpkg` files too, or an OCI archive
- * that has a manifest.json. Compressed layers stay as they are.
+ * Reads an archive with exactly one image: the output of `docker save`, an `.xpkg` file, or an OCI
+ * archive with a manifest.json. Compressed layers are kept unchanged.
  *
  * @param {Buffer} archive
  * @returns {Image}
@@ -118,7 +118,7 @@ export function manifestIn(files) {
 
 /**
  * @param {Buffer} bytes
- * @param {string} name for the message
+ * @param {string} name used in error messages
  * @returns {JsonObject}
  * @throws {XpkgError}
  */

@@ -12,22 +12,21 @@ import { readTar } from "./tar-reader.mjs";
 
 /** @import { JsonObject } from "./image.mjs" */
 
-/** A user who is not root, with or without a group: of a name Kubernetes cannot see who it is. */
+/** A non-root UID with an optional GID. Kubernetes cannot verify `runAsNonRoot` for a user name. */
 const USER = /^[1-9][0-9]*(?::[0-9]+)?$/;
 
-/** What Crossplane reads of a package.yaml at most: 200 MiB. */
+/** Crossplane's size limit for package.yaml. */
 const MAX_PACKAGE_BYTES = 200 * 1024 * 1024;
 
 /**
- * What is wrong with the image of a package.
+ * Validates a package's image.
  *
  * @param {object} image
  * @param {Buffer} image.config
  * @param {readonly Buffer[]} image.layers
- * @param {readonly JsonObject[] | null} image.annotations of the layers; null = it is in an archive,
- *   which has none
- * @returns {string[]} a sentence for each problem
- * @throws {import("./xpkg-error.mjs").XpkgError} when something cannot be read at all
+ * @param {readonly JsonObject[] | null} image.annotations for each layer; null for an archive
+ * @returns {string[]} an error message for each problem
+ * @throws {import("./xpkg-error.mjs").XpkgError} if the image cannot be parsed
  */
 export function imageProblems({ config: configBytes, layers, annotations }) {
   const config = parseObject(configBytes, "the configuration");
@@ -53,7 +52,7 @@ export function imageProblems({ config: configBytes, layers, annotations }) {
 }
 
 /**
- * What is wrong with the layer that is the package.
+ * Validates the package layer.
  *
  * @param {Buffer} archive
  * @param {number} [maxBytes] of package.yaml
@@ -101,7 +100,7 @@ function configProblems(config, diffIds) {
 }
 
 /**
- * What is wrong with how a container of the image would run.
+ * Validates the image's entry point and user.
  *
  * @param {JsonObject} settings
  * @returns {string[]}
@@ -112,7 +111,7 @@ function settingsProblems({ Entrypoint: entrypoint, User: user }) {
   const isProgram = typeof program === "string" && program !== "";
   const isUser = typeof user === "string" && USER.test(user);
   return [
-    // A Cmd would be lost: the args of a container replace it.
+    // A Cmd is not enough, because a container's `args` replace it.
     ...(isProgram
       ? []
       : [

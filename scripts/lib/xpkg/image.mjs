@@ -6,18 +6,18 @@ import { XpkgError } from "./xpkg-error.mjs";
 
 /**
  * @typedef {object} Layer
- * @property {Buffer} gzip as it is stored
+ * @property {Buffer} gzip the compressed layer
  * @property {string} digest of `gzip`, as in `sha256:…`
- * @property {string} diffId digest of the tar archive in it
+ * @property {string} diffId the digest of the uncompressed layer
  *
  * @typedef {{ [name: string]: unknown }} JsonObject
  *
  * @typedef {object} Image
- * @property {JsonObject} config as the OCI image specification has it; `rootfs` fits `layers`
+ * @property {JsonObject} config the OCI image config, whose `rootfs` matches `layers`
  * @property {Layer[]} layers
  */
 
-/** Of a layer's archive; no layer of a sane image is larger. */
+/** The size limit of an uncompressed layer. */
 export const MAX_LAYER_BYTES = 1024 * 1024 * 1024;
 
 const LEVEL = 6;
@@ -32,11 +32,11 @@ export function digestOf(bytes) {
 }
 
 /**
- * A layer of these files, sorted by path. Equal files give equal bytes on one version of Node.
+ * Creates a layer with the files sorted by path. It is reproducible with one version of Node.
  *
  * @param {readonly import("./tar-writer.mjs").TarEntry[]} entries
  * @returns {Layer}
- * @throws {XpkgError} when a path is there twice, or is too long
+ * @throws {XpkgError} if a path is duplicated or too long
  */
 export function layerOf(entries) {
   const sorted = [...entries].sort((a, b) => (a.path < b.path ? -1 : 1));
@@ -55,7 +55,7 @@ export function layerOf(entries) {
  */
 export function compressed(tar) {
   const gzip = gzipSync(tar, { level: LEVEL });
-  // zlib writes no time, but the operating system it runs on.
+  // zlib records the operating system in the header, which would change the digest.
   gzip[9] = UNKNOWN_OS;
   return { gzip, digest: digestOf(gzip), diffId: digestOf(tar) };
 }
@@ -64,7 +64,7 @@ export function compressed(tar) {
  * @param {Buffer} gzip
  * @param {number} maxBytes
  * @returns {Buffer}
- * @throws {XpkgError} when it is no gzip, damaged, or has more than `maxBytes`
+ * @throws {XpkgError} if the data is not valid gzip, or expands to more than `maxBytes`
  */
 export function decompressed(gzip, maxBytes) {
   try {
@@ -81,12 +81,12 @@ export function decompressed(gzip, maxBytes) {
 }
 
 /**
- * The image with one more layer on top, and other settings.
+ * Returns a copy of the image with an added layer and updated settings.
  *
  * @param {Image} image
  * @param {Layer} layer
- * @param {string} createdBy what made the layer, for the image's history
- * @param {JsonObject} settings win over those in `config.config`
+ * @param {string} createdBy the layer's entry in the image's history
+ * @param {JsonObject} settings override those in `config.config`
  * @returns {Image}
  */
 export function withLayer(image, layer, createdBy, settings) {
@@ -118,7 +118,7 @@ export function labelsOf(config) {
 
 /**
  * @param {unknown} value
- * @returns {JsonObject} the value, or an empty object when it is none
+ * @returns {JsonObject} the value if it is an object, or else an empty object
  */
 export function objectOr(value) {
   return isObject(value) ? value : {};

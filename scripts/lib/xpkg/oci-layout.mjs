@@ -21,8 +21,8 @@ export const MEDIA_TYPES = {
  */
 
 /**
- * The files of an OCI image layout: one image, or an index of one for each architecture. The layer
- * that is the package is annotated.
+ * Returns the files of an OCI layout with one image, or with a multi-platform index. The package
+ * layer is annotated.
  *
  * @param {readonly Image[]} images
  * @returns {Map<string, Buffer>} by their paths
@@ -66,7 +66,7 @@ export function ociLayout(images) {
       platform: platformOf(config),
     };
   });
-  // One descriptor at the top: tools that copy a layout want to be told which image otherwise.
+  // With several top-level descriptors, tools that copy a layout would need an image name.
   const top =
     manifests.length === 1
       ? manifests
@@ -82,10 +82,10 @@ export function ociLayout(images) {
 }
 
 /**
- * Makes the directory of a layout. One that is there already will do when it is empty.
+ * Creates a layout's directory, or accepts an existing empty one.
  *
  * @param {string} dir
- * @throws {XpkgError} when there is something in it, or it cannot be made
+ * @throws {XpkgError} if the directory is not empty, or cannot be created
  */
 export function makeLayoutDir(dir) {
   attempt("make", dir, () => {
@@ -97,11 +97,11 @@ export function makeLayoutDir(dir) {
 }
 
 /**
- * Writes a layout into a directory as {@link makeLayoutDir} makes it.
+ * Writes a layout to a new or empty directory.
  *
  * @param {string} dir
  * @param {Map<string, Buffer>} files
- * @throws {XpkgError} when there is something in it, or it cannot be written
+ * @throws {XpkgError} if the directory is not empty, or is not writable
  */
 export function writeLayout(dir, files) {
   makeLayoutDir(dir);
@@ -115,7 +115,8 @@ export function writeLayout(dir, files) {
 }
 
 /**
- * Node's own recursive mkdir never returns where the system will not make a directory, as in /proc.
+ * Node's recursive mkdir loops forever on a file system that cannot create directories, such as
+ * /proc.
  *
  * @param {string} dir absolute
  */
@@ -127,14 +128,14 @@ function makeDirs(dir) {
 
 /**
  * @param {string} digest
- * @returns {string} where a layout keeps it
+ * @returns {string} the blob's path in a layout
  */
 export function blobPath(digest) {
   return `blobs/${digest.replace(":", "/")}`;
 }
 
 /**
- * What an index says an image is for.
+ * Returns the `platform` field of an image's entry in an index.
  *
  * @param {import("./image.mjs").JsonObject} config
  * @returns {{ architecture: unknown, os: unknown, variant?: unknown }}

@@ -5,14 +5,14 @@ import { XpkgError } from "./xpkg-error.mjs";
 
 /** @import { Image, JsonObject } from "./image.mjs" */
 
-/** On a layer it says what Crossplane finds there; with `:` and a digest it is a label of the image. */
+/** The annotation that marks the package layer. With `:<digest>` appended, it is an image label. */
 export const PACKAGE_ANNOTATION = "io.crossplane.xpkg";
 
 /** The one file of the package's layer. */
 export const PACKAGE_FILE = "package.yaml";
 
 /**
- * The image with the package on top. The layer is named in a label, since archives have no
+ * Adds the package layer to an image. A label identifies that layer, because archives have no
  * annotations.
  *
  * @param {Image} image
@@ -36,7 +36,7 @@ export function addPackage(image, stream) {
 }
 
 /**
- * The layers that an image's labels call the package; one, if all is well.
+ * Returns the layers that the image's labels mark as the package. A valid package has exactly one.
  *
  * @param {JsonObject} config
  * @returns {string[]} their digests

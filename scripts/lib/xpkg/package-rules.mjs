@@ -13,16 +13,16 @@ const CRD_VERSIONS = [
   "apiextensions.k8s.io/v1",
   "apiextensions.k8s.io/v1beta1",
 ];
-/** As a label of a DNS name, since Crossplane makes a Service of that name. */
+/** A DNS label, because Crossplane creates a Service with this name. */
 const NAME = /^[a-z0-9](?:[a-z0-9-]{0,61}[a-z0-9])?$/;
-/** What Crossplane's specification of functions has every package's name begin with. */
+/** Crossplane's function specification requires this prefix in a package's name. */
 const PREFIX = "function-";
 
 /**
- * What Crossplane would refuse in the documents of a Function's package.
+ * Validates the documents of a Function package against Crossplane's rules.
  *
  * @param {readonly unknown[]} documents
- * @returns {string[]} a sentence for each problem
+ * @returns {string[]} an error message for each problem
  */
 export function packageProblems(documents) {
   const [first, ...others] = documents;
@@ -75,7 +75,7 @@ function metaProblems(meta) {
  * @returns {string[]}
  */
 function capabilityProblems(capabilities) {
-  // Without the field a function is one for Compositions.
+  // The default capability is `composition`.
   if (capabilities === undefined) return [];
   const names = Array.isArray(capabilities) ? capabilities : [];
   return names.some((name) => name === "composition")

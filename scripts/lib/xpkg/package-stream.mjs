@@ -11,8 +11,8 @@ import { XpkgError } from "./xpkg-error.mjs";
 const META_FILE = "crossplane.yaml";
 
 /**
- * What package.yaml holds: the package's description, then all other documents below `dir`, by
- * path.
+ * Returns the text of package.yaml: the package's metadata, and then the other documents below `dir`,
+ * sorted by path.
  *
  * @param {string} dir
  * @returns {string}
@@ -31,10 +31,10 @@ export function packageStream(dir) {
 }
 
 /**
- * The documents of a YAML text; empty ones are left out.
+ * Parses a YAML stream, and skips its empty documents.
  *
  * @param {string} text
- * @param {string} name for the message
+ * @param {string} name used in error messages
  * @returns {unknown[]}
  * @throws {XpkgError}
  */
@@ -56,7 +56,7 @@ export function readDocuments(text, name) {
 
 /**
  * @param {unknown} document
- * @returns {string} the same to readers of YAML 1.1, as Go's are in part, and of 1.2
+ * @returns {string} YAML that means the same in 1.2 and in 1.1, which Go's parsers partly follow
  */
 function encode(document) {
   const options = /** @type {const} */ ({

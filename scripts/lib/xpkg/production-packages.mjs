@@ -6,8 +6,8 @@ import path from "node:path";
 import { XpkgError } from "./xpkg-error.mjs";
 
 /**
- * Installs what the program needs at run time, as the lock file says, into a directory of its own
- * for as long as `use` takes. No package runs code of its own.
+ * Installs the locked production dependencies in a temporary directory, without their install
+ * scripts, and calls `use`.
  *
  * @template T
  * @param {string} root the clone
@@ -30,7 +30,7 @@ export function withProductionPackages(root, use) {
       throw new XpkgError(`npm ${args.join(" ")} failed`);
     }
     const nodeModules = path.join(dir, "node_modules");
-    // npm makes none for a program that needs no packages.
+    // npm does not create the directory if there are no dependencies.
     mkdirSync(nodeModules, { recursive: true });
     return use(nodeModules);
   } finally {

@@ -24,13 +24,13 @@ import { XpkgError } from "./xpkg-error.mjs";
 /** @import { Image, JsonObject } from "./image.mjs" */
 /** @import { TarEntry } from "./tar-writer.mjs" */
 
-/** Where base images have Node: distroless, the official ones, Debian's package. */
-const NODE_PLACES = ["nodejs/bin/node", "usr/local/bin/node", "usr/bin/node"];
+/** The path of Node in distroless, in the official Node images and in Debian. */
+const NODE_PATHS = ["nodejs/bin/node", "usr/local/bin/node", "usr/bin/node"];
 const OWN_NODE = "nodejs/bin/node";
 /** As in the Dockerfile's ENTRYPOINT. V8 reads heap sizes at startup, so the program cannot set them. */
 export const NODE_FLAGS = ["--max-semi-space-size=16"];
 
-/** Numeric, so that Kubernetes can see that it is not root. */
+/** Numeric, so that Kubernetes can verify `runAsNonRoot`. */
 const USER = "65532:65532";
 const PASSWD = `root:x:0:0:root:/root:/sbin/nologin
 nonroot:x:65532:65532:nonroot:/:/sbin/nologin
@@ -38,11 +38,10 @@ nonroot:x:65532:65532:nonroot:/:/sbin/nologin
 const GROUP = "root:x:0:\nnonroot:x:65532:\n";
 
 /**
- * The image that runs the program.
+ * Builds the runtime's image.
  *
- * @param {string} root the clone, built
- * @param {Image | null} base an image with Node; null = this machine's Node, with the libraries it
- *   and the native parts need, and nothing else
+ * @param {string} root the clone, after `npm run build`
+ * @param {Image | null} base an image with Node, or null for this machine's Node and libraries
  * @returns {Image}
  * @throws {XpkgError}
  */
@@ -132,10 +131,10 @@ function nodeIn({ layers }) {
       readTar(decompressed(gzip, MAX_LAYER_BYTES)).map((entry) => entry.path),
     ),
   );
-  const node = NODE_PLACES.find((place) => paths.has(place));
+  const node = NODE_PATHS.find((place) => paths.has(place));
   if (node === undefined) {
     throw new XpkgError(
-      `the base image has no Node: expected one of ${NODE_PLACES.join(", ")}`,
+      `the base image has no Node: expected one of ${NODE_PATHS.join(", ")}`,
     );
   }
   return node;
@@ -160,7 +159,7 @@ function ownBase(root, architecture) {
   ]);
   const layer = layerOf([
     ...files,
-    // What a container gets mounted, and a /tmp for all.
+    // Mount points for the container runtime, and a world-writable /tmp.
     ...["dev", "proc", "sys"].map((name) => directory(name, 0o755)),
     directory("tmp", 0o1777),
   ]);
@@ -180,7 +179,7 @@ function ownBase(root, architecture) {
  * @returns {TarEntry}
  */
 function fileEntry(name, file) {
-  // The kernel wants the dynamic linker executable; for the others it does no harm.
+  // The dynamic linker must be executable, and that mode is harmless for libraries.
   return { path: name, mode: 0o755, bytes: readFileSync(file) };
 }
 

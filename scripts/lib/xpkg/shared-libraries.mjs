@@ -3,7 +3,7 @@ import { spawnSync } from "node:child_process";
 import { XpkgError } from "./xpkg-error.mjs";
 
 /**
- * The files that the dynamic linker loads for a program or library of this machine, itself included.
+ * Lists the shared libraries of a local binary, including the dynamic linker.
  *
  * @param {string} file
  * @returns {string[]} absolute paths
@@ -21,7 +21,7 @@ export function sharedLibraries(file) {
 }
 
 /**
- * @param {string} text what ldd prints
+ * @param {string} text the output of ldd
  * @returns {string[]}
  * @throws {XpkgError}
  */
@@ -32,7 +32,7 @@ export function librariesIn(text) {
         `a shared library is missing: ${line.trim().replace(/ => .*$/, "")}`,
       );
     }
-    // `name => /path (address)` or, for the linker, `/path (address)`. The kernel's own has no path.
+    // `name => /path (address)` or, for the linker, `/path (address)`. The vDSO has no path.
     const found = /^\s(?:\S+ => )?(?<path>\/\S+) \(0x[0-9a-f]+\)$/.exec(line);
     return found?.groups?.["path"] ?? [];
   });

@@ -1,7 +1,7 @@
 const MAX_CHARACTERS = 100;
 
 /**
- * A value out of somebody's file, for a message: as JSON in ASCII on one line, cut when it is long.
+ * Formats an untrusted value for an error message, as one truncated line of ASCII JSON.
  *
  * @param {unknown} value
  * @returns {string}
@@ -15,7 +15,7 @@ export function shown(value) {
 
 /**
  * @param {string} text
- * @returns {string} what is not printable ASCII as `\u` and four digits
+ * @returns {string} the text, with a `\uXXXX` escape for each character that is not printable ASCII
  */
 export function ascii(text) {
   return text.replaceAll(

@@ -11,17 +11,17 @@ const BLOCK = 512;
 const NEWLINE = 10;
 const MAX_ENTRIES = 1_000_000;
 const MAX_NAME_BYTES = 1024 * 1024;
-/** Others, such as file capabilities, may be binary. */
+/** The pax keys whose values are text. Others, such as file capabilities, may be binary. */
 const TEXT_KEY = /^(?:path|linkpath|uname|gname)$/;
-/** What other readers take an entry's bytes or name from, and this one does not. */
-const UNREAD_KEY = /^(?:size$|GNU\.sparse(?=\.))/;
+/** These pax keys change an entry's name or content. This reader does not implement them. */
+const UNSUPPORTED_KEY = /^(?:size$|GNU\.sparse(?=\.))/;
 
 /**
- * Reads a tar archive (ustar, with the long names of pax and GNU) to its end.
+ * Reads a whole tar archive in ustar format, with pax and GNU long names.
  *
  * @param {Buffer} archive
  * @returns {ReadEntry[]}
- * @throws {XpkgError} when it is cut off or damaged, or means something else to other readers
+ * @throws {XpkgError} if it is truncated or corrupt, or if other readers would interpret it differently
  */
 export function readTar(archive) {
   /** @type {ReadEntry[]} */
@@ -51,7 +51,7 @@ export function readTar(archive) {
       continue;
     }
     if (type === "GlobalExtendedHeader") {
-      refuseForAll(bytes);
+      checkGlobalHeader(bytes);
       continue;
     }
     if (paxName !== null && gnuName !== null) {
@@ -74,7 +74,7 @@ export function readTar(archive) {
 /**
  * @param {Buffer} archive
  * @param {number} offset
- * @returns {Header | null} null = the archive ends here
+ * @returns {Header | null} null at the end of the archive
  */
 function headerAt(archive, offset) {
   if (offset + BLOCK > archive.length) {
@@ -93,23 +93,23 @@ function headerAt(archive, offset) {
 
 /**
  * @param {Buffer} records as in `25 path=some/where/else\n`
- * @returns {string | null} of several the last, as GNU tar has it; null = that of the entry's header
+ * @returns {string | null} the last `path` record, as in GNU tar, or null if there is none
  */
 function paxPath(records) {
   const path = paxRecords(records).get("path");
   if (path === "") {
-    // For some readers that is the header's, for GNU tar none.
+    // An empty path is ambiguous: some readers then use the header's path, and GNU tar does not.
     throw new XpkgError("the tar archive has a pax header with an empty path");
   }
   return path ?? null;
 }
 
 /**
- * Other readers use what stands here for every entry to come.
+ * Checks a global pax header, which other readers apply to every later entry.
  *
  * @param {Buffer} records
  */
-function refuseForAll(records) {
+function checkGlobalHeader(records) {
   if (paxRecords(records).has("path")) {
     throw new XpkgError(
       "the tar archive has a global pax header with path, which is not read here: write it without",
@@ -145,7 +145,7 @@ function paxRecords(records) {
     if (records.subarray(space, textEnd).includes(0)) {
       throw new XpkgError("the tar archive is damaged: a pax header is none");
     }
-    const [unread] = UNREAD_KEY.exec(key) ?? [];
+    const [unread] = UNSUPPORTED_KEY.exec(key) ?? [];
     if (unread !== undefined) {
       throw new XpkgError(
         `the tar archive has a pax header with ${unread}, which is not read here: write it without`,

@@ -14,8 +14,8 @@ const BLOCK = 512;
 const LARGEST = 0o77777777777;
 
 /**
- * A ustar archive of the entries in the order given. Everything is owned by root and of the year
- * 1970, so equal entries give equal bytes.
+ * Creates a reproducible ustar archive. The entries keep their order, belong to root, and have the
+ * timestamp 0.
  *
  * @param {readonly TarEntry[]} entries
  * @returns {Buffer}
@@ -47,7 +47,8 @@ function headerOf({ path, mode, bytes }, size) {
     type: isDirectory ? "Directory" : "File",
   });
   const block = Buffer.alloc(BLOCK);
-  // What it returns is true for any name beyond ASCII, too.
+  // The return value cannot detect a path that is too long, because it is also true for non-ASCII
+  // names.
   header.encode(block);
   const written = new Header(block);
   if (posix.relative(written.path ?? "", path) !== "") {

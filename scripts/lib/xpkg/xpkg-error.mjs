@@ -1,4 +1,4 @@
-/** Something that keeps a package or an image from being built, in one sentence. */
+/** A failure to build a package or an image. Its one-line message is for the user. */
 export class XpkgError extends Error {
   /** @override */
   name = "XpkgError";
