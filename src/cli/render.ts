@@ -163,7 +163,8 @@ function-wasm steps run in this process with the serve flags above, unless the F
 --target sets a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 Any other function needs --skip-function or --function-module, or must be running with --insecure.
 With --observed-resources, a plan on stderr shows what Crossplane would create, keep and delete.
-Nested XRs are not rendered. Directories are searched recursively, and one file may be - for stdin.
+Nested XRs are not rendered. One file may be - for stdin.
+Directories are searched recursively, except those of resources and credentials.
 crossplane render's --verbose, --max-concurrency and --crossplane-* flags are accepted and ignored.
 
 Examples:

@@ -56,6 +56,23 @@ describe("cli/help", () => {
     expect(line).toContain(command.summary());
   });
 
+  it.each([
+    { option: "--help", heading: "Options" },
+    { option: "--new-manifest", heading: "Comparing modules" },
+    { option: "--native", heading: "Comparing with a function's server" },
+    { option: "--live-xrs", heading: "On recorded requests" },
+    { option: "--observed-resources", heading: "On exported XRs" },
+    { option: "--function-credentials", heading: "On either kind of input" },
+  ])("module compare lists $option under $heading", ({ option, heading }) => {
+    const { command } = rows.find(({ name }) => name === "module compare");
+
+    const section = helpOf(command)
+      .split("\n\n")
+      .find((text) => text.startsWith(heading));
+
+    expect(section).toMatch(new RegExp(`^  (?:-\\w, )?${option} `, "mu"));
+  });
+
   it.each(rows)("$name has help of at most 100 columns", ({ command }) => {
     expect(longLines(helpOf(command))).toEqual([]);
   });

@@ -91,7 +91,8 @@ A module has no network access, unless --allow-egress is given.
 With --requests, each Secret in --function-credentials becomes the credential of the same name.
 Without --sandbox-policy-file, every capability that they request is granted.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
-Directories are searched recursively, and one input file may be - for stdin.
+Directories are searched recursively, except those of resources and credentials.
+One input file may be - for stdin.
 The signature flags apply to references, not files.
 
 A server must be started with --insecure. It has real network access and side effects, and gets

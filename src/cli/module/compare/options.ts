@@ -41,12 +41,83 @@ export function addCompareOptions(command: Command): void {
       "current version: a module file, registry/repository with a tag or digest, or a function's server as grpc://host:port; omit it with --native",
     )
     .argument("[new]", "new version: a file, a reference or a server")
+    .option(
+      "--only <kind/namespace/name>",
+      "compare only this XR and show all its differences; repeatable",
+      append,
+    )
+    .option(
+      "--step <name>",
+      "step to compare if several run <old>: its name with --xrs, its ID with --requests",
+    )
+    .addOption(
+      envOption(
+        command,
+        "variable for the modules and --native, as in the container; replaces the step's env",
+      ),
+    )
+    .addOption(
+      outputOption(
+        "output format; json prints one object, markdown prints a pull request comment",
+        ["markdown"],
+      ),
+    );
+  addModuleOptions(command.optionsGroup("Comparing modules:"));
+  addServerOptions(command.optionsGroup("Comparing with a function's server:"));
+  addRecordingOptions(command.optionsGroup("On recorded requests:"));
+  addXrOptions(command.optionsGroup("On exported XRs, instead of --requests:"));
+  addRequestOptions(command);
+  for (const option of command.options)
+    if (SHARED_INPUTS.includes(option.name()))
+      option.helpGroup("On either kind of input:");
+  addToleranceOptions(command.optionsGroup("Accepting inconclusive results:"));
+}
+
+/** The request options that also apply to recorded requests. */
+const SHARED_INPUTS = [
+  "exclude",
+  "extra-resources",
+  "function-credentials",
+  "required-resources",
+  "required-schemas",
+];
+
+function addModuleOptions(command: Command): void {
+  command
+    .option(
+      "--old-manifest <file>",
+      "manifest of <old>, if it is a file (default: wasmfn.yaml next to it, if present)",
+    )
+    .option(
+      "--new-manifest <file>",
+      "manifest of <new>, if it is a file (default: wasmfn.yaml next to it, if present)",
+    )
+    .option(
+      "--module <location>",
+      "use the requests that ran any version of this module, such as ghcr.io/acme/greeter, instead of those that ran <old>",
+    )
+    .option(
+      "--allow-egress",
+      "really send the modules' HTTP requests that their manifests list, unless --sandbox-policy-file denies them; each is repeated many times",
+    );
+}
+
+function addServerOptions(command: Command): void {
+  command
     .addOption(
       new Option(
         "--native <command>",
         "start the function's own gRPC server as <old>, outside the sandbox; the shell command gets --insecure, --address and the --env variables",
       ).conflicts("oldManifest"),
     )
+    .option(
+      "--function <name>",
+      "with --xrs: the function that the server runs, as in functionRef.name; every step that calls it is compared",
+    );
+}
+
+function addRecordingOptions(command: Command): void {
+  command
     .addOption(
       new Option(
         "--requests <path>",
@@ -68,84 +139,47 @@ export function addCompareOptions(command: Command): void {
     .addOption(
       new Option(
         "--live-xrs <paths...>",
-        "with --requests: the XRs that exist now, from kubectl get -o yaml; finds those that are paused, deleted or missing from the recording",
+        "the XRs that exist now, from kubectl get -o yaml; finds those that are paused, deleted or missing from the recording",
       ).conflicts("xrs"),
+    );
+}
+
+function addXrOptions(command: Command): void {
+  command
+    .option(
+      "--xrs <paths...>",
+      "YAML files or directories of XRs, from kubectl get -o yaml",
+    )
+    .option("--composition <file>", "YAML file or directory of Compositions")
+    .option(
+      "--new-composition <file>",
+      "the edited Compositions; <new> runs with their step, and <old> with that of --composition",
+    )
+    .option(
+      "--include-creation",
+      "also compare each XR without its status and existing resources",
+    )
+    .option(
+      "--functions <path>",
+      "YAML file or directory of Functions, for earlier steps that have a development target",
+    )
+    .addOption(targetOption())
+    .addOption(functionModuleOption());
+}
+
+function addToleranceOptions(command: Command): void {
+  command
+    .option(
+      "--allow-generated",
+      "accept values that both versions generate, such as passwords, and list their fields",
     )
     .option(
       "--allow-redacted",
       "accept an unchanged result even if part of the XR's spec or the config was redacted",
     )
     .option(
-      "--allow-generated",
-      "accept values that both versions generate, such as passwords, and list their fields",
-    )
-    .option(
       "--allow-unmatched",
       "treat a required resource or schema as nonexistent if no file contains it",
-    )
-    .option(
-      "--allow-egress",
-      "really send the modules' HTTP requests that their manifests list, unless --sandbox-policy-file denies them; each is repeated many times",
-    )
-    .option(
-      "--module <location>",
-      "use the requests that ran any version of this module, such as ghcr.io/acme/greeter, instead of those that ran <old>",
-    )
-    .option(
-      "--only <kind/namespace/name>",
-      "compare only this XR and show all its differences; repeatable",
-      append,
-    )
-    .option(
-      "--xrs <paths...>",
-      "instead of --requests: YAML files or directories of XRs, from kubectl get -o yaml",
-    )
-    .option(
-      "--composition <file>",
-      "with --xrs: YAML file or directory of Compositions",
-    )
-    .option(
-      "--new-composition <file>",
-      "with --xrs: the edited Compositions; <new> runs with their step, and <old> with that of --composition",
-    )
-    .option(
-      "--include-creation",
-      "with --xrs: also compare each XR without its status and existing resources",
-    )
-    .option(
-      "--function <name>",
-      "with --xrs and a server: the function that it runs, as in functionRef.name; every step that calls it is compared",
-    )
-    .addOption(
-      envOption(
-        command,
-        "variable for the modules and --native, as in the container; replaces the step's env",
-      ),
-    )
-    .option(
-      "--step <name>",
-      "step to compare if several run <old>: its name with --xrs, its ID with --requests",
-    )
-    .option(
-      "--functions <path>",
-      "with --xrs: YAML file or directory of Functions, for earlier steps that have a development target",
-    )
-    .addOption(targetOption())
-    .addOption(functionModuleOption());
-  addRequestOptions(command)
-    .option(
-      "--old-manifest <file>",
-      "manifest of <old>, if it is a file (default: wasmfn.yaml next to it, if present)",
-    )
-    .option(
-      "--new-manifest <file>",
-      "manifest of <new>, if it is a file (default: wasmfn.yaml next to it, if present)",
-    )
-    .addOption(
-      outputOption(
-        "output format; json prints one object, markdown prints a pull request comment",
-        ["markdown"],
-      ),
     );
 }
 
