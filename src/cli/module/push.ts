@@ -12,28 +12,20 @@ import {
 import type { Digest, OciReference, Parsed } from "../../common/ports.js";
 import { createRequestScope } from "../../common/request-scope.js";
 import {
-  DEFAULT_LIMIT_GIB,
-  maxCompilableMiB,
-} from "../../runtime/memory-budget.js";
-import {
   inputCeilings,
   readSettings,
   schemeOptions,
-  type Settings,
 } from "../../runtime/settings.js";
 import { readAdapterMarker } from "./inspect/adapter-marker.js";
 import { annotationsOf, parseAnnotations } from "./push/annotations.js";
+import { warnIfTooLarge } from "./push/size-warning.js";
 import {
   moduleBlock,
   moduleObject,
   requiresBlock,
   requiresObject,
 } from "./shared/yaml-snippets.js";
-import {
-  allowanceFor,
-  largestFunctionAdvice,
-  type PrecompiledVariant,
-} from "../../engine/index.js";
+import type { PrecompiledVariant } from "../../engine/index.js";
 import {
   addCodeOptions,
   type CodeOptions,
@@ -299,26 +291,6 @@ async function replacementOf(
       "--env and --function-name require --replace",
     );
   return null;
-}
-
-function warnIfTooLarge(
-  { file, largeFunctions }: LocalModule,
-  config: Settings,
-  print: Print,
-): void {
-  const sizeMiB = file.sizeBytes / 2 ** 20;
-  const allowance = allowanceFor({ largeFunctions });
-  const maxMiB = Math.max(0, maxCompilableMiB(config, allowance));
-  if (sizeMiB <= maxMiB) return;
-  const cause =
-    largeFunctions !== undefined && maxMiB < maxCompilableMiB(config)
-      ? `. ${largestFunctionAdvice(largeFunctions)}`
-      : "";
-  print(
-    warningText(
-      `the module has ${Math.ceil(sizeMiB)} MiB, and a server with the default memory limit of ${DEFAULT_LIMIT_GIB}Gi may not compile more than ${maxMiB} MiB. Publish precompiled code with --compiled-code-key, raise the server's resources.limits.memory, or make the module smaller${cause}`,
-    ),
-  );
 }
 
 const TARGET_FORM = "registry/repository[:tag]";

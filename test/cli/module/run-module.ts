@@ -13,6 +13,8 @@ export interface World {
   readonly engine?: Partial<Engine>;
   /** The structural check. By default every module passes, as ABI 1. */
   readonly check?: (module: ModuleFile) => Promise<1 | 2>;
+  /** What the structural check reports. */
+  readonly largeFunctions?: { name: string; sizes: number[] };
   readonly onEngine?: (options: EngineOptions) => void;
   /** Defaults to the real clock. */
   readonly clock?: Clock;
@@ -30,7 +32,10 @@ export async function runModule(argv: readonly string[], world: World = {}) {
     },
     createPolicyEngine: createTestPolicyEngine,
     createModuleChecker: () => ({
-      check: async (module) => ({ abi: (await world.check?.(module)) ?? 1 }),
+      check: async (module) => ({
+        abi: (await world.check?.(module)) ?? 1,
+        largeFunctions: world.largeFunctions,
+      }),
       close: () => undefined,
     }),
   };

@@ -1,11 +1,4 @@
-import {
-  mkdir,
-  readdir,
-  symlink,
-  truncate,
-  utimes,
-  writeFile,
-} from "node:fs/promises";
+import { mkdir, readdir, symlink, utimes, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -62,16 +55,16 @@ afterEach(() => registry.close());
 
 describe("cli/module/push", () => {
   it("warns about a module that is too large for the default memory limit, and publishes it", async () => {
-    const dir = dirOf({ "small.wasm": WASM, "large.wasm": WASM });
-    await truncate(join(dir, "large.wasm"), 105 * 2 ** 20);
+    const file = join(dirOf({ "a.wasm": WASM }), "a.wasm");
+    const largeFunctions = { name: "init", sizes: [4 * 2 ** 20] };
 
-    const small = await push([join(dir, "small.wasm"), target("v1")]);
-    const large = await push([join(dir, "large.wasm"), target("v2")]);
+    const small = await push([file, target("v1")]);
+    const large = await push([file, target("v2")], { largeFunctions });
 
     expect(small.stderr).not.toContain("warning");
     expect(large.code).toBe(0);
     expect(large.stderr).toMatch(
-      /warning: .* 105 MiB, .* 4Gi .* 104 MiB\. .*--compiled-code-key/u,
+      /warning: .* 4Gi .*--compiled-code-key.*init/u,
     );
   });
 
