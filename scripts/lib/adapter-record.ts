@@ -1,4 +1,6 @@
 /** Computes the entries of `src/cli/module/init/adapters.json` from the templates. */
+import { join } from "node:path";
+
 import {
   type AdapterRecord,
   fingerprint,
@@ -10,7 +12,7 @@ import {
   PROJECT_SCHEMAS,
   readSchemas,
 } from "../../src/cli/module/init/template.js";
-import { sha256 } from "./content.mjs";
+import { readText, sha256 } from "./content.mjs";
 import { initFiles } from "./init-files.mjs";
 
 /** Returns the text of an adapter's tracked files, except its version file, by path in a project. */
@@ -29,13 +31,35 @@ export async function readAdapterFiles(
   return files;
 }
 
+/** Returns the changelog's newest version or, before the first tag, the newest released commit. */
+export function newestRelease(root: string): string {
+  const firstMatch = (file: string, pattern: RegExp): string | undefined =>
+    pattern.exec(readText(join(root, file)) ?? "")?.[1];
+  const release =
+    firstMatch("CHANGELOG.md", /^## \[(\d.*?)\]/mu) ??
+    firstMatch("docs/upgrading.md", /^## From `(\w+)`/mu);
+  if (release === undefined)
+    throw new Error(
+      "neither CHANGELOG.md nor docs/upgrading.md has a section for a release",
+    );
+  return release;
+}
+
+export interface Change {
+  /** See {@link newestRelease}. */
+  readonly afterRelease: string;
+  /** Whether users gain nothing from an upgrade. */
+  readonly isCleanUp: boolean;
+}
+
 /**
- * Adds the files to an adapter's history, and increases its version if they have changed. The schemas
- * do not count, because they do not affect a module.
+ * Adds the files to an adapter's history. The first change after a release increases the version,
+ * unless it is a clean-up. The schemas are ignored, because they do not affect a module.
  */
 export function updatedRecord(
   previous: AdapterRecord,
   files: ReadonlyMap<string, string>,
+  { afterRelease, isCleanUp }: Change,
 ): AdapterRecord {
   const history = new Map(Object.entries(previous.files));
   const versioned: string[] = [];
@@ -45,8 +69,13 @@ export function updatedRecord(
     if (!path.startsWith(PROJECT_SCHEMAS)) versioned.push(`${path} ${hash}`);
   }
   const digest = sha256(versioned.sort().join("\n"));
+  const needsVersion =
+    digest !== previous.digest &&
+    !isCleanUp &&
+    previous.raisedAfter !== afterRelease;
   return {
-    version: previous.version + (digest === previous.digest ? 0 : 1),
+    version: previous.version + (needsVersion ? 1 : 0),
+    raisedAfter: needsVersion ? afterRelease : previous.raisedAfter,
     digest,
     files: Object.fromEntries(
       [...history].sort(([a], [b]) => (a < b ? -1 : 1)),

@@ -1,13 +1,16 @@
 import { describe, expect, it } from "vitest";
 
 import {
+  newestRelease,
   readAdapterFiles,
   updatedRecord,
 } from "../../scripts/lib/adapter-record.js";
 import { adapters } from "../../src/cli/module/init/adapter.js";
 import LANGUAGES from "../../src/cli/module/init/languages.json" with { type: "json" };
 import { root, textOf } from "../support/committed-files.js";
+import { dirOf } from "../support/harness/workspace.js";
 
+const CHANGE = { afterRelease: "9.0.0", isCleanUp: false };
 const REMEDY = "run `npx tsx scripts/adapters.ts`";
 
 describe("sdk/adapters", () => {
@@ -15,7 +18,7 @@ describe("sdk/adapters", () => {
     const record = adapters.get(language);
     const files = await readAdapterFiles(root, language);
 
-    expect(record, REMEDY).toEqual(updatedRecord(record, files));
+    expect(record, REMEDY).toEqual(updatedRecord(record, files, CHANGE));
     expect(textOf(`sdk/${language}/VERSION`), REMEDY).toBe(
       `${language} ${record.version}\n`,
     );
@@ -31,11 +34,11 @@ describe("sdk/adapters", () => {
     "increases the version by $increase for $name, and keeps the history",
     async ({ path, text, increase }) => {
       const files = await readAdapterFiles(root, "go");
-      const before = updatedRecord(adapters.get("go"), files);
+      const before = updatedRecord(adapters.get("go"), files, CHANGE);
       if (text === undefined) files.delete(path);
       else files.set(path, text);
 
-      const after = updatedRecord(before, files);
+      const after = updatedRecord(before, files, CHANGE);
 
       expect(after).not.toEqual(before);
       expect(after.version).toBe(before.version + increase);
@@ -44,4 +47,48 @@ describe("sdk/adapters", () => {
       );
     },
   );
+
+  it("increases the version once per release, and never for a clean-up", () => {
+    const changes = [
+      { afterRelease: "9.0.0", isCleanUp: true },
+      { afterRelease: "9.0.0", isCleanUp: false },
+      { afterRelease: "9.0.0", isCleanUp: false },
+      { afterRelease: "9.1.0", isCleanUp: true },
+      { afterRelease: "9.1.0", isCleanUp: false },
+    ];
+    let record = { version: 1, raisedAfter: "8.0.0", digest: "", files: {} };
+
+    const records = changes.map((change, index) => {
+      record = updatedRecord(
+        record,
+        new Map([["wasmfn/a.go", `// ${index}`]]),
+        change,
+      );
+      return record;
+    });
+
+    expect(records.map(({ version }) => version)).toEqual([1, 2, 2, 2, 3]);
+    // The digest names the adapter's cache, and the history tells its files from a user's edits.
+    expect(new Set(records.map(({ digest }) => digest)).size).toBe(5);
+    expect(record.files["wasmfn/a.go"]).toHaveLength(5);
+  });
+
+  it.each([
+    { changelog: "## [Unreleased]\n", want: "bbbbbbb" },
+    {
+      changelog: "## [Unreleased]\n## [0.2.0] - date\n## [0.1.0]\n",
+      want: "0.2.0",
+    },
+  ])("finds the newest release, $want", ({ changelog, want }) => {
+    const dir = dirOf({
+      "CHANGELOG.md": changelog,
+      "docs/upgrading.md": "## From `bbbbbbb`\n## From `aaaaaaa`\n",
+    });
+
+    expect(newestRelease(dir)).toBe(want);
+  });
+
+  it("finds a release in this repository", () => {
+    expect(newestRelease(root)).toMatch(/^[\w.-]+$/u);
+  });
 });

@@ -27,6 +27,14 @@ const OPTIONS = {
   // `http` stays on for `fetch`. The module still runs without an egress grant.
   disableFeatures: /** @type {"fetch-event"[]} */ (["fetch-event"]),
 };
+/**
+ * Wizer fails without HOME if the user has no password file entry. The snapshot keeps these variables, so they must not
+ * contain a user's path. Only Linux has this fixed name for the working directory.
+ */
+const WIZER_ENV =
+  process.platform === "linux"
+    ? { HOME: "/proc/self/cwd", XDG_CACHE_HOME: "/proc/self/cwd" }
+    : {};
 /** rejections.js ends the build with a trap, whose report does not help the function's author. */
 const TRAP_AFTER_REJECTION =
   /(never handled: .*)\n\nError: the `componentize\.wizer` function trapped.*/s;
@@ -99,8 +107,7 @@ function interceptWizer(sourcePath, onEvent) {
           ...options,
           input,
           maxBuffer: Infinity,
-          // The snapshot keeps Wizer's variables, so they must not contain a user's path. Only Linux reads this one.
-          env: { ...options.env, XDG_CACHE_HOME: "/proc/self/cwd" },
+          env: { ...options.env, ...WIZER_ENV },
           cwd: wizerCache(),
         }),
       );

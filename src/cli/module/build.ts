@@ -10,6 +10,7 @@ import type { ExitCode, Print } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
 import { createAdapterCache } from "./build/adapter-cache.js";
 import { buildFunction, type BuildSession } from "./build/build-function.js";
+import { lacksHome, withCachesIn } from "./build/container-user.js";
 import { defaultOutputDirs, outputDirsIn } from "./build/output-dir.js";
 import { functionPaths, mustHaveFunction } from "./build/paths.js";
 import { BuilderFailure } from "./build/run-builder.js";
@@ -68,12 +69,15 @@ export function addBuildCommand(group: Command, host: BuildHost): void {
             "file-invalid",
             '--output-dir: expected a directory, got ""',
           );
-        const paths = await functionPaths(args, host.env);
+        const env = lacksHome(host.env)
+          ? withCachesIn(await cache.toolchainsDir(), host.env)
+          : host.env;
+        const paths = await functionPaths(args, env);
         const withOutputDir =
           outputDir === undefined
             ? defaultOutputDirs(print)
             : outputDirsIn(outputDir, paths.length > 1, print);
-        const session = { ...host, cache, lang, print, withOutputDir };
+        const session = { ...host, cache, env, lang, print, withOutputDir };
         const results = await buildAll(paths, session);
         if (results.length > 1) printSummary(results, outputDir);
         process.exitCode = exitCodeOf(results);

@@ -19,6 +19,7 @@ import {
   writeLegacyProject,
 } from "../../support/typescript-example.js";
 import { templateDir, writeTemplate } from "../../support/templates.js";
+import { missingTool } from "../../support/tools.js";
 import {
   PROGRAM,
   runCommand,
@@ -97,6 +98,29 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
       await run("cmp", `out/${NAME}.wasm`, `${copy}-out/${NAME}.wasm`),
     ).toMatchObject({ code: 0 });
   });
+
+  it.skipIf(missingTool("unshare"))(
+    "builds the same module for a user without a password file entry",
+    async () => {
+      const out = join(dir, "numeric-user");
+
+      const result = await run(
+        "unshare",
+        "--map-user=54321",
+        "--map-group=54321",
+        PROGRAM,
+        "module",
+        "build",
+        "--output-dir",
+        out,
+      );
+
+      expect(result).toMatchObject({ code: 0 });
+      expect(
+        await run("cmp", `out/${NAME}.wasm`, `${out}/${NAME}.wasm`),
+      ).toMatchObject({ code: 0 });
+    },
+  );
 
   it("passes its unit tests and type check without WebAssembly", async () => {
     const [tests, types] = await Promise.all([

@@ -68,9 +68,10 @@ function warnAboutAmbientEnums(bundle) {
   const declarations = [".", "src", "types"]
     .flatMap((folder) => filesIn(folder, { recursive: folder !== "." }))
     .filter((file) => file.endsWith(".d.ts"));
+  const ownCode = codeOfFiles(bundle, isOwnFile);
   for (const file of declarations)
     for (const [, name] of readText(file).matchAll(/\bconst enum (\w+)/g))
-      if (new RegExp(`\\b${name}\\.`).test(codeOfFiles(bundle, isOwnFile)))
+      if (new RegExp(`\\b${name}\\.`).test(ownCode))
         console.warn(
           `warning: ${file}: the build does not read this file, so the const enum ${name} is undefined. Move it to a .ts file.`,
         );

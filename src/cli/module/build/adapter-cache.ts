@@ -1,6 +1,14 @@
 /** Copies the CLI's adapters to the user's cache, because a builder installs its tools beside itself. */
 import { readFileSync } from "node:fs";
-import { mkdir, mkdtemp, readdir, realpath, rm, stat } from "node:fs/promises";
+import {
+  mkdir,
+  mkdtemp,
+  readdir,
+  realpath,
+  rm,
+  stat,
+  utimes,
+} from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 
@@ -29,6 +37,8 @@ export interface AdapterCache {
     language: string,
     install?: (directory: string) => Promise<void>,
   ): Promise<string>;
+  /** Returns a directory for the toolchains' own caches, for a user without a home directory. */
+  toolchainsDir(): Promise<string>;
   /** Deletes the temporary directory that replaced an unusable cache. */
   close(): Promise<void>;
 }
@@ -64,6 +74,15 @@ export function createAdapterCache(
           if (isAdapterSource(file.path)) await restore(file, directory);
         await install?.(directory);
       });
+      return directory;
+    },
+    async toolchainsDir() {
+      root ??= await realpath(await open());
+      const directory = join(root, "toolchains");
+      await mkdir(directory, { recursive: true });
+      // This postpones its eviction.
+      const now = new Date(clock.nowMs());
+      await utimes(directory, now, now);
       return directory;
     },
     async close() {

@@ -9,9 +9,11 @@ import { BUILD_SCRIPT, withoutSettings } from "./build-script.js";
 
 /** One language's entry in `adapters.json`. */
 export interface AdapterRecord {
-  /** Increases whenever a file changes that can affect a module. */
+  /** Increases once in each release that changes the adapter's behaviour. */
   readonly version: number;
-  /** Identifies the files of this version. */
+  /** The newest release at the time when the version last increased. */
+  readonly raisedAfter: string;
+  /** Identifies the current files, which a clean-up changes within one version. */
   readonly digest: string;
   /** For each path that an adapter has ever had, the {@link fingerprint} of every revision. */
   readonly files: Readonly<Record<string, readonly string[]>>;
