@@ -256,7 +256,7 @@ export default defineConfig(
   {
     // Their dependencies are not installed here. The template's own `npm run check` checks types and globals.
     files: [
-      "examples/{typescript,database}/**",
+      "examples/{cookbook,database,typescript}/**",
       "sdk/typescript/**",
       "bench/guests/typescript-*/**",
     ],

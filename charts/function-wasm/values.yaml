@@ -1,5 +1,11 @@
 # Install this chart into Crossplane's namespace; README.md has the command and the common values.
-# docs/install.md explains what null does, and which settings an upgrade cannot remove.
+# docs/install.md explains how to change values, and which settings an upgrade cannot remove.
+#
+# null selects a value's default, with these exceptions:
+# - It removes resources or one of its CPU or memory entries, an ID in podSecurityContext,
+#   networkPolicy.egress and networkPolicy.metricsFrom.
+# - It is an error for name, package, policy, networkPolicy.crossplaneFrom, and any setting that an
+#   enabled feature requires.
 
 # false renders nothing. A parent chart can use it as the dependency's condition.
 enabled: true
@@ -78,10 +84,13 @@ resources:
 # maxConcurrentRuns: 32
 
 cache:
-  # The upper bound of the cache, in MB. The chart lowers it to fit sizeLimit; see "Cache size" in
-  # docs/install.md. With persistence, keep it below the claim's capacity yourself.
+  # The upper bound of the cache, in MB. Kubernetes evicts a pod whose volume exceeds sizeLimit or
+  # resources.limits.ephemeral-storage, so the chart lowers --max-cache-size to keep a quarter of
+  # that free, up to 2560 MB. With persistence, or a --cache-dir on another volume, keep it below
+  # the capacity yourself. --max-cache-size in args overrides it; MAX_CACHE_SIZE in extraEnv does not.
   maxSize: 3584
-  # The size of the emptyDir, such as 2Gi or 1500M. For a smaller cache, lower only this value.
+  # The size of the emptyDir, such as 2Gi or 1500M. For a smaller cache, lower only this value: 2Gi
+  # gives 1536 MB. For a larger cache, raise maxSize too.
   sizeLimit: 6Gi
   # A cache that outlives the pod:
   #   existingClaim: function-wasm-cache  # ReadWriteMany for more than one replica
@@ -149,7 +158,8 @@ monitoring:
     enabled: false
     labels: {}
 
-# Admits Crossplane, Prometheus and replicas, and allows DNS, replicas and the egress rules below.
+# Admits Crossplane, Prometheus and replicas, and allows connections to replicas, to DNS in
+# kube-system or on a link-local address, and by the egress rules below.
 networkPolicy:
   enabled: false
   crossplaneFrom:
@@ -177,7 +187,10 @@ podDisruptionBudget:
   # minAvailable: 1
 
 # Omits the user and group IDs below so that OpenShift assigns them, and allows OpenShift's DNS in the
-# NetworkPolicy.
+# NetworkPolicy. If you enable it later, delete the Deployment so that the old IDs are removed, and
+# give a persistent cache an empty claim, because its files belong to the old user. In a parent
+# chart, use it instead of null IDs, which some Helm versions, including 4.2, ignore there. The chart
+# has not been tested on OpenShift itself.
 openshift:
   enabled: false
 

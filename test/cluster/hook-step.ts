@@ -1,7 +1,7 @@
 /** The tenant hook step, as documented in the cookbook. */
 import { parse } from "yaml";
 
-import { codeBlock } from "../support/code-blocks.js";
+import { textOf } from "../support/committed-files.js";
 import { runOptions } from "./options.js";
 
 const repository = () => `${runOptions().registry}/hooks`;
@@ -9,7 +9,7 @@ const repository = () => `${runOptions().registry}/hooks`;
 /** The cookbook's step, with the test's registry. */
 export function hookStep() {
   const composition = parse(
-    codeBlock("docs/cookbook.md", "yaml", "name: app-with-hook").replaceAll(
+    textOf("examples/cookbook/tenant-hook/composition.yaml").replaceAll(
       "ghcr.io/acme/hooks",
       repository(),
     ),

@@ -14,7 +14,6 @@ import {
   linkInstalled,
   writeLegacyProject,
 } from "../support/typescript-example.js";
-import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { runOptions } from "./options.js";
 import { reportingModule } from "./render-module.js";
@@ -41,7 +40,7 @@ const PUBLISHERS = {
     const dir = inWorkspace(name, "greeter");
     runModuleCommand("init", dir, "--lang", "typescript");
     await linkInstalled(dir);
-    const source = codeBlock("docs/cookbook.md", "ts", "replayDeletion");
+    const source = textOf("examples/cookbook/ordering/src/function.ts");
     writeFileSync(join(dir, "src/function.ts"), source);
     run(join(dir, "build"), []);
     push(name, "greeter/out/greeter.wasm", "ordered:cluster-test");

@@ -3,6 +3,7 @@ import { parse } from "yaml";
 
 import { type Api, connect } from "./api.js";
 import { codeBlock } from "../support/code-blocks.js";
+import { textOf } from "../support/committed-files.js";
 import { API_VERSION, define } from "./definitions.js";
 import { create, createNamespace } from "./kubectl.js";
 import { publishModules, stepOf } from "./modules.js";
@@ -29,7 +30,7 @@ const xr = {
   apiVersion: API_VERSION,
   kind: "OrderedApp",
   metadata: { name: "shop", namespace: NAMESPACE },
-  spec: parse(codeBlock("docs/cookbook.md", "yaml", "subnetIds:")).spec,
+  spec: parse(textOf("examples/cookbook/ordering/xr.yaml")).spec,
 };
 
 /** The tests are the stages of one XR's life, and run in order. */

@@ -19,10 +19,7 @@ function admit(spec: object): string {
 
 describe("Pod Security restricted", () => {
   it("admits the CronJob of docs/cloud-registries.md, and only with its securityContext", () => {
-    const [, yaml = ""] =
-      /```yaml\n(apiVersion: batch.*?)```/su.exec(
-        textOf("docs/cloud-registries.md"),
-      ) ?? [];
+    const yaml = textOf("examples/registries/ecr-login.yaml");
     const { spec } = parse(yaml).spec.jobTemplate.spec.template;
 
     expect(admit(spec)).toContain("created");

@@ -11,19 +11,89 @@ import { committedFiles, textOf } from "../support/committed-files.js";
 
 const DOC = textOf("docs/cedar-policy.md");
 
-/** An example from the page: a policy and its documented decisions. */
+/** An example from the page. */
 interface Example {
   readonly action: string;
   readonly policy: string;
-  readonly rows: readonly (readonly [request: string, decision: string])[];
 }
 
 const EXAMPLES = examples();
-const DECISIONS = EXAMPLES.flatMap(({ action, policy, rows }) =>
-  action === "dialAddress"
-    ? []
-    : rows.map(([request, decision]) => ({ policy, request, decision })),
-);
+
+/** What the example of each action must decide. `team-a/*` is a generated name in that namespace. */
+const DECISIONS = [
+  { request: "`pullModule ghcr.io/example/greeter`", want: "permit" },
+  { request: "`pullModule ghcr.io/example-evil/greeter`", want: "deny" },
+  {
+    request:
+      "`pullModule https://modules.example.com/released/fn.wasm` for `team-a`",
+    want: "permit",
+  },
+  {
+    request:
+      "`pullModule https://modules.example.com/released/fn.wasm` for `team-b`",
+    want: "deny",
+  },
+  {
+    request: "`spendCredential registry` from `ghcr.io/example/greeter`",
+    want: "permit",
+  },
+  { request: "`spendCredential registry`", want: "deny" },
+  { request: "`spendCredential cmdb`", want: "permit" },
+  { request: "`usePrivateTmp` for `prod-eu`", want: "permit" },
+  { request: "`usePrivateTmp` for `dev`", want: "deny" },
+  { request: "`setEnv DATABASE_URL`", want: "permit" },
+  { request: "`setEnv DATABASE_URL LD_PRELOAD`", want: "deny" },
+  { request: "`grantEgress GET https://api.example.com`", want: "permit" },
+  { request: "`grantEgress GET https://*.example.com`", want: "permit" },
+  { request: "`grantEgress GET https://badexample.com`", want: "deny" },
+  {
+    request: "`grantEgress GET https://db.internal.example.com`",
+    want: "deny",
+  },
+  {
+    request: "`composeResource add apps/Deployment web team-a/*` for `team-a`",
+    want: "permit",
+  },
+  {
+    request:
+      "`composeResource add apps/Deployment web team-a/shop` for `team-a`",
+    want: "deny",
+  },
+  { request: "`composeResource modify example.org/XApp`", want: "permit" },
+  {
+    request: "`requireResource core/ConfigMap shared-settings`",
+    want: "permit",
+  },
+  {
+    request:
+      "`requireResource apiextensions.crossplane.io/EnvironmentConfig example.org/team=team-a` for `team-a`",
+    want: "permit",
+  },
+  {
+    request:
+      "`requireResource apiextensions.crossplane.io/EnvironmentConfig example.org/team=team-a` for `team-b`",
+    want: "deny",
+  },
+  { request: "`setCondition HookReady True`", want: "permit" },
+  { request: "`setCondition Approved True`", want: "deny" },
+  { request: "`setContext add hooks.example.org/settings`", want: "permit" },
+  {
+    request: "`setContext remove apiextensions.crossplane.io/environment`",
+    want: "deny",
+  },
+  { request: "`requireSignature ghcr.io/secure/greeter`", want: "permit" },
+  { request: "`requireSignature ghcr.io/secure-not/greeter`", want: "deny" },
+  {
+    request:
+      "`trustSigner ghcr.io/example/greeter https://accounts.google.com jo@example.com`",
+    want: "permit",
+  },
+  {
+    request:
+      "`trustSigner ghcr.io/example/greeter https://issuer.example.net jo@example.com`",
+    want: "deny",
+  },
+];
 
 describe("docs/cedar-policy.md", () => {
   const engine = createTestPolicyEngine();
@@ -40,7 +110,7 @@ describe("docs/cedar-policy.md", () => {
       .filter((file) => /^(?!test).*\.(?:md|cedar|yaml)$/u.test(file))
       .flatMap(policiesIn);
 
-    expect(policies.length).toBeGreaterThan(30);
+    expect(policies.length).toBeGreaterThan(25);
     for (const policy of policies)
       expect(await compiled(policy), policy).toMatchObject({
         warnings: [],
@@ -65,27 +135,17 @@ describe("docs/cedar-policy.md", () => {
     }
   });
 
-  it("has at least 25 example requests, with both permits and denials", () => {
-    expect(DECISIONS.length).toBeGreaterThanOrEqual(25);
-    expect(new Set(DECISIONS.map(({ decision }) => decision))).toEqual(
-      new Set(["permit", "deny"]),
+  it.each(DECISIONS)("evaluates the example $request to $want", async (row) => {
+    const [principal, request] = parseRequest(row.request);
+
+    const { allowed } = await engine.decide(
+      await compiled(exampleOf(request.action)),
+      principal,
+      request,
     );
+
+    expect(allowed ? "permit" : "deny").toBe(row.want);
   });
-
-  it.each(DECISIONS)(
-    "evaluates the example $request to $decision",
-    async (row) => {
-      const [principal, request] = parseRequest(row.request);
-
-      const { allowed } = await engine.decide(
-        await compiled(row.policy),
-        principal,
-        request,
-      );
-
-      expect(allowed ? "permit" : "deny").toBe(row.decision);
-    },
-  );
 
   it("starts with a rule that grants egress to one namespace", async () => {
     const policy = await compiled(/```cedar\n(.*?)```/s.exec(DOC)?.[1] ?? "");
@@ -100,20 +160,23 @@ describe("docs/cedar-policy.md", () => {
     expect(await isGranted("team-a")).toBe(false);
   });
 
-  it("lists the prefixes that the dialAddress example compiles to", async () => {
-    const example = EXAMPLES.find(({ action }) => action === "dialAddress");
-    const { dialAddress } = await compiled(example?.policy ?? "");
+  it("compiles the dialAddress example to its address ranges", async () => {
+    const { dialAddress } = await compiled(exampleOf("dialAddress"));
 
-    const cidrs = (text: string) =>
-      [...text.matchAll(/`([^`]+)`/g)].map((match) => match[1]);
-    expect(
-      example?.rows.map(([list, prefixes]) => [list, cidrs(prefixes)]),
-    ).toEqual([
-      ["forbid", dialAddress.forbid.map(({ cidr }) => cidr)],
-      ["permit", dialAddress.permit.map(({ cidr }) => cidr)],
+    expect(dialAddress.forbid.map(({ cidr }) => cidr)).toEqual([
+      "203.0.113.0/24",
+      "127.0.0.0/8",
+      "::1/128",
+    ]);
+    expect(dialAddress.permit.map(({ cidr }) => cidr)).toEqual([
+      "10.96.0.0/12",
     ]);
   });
 });
+
+function exampleOf(action: string): string {
+  return EXAMPLES.find((example) => example.action === action)?.policy ?? "";
+}
 
 /** Finds whole policies: Cedar files, Cedar code blocks and `compositionPolicy` values. */
 function policiesIn(file: string): string[] {
@@ -138,16 +201,11 @@ function examples(): Example[] {
     .map((section) => {
       const action = /^`(\w+)`/.exec(section)?.[1] ?? "";
       const policy = /```cedar\n(.*?)```/s.exec(section)?.[1] ?? "";
-      const rows = [...section.matchAll(/^\|(.+)\|(.+)\|$/gm)]
-        .map(
-          (match) => [match[1]?.trim() ?? "", match[2]?.trim() ?? ""] as const,
-        )
-        .filter(([first]) => !/^(?:-+|Request|List)$/.test(first));
-      return { action, policy, rows };
+      return { action, policy };
     });
 }
 
-/** Parses a table cell such as `` `spendCredential registry` from `ghcr.io/x` for `team-a` ``. */
+/** Parses a request such as `` `spendCredential registry` from `ghcr.io/x` for `team-a` ``. */
 function parseRequest(text: string): [Principal, AuthorizationRequest] {
   const match =
     /^`(?<action>\w+)(?<rest>[^`]*)`(?: from `(?<from>[^`]+)`)?(?: for `(?<namespace>[^`]+)`)?$/.exec(

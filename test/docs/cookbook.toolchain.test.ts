@@ -1,7 +1,7 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
-import { readFileSync, writeFileSync } from "node:fs";
-import { join } from "node:path";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 
 import { create } from "@bufbuild/protobuf";
 import {
@@ -15,7 +15,11 @@ import {
 import { parse } from "yaml";
 
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
-import { patternOf, textOf } from "../support/committed-files.js";
+import {
+  committedFiles,
+  patternOf,
+  textOf,
+} from "../support/committed-files.js";
 import {
   type DockerRegistry,
   haveDockerRegistry,
@@ -42,6 +46,10 @@ const SECTIONS = new Map(
 /** Matches what a reader acts on: code blocks, edits, and the instruction to copy a reference. */
 const PARTS =
   /```(?<language>\w+)\n(?<text>.*?)```|In `(?<file>[^`]+)`, replace `(?<from>[^`]+)` with `(?<to>[^`]+)`|(?<copy>Copy the printed reference into `xr\.yaml`)/gsu;
+
+const FILES = committedFiles().filter((file) =>
+  file.startsWith("examples/cookbook/"),
+);
 
 const RENDER = "function-wasm render xr.yaml composition.yaml --module-dir out";
 const SLOW_MS = 900_000;
@@ -71,8 +79,11 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
   it(
     "labels every resource, and requires a cost center",
     async () => {
-      expect(await follow("Mandatory labels")).toEqual([0, 1]);
+      expect(await follow("Mandatory labels")).toEqual([0]);
       expectAdmitted();
+
+      replaceIn("xr.yaml", "costCenter", "team");
+      expectFailure(RENDER, "spec.costCenter: expected a string, got nothing");
     },
     SLOW_MS,
   );
@@ -80,7 +91,7 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
   it(
     "accepts only European regions, with a gate that may not change the desired state",
     async () => {
-      expect(await follow("Policy gate")).toEqual([0, 1]);
+      expect(await follow("Policy gate")).toEqual([1]);
       expectAdmitted();
 
       const empty = create(RunFunctionResponseSchema, { desired: {} });
@@ -95,9 +106,13 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
     "reads the EnvironmentConfig from the context, also in module run",
     async () => {
       expect(await follow("Configuration from an EnvironmentConfig")).toEqual([
-        0, 1,
+        0,
       ]);
       expectAdmitted();
+      expectFailure(
+        `${RENDER} --skip-function function-environment-configs`,
+        "environment.domain: expected a string, got nothing",
+      );
       const { data } = parse(read("environment.yaml")) as { data: object };
 
       const { output } = run(
@@ -113,9 +128,12 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
     "calls the API only if the policy grants both egress and the credential",
     async () => {
       apiPort = await freePort();
-      expect(await follow("Call an API with a credential")).toEqual([0, 1]);
+      expect(await follow("Call an API with a credential")).toEqual([0]);
       expectAdmitted();
       const render = `${RENDER} --function-credentials secret.yaml --sandbox-policy-file policy.cedar`;
+
+      replaceIn("policy.cedar", '"GET"', '"HEAD"');
+      expectFailure(render, 'requires egress GET to host "127.0.0.1"');
       replaceIn("policy.cedar", '"HEAD"', '"GET"');
 
       replaceIn("secret.yaml", "hunter2", "hunter2-expired");
@@ -172,28 +190,37 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
   it(
     "runs a team's own module, and refuses another team's",
     async () => {
-      expect(await follow("Per-team modules")).toEqual([0, 1]);
-
-      replaceIn("xr.yaml", "team-b/app", "team-a/app");
+      expect(await follow("Per-team modules")).toEqual([0]);
       expectAdmitted();
+
+      replaceIn("xr.yaml", "team-a/app", "team-b/app");
+      expectFailure(RENDER, "does not permit (pullModule)");
     },
     SLOW_MS,
   );
+
+  it("has no type error in any recipe", () => {
+    for (const file of FILES.filter((name) => name.endsWith(".ts")))
+      write(`src/${file.replaceAll("/", "-")}`, textOf(file));
+
+    expect(run("npm run check")).toMatchObject({ status: 0 });
+  });
 
   it("has followed every section of the page", () => {
     expect([...followed]).toEqual([...SECTIONS.keys()]);
   });
 
   /**
-   * Saves a section's files, makes its edits, runs its commands and compares their output.
+   * Makes a section's edits, runs its commands, and checks their output and its excerpts.
    * @returns the exit code of each command whose output the section shows
    */
   async function follow(title: string): Promise<(number | null)[]> {
     followed.add(title);
-    const section = (SECTIONS.get(title) ?? "")
-      .replaceAll("ghcr.io", registry.authority)
-      .replaceAll(/\b8080\b/gu, String(apiPort))
-      .replaceAll("example-token", "hunter2");
+    for (const file of FILES) {
+      mkdirSync(dirname(join(dir, file)), { recursive: true });
+      writeFileSync(join(dir, file), withTestServers(textOf(file)));
+    }
+    const section = withTestServers(SECTIONS.get(title) ?? "");
     const codes: (number | null)[] = [];
     let last: Result = { status: 0, output: "" };
     for (const { groups: part = {} } of section.matchAll(PARTS)) {
@@ -205,17 +232,24 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
           referenceIn(read("xr.yaml")),
           referenceIn(last.output),
         );
-      else if (language === "sh") last = await runBlock(text);
-      else if (language === "text") {
+      else if (language === "sh") {
+        expect(last).toMatchObject({ status: 0 });
+        last = await runBlock(text);
+      } else if (language === "text") {
         expect(last.output).toMatch(patternOf(text));
         codes.push(last.status);
       } else {
-        const name = /^(?:#|\/\/) (?<name>\S+)\n/u.exec(text)?.groups?.["name"];
-        expect(name, `the file name of ${text}`).toBeDefined();
-        write(name ?? "", text);
+        expect(unindented(FILES.map(textOf).join(""))).toContain(text);
       }
     }
     return codes;
+  }
+
+  function withTestServers(text: string): string {
+    return text
+      .replaceAll("ghcr.io", registry.authority)
+      .replaceAll(/\b8080\b/gu, String(apiPort))
+      .replaceAll("example-token", "hunter2");
   }
 
   /** Runs the commands of a block, of which only the last may fail, and returns its result. */
@@ -256,6 +290,13 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
     return { status, output: `${stdout}${stderr}` };
   }
 
+  function expectFailure(command: string, message: string): void {
+    expect(run(command)).toEqual({
+      status: 1,
+      output: expect.stringContaining(message),
+    });
+  }
+
   function expectAdmitted(): void {
     expect(
       run(
@@ -287,6 +328,10 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
 interface Result {
   readonly status: number | null;
   readonly output: string;
+}
+
+function unindented(text: string): string {
+  return text.replaceAll(/^ +/gmu, "");
 }
 
 /** The first reference with a digest in a text. */

@@ -46,7 +46,7 @@ const PHASES: Readonly<Record<string, readonly string[]>> = {
   "Signature verification": ["LoaderError", "AdmissionError"],
   "Configuration and capabilities": ["AdmissionError"],
   Compilation: ["EngineError", "AdmissionError"],
-  Execution: ["EngineError"],
+  Execution: ["EngineError", "FunctionError"],
   "Response checks": ["AdmissionError", "FunctionError"],
 };
 

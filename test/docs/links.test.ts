@@ -34,8 +34,10 @@ describe("docs/links", () => {
     expect(links.filter(isBroken).map(({ text }) => text)).toEqual([]);
   });
 
-  it("has a line in the index for each page", () => {
-    const listed = linksOf("docs/README.md").map(({ target }) => target);
+  it("links to each page from the index or from CONTRIBUTING.md", () => {
+    const listed = ["docs/README.md", "CONTRIBUTING.md"]
+      .flatMap(linksOf)
+      .map(({ target }) => target);
     const pages = committedFiles().filter((file) =>
       /^docs\/(?!README|decisions).*\.md$/u.test(file),
     );

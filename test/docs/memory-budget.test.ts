@@ -47,8 +47,9 @@ function megabytes(bytes: number): string {
 /** The tables under a heading, each as rows of cells, without the separator row. */
 function documentedTables(page: string, heading: string): string[][][] {
   const [section = ""] =
-    new RegExp(`# ${heading}\\n.*?\\n##`, "su").exec(textOf(page)) ?? [];
+    new RegExp(`# ${heading}\\n.*?\\n(?:##|$)`, "su").exec(textOf(page)) ?? [];
   return section
+    .trimEnd()
     .split("\n\n")
     .filter((block) => block.startsWith("|"))
     .map((table) =>
@@ -65,10 +66,7 @@ function valuesOf(row: readonly string[]): string[] {
 }
 
 describe("the memory budget in docs/sandbox.md", () => {
-  const [defaults = [], withRecording = []] = documentedTables(
-    "docs/sandbox.md",
-    "Memory budget",
-  );
+  const [defaults = []] = documentedTables("docs/sandbox.md", "Memory budget");
 
   it("lists the limits that the server derives", () => {
     const plans = BUDGETS.map((budget) => planFor(budget));
@@ -86,19 +84,22 @@ describe("the memory budget in docs/sandbox.md", () => {
     expect(defaults.map(valuesOf)).toEqual([BUDGETS, ...expected]);
   });
 
-  it("lists the limits that remain with recording", () => {
+  it("takes about 300 MB for recording from compiles first, and then from runs", () => {
     const plans = BUDGETS.map((budget) =>
       planFor(budget, { RECORD_DIR: "/recorded" }),
     );
 
-    expect(withRecording.map(valuesOf)).toEqual([
-      BUDGETS,
-      plans.map((plan) => megabytes(plan.maxTotalRunMemoryBytes)),
-      plans.map((plan) =>
-        megabytes(plan.maxRunMemoryBytes ?? plan.moduleMemoryBytes),
-      ),
-      plans.map((plan) => megabytes(plan.maxTotalCompileMemoryBytes)),
+    const column = (read) => plans.map((plan) => read(plan) / MIB);
+
+    expect(column((plan) => plan.maxTotalCompileMemoryBytes)).toEqual([
+      128, 474, 1830,
     ]);
+    expect(column((plan) => plan.maxTotalRunMemoryBytes)).toEqual([
+      278, 640, 1024,
+    ]);
+    expect(
+      column((plan) => plan.maxRunMemoryBytes ?? plan.moduleMemoryBytes),
+    ).toEqual([247, 512, 512]);
   });
 
   it("omits no flag that the budget changes", () => {
@@ -116,15 +117,10 @@ describe("the memory budget in docs/sandbox.md", () => {
   });
 });
 
-describe("the shares in docs/operating.md", () => {
-  const [concurrency] = documentedTables(
-    "docs/operating.md",
-    "Concurrent runs",
-  );
-  const [, stuck] = documentedTables(
-    "docs/operating.md",
-    "When one step fails",
-  );
+describe("the shares in decision 0025", () => {
+  const page = "docs/decisions/0025-one-sharing-rule.md";
+  const [concurrency] = documentedTables(page, "Concurrent runs");
+  const [stuck] = documentedTables(page, "Stuck steps");
 
   /** Returns a function that starts 100 runs of a step with egress, and counts those that get a slot and their memory. */
   function openSlots(budget) {

@@ -1,6 +1,6 @@
 import type { DescMessage } from "@bufbuild/protobuf";
 import { afterAll, describe, expect, it } from "vitest";
-import { parseAllDocuments } from "yaml";
+import { parse } from "yaml";
 
 import {
   RunFunctionResponseSchema,
@@ -33,14 +33,13 @@ const [BUDGETS, NO_SECRETS, OWN_NAMESPACE] = [
   "Forbid Secrets and RBAC objects",
   "Limit reads to the tenant's namespace",
 ].map((title) => blocks(section(title), "cedar")[0]);
-// Skips the cookbook's second policy ("Tenant hook"), which the restricted profile's tests cover.
-const [GATE, , TEAMS] = blocks(textOf("docs/cookbook.md"), "yaml")
-  .filter((text) => text.includes("compositionPolicy:"))
-  .map(
-    (text) =>
-      parseAllDocuments(text)[0].toJS().spec.pipeline.at(-1).input
-        .compositionPolicy,
-  );
+// The restricted profile's tests cover the policy of the cookbook's tenant hook.
+const [GATE, TEAMS] = ["gate", "per-team"].map(
+  (recipe) =>
+    parse(
+      textOf(`examples/cookbook/${recipe}/composition.yaml`),
+    ).spec.pipeline.at(-1).input.compositionPolicy,
+);
 // The upgrade guide's Cedar block starts with a condition for an existing permit, so prepend such
 // a permit.
 const UPGRADED = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
@@ -342,7 +341,11 @@ describe("the documented policies", () => {
   });
 
   it("a forbid refuses every kind if it names the action, and otherwise only the kind that it mentions", async () => {
-    const policies = blocks(section("Forbid one thing"), "cedar");
+    const [namesAction, forbidsTeam] = blocks(
+      section("Forbid one thing"),
+      "cedar",
+    );
+    const policies = [namesAction, NO_SECRETS, forbidsTeam];
     const refusedKinds = async (composition: string) => {
       const refused: string[] = [];
       for (const kind of ["ConfigMap", "Secret"]) {
@@ -361,7 +364,7 @@ describe("the documented policies", () => {
       ["Secret"],
       ["ConfigMap", "Secret"],
     ]);
-    const [withoutPermit] = policies[2].split("permit");
+    const [withoutPermit] = forbidsTeam.split("permit");
     expect(await refusedKinds(withoutPermit)).toEqual([]);
   });
 

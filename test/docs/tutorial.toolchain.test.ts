@@ -52,8 +52,7 @@ describe.skipIf(!haveDockerRegistry())("docs/tutorial", () => {
         writeFileSync(join(folder, listedFile), text);
       else if (language === "ts") {
         const source = readFileSync(join(folder, "src/function.ts"), "utf8");
-        for (const excerpt of text.split("  // …\n"))
-          expect(source).toContain(excerpt);
+        expect(source.replaceAll(/^ {2}/gmu, "")).toContain(text);
       } else if (language !== "sh") {
         expect(output).toMatch(patternOf(text));
         if (output.startsWith("- step:"))

@@ -5,6 +5,8 @@ import { join } from "node:path";
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { guest } from "../../support/guests.js";
+import { codeBlock } from "../../support/code-blocks.js";
+import { textOf } from "../../support/committed-files.js";
 import { createSigner, keysFile } from "./signing.js";
 import { usePrograms } from "../../support/harness/programs.js";
 import { PROGRAM } from "../../support/harness/command.js";
@@ -141,19 +143,14 @@ describe("admission/signed-manifests", () => {
   });
 
   it("signs a manifest with the manual's commands, including with an external signer", async () => {
-    const page = readFileSync(
-      new URL("../../../docs/signed-module-manifests.md", import.meta.url),
-      "utf8",
+    const scripts = [
+      codeBlock("docs/signed-module-manifests.md", "sh", "manifest sign"),
+      textOf("examples/signed-manifests/sign-with-kms.sh"),
+    ];
+    writeFileSync(
+      at("greeter.yaml"),
+      textOf("examples/signed-manifests/greeter.yaml"),
     );
-    const blocks = [...page.matchAll(/```(\w+)\n(.*?)```/gsu)].map(
-      ([, kind, text = ""]) => ({ kind, text }),
-    );
-    const [yaml] = blocks.filter(({ kind }) => kind === "yaml");
-    const scripts = blocks.filter(({ text }) =>
-      text.includes("> greeter.signed.codefly.yaml"),
-    );
-    expect(scripts).toHaveLength(2);
-    writeFileSync(at("greeter.yaml"), yaml?.text ?? "");
     const keys = [
       "--signed-manifest-keys",
       at("keys.yaml"),
@@ -162,7 +159,7 @@ describe("admission/signed-manifests", () => {
     ];
     const shim = `function-wasm() { "$NODE" "$PROGRAM" "$@"; }\n`;
 
-    for (const { text } of scripts) {
+    for (const text of scripts) {
       const { status, stdout, stderr } = spawnSync(
         "bash",
         [

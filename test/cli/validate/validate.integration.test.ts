@@ -13,7 +13,7 @@ import {
   runCommand,
   startCli,
 } from "../../support/harness/command.js";
-import { root } from "../../support/committed-files.js";
+import { patternOf, root, textOf } from "../../support/committed-files.js";
 import { runInProcess } from "../../support/harness/in-process.js";
 
 describe("cli/validate", () => {
@@ -86,15 +86,14 @@ describe("cli/validate", () => {
     const page = "docs/validate.md";
     const file = await write(
       "things.yaml",
-      codeBlock(page, "yaml", "kind: Composition"),
+      textOf("examples/validate/things.yaml"),
     );
 
     const { code, stdout } = await validate([file]);
 
     expect(code).toBe(1);
-    expect(stdout.replaceAll(`${dir}/`, "")).toBe(
-      codeBlock(page, "text", "things.yaml"),
-    );
+    expect(stdout).toMatch(patternOf(codeBlock(page, "text", "things.yaml")));
+    expect(stdout).toContain("1 admitted, 1 refused with 2 errors, 2 warnings");
   });
 
   it("annotates a pull request with the workflow step from the manual", async () => {

@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { textOf } from "../../support/committed-files.js";
 import { generated, namespacedXr } from "../response-policy/pipeline.js";
 import { adding, useHook } from "./hook.js";
 
@@ -92,33 +91,36 @@ describe("function/restricted/limits", () => {
     expect(await refusalOf(row)).toContain("(limits.addedData)");
   });
 
-  it("has the outcomes of the table in docs/restricted-profile.md", async () => {
-    const rows = Array.from(
-      textOf("docs/restricted-profile.md").matchAll(
-        /^\| (.+?) +\| (.+?) +\| (accepted|refused) /gmu,
-      ),
-    );
-    const bodyOf = (cell) =>
-      cell === "dropped"
-        ? null
-        : sized(
-            parseInt(cell, 10) * 1024,
-            cell.includes("new key") ? "b" : "a",
-          );
+  it.each([
+    { name: "unchanged", body: sized(15 * 1024, "a"), want: "refuses" },
+    { name: "dropped", body: null, want: "accepts" },
+    { name: "shorter", body: sized(12 * 1024, "a"), want: "accepts" },
+    {
+      name: "less than halved, with a new key",
+      body: sized(9 * 1024, "b"),
+      want: "refuses",
+    },
+    {
+      name: "more than halved, with a new key",
+      body: sized(4 * 1024, "b"),
+      want: "accepts",
+    },
+  ])(
+    "$want a hook at twice its limit whose largest object is $name",
+    async ({ body, want }) => {
+      const other = sized(5 * 1024, "a");
 
-    expect(rows).toHaveLength(5);
-    for (const [row, first, second, outcome] of rows) {
       const refusal = await refusalOf({
-        observed: ["15 KiB", "5 KiB"].map(bodyOf),
-        desired: [first, second].map(bodyOf),
+        observed: [sized(15 * 1024, "a"), other],
+        desired: [body, other],
         limits: { addedData: "10Ki" },
       });
 
-      expect(refusal, row).toMatch(
-        outcome === "accepted" ? /^$/u : /\(limits\.addedData\)/u,
+      expect(refusal).toMatch(
+        want === "accepts" ? /^$/u : /\(limits\.addedData\)/u,
       );
-    }
-  });
+    },
+  );
 
   it("reports the accumulated size, the limit and the fix", async () => {
     expect(

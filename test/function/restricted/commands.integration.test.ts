@@ -1,11 +1,12 @@
 import { beforeAll, describe, expect, it } from "vitest";
 
-import { codeBlock, codeBlocks } from "../../support/code-blocks.js";
+import { codeBlock } from "../../support/code-blocks.js";
 import { textOf } from "../../support/committed-files.js";
 import { cannedModule } from "../../support/canned-module.js";
 import { linkInstalled } from "../../support/typescript-example.js";
 import { useInProcessWorkspace } from "../../support/harness/in-process.js";
 import { composition, withBuckets, xr } from "../../support/buckets.js";
+import { RECIPE } from "./hook.js";
 
 const FLAG = "--module-from-profile restricted";
 const POLICY = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
@@ -179,55 +180,62 @@ describe("function/restricted/commands", () => {
 });
 
 describe("the examples of the manual", () => {
-  it("the hook of docs/restricted-profile.md is accepted, and then refused, with the documented output", async () => {
-    const [, section = ""] = textOf("docs/restricted-profile.md").split(
-      /^## /mu,
-    );
-    const block = (language: string) => codeBlocks(section, language).join("");
-    const [create = "", accept = "", refuse = ""] = codeBlocks(section, "sh");
+  it("the command of docs/restricted-profile.md accepts the cookbook's hook, but not with a label of Argo CD", async () => {
+    const source = textOf("examples/cookbook/tenant-hook/src/function.ts");
     // A native run applies the same profile, and saves the module's build and compile.
-    const runNatively = (commands: string) =>
-      sh(
-        commands
-          .replace("function-wasm module build .\n", "")
-          .replace("function-wasm", "cd hook && function-wasm")
-          .replace("out/hook.wasm", "--native 'npm start --silent --'"),
-      );
-    expect(await sh(create)).toMatchObject({ code: 0 });
+    const command = codeBlock(
+      "docs/restricted-profile.md",
+      "sh",
+      "--profile",
+    ).replace("out/hook.wasm", "--native 'npm start --silent --'");
+    const runHook = (code: string) => {
+      write("hook/src/function.ts", code);
+      return sh(`cd hook && ${command}`);
+    };
+    expect(
+      await sh("function-wasm module init hook --lang typescript --minimal"),
+    ).toMatchObject({ code: 0 });
     await linkInstalled(at("hook"));
-    write("hook/src/function.ts", block("ts"));
-    write("hook/policy.cedar", block("cedar"));
+    write("hook/policy.cedar", RECIPE.compositionPolicy);
 
-    expect(await runNatively(accept)).toMatchObject({
+    expect(await runHook(source)).toMatchObject({
       code: 0,
-      stdout: expect.stringContaining(block("yaml")),
+      stdout: expect.stringContaining(
+        "composition-resource-name: hook-settings",
+      ),
     });
-    expect(await runNatively(refuse)).toMatchObject({
+    const labels = 'labels: { "app.kubernetes.io/instance": "billing" }';
+    expect(
+      await runHook(source.replace("namespace:", `${labels}, namespace:`)),
+    ).toMatchObject({
       code: 1,
       stderr: expect.stringContaining(
-        block("text").replace("Path hook.wasm", "(native)"),
+        'its labelKeys are "app.kubernetes.io/instance"; the restricted profile denies by default',
       ),
     });
   }, 300_000);
 
   it("the Composition of docs/tenants.md admits only a team's own hook", async () => {
-    const page = "docs/tenants.md";
-    const command = codeBlock(page, "sh", "validate");
-    const foreign = codeBlock(page, "yaml", "team-b/hook");
-    const validate = (composite: string) => {
-      write("tenants/xr.yaml", composite);
-      return sh(`cd tenants && ${command}`);
+    write("tenants.yaml", textOf("examples/tenants/composition.yaml"));
+    const validateHookOf = (team: string) => {
+      write(
+        "app.yaml",
+        JSON.stringify({
+          apiVersion: "example.crossplane.io/v1",
+          kind: "App",
+          metadata: { name: "shop", namespace: "team-a" },
+          spec: {
+            hook: { ref: `ghcr.io/acme/${team}/hook@sha256:${"0".repeat(64)}` },
+          },
+        }),
+      );
+      return run("validate tenants.yaml --xr app.yaml");
     };
-    write("tenants/composition.yaml", codeBlock(page, "yaml", "pipeline:"));
 
-    expect(await validate(foreign)).toMatchObject({
+    expect(await validateHookOf("team-b")).toMatchObject({
       code: 1,
-      stdout: expect.stringContaining(codeBlock(page, "text", "pull-refused")),
+      stdout: expect.stringContaining("refused [pull-refused]"),
     });
-    expect(await validate(foreign.replace("team-b/", "team-a/"))).toMatchObject(
-      {
-        code: 0,
-      },
-    );
+    expect(await validateHookOf("team-a")).toMatchObject({ code: 0 });
   });
 });

@@ -8,7 +8,7 @@ import {
   RunFunctionResponseSchema,
   Severity,
 } from "../../../src/gen/run_function_pb.js";
-import { codeBlock } from "../../support/code-blocks.js";
+import { textOf } from "../../support/committed-files.js";
 import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import {
   fakeEngine,
@@ -22,7 +22,7 @@ import { namespacedXr } from "../response-policy/pipeline.js";
 
 /** The Input of the cookbook's tenant hook. */
 export const RECIPE = parse(
-  codeBlock("docs/cookbook.md", "yaml", "name: app-with-hook"),
+  textOf("examples/cookbook/tenant-hook/composition.yaml"),
 ).spec.pipeline.at(-1).input;
 
 export const PERMIT_ALL = "permit (principal, action, resource);";

@@ -19,7 +19,7 @@ const FIRST_RELEASE =
   tolerations affinity extraEnv extraVolumes extraVolumeMounts`.split(/\s+/u);
 /**
  * Values for which null is an error or removes the setting, instead of selecting the default. See
- * docs/install.md.
+ * values.yaml.
  */
 const NO_FALLBACK = `name package policy resources podSecurityContext.runAsUser
   podSecurityContext.runAsGroup podSecurityContext.fsGroup networkPolicy.crossplaneFrom

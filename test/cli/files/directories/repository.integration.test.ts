@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from "node:fs";
 import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
 import { stringify } from "yaml";
 
-import { codeBlock } from "../../../support/code-blocks.js";
+import { textOf } from "../../../support/committed-files.js";
 import { guest } from "../../../support/guests.js";
 import { startScriptedRegistry } from "../../../support/harness/registry/scripted-registry.js";
 import {
@@ -102,7 +102,7 @@ describe("a GitOps repository with other tools", () => {
   });
 
   it("accepts the manual's Renovate recipe, which captures what pin --in-ref writes", async () => {
-    const recipe = codeBlock("docs/publishing.md", "json", "customManagers");
+    const recipe = textOf("examples/renovate.json");
     add({ "renovate.json": recipe });
 
     await run("pin --in-ref repo");

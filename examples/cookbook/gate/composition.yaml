@@ -1,0 +1,24 @@
+apiVersion: apiextensions.crossplane.io/v1
+kind: Composition
+metadata: { name: app-with-gate }
+spec:
+  compositeTypeRef: { apiVersion: example.crossplane.io/v1, kind: App }
+  mode: Pipeline
+  pipeline:
+    - step: compose
+      functionRef: { name: function-wasm }
+      input:
+        apiVersion: wasm.fn.crossplane.io/v1
+        kind: Input
+        module: { type: Path, path: platform/bucket.wasm }
+    - step: gate
+      functionRef: { name: function-wasm }
+      input:
+        apiVersion: wasm.fn.crossplane.io/v1
+        kind: Input
+        module: { type: Path, path: recipe.wasm }
+        compositionPolicy: |
+          forbid (principal,
+                  action in [Action::"composeResource", Action::"requireResource",
+                             Action::"setCondition", Action::"setContext"],
+                  resource);

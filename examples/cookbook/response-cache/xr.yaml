@@ -1,0 +1,4 @@
+apiVersion: example.crossplane.io/v1
+kind: App
+metadata: { name: shop, namespace: team-a }
+spec: {}

@@ -1,0 +1,4 @@
+dependencies:
+  crossplane: function-wasm
+subcommands:
+  render: render --include-full-xr --quiet --module-dir=out
