@@ -51,7 +51,7 @@ await build({
   // Cedar loads its WebAssembly file by path.
   external: ["@cedar-policy/cedar-wasm"],
   plugins: [protoReaders],
-  // The globals that CommonJS packages expect.
+  // Bundled CommonJS packages need `require`.
   banner: {
     js: 'import{createRequire as forPackages}from"node:module";const require=forPackages(import.meta.url);',
   },

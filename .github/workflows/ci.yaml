@@ -38,6 +38,8 @@ jobs:
       - run: .ci/run "$STAGE"
         env:
           STAGE: ${{ matrix.stage }}
+      - if: matrix.stage == 'lint'
+        run: npm run lint:macos
 
   # The README's two commands, with only the tools that it names and the oldest supported Node.
   oldest-node:

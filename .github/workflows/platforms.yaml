@@ -1,4 +1,4 @@
-# Builds and starts what a release ships, on the platforms that the tests do not cover.
+# Runs the README's two commands, and starts what a release ships, on the platforms that ci.yaml omits.
 name: platforms
 
 on:
@@ -42,14 +42,8 @@ jobs:
       - if: failure()
         run: docker logs function
 
-  python-extensions:
-    uses: ./.github/workflows/python-extensions.yaml
-    permissions:
-      contents: read
-
-  macos:
-    needs: python-extensions
-    runs-on: macos-15
+  arm64:
+    runs-on: ubuntu-24.04-arm
     timeout-minutes: 45
     permissions:
       contents: read
@@ -60,8 +54,30 @@ jobs:
       - uses: ./.github/actions/setup
         with:
           tools: node rust
+          cache: arm64
+      - run: npm run demo
+      - run: npm test
+
+  python-extensions:
+    uses: ./.github/workflows/python-extensions.yaml
+    permissions:
+      contents: read
+
+  macos:
+    needs: python-extensions
+    runs-on: macos-15
+    timeout-minutes: 60
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          tools: node rust
           cache: macos
-      - run: npm ci && npm run build
+      - run: npm run demo
       - uses: actions/download-artifact@37930b1c2abaa49bbe596cd826c3c89aef350131 # v7.0.0
         with:
           name: python-extensions
@@ -69,3 +85,4 @@ jobs:
       - run: |
           node scripts/build-npm-package.mjs --oldest-system "macOS 11.0" --python-extensions build/python-extensions
           node scripts/check-npm-package.mjs function-wasm-*.tgz
+      - run: npm test

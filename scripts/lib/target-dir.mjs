@@ -49,6 +49,10 @@ export function cargoEnv(machine) {
     CARGO_TARGET_DIR: cargoTargetDir(machine),
     // A target triple moves the output and compiles everything a second time.
     CARGO_BUILD_TARGET: undefined,
+    // macOS 27 may refuse to load a library that Rust stripped: rust-lang/rust#157750.
+    ...(machine.platform === "darwin" && {
+      CARGO_PROFILE_RELEASE_STRIP: "none",
+    }),
   };
 }
 

@@ -9,19 +9,23 @@ import { bundled } from "../support/bundled.js";
 
 const PROGRAM = fileURLToPath(new URL("memory-hog.ts", import.meta.url));
 
-it("engine/process returns freed memory to the operating system", async () => {
-  const { stdout } = await promisify(execFile)(process.execPath, [
-    bundled(PROGRAM),
-  ]);
+// Only glibc's allocator is trimmed.
+it.runIf(process.platform === "linux")(
+  "engine/process returns freed memory to the operating system",
+  async () => {
+    const { stdout } = await promisify(execFile)(process.execPath, [
+      bundled(PROGRAM),
+    ]);
 
-  const rss = JSON.parse(stdout.slice(0, stdout.indexOf("}") + 1)) as {
-    readonly before: number;
-    readonly full: number;
-    readonly after: number;
-  };
-  expect(rss.full - rss.before).toBeGreaterThan(250);
-  expect(rss.after - rss.before).toBeLessThan(60);
-});
+    const rss = JSON.parse(stdout.slice(0, stdout.indexOf("}") + 1)) as {
+      readonly before: number;
+      readonly full: number;
+      readonly after: number;
+    };
+    expect(rss.full - rss.before).toBeGreaterThan(250);
+    expect(rss.after - rss.before).toBeLessThan(60);
+  },
+);
 
 it.runIf(process.platform === "linux")(
   "engine/process starts an incremental garbage collection",

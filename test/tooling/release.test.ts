@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { parse } from "yaml";
 import { describe, expect, it } from "vitest";
 
-import { root, textOf } from "../support/committed-files.js";
+import { committedFiles, root, textOf } from "../support/committed-files.js";
 
 const workflow = parse(textOf(".github/workflows/release.yaml")) as Workflow;
 const jobs = Object.values(workflow.jobs);
@@ -53,6 +53,51 @@ describe("tooling/release", () => {
         else expect(uses).toMatch(/@[0-9a-f]{40}$/);
     },
   );
+
+  it("searches only native/ recursively for a cache key, because the runner cannot read all of build/", () => {
+    const recursive = committedFiles()
+      .filter((file) => file.startsWith(".github/"))
+      .flatMap((file) => textOf(file).match(/hashFiles\(.*?\)/gu) ?? [])
+      .flatMap((call) => call.match(/[^']*\*\*[^']*/gu) ?? []);
+
+    expect(recursive).toEqual(["native/**"]);
+  });
+
+  it.each(["arm64", "macos"])(
+    "runs both of the README's commands on %s",
+    (job) => {
+      const { steps } = parse(textOf(".github/workflows/platforms.yaml")).jobs[
+        job
+      ];
+
+      expect(steps.map(({ run }) => run)).toEqual(
+        expect.arrayContaining(["npm run demo", "npm test"]),
+      );
+    },
+  );
+
+  it.each(["docs/go.md", "sdk/go/builder/build_standard_library.go"])(
+    "checks the oldest and the newest Go that %s claims",
+    (file) => {
+      const [, oldest, newest] = /supports Go ([\d.]+) to ([\d.]+)/u.exec(
+        textOf(file),
+      );
+
+      expect(textOf(".ci/versions")).toContain(
+        `OLDEST_GO_VERSION=${oldest}\nNEWEST_GO_VERSION=${newest}\n`,
+      );
+    },
+  );
+
+  it("decides on every install script, so that npm does not warn about one", () => {
+    const { packages } = JSON.parse(textOf("package-lock.json"));
+    const { allowScripts } = JSON.parse(textOf("package.json"));
+    const names = Object.keys(packages)
+      .filter((path) => packages[path].hasInstallScript)
+      .map((path) => path.split("node_modules/").at(-1));
+
+    expect(new Set(Object.keys(allowScripts))).toEqual(new Set(names));
+  });
 
   it("points Dependabot only at directories that have a manifest", () => {
     const { updates } = parse(textOf(".github/dependabot.yml"));

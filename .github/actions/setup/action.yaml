@@ -8,6 +8,9 @@ inputs:
   node-version:
     description: Replaces the default, which is the image's Node.js. `ci` selects that of .ci/versions.
     default: ""
+  go-version:
+    description: The variable of .ci/versions that has Go's version.
+    default: GO_VERSION
   cache:
     description: The name of this job's build cache. Jobs that build a release's artifacts have none.
     default: ""
@@ -30,7 +33,7 @@ runs:
     - if: contains(inputs.tools, 'go')
       uses: actions/setup-go@924ae3a1cded613372ab5595356fb5720e22ba16 # v6.5.0
       with:
-        go-version: ${{ env.GO_VERSION }}
+        go-version: ${{ env[inputs.go-version] }}
         cache: false
     - if: contains(inputs.tools, 'helm')
       uses: azure/setup-helm@dda3372f752e03dde6b3237bc9431cdc2f7a02a2 # v5.0.0
@@ -44,6 +47,8 @@ runs:
         echo "$HOME/.cargo/bin" >> "$GITHUB_PATH"
         # Some tests change HOME.
         printf '%s\n' "CARGO_HOME=$HOME/.cargo" "RUSTUP_HOME=$HOME/.rustup" >> "$GITHUB_ENV"
+    # After the job, the runner evaluates the key again outside the container, as its own user. A
+    # pattern that searches build/ would then fail on a directory that only root can read.
     - if: inputs.cache
       uses: actions/cache@cdf6c1fa76f9f475f3d7449005a359c84ca0f306 # v5.0.3
       with:
@@ -52,5 +57,5 @@ runs:
           ~/.cargo/registry
           ~/.npm
           ~/go/pkg/mod
-        key: ${{ inputs.cache }}-${{ hashFiles('.ci/versions') }}-${{ hashFiles('native/**', '**/package-lock.json', '**/go.sum', '**/requirements.txt') }}
+        key: ${{ inputs.cache }}-${{ hashFiles('.ci/versions') }}-${{ hashFiles('native/**', 'package-lock.json', 'examples/*/package-lock.json', 'examples/*/go.sum', 'examples/*/requirements.txt', 'sdk/*/package-lock.json', 'test/guests/*/go.sum', 'test/guests/*/requirements.txt', 'test/support/*/go.sum') }}
         restore-keys: ${{ inputs.cache }}-${{ hashFiles('.ci/versions') }}-

@@ -170,17 +170,20 @@ describe("engine/artifacts/artifact-store opening", () => {
     );
   });
 
-  it("fails without looping on a file system that cannot create directories, such as /proc", () => {
-    cacheDir = "/proc/none/cache";
+  it.runIf(process.platform === "linux")(
+    "fails without looping on a file system that cannot create directories, such as /proc",
+    () => {
+      cacheDir = "/proc/none/cache";
 
-    const error = refusalOf();
+      const error = refusalOf();
 
-    expect(error.code).toBe("load-failed");
-    expect(error.message).toBe(
-      `cannot open the cache directory (--cache-dir): \`/proc/none/cache/compiled/${HASH}\` ` +
-        "cannot be created (ENOENT: no such file or directory, mkdir '/proc/none')",
-    );
-  });
+      expect(error.code).toBe("load-failed");
+      expect(error.message).toBe(
+        `cannot open the cache directory (--cache-dir): \`/proc/none/cache/compiled/${HASH}\` ` +
+          "cannot be created (ENOENT: no such file or directory, mkdir '/proc/none')",
+      );
+    },
+  );
 });
 
 describe("engine/artifacts/artifact-store whyUntrusted", () => {

@@ -327,30 +327,33 @@ describe("engine/compile/compiler-process artifact", () => {
 });
 
 describe("engine/compile/compiler-process limits", () => {
-  it.each([
-    {
-      name: "CPU time",
-      change: { cpuLimitSeconds: 1, addressSpaceBytes: 4096 * MiB },
-      text: "it reached the CPU time limit of 1 s for a module of its size",
-      want: /^SIGXCPU$/,
-    },
-    {
-      name: "address space",
-      change: { cpuLimitSeconds: 20, addressSpaceBytes: 200 * MiB },
-      text: "it reached the memory limit of 200 MiB for a module of its size",
-      want: /^SIGABRT: memory allocation of \d+ bytes failed$/,
-    },
-  ])(
-    "kills a real compile at its $name limit",
-    async ({ change, text, want }) => {
-      const job = await jobOn(compileBomb(6_000, 6_000), change);
+  async function expectKilled(limits, text: string, detail: RegExp) {
+    const job = await jobOn(compileBomb(6_000, 6_000), limits);
 
-      expect(await run(job)).toEqual({
-        kind: "exhausted",
-        text,
-        detail: expect.stringMatching(want) as string,
-      });
-      expect(existsSync(artifact())).toBe(false);
+    expect(await run(job)).toEqual({
+      kind: "exhausted",
+      text,
+      detail: expect.stringMatching(detail) as string,
+    });
+    expect(existsSync(artifact())).toBe(false);
+  }
+
+  it("kills a real compile at its CPU time limit", async () => {
+    await expectKilled(
+      { cpuLimitSeconds: 1, addressSpaceBytes: 4096 * MiB },
+      "it reached the CPU time limit of 1 s for a module of its size",
+      /^SIGXCPU$/,
+    );
+  });
+
+  it.runIf(process.platform === "linux")(
+    "kills a real compile at its address space limit",
+    async () => {
+      await expectKilled(
+        { cpuLimitSeconds: 20, addressSpaceBytes: 200 * MiB },
+        "it reached the memory limit of 200 MiB for a module of its size",
+        /^SIGABRT: memory allocation of \d+ bytes failed$/,
+      );
     },
   );
 
@@ -448,41 +451,41 @@ describe("engine/compile/compiler-process limits", () => {
     await running;
   });
 
-  it("kills a child that used no CPU time for two minutes and reports it as unavailable", async () => {
-    useFakeCompiler(scriptThatWaits());
-    vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
-    const running = run(jobOf());
-    await vi.waitUntil(() => hasStarted(artifact()));
-    // The first poll may still see CPU time from the child's startup.
-    vi.advanceTimersByTime(10_000);
+  it.runIf(process.platform === "linux")(
+    "kills a child that used no CPU time for two minutes and reports it as unavailable",
+    async () => {
+      useFakeCompiler(scriptThatWaits());
+      vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
+      const running = run(jobOf());
+      await vi.waitUntil(() => hasStarted(artifact()));
+      // The first poll may still see CPU time from the child's startup.
+      vi.advanceTimersByTime(10_000);
 
-    vi.advanceTimersByTime(110_000);
-    expect(isAlive(pidOf(artifact()))).toBe(true);
-    vi.advanceTimersByTime(10_000);
+      vi.advanceTimersByTime(110_000);
+      expect(isAlive(pidOf(artifact()))).toBe(true);
+      vi.advanceTimersByTime(10_000);
 
-    expect(await running).toEqual({
-      kind: "unavailable",
-      text: "the compiler made no progress for two minutes",
-    });
-    expect(isAlive(pidOf(artifact()))).toBe(false);
-    expect(vi.getTimerCount()).toBe(0);
-  });
+      expect(await running).toEqual({
+        kind: "unavailable",
+        text: "the compiler made no progress for two minutes",
+      });
+      expect(isAlive(pidOf(artifact()))).toBe(false);
+      expect(vi.getTimerCount()).toBe(0);
+    },
+  );
 });
 
 describe("engine/compile/compiler-process start", () => {
   it("passes none of the server's environment variables to the child", async () => {
     vi.stubEnv("REGISTRY_PASSWORD", "hunter2");
-    useFakeCompiler(
-      'tr "\\0" "\\n" < /proc/$$/environ > "${0%/*}/environment"',
-    );
+    useFakeCompiler('env > "${0%/*}/environment"');
 
     await run(jobOf());
 
     const environment = readFileSync(join(dir, "environment"), "utf8");
-    // Node.js itself adds this variable during `npm run coverage`.
-    expect(environment.replace(/^NODE_V8_COVERAGE=.*\n/mu, "")).toBe(
-      "MALLOC_ARENA_MAX=2\n",
-    );
+    // The shell adds the first four, and Node.js adds the last during `npm run coverage`.
+    const added = /^(?:_|OLDPWD|PWD|SHLVL|NODE_V8_COVERAGE)=.*\n/gmu;
+    expect(environment.replaceAll(added, "")).toBe("MALLOC_ARENA_MAX=2\n");
   });
 
   /** Runs the real compiler under hard resource limits that it cannot raise. */
@@ -500,31 +503,37 @@ describe("engine/compile/compiler-process start", () => {
     );
   }
 
-  it("lowers the child's CPU priority and makes it the OOM killer's first choice", async () => {
-    useFakeCompiler(
-      `echo $$ > "\${0%/*}/a.started"; exec ${native.compilerPath} "$1"`,
-    );
-    const running = run(await jobOn(compileBomb(6_000, 6_000)));
-    await until(() => hasStarted(join(dir, "a")));
-    const procFile = (file: string) =>
-      readFileSync(`/proc/${pidOf(join(dir, "a"))}/${file}`, "utf8");
+  it.runIf(process.platform === "linux")(
+    "lowers the child's CPU priority and makes it the OOM killer's first choice",
+    async () => {
+      useFakeCompiler(
+        `echo $$ > "\${0%/*}/a.started"; exec ${native.compilerPath} "$1"`,
+      );
+      const running = run(await jobOn(compileBomb(6_000, 6_000)));
+      await until(() => hasStarted(join(dir, "a")));
+      const procFile = (file: string) =>
+        readFileSync(`/proc/${pidOf(join(dir, "a"))}/${file}`, "utf8");
 
-    await until(() => procFile("oom_score_adj") === "1000\n");
-    await until(() => procFile("stat").split(" ")[18] === "10");
+      await until(() => procFile("oom_score_adj") === "1000\n");
+      await until(() => procFile("stat").split(" ")[18] === "10");
 
-    closing.abort();
-    await running;
-  });
+      closing.abort();
+      await running;
+    },
+  );
 
-  it("compiles on the main thread when no other thread can be created", async () => {
-    const job = await jobOn("(module (func) (func))", { threads: 4 });
-    chmodSync(job.modulePath, 0o644);
-    startWithin("--nproc=1");
+  it.runIf(process.platform === "linux")(
+    "compiles on the main thread when no other thread can be created",
+    async () => {
+      const job = await jobOn("(module (func) (func))", { threads: 4 });
+      chmodSync(job.modulePath, 0o644);
+      startWithin("--nproc=1");
 
-    expect(await run(job)).toEqual({ kind: "done", moduleKind: "core" });
-  });
+      expect(await run(job)).toEqual({ kind: "done", moduleKind: "core" });
+    },
+  );
 
-  it.each([
+  it.runIf(process.platform === "linux").each([
     {
       limit: `--as=${128 * MiB}`,
       want: "address space (ulimit -v) to 256 MiB",

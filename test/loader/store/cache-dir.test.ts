@@ -74,11 +74,14 @@ describe("loader/store/cache-dir", () => {
     );
   });
 
-  it("refuses a path where no directory can be created", () => {
-    expect(() => openCacheDir("/proc/self/nowhere", "blobs")).toThrow(
-      refusal("`/proc/self/nowhere/blobs` cannot be created (ENOENT)"),
-    );
-  });
+  it.runIf(process.platform === "linux")(
+    "refuses a path where no directory can be created",
+    () => {
+      expect(() => openCacheDir("/proc/self/nowhere", "blobs")).toThrow(
+        refusal("`/proc/self/nowhere/blobs` cannot be created (ENOENT)"),
+      );
+    },
+  );
 
   it("refuses a path below a regular file", () => {
     const file = path.join(tempDir(), "file");

@@ -1,0 +1,31 @@
+# Go's builder patches private code of the standard library, which any Go release can change.
+name: go-versions
+
+on:
+  schedule:
+    - cron: "43 5 * * 1"
+  workflow_dispatch:
+
+permissions: {}
+
+jobs:
+  module:
+    strategy:
+      fail-fast: false
+      matrix:
+        go: [OLDEST_GO_VERSION, NEWEST_GO_VERSION]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 45
+    permissions:
+      contents: read
+    steps:
+      - uses: actions/checkout@08c6903cd8c0fde910a37f88322edcfb5dd907a8 # v5.0.0
+        with:
+          persist-credentials: false
+      - uses: ./.github/actions/setup
+        with:
+          tools: node rust go
+          go-version: ${{ matrix.go }}
+          cache: ${{ matrix.go }}
+      - run: npm ci && npm run build
+      - run: scripts/check-go
