@@ -159,8 +159,9 @@ const list: Readonly<Record<string, Listed>> = {
   process_cpu_seconds_total: counter([{}]),
   process_start_time_seconds: gauge([{}]),
   process_resident_memory_bytes: gauge([{}]),
-  process_open_fds: gauge([{}]),
-  process_max_fds: gauge([{}]),
+  // These two are read from /proc.
+  process_open_fds: gauge(process.platform === "linux" ? [{}] : []),
+  process_max_fds: gauge(process.platform === "linux" ? [{}] : []),
   nodejs_heap_size_used_bytes: gauge([{}]),
   nodejs_eventloop_lag_p50_seconds: gauge([{}]),
   nodejs_eventloop_lag_p90_seconds: gauge([{}]),
