@@ -1,3 +1,4 @@
+# Invalid on purpose: the first step names a missing file, and the second has two errors.
 apiVersion: apiextensions.crossplane.io/v1
 kind: Composition
 metadata: { name: things }
