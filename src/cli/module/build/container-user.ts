@@ -12,7 +12,7 @@ import type { Environment } from "../../../config/config.js";
 const CACHE_DIRS = {
   CARGO_HOME: ".cargo",
   GOPATH: "go",
-  NPM_CONFIG_CACHE: ".npm",
+  npm_config_cache: ".npm",
   XDG_CACHE_HOME: ".cache",
   XDG_DATA_HOME: ".local/share",
 };
@@ -26,13 +26,14 @@ export function lacksHome({ HOME }: Environment): boolean {
   }
 }
 
-/** Moves each cache below `directory`, unless the user has set its variable or mounted its default. */
+/** Moves each cache below `directory`, unless the user has chosen a location or mounted the default. */
 export function withCachesIn(directory: string, env: Environment): Environment {
   const moved: Record<string, string> = {};
   for (const [name, path] of Object.entries(CACHE_DIRS)) {
-    // npm reads its variables in either case.
-    const isSet = Boolean(env[name] ?? env[name.toLowerCase()]);
-    if (!isSet && !existsSync(join("/", path)))
+    const byDefault = join("/", path);
+    // npm reads its variable in either case, and `npm run` exports the default.
+    const location = env[name.toUpperCase()] ?? env[name] ?? byDefault;
+    if (location === byDefault && !existsSync(byDefault))
       moved[name] = join(directory, path);
   }
   // Go otherwise makes its modules read-only, which would prevent their deletion.

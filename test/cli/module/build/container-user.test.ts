@@ -22,7 +22,7 @@ async function builderEnv(env: Record<string, string>) {
 
 describe("module build as a container's numeric user", () => {
   it.each([
-    { variable: "NPM_CONFIG_CACHE", path: ".npm" },
+    { variable: "npm_config_cache", path: ".npm" },
     { variable: "CARGO_HOME", path: ".cargo" },
     { variable: "GOPATH", path: "go" },
   ])(
@@ -30,7 +30,8 @@ describe("module build as a container's numeric user", () => {
     async ({ variable, path }) => {
       const moved = new RegExp(`^${variable}=.*/toolchains/${path}$`, "mu");
 
-      const env = await builderEnv({ HOME: "/" });
+      // `npm run` exports its default.
+      const env = await builderEnv({ HOME: "/", npm_config_cache: "/.npm" });
 
       expect(moved.test(env)).toBe(!existsSync(`/${path}`));
     },
@@ -40,11 +41,11 @@ describe("module build as a container's numeric user", () => {
     const env = await builderEnv({
       HOME: "/",
       GOPATH: "/mine",
-      npm_config_cache: "/mine",
+      NPM_CONFIG_CACHE: "/mine",
     });
 
     expect(env).toMatch(/^GOPATH=\/mine$/mu);
-    expect(env).not.toMatch(/NPM_CONFIG_CACHE|GOFLAGS/u);
+    expect(env).not.toMatch(/npm_config_cache|GOFLAGS/u);
   });
 
   it("moves nothing for a user with a home directory", async () => {
