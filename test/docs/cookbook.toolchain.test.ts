@@ -15,6 +15,7 @@ import {
 import { parse } from "yaml";
 
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
+import { unindented } from "../support/code-blocks.js";
 import {
   committedFiles,
   patternOf,
@@ -93,6 +94,11 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
     async () => {
       expect(await follow("Policy gate")).toEqual([1]);
       expectAdmitted();
+
+      replaceIn("xr.yaml", "us-east-1", "eu-west-1");
+      expect(run(RENDER).output).toContain(
+        "spec:\n  forProvider:\n    region: eu-west-1\n",
+      );
 
       const empty = create(RunFunctionResponseSchema, { desired: {} });
       write("out/recipe.wasm", await moduleWithResponse(empty));
@@ -328,10 +334,6 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
 interface Result {
   readonly status: number | null;
   readonly output: string;
-}
-
-function unindented(text: string): string {
-  return text.replaceAll(/^ +/gmu, "");
 }
 
 /** The first reference with a digest in a text. */

@@ -5,6 +5,7 @@ import { join } from "node:path";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
 import { isSeq, parseDocument } from "yaml";
 
+import { unindented } from "../support/code-blocks.js";
 import { patternOf, textOf } from "../support/committed-files.js";
 import {
   haveDockerRegistry,
@@ -52,7 +53,7 @@ describe.skipIf(!haveDockerRegistry())("docs/tutorial", () => {
         writeFileSync(join(folder, listedFile), text);
       else if (language === "ts") {
         const source = readFileSync(join(folder, "src/function.ts"), "utf8");
-        expect(source.replaceAll(/^ {2}/gmu, "")).toContain(text);
+        expect(unindented(source)).toContain(unindented(text));
       } else if (language !== "sh") {
         expect(output).toMatch(patternOf(text));
         if (output.startsWith("- step:"))

@@ -20,3 +20,8 @@ export function codeBlock(
     throw new Error(`${page} has no ${language} block with "${text}"`);
   return block;
 }
+
+/** Removes indentation, so that a page's excerpt can be found in its source file. */
+export function unindented(text: string): string {
+  return text.replaceAll(/^ +/gmu, "");
+}

@@ -93,7 +93,15 @@ describe("cli/validate", () => {
 
     expect(code).toBe(1);
     expect(stdout).toMatch(patternOf(codeBlock(page, "text", "things.yaml")));
-    expect(stdout).toContain("1 admitted, 1 refused with 2 errors, 2 warnings");
+    expect(stdout.replaceAll(`${dir}/`, "")).toBe(`\
+things.yaml: Composition/things pipeline[0] greet: OK (Path greeter.wasm, limits timeout 30s memory 512Mi, module not loaded: add --resolve)
+  warning: module.type Path names a file under the --module-dir of each runtime, and nothing pins what is in it: use OCI or HTTP
+  warning: module.path "greeter.wasm" does not exist under --module-dir on this machine: a runtime without that file refuses the step
+things.yaml:20: Composition/things pipeline[1] label: refused [field-unknown]: unknown field module.pth, did you mean module.path
+things.yaml:21: Composition/things pipeline[1] label: refused [limit-exceeded]: limits.memory 1Gi exceeds the runtime's --module-memory-limit of 512Mi
+not checked: whether each module exists, loads and accepts its config, and what it returns (use render)
+1 admitted, 1 refused with 2 errors, 2 warnings
+`);
   });
 
   it("annotates a pull request with the workflow step from the manual", async () => {

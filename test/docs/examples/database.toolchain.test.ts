@@ -15,7 +15,7 @@ import {
 } from "vitest";
 import { parse } from "yaml";
 
-import { codeBlocks } from "../../support/code-blocks.js";
+import { codeBlocks, unindented } from "../../support/code-blocks.js";
 import { patternOf, textOf } from "../../support/committed-files.js";
 import {
   applyEdit,
@@ -54,7 +54,6 @@ const TIMEOUT_MS = 900_000;
 
 describe("docs/database-example.md", () => {
   it("shows only excerpts that are in the example's files", () => {
-    const unindented = (text: string) => text.replaceAll(/^ +/gmu, "");
     const sources = unindented(exampleFiles().map(textOf).join(""));
     const excerpts = [...codeBlocks(PAGE, "ts"), ...codeBlocks(PAGE, "yaml")];
 
