@@ -63,12 +63,19 @@ export function createAdapterCache(
     }
   }
 
+  async function subdirectory(name: string): Promise<string> {
+    root ??= await realpath(await open());
+    const directory = join(root, name);
+    await mkdir(directory, { recursive: true });
+    return directory;
+  }
+
   return {
     async provide(language, install) {
-      root ??= await realpath(await open());
       const { digest } = adapterOf(language);
-      const directory = join(root, `${language}-${digest.slice(0, 16)}`);
-      await mkdir(directory, { recursive: true });
+      const directory = await subdirectory(
+        `${language}-${digest.slice(0, 16)}`,
+      );
       await withLock(directory, print, async () => {
         for (const file of await readTemplate(language))
           if (isAdapterSource(file.path)) await restore(file, directory);
@@ -77,9 +84,7 @@ export function createAdapterCache(
       return directory;
     },
     async toolchainsDir() {
-      root ??= await realpath(await open());
-      const directory = join(root, "toolchains");
-      await mkdir(directory, { recursive: true });
+      const directory = await subdirectory("toolchains");
       // This postpones its eviction.
       const now = new Date(clock.nowMs());
       await utimes(directory, now, now);

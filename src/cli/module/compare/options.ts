@@ -65,22 +65,15 @@ export function addCompareOptions(command: Command): void {
   addModuleOptions(command.optionsGroup("Comparing modules:"));
   addServerOptions(command.optionsGroup("Comparing with a function's server:"));
   addRecordingOptions(command.optionsGroup("On recorded requests:"));
-  addXrOptions(command.optionsGroup("On exported XRs, instead of --requests:"));
-  addRequestOptions(command);
+  addExportOptions(command.optionsGroup(EXPORT_HEADING));
+  addRequestOptions(command.optionsGroup("On either kind of input:"));
   for (const option of command.options)
-    if (SHARED_INPUTS.includes(option.name()))
-      option.helpGroup("On either kind of input:");
+    if (REQUEST_CONTENT_OPTIONS.some((name) => name === option.attributeName()))
+      option.helpGroup(EXPORT_HEADING);
   addToleranceOptions(command.optionsGroup("Accepting inconclusive results:"));
 }
 
-/** The request options that also apply to recorded requests. */
-const SHARED_INPUTS = [
-  "exclude",
-  "extra-resources",
-  "function-credentials",
-  "required-resources",
-  "required-schemas",
-];
+const EXPORT_HEADING = "On exported XRs, instead of --requests:";
 
 function addModuleOptions(command: Command): void {
   command
@@ -144,7 +137,7 @@ function addRecordingOptions(command: Command): void {
     );
 }
 
-function addXrOptions(command: Command): void {
+function addExportOptions(command: Command): void {
   command
     .option(
       "--xrs <paths...>",
