@@ -33,10 +33,7 @@ export type LoaderErrorCode =
    * continues in the background.
    */
   | "still-resolving"
-  /**
-   * A DNS, connection, timeout or reset failure, or status 408, 429 or 5xx. This is the only code
-   * that allows a fallback to stale cached data.
-   */
+  /** An outage: see `transport/outage.ts`. No other code allows a fallback to stale data. */
   | "registry-unreachable"
   /** The server's certificate failed verification. */
   | "tls-failed"
@@ -98,6 +95,13 @@ export function isUnreachable(thrown: unknown): thrown is LoaderError {
   return (
     thrown instanceof LoaderError && thrown.code === "registry-unreachable"
   );
+}
+
+/** Whether an error is an outage or the result of one, such as access-unproven. */
+export function isCausedByOutage(thrown: unknown): boolean {
+  if (!(thrown instanceof LoaderError)) return false;
+  const { cause } = thrown;
+  return isUnreachable(thrown) || isCausedByOutage(cause);
 }
 
 /** Whether a cache write failed, at the start or midway. A retry uses the fallback directory. */

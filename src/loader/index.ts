@@ -9,7 +9,11 @@
  * It does not decide whether a step may use a module (src/admission), and does not inspect or run
  * modules (src/engine). The operator controls it through flags and the contents of --module-dir.
  */
-export { isUnreachable, LoaderError, type LoaderErrorCode } from "./error.js";
+export {
+  isCausedByOutage,
+  LoaderError,
+  type LoaderErrorCode,
+} from "./error.js";
 export {
   createLoader,
   type Loader,

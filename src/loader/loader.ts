@@ -37,7 +37,6 @@ import { createImages } from "./oci/images/images.js";
 import { createLayerAccess } from "./oci/images/layer-access.js";
 import { createOciModules, type CredentialReader } from "./sources/oci.js";
 import { createPackedModules } from "./oci/images/packed-modules.js";
-import { createPing } from "./oci/ping.js";
 import { createRegistry } from "./oci/registry.js";
 import { createTags, type TagOptions } from "./oci/tags.js";
 import { createCodeFinder } from "./precompiled/find-code.js";
@@ -222,7 +221,7 @@ export function createLoader(
   const registry = createRegistry(
     network.authorizer,
     network.isPlainHttp,
-    createPing(network.sendWithRedirects),
+    network.sendWithRedirects,
   );
   const packed = createPackedModules(
     blobStore,
@@ -279,15 +278,10 @@ export function createLoader(
     logger,
     metrics,
   };
-  const freshTags: TagOptions = { ...options.tags, fallsBackToCache: false };
   const ociModules = createMirroredModules(options, {
     modules: createOciModules({
       ...ociParts,
       tags: createTags(options.tags, tagsParts),
-    }),
-    freshModules: createOciModules({
-      ...ociParts,
-      tags: createTags(freshTags, tagsParts),
     }),
     isPlainHttp: network.isPlainHttp,
     clock,

@@ -174,19 +174,15 @@ export function createPublisher(
   const transport = createTransport({ ...options, proxies }, clock);
   const retry = { clock, sleep, random: Math.random };
   const send = withRetries(withCommandTimeout(transport.send, clock), retry);
-  const authorizer = createAuthorizer(
-    withRedirects(send, () => undefined),
-    {
-      clock,
-      allowsPlainHttp: isPlainHttp,
-      tokenServers: options.tokenServers,
-      credentialFiles: credentialFileLocations(options).map(
-        (at) => at.filePath,
-      ),
-      timeouts: { budgetMs: COMMAND_BUDGET_MS },
-    },
-  );
-  const registry = createRegistry(authorizer, isPlainHttp);
+  const sendWithRedirects = withRedirects(send, () => undefined);
+  const authorizer = createAuthorizer(sendWithRedirects, {
+    clock,
+    allowsPlainHttp: isPlainHttp,
+    tokenServers: options.tokenServers,
+    credentialFiles: credentialFileLocations(options).map((at) => at.filePath),
+    timeouts: { budgetMs: COMMAND_BUDGET_MS },
+  });
+  const registry = createRegistry(authorizer, isPlainHttp, sendWithRedirects);
 
   const credentialFor = (ref: OciReference, scope: RequestScope) =>
     credentials.credentialFor(ref.registry, ref.repository, null, scope);

@@ -23,7 +23,8 @@ export interface SingleFlight<T> {
    * to later callers.
    *
    * During a known outage, the work is a probe. Callers wait only briefly for it, and then get the
-   * outage's error.
+   * outage's error. A response must therefore be recorded by `work` or by the `record` of
+   * {@link shareAndRecord}, never by code that awaits the result.
    * @param hasFallback whether the caller can proceed if the server is unreachable
    * @throws any error from `work`; LoaderError resolve-cancelled, still-resolving
    */
@@ -33,6 +34,14 @@ export interface SingleFlight<T> {
     scope: RequestScope,
     hasFallback?: boolean,
   ): Promise<T>;
+  /** Like `share`, and passes the result to `record` even if this caller has stopped waiting. */
+  shareAndRecord<R>(
+    key: string,
+    work: (scope: RequestScope) => Promise<T>,
+    record: (result: T) => Promise<R>,
+    scope: RequestScope,
+    hasFallback: boolean,
+  ): Promise<R>;
 }
 
 /** The timeout for the work, and which failures are cached for how long. */
@@ -43,6 +52,7 @@ export interface SingleFlightOptions extends Timeouts {
 }
 
 interface Flight<T> {
+  readonly result: Promise<T>;
   /** The result for callers. That of a probe may reject before the work has ended. */
   done: Promise<T>;
   readonly demand: SharedDemand;
@@ -81,14 +91,18 @@ export function createSingleFlight<T>(
   ): Flight<T> {
     const demand = new SharedDemand(demandOf(scope));
     const startedAtMs = clock.monotonicMs();
+    const outage = probeWaitMs < timeoutMs ? knownOutage(key) : null;
+    // A refusal takes twice the requests of a success, so a slow registry needs a longer probe.
+    const limitMs =
+      outage === null ? timeoutMs : Math.max(timeoutMs, 2 * budgetMs);
     const workScope = createRequestScope({
-      deadlineAtMs: startedAtMs + timeoutMs,
+      deadlineAtMs: startedAtMs + limitMs,
       logFields: scope.logFields,
       demand,
     });
-    const outage = probeWaitMs < timeoutMs ? knownOutage(key) : null;
     const done = work(workScope);
     const flight: Flight<T> = {
+      result: done,
       done: outage === null ? done : rejectAfter(probeWaitMs, outage, done),
       demand,
       startedAtMs,
@@ -137,16 +151,37 @@ export function createSingleFlight<T>(
     }
   }
 
+  function join(
+    name: string,
+    work: (scope: RequestScope) => Promise<T>,
+    scope: RequestScope,
+    hasFallback: boolean,
+  ): Flight<T> {
+    const timeoutMs = hasFallback ? budgetMs : coldTimeoutMs(options, scope);
+    const probeWaitMs = hasFallback ? PROBE_WAIT_MS : budgetMs;
+    // Callers that wait for different times cannot share the work.
+    const key = `${timeoutMs} ${probeWaitMs} ${name}`;
+    const flight =
+      find(key) ?? start(key, work, scope, { timeoutMs, probeWaitMs });
+    flight.demand.join(demandOf(scope));
+    return flight;
+  }
+
   return {
-    async share(name, work, scope, hasFallback = false) {
-      const timeoutMs = hasFallback ? budgetMs : coldTimeoutMs(options, scope);
-      const probeWaitMs = hasFallback ? PROBE_WAIT_MS : budgetMs;
-      // Callers that wait for different times cannot share the work.
-      const key = `${timeoutMs} ${probeWaitMs} ${name}`;
-      const { demand, done, startedAtMs } =
-        find(key) ?? start(key, work, scope, { timeoutMs, probeWaitMs });
-      demand.join(demandOf(scope));
+    async share(key, work, scope, hasFallback = false) {
+      const { done, startedAtMs } = join(key, work, scope, hasFallback);
       return await awaitBackgroundWork(done, scope, clock, startedAtMs);
+    },
+    async shareAndRecord(key, work, record, scope, hasFallback) {
+      const { done, result, startedAtMs } = join(key, work, scope, hasFallback);
+      const both = Promise.all([result.then(record), done]);
+      const [recorded] = await awaitBackgroundWork(
+        both,
+        scope,
+        clock,
+        startedAtMs,
+      );
+      return recorded;
     },
   };
 }

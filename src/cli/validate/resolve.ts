@@ -19,7 +19,7 @@ import {
 import { listed, quoted } from "../../common/errors.js";
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import {
-  isUnreachable,
+  isCausedByOutage,
   type Loader,
   LoaderError,
   type ResolvedModule,
@@ -141,13 +141,6 @@ async function uncachedPullError(
 function isInconclusive(source: ModuleSource, error: LoaderError): boolean {
   return (
     isCausedByOutage(error) || clusterCredentialWarning(source, error) !== null
-  );
-}
-
-function isCausedByOutage(thrown: unknown): boolean {
-  const cause = thrown instanceof LoaderError ? thrown.cause : undefined;
-  return (
-    isUnreachable(thrown) || (cause !== undefined && isCausedByOutage(cause))
   );
 }
 

@@ -1,6 +1,7 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest } from "../../common/ports.js";
 import type { AccessStore } from "../store/access-store.js";
+import { createKeyedQueue } from "../store/keyed-queue.js";
 import { entryLimit } from "../../util/lru.js";
 
 /** A request by one identity to pull a digest from a location. */
@@ -10,6 +11,11 @@ export interface AccessRequest {
   readonly digest: Digest;
   /** See `accessIdentityOf`. */
   readonly identity: string;
+  /**
+   * From `nextSequence`, taken before the request was sent. Responses can arrive out of order, and
+   * one to an earlier request never replaces the record of a later one. Default: the latest.
+   */
+  readonly sequence?: number | undefined;
 }
 
 /** The result of looking up the cached access check for a request. */
@@ -30,6 +36,7 @@ export type ProofStatus =
  * repositories serve only some clients.
  */
 export interface AccessProofs {
+  nextSequence(): number;
   statusOf(access: AccessRequest): Promise<ProofStatus>;
   /** Whether an access record exists, regardless of its age. */
   wasProved(access: AccessRequest): Promise<boolean>;
@@ -44,7 +51,8 @@ export interface AccessProofs {
    * Whether the location's last response to this identity was a refusal. Persists across restarts.
    */
   wasRefused(request: TagAccessRequest): Promise<boolean>;
-  setRefused(request: TagAccessRequest, isRefused: boolean): Promise<void>;
+  /** Returns false, and changes nothing, if a later request's response has been recorded. */
+  setRefused(request: TagAccessRequest, isRefused: boolean): Promise<boolean>;
 }
 
 /** An access request without a digest, as used for tags. */
@@ -79,8 +87,22 @@ export function createAccessProofs(
 ): AccessProofs {
   /** In-memory cache, so that most requests do not access the store. */
   const known = new LRUCache<string, CachedProof>(entryLimit(MAX_CACHED));
-
+  const sequences = new LRUCache<string, number>(entryLimit(MAX_CACHED));
+  const serialize = createKeyedQueue();
+  let lastSequence = 0;
   let changes = 0;
+
+  /** Applies a change to a record, unless the response to a later request has arrived first. */
+  function inOrder(
+    access: AccessRequest,
+    change: (access: AccessRequest) => Promise<void>,
+  ): Promise<boolean> {
+    const key = accessKey(access);
+    const { sequence = lastSequence } = access;
+    if (sequence < (sequences.get(key) ?? 0)) return Promise.resolve(false);
+    sequences.set(key, sequence);
+    return serialize(key, () => change(access)).then(() => true);
+  }
 
   async function provedAt(access: AccessRequest): Promise<number | null> {
     const key = accessKey(access);
@@ -104,12 +126,16 @@ export function createAccessProofs(
   }
 
   async function forget(access: AccessRequest): Promise<void> {
-    changes += 1;
     known.delete(accessKey(access));
     await store.forget(access);
+    // A concurrent read may still have found the record.
+    changes += 1;
+    known.delete(accessKey(access));
   }
 
   return {
+    nextSequence: () => ++lastSequence,
+
     async statusOf(access) {
       const anonymous = { ...access, identity: ANONYMOUS };
       if (access.identity === ANONYMOUS)
@@ -134,21 +160,24 @@ export function createAccessProofs(
     },
 
     async prove(access, isPublic) {
-      await record(isPublic ? { ...access, identity: ANONYMOUS } : access);
+      const identity = isPublic ? ANONYMOUS : access.identity;
+      await inOrder({ ...access, identity }, record);
     },
 
-    disprove: forget,
+    async disprove(access) {
+      await inOrder(access, forget);
+    },
 
     async wasRefused(request) {
       return (await provedAt(refusalOf(request))) !== null;
     },
 
-    async setRefused(request, isRefused) {
-      const refusal = refusalOf(request);
-      const isSet = (await provedAt(refusal)) !== null;
-      if (isSet === isRefused) return;
-      await (isRefused ? record(refusal) : forget(refusal));
-    },
+    setRefused: (request, isRefused) =>
+      inOrder(refusalOf(request), async (refusal) => {
+        const isSet = (await provedAt(refusal)) !== null;
+        if (isSet === isRefused) return;
+        await (isRefused ? record(refusal) : forget(refusal));
+      }),
   };
 }
 
@@ -167,6 +196,6 @@ const NO_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
  * Returns the key under which a refusal is stored as an ordinary access record. No real location
  * can have its prefix.
  */
-function refusalOf({ location, identity }: TagAccessRequest): AccessRequest {
-  return { location: `refused ${location}`, digest: NO_DIGEST, identity };
+function refusalOf({ location, ...request }: TagAccessRequest): AccessRequest {
+  return { ...request, location: `refused ${location}`, digest: NO_DIGEST };
 }

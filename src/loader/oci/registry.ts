@@ -1,25 +1,20 @@
 import { escaped } from "../../common/errors.js";
 import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
 import { hideRedirectedContent } from "../cache/blobs.js";
+import { digestOf } from "../chunks.js";
+import { rejectProxyResponse } from "../transport/outage.js";
 import { readBounded, streamBounded } from "../transport/bounded-body.js";
 import { statusErrorAfterRedirects } from "../transport/status.js";
-import type { HttpResponse } from "../transport/transport.js";
+import type { HttpResponse, Send } from "../transport/transport.js";
 import { HTML_PAGE, sniffContent } from "../transport/content-sniffing.js";
 import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
-import {
-  isRefusal,
-  LoaderError,
-  refuse,
-  withDetail,
-  withRedirect,
-} from "../error.js";
+import { isRefusal, refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
 import type { Credential } from "./credentials/credential.js";
 import {
   INDEX_MEDIA_TYPES,
   MANIFEST_MEDIA_TYPES,
 } from "./images/image-manifest.js";
-import { isRegistryError, type Ping } from "./ping.js";
 
 /** The repository to pull from and the credential to pull with. */
 export interface Puller {
@@ -32,6 +27,10 @@ export interface Puller {
   readonly identity: string;
   /** Whether a mirror or its upstream registry is the fallback if this one does not respond. */
   readonly hasOtherRegistry?: boolean | undefined;
+  /** Whether a tag must not fall back to the cache, because the upstream registry comes first. */
+  readonly needsFreshTag?: boolean | undefined;
+  /** See `AccessRequest`. */
+  readonly sequence?: number;
 }
 
 /** An unparsed, unverified OCI manifest as received from a registry. */
@@ -110,29 +109,33 @@ export interface Registry {
 }
 
 const MAX_REFERRERS_BYTES = 1024 * 1024;
-const NOT_A_MANIFEST = "the response is not a manifest";
 
 const ACCEPT = [...MANIFEST_MEDIA_TYPES, ...INDEX_MEDIA_TYPES].join(", ");
 
 /**
  * @param isPlainHttp whether a registry is accessed over plain HTTP
- * @param ping if given, a proxy's 404 or page in place of a manifest counts as an outage
+ * @param send sends requests without a credential
  */
 export function createRegistry(
   authorizer: Authorizer,
   isPlainHttp: (registry: string) => boolean,
-  ping?: Ping,
+  send: Send,
 ): Registry {
-  /** @throws LoaderError registry-unreachable if another server responds in place of the registry */
-  async function requireRegistry(
-    received: string,
+  /** @throws LoaderError registry-unreachable if a proxy responded in place of the registry */
+  function requireRegistry(
+    response: HttpResponse,
     { at }: Puller,
     scope: RequestScope,
-  ): Promise<void> {
+    isOwnBody: (body: Buffer) => boolean = () => false,
+  ): Promise<HttpResponse> {
     const url = new URL("/v2/", registryUrl(at, "", isPlainHttp(at.registry)));
-    if (ping === undefined || (await ping(url, scope))) return;
-    throw refuse(
-      "registry-unreachable",
+    const ping = () =>
+      send({ method: "GET", url, headers: {}, body: null }, scope);
+    const received =
+      response.status === 404 ? "HTTP 404 Not Found" : "unexpected content";
+    return rejectProxyResponse(
+      response,
+      { isOwnBody, ping },
       `${escaped(url.host)}: ${received}, and /v2/ does not respond as a registry: it is down behind a proxy, or the host is not a registry`,
     );
   }
@@ -165,16 +168,13 @@ export function createRegistry(
       await response.discard();
       throw refuse("registry-refused", "the registry has no referrers API");
     }
-    let body: Uint8Array = new Uint8Array();
-    const error = await statusErrorAfterRedirects(response, url, (start) => {
-      body = start;
-      return result.errorTextOf(start) || htmlPageHint(response, start);
-    });
-    // A refused HEAD request is always followed by a GET.
-    const isManifestGet = method === "GET" && path.startsWith("manifests/");
-    if (isManifestGet && response.status === 404 && !isRegistryError(body))
-      await requireRegistry("HTTP 404 Not Found", puller, scope);
-    throw error;
+    // Registries may lack HEAD and the referrers API, so a GET of a manifest or blob follows both.
+    const isFinal = method === "GET" && !path.startsWith("referrers/");
+    throw await statusErrorAfterRedirects(
+      isFinal ? await requireRegistry(response, puller, scope) : response,
+      url,
+      (start) => result.errorTextOf(start) || htmlPageHint(response, start),
+    );
   }
 
   return {
@@ -187,17 +187,13 @@ export function createRegistry(
         scope,
       );
       const subject = `the manifest of ${puller.at.location}`;
-      const bytes = await readManifestBytes(
-        response,
+      const bytes = await readBounded(
+        await requireRegistry(response, puller, scope, isManifest),
+        MAX_IMAGE_MANIFEST_BYTES,
         subject,
-        redirectedTo,
-      ).catch(async (thrown: unknown) => {
-        if (thrown instanceof LoaderError && thrown.code === "answer-too-large")
-          await requireRegistry(NOT_A_MANIFEST, puller, scope);
-        throw thrown;
+      ).catch((thrown: unknown) => {
+        throw hideRedirectedContent(thrown, { redirectedTo });
       });
-      if (!Buffer.from(bytes).includes('"schemaVersion"'))
-        await requireRegistry(NOT_A_MANIFEST, puller, scope);
       return {
         bytes,
         contentType: lastHeader(response, "content-type"),
@@ -231,8 +227,9 @@ export function createRegistry(
       );
       const { at } = puller;
       const subject = `the referrers list of ${digest}`;
+      const list = await requireRegistry(response, puller, scope, isManifest);
       return {
-        bytes: await readBounded(response, MAX_REFERRERS_BYTES, subject),
+        bytes: await readBounded(list, MAX_REFERRERS_BYTES, subject),
         next: nextQuery(
           response,
           registryUrl(at, path, isPlainHttp(at.registry)),
@@ -249,8 +246,13 @@ export function createRegistry(
         scope,
         true,
       );
+      const isBlob = (body: Buffer) => digestOf(body) === digest;
+      async function* chunks(): AsyncGenerator<Uint8Array, void, undefined> {
+        const blob = await requireRegistry(response, puller, scope, isBlob);
+        yield* streamBounded(blob, maxBytes, `the blob ${digest}`);
+      }
       return {
-        chunks: streamBounded(response, maxBytes, `the blob ${digest}`),
+        chunks: chunks(),
         usedCredential,
         redirectedTo,
         discard: () => response.discard(),
@@ -291,16 +293,8 @@ function registryUrl(
   return new URL(`${scheme}://${at.registry}/v2/${at.repository}/${path}`);
 }
 
-async function readManifestBytes(
-  response: HttpResponse,
-  subject: string,
-  redirectedTo: string | null,
-): Promise<Uint8Array> {
-  try {
-    return await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, subject);
-  } catch (thrown) {
-    throw hideRedirectedContent(thrown, { redirectedTo });
-  }
+function isManifest(body: Buffer): boolean {
+  return body.includes('"schemaVersion"');
 }
 
 /**

@@ -1,191 +1,275 @@
 import { LRUCache } from "lru-cache";
-import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
-import { parseDigest } from "../reference/digest.js";
-import type { LoaderError } from "../error.js";
-import type { PointerStore } from "../store/pointer-store.js";
+import type {
+  Clock,
+  Digest,
+  Metrics,
+  RequestScope,
+} from "../../common/ports.js";
+import { detachedScope } from "../../common/request-scope.js";
 import { entryLimit } from "../../util/lru.js";
+import type { AccessProofs, TagAccessRequest } from "../cache/access-checks.js";
+import {
+  isInvalidArtifact,
+  isRefusal,
+  isUnreachable,
+  type LoaderError,
+  refuse,
+  withDetail,
+  withRedirect,
+} from "../error.js";
+import type { Timeouts } from "../limits.js";
+import { parseDigest } from "../reference/digest.js";
+import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
+import type { PointerStore } from "../store/pointer-store.js";
+import { sniffContent } from "../transport/content-sniffing.js";
 import type { Image } from "./images/image.js";
 import {
   withDigest,
   type FetchedManifest,
   type Images,
 } from "./images/images.js";
+import { partInImage, partInManifest } from "./images/manifest-part.js";
+import type { PackedModules } from "./images/packed-modules.js";
 import type { Puller, Registry } from "./registry.js";
 
-/** A reference that is resolved by its tag. */
-export interface TagReference extends OciReference {
+/** One step's request to resolve a tag. */
+export interface TagQuery {
+  /** The canonical `location:tag`. */
+  readonly ref: string;
   readonly tag: string;
+  /** The step's module.oci.expectedDigest; null accepts any digest. */
+  readonly expected: Digest | null;
+  readonly puller: Puller;
 }
 
-/** The digest that a registry resolved a tag to. */
-interface ResolvedDigest {
-  readonly digest: Digest;
-  /** See {@link DeliveredManifest}. */
-  readonly redirectedTo: string | null;
-}
-
-/**
- * A lookup result that provides the tag's manifest or cached image, or reports that the manifest
- * contains no module.
- */
-export type ImageLookup = ResolvedDigest &
-  (
-    | { readonly kind: "manifest"; readonly manifest: FetchedManifest }
-    /** The image was pulled before from this repository with this credential, and is cached. */
-    | { readonly kind: "image"; readonly image: Image }
-    /** The manifest was pulled under this tag before, and contains no module. */
-    | { readonly kind: "refusal"; readonly refusal: LoaderError }
-  );
-
-/**
- * Any result of a tag lookup. The kind `digest` means that the manifest was pulled under this tag
- * before, but was not cached because it did not match the expected digest.
- */
-export type TagLookup =
-  ImageLookup | (ResolvedDigest & { readonly kind: "digest" });
-
-/**
- * Resolves tags against a registry. Registry rate limits count a manifest GET as a pull but not a
- * HEAD, so a HEAD is sent first whenever it may be enough.
- */
+/** Resolves tags at a registry, and records each response when it arrives. */
 export interface TagResolver {
-  /**
-   * @param expected the digest that the tag must resolve to; null accepts any
-   * @throws LoaderError, without the module's name in the message
-   */
-  lookUp(
-    ref: TagReference,
-    expected: Digest | null,
-    puller: Puller,
+  /** @throws LoaderError, without the module's name in the message */
+  resolve(
+    query: TagQuery,
     scope: RequestScope,
-  ): Promise<TagLookup>;
-  /** Like `lookUp`, but always sends a GET. */
-  fetch(
-    ref: TagReference,
-    puller: Puller,
-    scope: RequestScope,
-  ): Promise<ImageLookup>;
-  /** Records that the manifest with this digest contains no module. */
-  setRefusal(
-    ref: TagReference,
-    digest: Digest,
-    puller: Puller,
-    refusal: LoaderError,
-  ): void;
+    hasFallback: boolean,
+  ): Promise<Image>;
+  /** Returns the last resolution if it is still valid, or null if the registry must be queried. */
+  recent(query: TagQuery, maxAgeMs: number): Promise<Image | null>;
 }
 
-/** A tag's last resolution, verified by hashing the manifest. */
-interface LastResolution extends ResolvedDigest {
-  readonly refusal: LoaderError | null;
+export interface TagResolverDependencies {
+  readonly registry: Registry;
+  readonly images: Images;
+  readonly packed: Pick<PackedModules, "isFileOf">;
+  readonly proofs: AccessProofs;
+  readonly pointers: PointerStore;
+  /** For one tag lookup. */
+  readonly timeouts: Timeouts;
+  readonly clock: Clock;
+  readonly metrics: Metrics;
+}
+
+/** What a tag resolves to: an image that this credential has pulled before, or a new manifest. */
+type Target = Image | FetchedManifest;
+
+/** The registry's response to a lookup, which steps with different expected digests share. */
+interface Lookup {
+  readonly response: Target | LoaderError;
+  readonly sequence: number;
+  readonly startedAtUnixMs: number;
+  readonly startedAtMs: number;
 }
 
 const MAX_CACHE_ENTRIES = 10_000;
+const MAX_UNUSED_BYTES = 8 * 1024 * 1024;
+const ENTRY_OVERHEAD_BYTES = 1024;
 
-export function createTagResolver({
-  registry,
-  images,
-  pointers,
-}: {
-  readonly registry: Registry;
-  readonly images: Images;
-  readonly pointers: PointerStore;
-}): TagResolver {
-  /** Keyed by tag and credential. */
-  const lastResolutions = new LRUCache<string, LastResolution>(
+export function createTagResolver(parts: TagResolverDependencies): TagResolver {
+  const { registry, images, packed, proofs, pointers, clock } = parts;
+  const lookups = createSingleFlight<Lookup>(
+    {
+      ...parts.timeouts,
+      failureTtlMs: FAILURE_TTL_MS,
+      // Whenever the registry is reachable, callers need the tag's current state.
+      shouldCacheFailure: isUnreachable,
+    },
+    clock,
+  );
+  const resolved = new LRUCache<string, { digest: Digest; atMs: number }>(
     entryLimit(MAX_CACHE_ENTRIES),
   );
+  /** Manifests that no step could use, so that a failing step does not pull one on every call. */
+  const unused = new LRUCache<string, FetchedManifest>({
+    maxSize: MAX_UNUSED_BYTES,
+    sizeCalculation: ({ bytes, claimedDigest, contentType }) =>
+      bytes.length +
+      [claimedDigest, contentType].join().length +
+      ENTRY_OVERHEAD_BYTES,
+  });
+  const invalidArtifacts = new WeakMap<Target, LoaderError>();
 
-  async function fetch(
-    ref: TagReference,
-    puller: Puller,
+  /** Rate limits count a manifest GET as a pull, so a HEAD is sent first if it may be enough. */
+  async function fetchTarget(
+    query: TagQuery,
     scope: RequestScope,
-  ): Promise<ImageLookup> {
-    const delivered = await registry.manifest(ref.tag, puller, scope);
+  ): Promise<Target> {
+    const { tag, puller } = query;
+    if (await wasPulled(query)) {
+      const header = await registry.headDigest("manifests", tag, puller, scope);
+      const claimed = parseDigest(header ?? "");
+      if (claimed.kind === "ok") {
+        const known =
+          (await images.renewAccess(claimed.value, puller)) ??
+          unused.get(lookupKey(query));
+        if (known?.digest === claimed.value) return known;
+      }
+    }
+    const delivered = await registry.manifest(tag, puller, scope);
     const manifest = withDigest(delivered, puller.at);
-    const { digest, redirectedTo } = manifest;
-    lastResolutions.set(lookupKey(ref, puller), {
-      digest,
-      redirectedTo,
-      refusal: null,
-    });
-    return { kind: "manifest", digest, redirectedTo, manifest };
+    unused.set(lookupKey(query), manifest);
+    return manifest;
   }
 
-  /** Whether a HEAD request could return the digest of a manifest that was pulled before. */
-  async function mayBeCached(
-    ref: TagReference,
-    expected: Digest | null,
-    puller: Puller,
-  ): Promise<boolean> {
-    if (lastResolutions.has(lookupKey(ref, puller))) return true;
-    const pointer = expected ?? (await pointers.read(pointerKey(ref)))?.digest;
-    return (
-      pointer !== undefined && (await images.cached(pointer, puller)) !== null
+  async function wasPulled(query: TagQuery): Promise<boolean> {
+    const key = lookupKey(query);
+    if (resolved.has(key) || unused.has(key)) return true;
+    const digest = query.expected ?? (await pointers.read(query.ref))?.digest;
+    if (digest === undefined) return false;
+    return (await images.cached(digest, query.puller)) !== null;
+  }
+
+  async function lookUp(query: TagQuery, scope: RequestScope): Promise<Lookup> {
+    const sequence = proofs.nextSequence();
+    const startedAtUnixMs = clock.nowMs();
+    const startedAtMs = clock.monotonicMs();
+    const fetching = fetchTarget(withSequence(query, sequence), scope);
+    const response = await fetching.catch((thrown: unknown) => {
+      if (isRefusal(thrown)) return thrown;
+      throw thrown;
+    });
+    return { response, sequence, startedAtUnixMs, startedAtMs };
+  }
+
+  /** Returns the step's image, and updates everything that a later outage falls back to. */
+  async function record(
+    query: TagQuery,
+    { response, startedAtMs, startedAtUnixMs }: Lookup,
+    scope: RequestScope,
+  ): Promise<Image> {
+    try {
+      if (isRefusal(response)) throw response;
+      parts.metrics.tagResolved("registry");
+      const image = await imageOf(response, query, scope);
+      if (!(await proofs.setRefused(tagAccess(query), false))) return image;
+      const { digest } = image;
+      resolved.set(lookupKey(query), { digest, atMs: startedAtMs });
+      // Only steps without an expected digest fall back to the last digest, so only they store it.
+      if (query.expected === null)
+        await pointers.write(query.ref, digest, startedAtUnixMs);
+      return image;
+    } catch (thrown) {
+      if (isRefusal(thrown)) await recordRefusal(query, thrown);
+      throw thrown;
+    }
+  }
+
+  async function recordRefusal(
+    query: TagQuery,
+    { code }: LoaderError,
+  ): Promise<void> {
+    const { ref, expected, puller } = query;
+    if (!(await proofs.setRefused(tagAccess(query), true))) return;
+    resolved.delete(lookupKey(query));
+    if (puller.credential === null || code !== "registry-auth-failed") return;
+    for (const digest of [expected, (await pointers.read(ref))?.digest])
+      if (digest) await images.revokeAccess(digest, puller);
+  }
+
+  async function imageOf(
+    target: Target,
+    query: TagQuery,
+    scope: RequestScope,
+  ): Promise<Image> {
+    const { expected, puller } = query;
+    if (expected !== null && expected !== target.digest)
+      throw mismatchError(target, expected);
+    if (!("bytes" in target)) return target;
+    const invalid = invalidArtifacts.get(target);
+    if (invalid !== undefined) throw invalid;
+    try {
+      const image = await images.add(target, puller, detachedScope(scope));
+      unused.delete(lookupKey(query));
+      return image;
+    } catch (thrown) {
+      if (isInvalidArtifact(thrown)) invalidArtifacts.set(target, thrown);
+      throw thrown;
+    }
+  }
+
+  function mismatchError(target: Target, expected: Digest): LoaderError {
+    const isFetched = "bytes" in target;
+    const mismatch = (actual: string) =>
+      refuse(
+        "expected-digest-mismatch",
+        `${actual}, module.oci.expectedDigest is ${expected}`,
+      );
+    if (isFetched && target.redirectedTo !== null)
+      return withRedirect(
+        mismatch("the tag resolves to other content on another server"),
+        target.redirectedTo,
+      );
+    // Keep a generated page's digest out of the message, because it changes with every response.
+    const page = isFetched ? sniffContent(target.bytes) : null;
+    if (page !== null)
+      return withDetail(
+        mismatch(`the response for the tag is ${page}`),
+        `got ${target.digest}`,
+      );
+    // The hint goes in the error's detail, because it depends on this replica's cache.
+    const part = isFetched
+      ? partInManifest(target.bytes, expected)
+      : partInImage(target, expected, packed);
+    return withDetail(
+      mismatch(`the tag resolves to ${target.digest}`),
+      part === null
+        ? ""
+        : `that is the digest of ${part.name} in that ${part.whole}: expected the digest of the ${part.whole} itself`,
     );
   }
 
-  /**
-   * Resolves the tag with a HEAD request. Returns null unless the registry has sent that digest's
-   * manifest before.
-   */
-  async function lookUpByHead(
-    ref: TagReference,
-    puller: Puller,
-    scope: RequestScope,
-  ): Promise<TagLookup | null> {
-    const claimed = await claimedDigest(ref, puller, scope);
-    if (claimed === null) return null;
-    const key = lookupKey(ref, puller);
-    const last = lastResolutions.get(key);
-    const image = await images.renewAccess(claimed, puller);
-    if (image !== null) {
-      const result = { digest: image.digest, redirectedTo: null };
-      lastResolutions.set(key, { ...result, refusal: null });
-      return { kind: "image", ...result, image };
-    }
-    if (last?.digest !== claimed) return null;
-    const { refusal, ...result } = last;
-    return refusal === null
-      ? { kind: "digest", ...result }
-      : { kind: "refusal", ...result, refusal };
-  }
-
-  async function claimedDigest(
-    { tag }: TagReference,
-    puller: Puller,
-    scope: RequestScope,
-  ): Promise<Digest | null> {
-    const header = await registry.headDigest("manifests", tag, puller, scope);
-    const digest = parseDigest(header ?? "");
-    return digest.kind === "ok" ? digest.value : null;
-  }
-
   return {
-    async lookUp(ref, expected, puller, scope) {
-      const result = (await mayBeCached(ref, expected, puller))
-        ? await lookUpByHead(ref, puller, scope)
-        : null;
-      return result ?? (await fetch(ref, puller, scope));
-    },
-    fetch,
-    setRefusal(ref, digest, puller, refusal) {
-      const key = lookupKey(ref, puller);
-      const last = lastResolutions.get(key);
-      if (last?.digest === digest)
-        lastResolutions.set(key, { ...last, refusal });
+    resolve: (query, scope, hasFallback) =>
+      lookups.shareAndRecord(
+        lookupKey(query),
+        (sharedScope) => lookUp(query, sharedScope),
+        (lookup) => record(withSequence(query, lookup.sequence), lookup, scope),
+        scope,
+        hasFallback,
+      ),
+
+    async recent(query, maxAgeMs) {
+      const { expected, puller } = query;
+      const last = resolved.get(lookupKey(query));
+      if (!last || clock.monotonicMs() - last.atMs >= maxAgeMs) return null;
+      const { digest } = last;
+      // The tag and the expected digest may both have been updated.
+      if (expected !== null && expected !== digest) return null;
+      // Access must be re-verified periodically, and a tag lookup does that.
+      const { at, identity } = puller;
+      const access = { location: at.location, digest, identity };
+      if ((await proofs.statusOf(access)) !== "proved") return null;
+      return await images.cached(digest, puller);
     },
   };
 }
 
-/**
- * The cache key of a tag lookup. It includes the credential's identity, because a tag may resolve
- * differently for each credential.
- */
-export function lookupKey(ref: TagReference, { identity }: Puller): string {
-  return `${identity} ${pointerKey(ref)}`;
+/** Includes the credential's identity, because a tag may resolve differently for each one. */
+function lookupKey({ ref, puller }: TagQuery): string {
+  return `${puller.identity} ${ref}`;
 }
 
-/** The canonical `location:tag`, also used in messages. */
-export function pointerKey({ location, tag }: TagReference): string {
-  return `${location}:${tag}`;
+function withSequence(query: TagQuery, sequence: number): TagQuery {
+  return { ...query, puller: { ...query.puller, sequence } };
+}
+
+export function tagAccess({ ref, puller }: TagQuery): TagAccessRequest {
+  const { identity, sequence } = puller;
+  return { location: ref, identity, sequence };
 }

@@ -13,9 +13,14 @@ import type {
   RequestScope,
   SignatureRequirement,
 } from "../../common/ports.js";
-import { isUnreachable, LoaderError, refuse } from "../error.js";
+import { detachedScope } from "../../common/request-scope.js";
+import { isCausedByOutage, LoaderError, refuse } from "../error.js";
 import type { Timeouts } from "../limits.js";
-import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
+import {
+  awaitBackgroundWork,
+  createSingleFlight,
+  FAILURE_TTL_MS,
+} from "../single-flight.js";
 import type { Puller, Registry } from "../oci/registry.js";
 import type {
   SignatureStore,
@@ -166,8 +171,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   ): Promise<boolean> {
     const legacy = { location: null, digest: target.digest };
     if ((await store.read(subjectOf(target))) !== null) return false;
-    if (isUnreachable(refusal.cause))
-      return hasValidStored(target, legacy, scope);
+    if (isCausedByOutage(refusal)) return hasValidStored(target, legacy, scope);
     const hasResponded = refusal.code !== "signature-unchecked";
     if (hasResponded && (await store.read(legacy)) !== null)
       await store.keep(subjectOf(target), null);
@@ -186,6 +190,35 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     );
   }
 
+  /** Searches the repositories in order, and records the result even if the caller has left. */
+  async function search(
+    key: string,
+    target: SignatureCheck,
+    repositories: readonly (() => Promise<Puller>)[],
+    scope: RequestScope,
+  ): Promise<void> {
+    const refusals: LoaderError[] = [];
+    for (const getPuller of repositories) {
+      const puller = await getPuller();
+      const { at, identity } = puller;
+      try {
+        await flights.share(
+          `${key} ${at.location} ${identity}`,
+          (workScope) => find(target, puller, workScope),
+          scope,
+        );
+        accepted.set(key, clock.monotonicMs());
+        return;
+      } catch (thrown) {
+        if (!isSignatureError(thrown)) throw thrown;
+        refusals.push(thrown);
+      }
+    }
+    const refusal = worstOf(refusals);
+    if (!(await hasValidLegacyRecord(target, refusal, scope))) throw refusal;
+    acceptedInOutage.set(key, clock.monotonicMs());
+  }
+
   return {
     async check(digest, repositories, requirement, scope) {
       const trusted = trust.current();
@@ -201,26 +234,8 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       }
       if (nowMs - (acceptedInOutage.get(key) ?? -Infinity) < OUTAGE_RETRY_MS)
         return;
-      const refusals: LoaderError[] = [];
-      for (const getPuller of repositories) {
-        const puller = await getPuller();
-        const { at, identity } = puller;
-        try {
-          await flights.share(
-            `${key} ${at.location} ${identity}`,
-            (workScope) => find(target, puller, workScope),
-            scope,
-          );
-          accepted.set(key, nowMs);
-          return;
-        } catch (thrown) {
-          if (!isSignatureError(thrown)) throw thrown;
-          refusals.push(thrown);
-        }
-      }
-      const refusal = worstOf(refusals);
-      if (!(await hasValidLegacyRecord(target, refusal, scope))) throw refusal;
-      acceptedInOutage.set(key, nowMs);
+      const searching = search(key, target, repositories, detachedScope(scope));
+      await awaitBackgroundWork(searching, scope, clock);
     },
   };
 }

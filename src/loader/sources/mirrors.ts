@@ -1,6 +1,10 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
-import { isUnreachable, LoaderError, textWithDetail } from "../error.js";
+import {
+  isCausedByOutage,
+  type LoaderError,
+  textWithDetail,
+} from "../error.js";
 import {
   createMirrorLookup,
   allowsFallback,
@@ -20,11 +24,6 @@ import { createLogReminder } from "../../util/log-once.js";
 export interface MirroredModulesDeps {
   /** Resolves a source at the registry in its reference, without mirror lookup. */
   readonly modules: OciModules;
-  /**
-   * Like `modules`, but never falls back to a tag's last known digest, because the upstream
-   * registry can still be tried.
-   */
-  readonly freshModules: OciModules;
   readonly isPlainHttp: IsPlainHttp;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -43,7 +42,7 @@ export function createMirroredModules(
   options: MirrorOptions,
   deps: MirroredModulesDeps,
 ): OciModules {
-  const { clock, freshModules, isPlainHttp, logger, modules } = deps;
+  const { clock, isPlainHttp, logger, modules } = deps;
   const mirrorRefOf = createMirrorLookup(options, isPlainHttp);
   const skippedAtMs = new LRUCache<string, number>({ max: MAX_SKIPPED });
   /** The references for which a mirror's cached data can replace the upstream registry. */
@@ -97,9 +96,9 @@ export function createMirroredModules(
       let failure: LoaderError | null = null;
       if (!isRecent(skippedAtMs.get(atMirror.ref.text))) {
         try {
-          const found = await freshModules.resolve(
+          const found = await modules.resolve(
             atMirror,
-            { ...either, hasOtherRegistry: true },
+            { ...either, hasOtherRegistry: true, needsFreshTag: true },
             scope,
           );
           servedByMirror.set(key, true);
@@ -124,7 +123,7 @@ export function createMirroredModules(
         // The module may be copied to the mirror to fix this failure.
         skippedAtMs.delete(atMirror.ref.text);
         // If the upstream registry is unavailable too, accept the mirror's cached data.
-        if (!isOutage(thrown)) throw withMirrorFailure(thrown, failure);
+        if (!isCausedByOutage(thrown)) throw withMirrorFailure(thrown, failure);
         try {
           const found = await modules.resolve(atMirror, either, scope);
           servedByMirror.set(key, true);
@@ -194,12 +193,4 @@ function withUpstreamFallback(
     readModuleManifest: (readScope) =>
       either((from) => from.readModuleManifest(readScope)),
   };
-}
-
-/** Whether the registry was unavailable, whether or not the module is cached. */
-function isOutage(thrown: unknown): boolean {
-  return (
-    isUnreachable(thrown) ||
-    (thrown instanceof LoaderError && thrown.code === "access-unproven")
-  );
 }

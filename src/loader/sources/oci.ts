@@ -52,14 +52,15 @@ export interface ResolvedOciModule {
 }
 
 /** A step's credentials and signature requirement for resolving an OCI module. */
-export interface OciContext {
+export interface OciContext extends Pick<
+  Puller,
+  "hasOtherRegistry" | "needsFreshTag"
+> {
   readonly credentialOf: CredentialReader;
   /** If null, the module may run unsigned. */
   readonly signature: SignatureRequirement | null;
   /** When resolving at a mirror: the upstream source, which is also searched for referrers. */
   readonly upstream?: OciSource;
-  /** See {@link Puller}. */
-  readonly hasOtherRegistry?: boolean;
 }
 
 /** Resolves modules in OCI registries. */
@@ -162,7 +163,7 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
         "artifact-invalid",
         "the reference has no tag and no digest",
       );
-    return await tags.resolve({ ...ref, tag }, expectedDigest, puller, scope);
+    return await tags.resolve(tag, expectedDigest, puller, scope);
   }
 
   /** Identifies an image's module. For a tar image, this requires downloading the layer. */
@@ -244,11 +245,12 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
 
   return {
     async resolve(source, context, scope) {
-      const { credentialOf, hasOtherRegistry, signature, upstream } = context;
+      const { credentialOf, signature, upstream } = context;
+      const { hasOtherRegistry, needsFreshTag } = context;
       const puller = await pullerOf(source, credentialOf, scope);
       const { image, warning } = await imageOf(
         source,
-        { ...puller, hasOtherRegistry },
+        { ...puller, hasOtherRegistry, needsFreshTag },
         scope,
       ).catch((thrown: unknown) => {
         if (source.credentials === null && isAuthFailure(thrown))

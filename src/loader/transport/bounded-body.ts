@@ -54,6 +54,40 @@ export async function readStart(
 }
 
 /**
+ * Reads at most `maxBytes` from the start of the body, and returns a response that still has the
+ * whole body.
+ * @throws any error from reading the body
+ */
+export async function peek(
+  response: HttpResponse,
+  maxBytes: number,
+): Promise<{ start: Buffer; response: HttpResponse }> {
+  const rest = response.body[Symbol.asyncIterator]();
+  let read = Buffer.alloc(0);
+  while (read.length < maxBytes) {
+    const next = await rest.next();
+    if (next.done === true) break;
+    read = Buffer.concat([read, next.value]);
+  }
+  async function discard(): Promise<void> {
+    await rest.return?.();
+    await response.discard();
+  }
+  async function* replay(): AsyncGenerator<Uint8Array, void, undefined> {
+    try {
+      yield read;
+      yield* { [Symbol.asyncIterator]: () => rest };
+    } finally {
+      await discard();
+    }
+  }
+  return {
+    start: read.subarray(0, maxBytes),
+    response: { ...response, body: replay(), discard },
+  };
+}
+
+/**
  * Streams the body. Closes the connection if the body exceeds `maxBytes`. See {@link readBounded}
  * for `subject`.
  * @throws LoaderError answer-too-large, and any error from reading the body

@@ -1,5 +1,5 @@
 import type { Clock, RequestScope } from "../../common/ports.js";
-import { LoaderError, refuse } from "../error.js";
+import { isUnreachable, refuse } from "../error.js";
 import { retryAfterOf } from "./retry-after.js";
 import type { HttpRequest, HttpResponse, Send } from "./transport.js";
 
@@ -92,10 +92,7 @@ function isTransient(outcome: Outcome): boolean {
     if (response.status === 429) return retryAfterOf(response) !== null;
     return RETRYABLE_STATUSES.includes(response.status);
   }
-  return (
-    outcome.error instanceof LoaderError &&
-    outcome.error.code === "registry-unreachable"
-  );
+  return isUnreachable(outcome.error);
 }
 
 /**

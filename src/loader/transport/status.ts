@@ -7,6 +7,7 @@ import {
   withRedirect,
 } from "../error.js";
 import { readStart } from "./bounded-body.js";
+import { isOutage } from "./outage.js";
 import { retryAfterOf } from "./retry-after.js";
 import type { HttpResponse } from "./transport.js";
 
@@ -31,7 +32,7 @@ const REASON_PHRASES: ReadonlyMap<number, string> = new Map([
 
 /**
  * Converts an unexpected HTTP status to an error: registry-auth-failed for 401 and 403,
- * module-not-found for 404, registry-unreachable for 408, 429 and 5xx, and registry-refused
+ * module-not-found for 404, registry-unreachable for an outage, and registry-refused
  * otherwise. Reads at most 4 KiB of the body and discards the rest. An unreadable body is not
  * quoted.
  * @param prefix the start of the message, such as the host
@@ -44,7 +45,9 @@ export async function statusError(
 ): Promise<LoaderError> {
   const { status } = response;
   const quote = quoteBody(await readBodyStart(response));
-  const code = codeOf(status);
+  const code = (await isOutage(status))
+    ? "registry-unreachable"
+    : refusalCode(status);
   const name = REASON_PHRASES.get(status);
   const reason = `${prefix}: HTTP ${status}${name === undefined ? "" : ` ${name}`}`;
   const wait =
@@ -84,11 +87,9 @@ async function readBodyStart(response: HttpResponse): Promise<Uint8Array> {
   }
 }
 
-function codeOf(status: number): LoaderErrorCode {
+function refusalCode(status: number): LoaderErrorCode {
   if (status === 401 || status === 403) return "registry-auth-failed";
   if (status === 404) return "module-not-found";
-  if (status === 408 || status === 429 || (status >= 500 && status <= 599))
-    return "registry-unreachable";
   return "registry-refused";
 }
 

@@ -660,6 +660,7 @@ describe("loader/cache/access-checks, through the loader", () => {
         `GET /v2/evil/x/manifests/${forged}`,
         `HEAD /v2/evil/x/blobs/${layer}`,
         `GET /v2/evil/x/blobs/${layer}`,
+        "GET /v2/",
       ]);
     });
 

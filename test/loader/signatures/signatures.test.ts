@@ -1,9 +1,16 @@
-import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
+import {
+  existsSync,
+  mkdirSync,
+  readFileSync,
+  statSync,
+  writeFileSync,
+} from "node:fs";
 import path from "node:path";
 
 import { beforeEach, describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { LoaderError } from "../../../src/loader/error.js";
+import { createRequestScope } from "../../../src/common/request-scope.js";
 import { createNetwork } from "../../../src/loader/transport/network.js";
 import { createRegistry } from "../../../src/loader/oci/registry.js";
 import type { Trust } from "../../../src/loader/signatures/evidence.js";
@@ -545,6 +552,31 @@ describe("loader/signatures: a legacy record keyed only by digest", () => {
     expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
   });
 
+  it("is never accepted again if that response arrives after its caller has left", async () => {
+    const scope = createRequestScope({ deadlineAtMs: Infinity });
+    registry.intercept(() => {
+      scope.cancel();
+      return "pass";
+    });
+
+    await createChecks().verdict({ scope });
+    await expect.poll(() => existsSync(recordFile())).toBe(true);
+    isDown = true;
+
+    expect(await createChecks().verdict()).toMatchObject(UNCHECKED);
+  });
+
+  it("is accepted when a maintenance page replaces the signature's blob", async () => {
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    registry.intercept(({ path: requested }) =>
+      requested === "/v2/" || requested.includes("/blobs/")
+        ? { status: 200, body: "<html>" }
+        : "pass",
+    );
+
+    expect(await createChecks().verdict()).toEqual(FROM_DISK);
+  });
+
   it("is migrated to the per-repository format by the next verification, and left in place for a rollback", async () => {
     listReferrers(registry, { referrers: [attach(registry, good)] });
 
@@ -592,6 +624,7 @@ describe("loader/signatures: a keyless signature", () => {
 
 /** Overrides for one call of {@link Checks}. */
 interface CheckOptions {
+  readonly scope?: ReturnType<typeof openScope>;
   readonly demand?: Partial<SignatureRequirement>;
   /** Default: the test's registry. */
   readonly registries?: readonly ScriptedRegistry[];
@@ -624,7 +657,11 @@ function createChecks(
   onTestFinished(() => network.close());
   const signatures = createSignatures({
     trust: { current: () => current },
-    registry: createRegistry(network.authorizer, network.isPlainHttp),
+    registry: createRegistry(
+      network.authorizer,
+      network.isPlainHttp,
+      network.sendWithRedirects,
+    ),
     store: createSignatureStore(rig.cacheDir, clock, logger),
     clock,
     logger,
@@ -635,7 +672,11 @@ function createChecks(
       current = next;
     },
     /** Returns where a valid signature was found, or the error. */
-    async verdict({ demand, registries = [registry] }: CheckOptions = {}) {
+    async verdict({
+      demand,
+      registries = [registry],
+      scope = openScope(),
+    }: CheckOptions = {}) {
       const before = lines.length;
       const pullers = registries.map(({ authority }) => {
         const { ref: at } = pinned(`${authority}/${REPOSITORY}`, MODULE);
@@ -649,7 +690,7 @@ function createChecks(
         ...demand,
       };
       try {
-        await signatures.check(MODULE, pullers, requirement, openScope());
+        await signatures.check(MODULE, pullers, requirement, scope);
       } catch (thrown) {
         if (!(thrown instanceof LoaderError)) throw thrown;
         return { code: thrown.code, message: thrown.message };

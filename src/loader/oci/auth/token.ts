@@ -8,6 +8,7 @@ import type {
   Send,
 } from "../../transport/transport.js";
 import { sniffContent } from "../../transport/content-sniffing.js";
+import { isOutage, rejectProxyResponse } from "../../transport/outage.js";
 import type { Credential } from "../credentials/credential.js";
 import { readErrorText } from "../registry-error-text.js";
 
@@ -49,9 +50,12 @@ const CLIENT_ID = "function-wasm";
 /** The lifetime of a token without `expires_in`, per Docker's token specification. */
 const DEFAULT_LIFETIME_SECONDS = 60;
 const MAX_USABLE_MS = 3_600_000;
+const JSON_START = /^\s*["[{]/u;
+/** The error formats of OAuth2 and of Docker Hub. */
+const TOKEN_ERROR = /^\s*\{.*"(?:error|details)"\s*:/su;
 
 /**
- * Requests a token with a single request. Anonymous and basic credentials use Docker's token
+ * Requests a token. Anonymous and basic credentials use Docker's token
  * protocol; an identity token uses its OAuth2 variant.
  * https://distribution.github.io/distribution/spec/auth/token/
  * @throws LoaderError registry-auth-failed, registry-refused, registry-unreachable,
@@ -62,7 +66,17 @@ export async function requestToken(
   request: TokenRequest,
   scope: RequestScope,
 ): Promise<Token> {
-  const response = await send(httpRequestOf(request), scope);
+  const received = await send(httpRequestOf(request), scope);
+  const ownBody = received.status === 200 ? JSON_START : TOKEN_ERROR;
+  const response = await rejectProxyResponse(
+    received,
+    {
+      isOwnBody: (body) => ownBody.test(body.toString()),
+      ping: () =>
+        send(httpRequestOf({ ...request, credential: null, scope: "" }), scope),
+    },
+    `${serverOf(request)} does not respond as a token server: it is down behind a proxy, or the registry names the wrong realm`,
+  );
   if (response.status !== 200) throw await tokenRequestError(request, response);
   const subject = `${serverOf(request)}: the token response`;
   const body = await readBounded(response, MAX_BODY_BYTES, subject);
@@ -132,7 +146,7 @@ function httpRequestOf(request: TokenRequest): HttpRequest {
   const { credential, realm } = request;
   const fields = new URLSearchParams();
   if (request.service !== null) fields.set("service", request.service);
-  fields.set("scope", request.scope);
+  if (request.scope !== "") fields.set("scope", request.scope);
   const accept = "application/json";
 
   if (credential?.kind === "identity-token") {
@@ -175,10 +189,9 @@ async function tokenRequestError(
   const quote = mayQuote ? serverText : "";
   if (status === 400 || status === 401 || status === 403)
     return authFailed(registry, credential, quote, request.credentialFiles);
-  const code =
-    status === 408 || status === 429 || status >= 500
-      ? "registry-unreachable"
-      : "registry-refused";
+  const code = (await isOutage(status))
+    ? "registry-unreachable"
+    : "registry-refused";
   return withDetail(
     refuse(
       code,

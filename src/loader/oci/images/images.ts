@@ -204,6 +204,8 @@ export function createImages(parts: ImagesDependencies): Images {
     try {
       return await registry.manifest(digest, puller, scope);
     } catch (thrown) {
+      if (isRefusal(thrown))
+        await proofs.disprove(accessRequest(digest, puller));
       const owner = await ownerOf(digest, puller);
       throw await explainMissing(
         thrown,
@@ -279,20 +281,17 @@ export function createImages(parts: ImagesDependencies): Images {
     const local = await read(digest);
     if (local !== null && status === "proved") return local;
     const pulledBefore = status === "unproved" ? null : local;
-    const query = async (sharedScope: RequestScope): Promise<ManifestEntry> => {
-      try {
-        return await queryRegistry(digest, pulledBefore, puller, sharedScope);
-      } catch (thrown) {
-        if (isRefusal(thrown)) await proofs.disprove(access);
-        throw thrown;
-      }
+    const query = (sharedScope: RequestScope) => {
+      const sender = { ...puller, sequence: proofs.nextSequence() };
+      return queryRegistry(digest, pulledBefore, sender, sharedScope);
     };
     const hasFallback = pulledBefore !== null || puller.hasOtherRegistry;
     try {
       return await queries.share(accessKey(access), query, scope, hasFallback);
     } catch (thrown) {
       if (!isUnreachable(thrown) || local === null) throw thrown;
-      if (status === "stale") {
+      // Another request may have been refused while this one waited.
+      if ((await proofs.statusOf(access)) !== "unproved") {
         recheckAfterMs.set(
           accessKey(access),
           clock.monotonicMs() + RECHECK_BACKOFF_MS,
@@ -391,11 +390,13 @@ export function createImages(parts: ImagesDependencies): Images {
     },
 
     async renewAccess(digest, puller) {
-      const access = accessRequest(digest, puller);
-      const status = await proofs.statusOf(access);
       const image = await cachedImage(await cached(digest, puller), puller);
-      if (image !== null && status === "stale")
-        await proofs.prove(access, false);
+      if (image === null) return null;
+      for (const each of image.inIndex ? [digest, image.inIndex] : [digest]) {
+        const access = accessRequest(each, puller);
+        if ((await proofs.statusOf(access)) === "stale")
+          await proofs.prove(access, false);
+      }
       return image;
     },
 
@@ -464,7 +465,7 @@ export function manifestMismatchError(
 
 function accessRequest(
   digest: Digest,
-  { at, identity }: Puller,
+  { at, identity, sequence }: Puller,
 ): AccessRequest {
-  return { location: at.location, digest, identity };
+  return { location: at.location, digest, identity, sequence };
 }

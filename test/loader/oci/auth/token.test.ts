@@ -196,9 +196,9 @@ describe("loader/oci/auth/token", () => {
 
   it.each([
     {
-      name: "an HTML body",
-      body: "<html>",
-      got: ", got an HTML or XML page",
+      name: "an empty body",
+      body: "",
+      got: ", got an empty response",
     },
     { name: "truncated JSON", body: `{"token":"hunter2"` },
     { name: "a JSON string instead of an object", body: `"token"` },
