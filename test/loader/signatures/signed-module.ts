@@ -31,8 +31,9 @@ export function attach(
   { text }: Pick<Evidence, "text">,
   listedPredicate?: string,
   subject = MODULE,
+  repository = REPOSITORY,
 ): Referrer {
-  const digest = registry.addManifest(REPOSITORY, {
+  const digest = registry.addManifest(repository, {
     schemaVersion: 2,
     mediaType: MANIFEST,
     artifactType: BUNDLE,
@@ -45,14 +46,19 @@ export function attach(
   return { digest, artifactType: BUNDLE, annotations };
 }
 
-/** Makes a bundle the only signature of any module in {@link REPOSITORY}. */
+/** Makes a bundle the only signature of any module. */
 export function attachTo(
   registry: ScriptedRegistry,
   subject: Digest,
   text: string,
+  repository = REPOSITORY,
 ): void {
-  const index = indexOf([attach(registry, { text }, undefined, subject)]);
-  registry.addManifest(REPOSITORY, index, subject.replace(":", "-"));
+  const referrer = attach(registry, { text }, undefined, subject, repository);
+  registry.addManifest(
+    repository,
+    indexOf([referrer]),
+    subject.replace(":", "-"),
+  );
 }
 
 /** Makes the registry's referrers API serve these pages for the module. */

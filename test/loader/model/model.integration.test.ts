@@ -1,0 +1,48 @@
+import fc from "fast-check";
+import { expect, it } from "vitest";
+
+import { commands, setups } from "./commands.js";
+import { startSimulation } from "./simulation.js";
+import { createStatistics } from "./statistics.js";
+import { simulateTime } from "./time.js";
+import { simulateVolumes } from "./volume.js";
+import { World } from "./world.js";
+
+const { numRuns = 60 } = fc.readConfigureGlobal();
+/** Leaves time to shrink a counterexample on a busy machine. */
+const timeout = 600_000 + numRuns * 5_000;
+
+it(
+  "runs what the manual promises, whatever the pod's history",
+  { timeout },
+  async () => {
+    simulateTime();
+    simulateVolumes();
+    const { add, calls, situations } = createStatistics();
+
+    await fc.assert(
+      fc.asyncProperty(setups, commands, async (setup, sequence) => {
+        const world = new World(setup);
+        const simulation = await startSimulation(world);
+        try {
+          await fc.asyncModelRun(
+            () => ({ model: world, real: simulation }),
+            sequence,
+          );
+          add(simulation.calls);
+        } finally {
+          await simulation.stop();
+        }
+      }),
+      { numRuns, unbiased: true },
+    );
+
+    if (process.env["PROPERTY_RUNS"])
+      console.table({ ...calls, ...situations });
+    for (const [name, count] of Object.entries(situations))
+      expect(count, name).toBeGreaterThan(0);
+    expect(calls.either).toBeLessThan(
+      (calls["must run"] + calls["must be refused"]) / 10,
+    );
+  },
+);

@@ -1,0 +1,172 @@
+/**
+ * The manual's promise: which release a call must run, or that it must be refused. It imports nothing
+ * from src/. Headings in comments are those of docs/registries.md, unless they name another page.
+ *
+ * No rule mentions restarts or new pods, because they must make no difference (docs/restarts.md).
+ */
+import { type Fact, fact, type History } from "./history.js";
+import {
+  ACCESS_RECHECK_MS,
+  CACHED_RELEASES,
+  DAY_MS,
+  HOUR_MS,
+  MAX_TAG_STALENESS_MS,
+  MINUTE_MS,
+  needsSignature,
+  type Release,
+  type Response,
+  type Site,
+  type Step,
+  usesTag,
+  type World,
+} from "./world.js";
+
+export type Outcome = Release | "refused";
+
+/** Marks a point at which the manual allows two behaviours. The test accepts both results. */
+type Either = (reason: string) => boolean;
+
+/** Sweeps count a file as in use for an hour, so the order of eviction is only this precise. */
+const IN_USE_MS = HOUR_MS + 10 * MINUTE_MS;
+
+function promise(
+  step: Step,
+  world: World,
+  history: History,
+  nowMs: number,
+  either: Either,
+): Outcome {
+  // "Mirrors": the mirror comes first, then the upstream registry, and then the cache.
+  const sites: Site[] = [step.source === "HTTP" ? "web server" : "registry"];
+  if (world.setup.hasMirror && step.source !== "HTTP") sites.unshift("mirror");
+  const unavailable: Site[] = [];
+  for (const site of sites) {
+    const response = resolve(site);
+    if (response === "outage") unavailable.push(site);
+    else if (typeof response === "object") {
+      const outcome = load(site, response);
+      if (outcome !== "refused" || usesTag(step)) return outcome;
+    }
+  }
+  // "Registry outages": only an outage allows cached data, and a refused tag stays refused.
+  if (!unavailable.includes(sites.at(-1)) || isRefusedTag(sites.at(-1)))
+    return "refused";
+  const fallbacks = unavailable.filter((site) => !isRefusedTag(site));
+  const release =
+    step.source === "bare tag" ? lastKnownDigest(fallbacks) : step.release;
+  const runs = (site: Site) =>
+    hasAccess(site, release, 7 * DAY_MS) && load(site, release) !== "refused";
+  return release && fallbacks.some(runs) ? release : "refused";
+
+  function resolve(site: Site): Response {
+    const failedAtMs = history.failedAtMs.get(fact.reference(site, step));
+    const hasFailed = nowMs - failedAtMs < 20 * MINUTE_MS;
+    // "OCI": a cached digest needs no network. "Tags": a tag is resolved on every request.
+    if (!usesTag(step) && hasAccess(site, step.release, ACCESS_RECHECK_MS))
+      return step.release;
+    if (hasFailed && world.healthOf(site, step).includes("slow"))
+      if (either(`the call does not wait for its probe of the ${site}`))
+        return "outage";
+    if (hasFailed && site === "mirror" && !usesTag(step))
+      if (either("a fix at the mirror takes a minute")) return "not found";
+    const response = world.response(site, step);
+    const hasMoved = typeof response === "object" && response !== step.release;
+    return step.source === "expectedDigest" && hasMoved
+      ? "not found"
+      : response;
+  }
+
+  function isRefusedTag(site: Site): boolean {
+    return usesTag(step) && history.refused.has(fact.reference(site, step));
+  }
+
+  function lastKnownDigest(at: readonly Site[]): Release | undefined {
+    return at
+      .map((site) => recall(fact.tag(site, step)))
+      .filter((tag) => tag && isYounger(tag, MAX_TAG_STALENESS_MS, 0))
+      .sort((a, b) => b.atMs - a.atMs)[0]?.release;
+  }
+
+  // "Access to cached modules": only access with a credential expires.
+  function hasAccess(site: Site, wanted: Release, maxAgeMs: number): boolean {
+    const access = recall(fact.access(site, step, wanted));
+    if (access === undefined) return false;
+    return (
+      site !== "registry" ||
+      step.login === null ||
+      isYounger(access, maxAgeMs, ACCESS_RECHECK_MS)
+    );
+  }
+
+  function load(site: Site, wanted: Release): Outcome {
+    const byDigest: Step = { ...step, source: "digest", release: wanted };
+    const canPull = sites
+      .slice(sites.indexOf(site))
+      .some((at) => world.response(at, byDigest) === wanted);
+    // docs/signatures.md: signatures are cached. docs/operating.md: trust in a withdrawn key ends.
+    if (needsSignature(step)) {
+      if (wanted.key !== world.key) return "refused";
+      if (!canPull && !recall(fact.signature(wanted, world.key)))
+        return "refused";
+    }
+    // "Cache": eviction goes by last use, never by age, and spares what is in use.
+    const ranAtMs = history.ranAtMs.get(wanted);
+    const isKept = ranAtMs !== undefined && hasRoom(wanted, ranAtMs);
+    if (recall(fact.pull(site, step, wanted)))
+      if (isKept || either("the module may have been evicted")) return wanted;
+    if (!canPull) return "refused";
+    return hasRoom(wanted, nowMs) ||
+      either("the modules in use may fill the cache")
+      ? wanted
+      : "refused";
+  }
+
+  function hasRoom(wanted: Release, usedAtMs: number): boolean {
+    const newer = [...history.readAtMs].filter(
+      ([other, atMs]) => other !== wanted && atMs > usedAtMs - IN_USE_MS,
+    );
+    return newer.length < CACHED_RELEASES;
+  }
+
+  function recall(name: string): Fact | undefined {
+    const known = history.facts.get(name);
+    return known?.doubt && either(`${known.doubt} (${name})`)
+      ? undefined
+      : known;
+  }
+
+  /** A call can take a minute, and the pod may date a fact `earlyMs` before its last confirmation. */
+  function isYounger(
+    { atMs }: Fact,
+    limitMs: number,
+    earlyMs: number,
+  ): boolean {
+    const leftMs = atMs + limitMs - nowMs;
+    if (leftMs > earlyMs + MINUTE_MS) return true;
+    return (
+      leftMs > -MINUTE_MS && either(`a limit of ${limitMs} ms is about to pass`)
+    );
+  }
+}
+
+/** Evaluates the promise with every combination of the behaviours that the manual allows. */
+export function allowedOutcomes(
+  step: Step,
+  world: World,
+  history: History,
+  nowMs: number,
+): Set<Outcome> {
+  const outcomes = new Set<Outcome>();
+  const combinations = [new Map<string, boolean>()];
+  for (const chosen of combinations) {
+    const either: Either = (reason) => {
+      if (!chosen.has(reason)) {
+        combinations.push(new Map(chosen).set(reason, true));
+        chosen.set(reason, false);
+      }
+      return chosen.get(reason);
+    };
+    outcomes.add(promise(step, world, history, nowMs, either));
+  }
+  return outcomes;
+}

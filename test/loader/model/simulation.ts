@@ -1,0 +1,124 @@
+/** One generated run: applies each event to both the pod and the model, and compares their results. */
+import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+
+import { expect } from "vitest";
+
+import { History } from "./history.js";
+import { allowedOutcomes, type Outcome } from "./model.js";
+import { MAX_CACHE_BYTES, type Pod, startPod } from "./pod.js";
+import { startServers } from "./servers.js";
+import type { CheckedCall } from "./statistics.js";
+import { clock, runUntil, skip, sleep } from "./time.js";
+import { fullVolumes } from "./volume.js";
+import { MINUTE_MS, type Step, type World } from "./world.js";
+
+/** Each call is followed by Crossplane's poll interval, in which late responses arrive. */
+const POLL_INTERVAL_MS = 61_000;
+const SWEEP_INTERVAL_MS = 10 * MINUTE_MS;
+/** After this many sweeps of an idle pod, nothing is in use any more. */
+const SWEEPS_UNTIL_UNUSED = 7;
+
+export type Simulation = Awaited<ReturnType<typeof startSimulation>>;
+
+export async function startSimulation(world: World) {
+  const root = mkdtempSync(join(tmpdir(), "model-"));
+  const newVolume = () => mkdtempSync(join(root, "cache-"));
+  const servers = await startServers(world);
+  const history = new History(world);
+  const calls: CheckedCall[] = [];
+  let pod = await startPod(world, servers, newVolume());
+  let replacements = 0;
+
+  function setVolumeFull(isFull: boolean): void {
+    world.isVolumeFull = isFull;
+    fullVolumes.clear();
+    if (isFull) fullVolumes.add(pod.cacheDir);
+  }
+
+  return {
+    calls,
+    setVolumeFull,
+
+    async call(step: Step): Promise<void> {
+      const atMs = clock.nowMs();
+      const allowed = allowedOutcomes(step, world, history, atMs);
+      const result = await runUntil(pod.call(step));
+      await runUntil(sleep(POLL_INTERVAL_MS));
+      const ran = result instanceof Error ? null : result;
+      if (!allowed.has(ran ?? "refused")) {
+        const expected = [...allowed].map(nameOf).join(" or ");
+        const got =
+          ran?.name ?? `${result.code}: ${result.message} (${result.detail})`;
+        throw new Error(
+          `call ${calls.length + 1}: expected ${expected}, got ${got}`,
+        );
+      }
+      history.recordCall(step, ran, servers.takeDeliveries(), atMs);
+      expect(cacheBytes(pod)).toBeLessThanOrEqual(MAX_CACHE_BYTES);
+      const site = step.source === "HTTP" ? "web server" : "registry";
+      const response = world.response(site, step);
+      const isStrict = allowed.size === 1;
+      const { key, isVolumeFull } = world;
+      const health = world.healthOf(site, step);
+      calls.push({
+        step,
+        atMs,
+        ran,
+        response,
+        health,
+        isStrict,
+        replacements,
+        key,
+        isVolumeFull,
+      });
+    },
+
+    /** Runs the first sweeps and the last one. Those in between would find nothing new. */
+    async passTime(ms: number): Promise<void> {
+      const firstMs = Math.min(ms, SWEEPS_UNTIL_UNUSED * SWEEP_INTERVAL_MS);
+      const lastMs = Math.min(ms - firstMs, SWEEP_INTERVAL_MS);
+      await runUntil(sleep(firstMs));
+      skip(ms - firstMs - lastMs);
+      await runUntil(sleep(lastMs));
+    },
+
+    async restart(): Promise<void> {
+      await pod.stop();
+      pod = await startPod(world, servers, pod.cacheDir);
+      history.recordRestart();
+    },
+
+    async replacePod(): Promise<void> {
+      const old = pod;
+      const peer = await old.servePeers();
+      const port = Number(peer.address.split(":").at(-1));
+      pod = await startPod(world, servers, newVolume(), port);
+      await peer.close();
+      await old.stop();
+      setVolumeFull(false);
+      history.recordRestart();
+      replacements += 1;
+    },
+
+    async stop(): Promise<void> {
+      await pod.stop();
+      await servers.stop();
+      rmSync(root, { recursive: true });
+    },
+  };
+}
+
+function nameOf(outcome: Outcome): string {
+  return outcome === "refused" ? "a refusal" : outcome.name;
+}
+
+function cacheBytes(pod: Pod): number {
+  return pod
+    .directories()
+    .flatMap(({ directory }) =>
+      readdirSync(directory).map((name) => join(directory, name)),
+    )
+    .reduce((bytes, file) => bytes + statSync(file).size, 0);
+}
