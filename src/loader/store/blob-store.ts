@@ -1,8 +1,5 @@
 import path from "node:path";
 import { createHash } from "node:crypto";
-import { mkdtempSync } from "node:fs";
-import { rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
 import {
@@ -17,6 +14,7 @@ import {
   type OnStep,
   type TemporaryFile,
 } from "../../util/atomic-file.js";
+import { createFallbackDirectory } from "../../util/fallback-directory.js";
 import { openCacheDir } from "./cache-dir.js";
 import { tidyStore } from "./tidy-store.js";
 import { verifyFile } from "./verified-file.js";
@@ -53,7 +51,7 @@ export interface BlobStore {
   read(digest: Digest, maxBytes: number): Promise<Uint8Array | null>;
   /** The directories that currently contain files, for the sweeper. */
   directories(): readonly string[];
-  /** Removes the temporary fallback directory, if one was created. */
+  /** Removes this process's files from the fallback directory. */
   close(): Promise<void>;
 }
 
@@ -68,19 +66,15 @@ export interface BlobStoreOptions {
   readonly onStep?: OnStep;
 }
 
-/**
- * How long to avoid the cache directory after a failed write. The disk may have been full only
- * briefly.
- */
-const WRITE_BACKOFF_MS = 60_000;
+const MEBIBYTE = 1024 * 1024;
+const MAX_FALLBACK_BYTES = { blobs: 96 * MEBIBYTE, manifests: 8 * MEBIBYTE };
 /** Running out of file descriptors does not indicate a disk problem. */
 const OUT_OF_HANDLES: ReadonlySet<string> = new Set(["EMFILE", "ENFILE"]);
 
 /**
  * Opens `<cacheDir>/<kind>` and removes leftover temporary files.
  *
- * After a failed write, files go to a per-process directory under the system's temporary directory
- * for one minute.
+ * After a failed write, files go to a fallback directory until the cache is writable again.
  * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createBlobStore(
@@ -89,54 +83,48 @@ export function createBlobStore(
   logger: Logger,
 ): BlobStore {
   const directory = openCacheDir(cacheDir, kind);
-  let fallback: string | null = null;
-  /** The last write failure, and when `directory` may be tried again. */
-  let failure: { readonly errno: string; readonly untilMs: number } | null =
-    null;
+  const fallback = createFallbackDirectory(
+    {
+      directory,
+      kind,
+      maxBytes: MAX_FALLBACK_BYTES[kind],
+      onFirstUse: (created, reason) =>
+        logger.warn(
+          { directory, fallback: created, reason },
+          "cannot write to the cache directory; storing downloads in a temporary directory",
+        ),
+    },
+    clock,
+  );
   const running = new Map<Digest, Promise<StoredBlob | null>>();
   tidyStore(directory, null, clock.nowMs(), logger);
 
-  const directories = (): readonly string[] =>
-    fallback === null ? [directory] : [directory, fallback];
-
   async function createFile(): Promise<OpenFile> {
-    if (failure === null || failure.untilMs <= clock.monotonicMs()) {
+    let reason = fallback.failure();
+    if (reason === null) {
       try {
         return {
           directory,
           file: await createTemporaryFile(directory, { onStep }),
         };
       } catch (cause) {
-        const errno = errnoOf(cause);
-        if (OUT_OF_HANDLES.has(errno)) throw unwritable(errno, cause);
-        failure = failed(errno);
+        reason = errnoOf(cause);
+        if (OUT_OF_HANDLES.has(reason)) throw unwritable(reason, cause);
+        fallback.recordFailure(reason);
       }
     }
-    return createInFallback(failure.errno);
-  }
-
-  function failed(errno: string) {
-    return { errno, untilMs: clock.monotonicMs() + WRITE_BACKOFF_MS };
+    return createInFallback(reason);
   }
 
   async function createInFallback(reason: string): Promise<OpenFile> {
     try {
-      fallback ??= makeFallback(reason);
-      const file = await createTemporaryFile(fallback, { onStep });
-      return { directory: fallback, file };
+      const where = fallback.open();
+      const file = await createTemporaryFile(where, { onStep });
+      return { directory: where, file };
     } catch (cause) {
       const also = `${reason}; in the temporary directory ${errnoOf(cause)}`;
       throw unwritable(also, cause);
     }
-  }
-
-  function makeFallback(reason: string): string {
-    const created = mkdtempSync(path.join(tmpdir(), `function-wasm-${kind}-`));
-    logger.warn(
-      { directory, fallback: created, reason },
-      "cannot write to the cache directory; storing downloads in a temporary directory",
-    );
-    return created;
   }
 
   /** Awaits a write to `where`, and records a failure of the cache directory. */
@@ -145,7 +133,7 @@ export function createBlobStore(
       return await writing;
     } catch (cause) {
       const errno = errnoOf(cause);
-      if (where === directory) failure = failed(errno);
+      if (where === directory) fallback.recordFailure(errno);
       throw unwritable(errno, cause);
     }
   }
@@ -156,7 +144,7 @@ export function createBlobStore(
     maxBytes: number,
     begin: () => (chunk: Uint8Array) => void,
   ): Promise<StoredBlob | null> {
-    for (const where of directories()) {
+    for (const where of fallback.directories()) {
       const filePath = path.join(where, fileNameOf(digest));
       const result = await verifyFile(filePath, digest, maxBytes, begin());
       switch (result.kind) {
@@ -203,6 +191,7 @@ export function createBlobStore(
           throw refuse("module-empty", "the module has no bytes");
         const filePath = path.join(where, fileNameOf(digest));
         await awaitWrite(where, file.publish(filePath));
+        await fallback.added(filePath);
         onStored?.(sizeBytes);
         return { digest, filePath, sizeBytes };
       } finally {
@@ -227,11 +216,8 @@ export function createBlobStore(
       });
       return found === null ? null : Buffer.concat(chunks);
     },
-    directories,
-    async close() {
-      if (fallback !== null)
-        await rm(fallback, { recursive: true, force: true });
-    },
+    directories: () => fallback.directories(),
+    close: () => fallback.close(),
   };
 }
 
