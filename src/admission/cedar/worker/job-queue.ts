@@ -64,6 +64,8 @@ interface PendingJob {
 
 /** A worker that is needed again within this time was stopped too early. */
 const earlyRestartMs = 600_000;
+/** Without a limit, the doubling would overflow the timer, which then fires immediately. */
+const maxIdleMs = 86_400_000;
 
 /**
  * The worker starts with the first job, and stops when it is idle, to free about 20 MiB. Each early
@@ -105,7 +107,7 @@ export function createJobQueue(
   }
 
   function start(): void {
-    if (wasStoppedRecently) idleMs *= 2;
+    if (wasStoppedRecently) idleMs = Math.min(2 * idleMs, maxIdleMs);
     wasStoppedRecently = false;
     try {
       worker = startWorker();

@@ -73,6 +73,14 @@ describe("admission/cedar/worker/job-queue", () => {
       pausesSeconds: [65, 65, 900, 30],
       want: 5,
     },
+    {
+      name: "limits the idle timeout to a day",
+      pausesSeconds: [
+        ...Array.from({ length: 12 }, (_, n) => 30 * 2 ** n),
+        86_400,
+      ],
+      want: 14,
+    },
   ])("$name, and loses no job", async ({ pausesSeconds, want }) => {
     const { queue, workers } = open();
 
