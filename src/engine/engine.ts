@@ -105,9 +105,9 @@ export interface Engine {
     lease: ModuleLease,
     stepEnv: readonly EnvVariable[],
   ): Promise<boolean>;
-  /** Resolves when every loaded module has its snapshot or is known to have none. */
+  /** Resolves when no snapshot is being loaded or taken. */
   snapshotsSettled(): Promise<void>;
-  /** The absolute path of the directory that artifacts are written to. */
+  /** The absolute path of the cache directory for artifacts. */
   readonly compiledDir: string;
   readonly artifactFiles: ArtifactFiles;
   /**
@@ -211,21 +211,19 @@ export function createEngine(
       ? compatibilityHashesOf(addon, options.stackLimitBytes)
       : [],
   });
+  const slots = createSlots({ ...options, maxConcurrentRuns }, clock, metrics);
+  const borrowMemory = createMemoryLender(
+    slots,
+    Math.min(options.memoryLimitBytes, maxRunBytes(options)),
+  );
+  const snapshotsParts = { ...parts, borrowMemory };
   const snapshots =
     options.snapshots && options.keepsIdleModules
-      ? createSnapshots(parts)
+      ? createSnapshots(snapshotsParts)
       : null;
-  const slots = createSlots({ ...options, maxConcurrentRuns }, clock, metrics);
   const stepSnapshots =
     snapshots &&
-    createStepSnapshots(
-      options.maxEnvSnapshotBytes ?? 0,
-      createMemoryLender(
-        slots,
-        Math.min(options.memoryLimitBytes, maxRunBytes(options)),
-      ),
-      parts,
-    );
+    createStepSnapshots(options.maxEnvSnapshotBytes ?? 0, snapshotsParts);
   const compiledModules = createCompiledModules({
     ...parts,
     precompiled: options.trustedCodeKeys ? precompiled : null,
@@ -274,9 +272,7 @@ export function createEngine(
   });
 
   return {
-    get compiledDir() {
-      return artifacts.directory;
-    },
+    compiledDir: artifacts.directory,
     artifactFiles: createArtifactFiles(native, artifacts),
     trustsCacheDir,
     buffersFreed: memoryRelease.buffersFreed,
@@ -335,7 +331,7 @@ export function createEngine(
       stepSnapshots?.close();
       store.close();
       native.close();
-      artifacts.close();
+      await artifacts.close();
     },
   };
 }

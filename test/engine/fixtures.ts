@@ -59,7 +59,13 @@ export interface FakeModule extends NativeModule {
 }
 
 export function fakeModule(abi = 1): FakeModule {
-  return { abi, pooled: true, copied: null, dispose: vi.fn<() => void>() };
+  return {
+    abi,
+    pooled: true,
+    copied: null,
+    snapshotSource: null,
+    dispose: vi.fn<() => void>(),
+  };
 }
 
 /** A fake addon that records calls. The test ends runs itself. */

@@ -1,5 +1,4 @@
 import { createHash } from "node:crypto";
-import { statSync } from "node:fs";
 import { mkdtemp, readdir, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -105,11 +104,13 @@ export interface TestEngine {
 /** A given `cacheDir` is not removed on close. */
 export type TestEngineOptions = Partial<EngineOptions> & {
   readonly metrics?: Metrics;
+  readonly clock?: Clock;
 };
 
 /** Starts the production engine with limits that suit tests. */
 export async function startEngine({
   metrics = noMetrics,
+  clock: engineClock = clock,
   ...options
 }: TestEngineOptions = {}): Promise<TestEngine> {
   const dir = await mkdtemp(join(tmpdir(), "engine-test-"));
@@ -134,7 +135,7 @@ export async function startEngine({
   };
   let compileAttempts = 0;
   let runsInFlight = 0;
-  const engine = createEngine(settings, clock, logger, {
+  const engine = createEngine(settings, engineClock, logger, {
     ...metrics,
     compileEnded(seconds) {
       compileAttempts += 1;
@@ -363,14 +364,10 @@ export async function artifactPaths(cacheDir: string): Promise<string[]> {
     recursive: true,
     withFileTypes: true,
   });
-  return (
-    entries
-      .filter((entry) => !entry.isDirectory())
-      .map((entry) => join(entry.parentPath, entry.name))
-      // An empty file marks a module without a snapshot.
-      .filter((path) => !path.endsWith(".snapshot") || statSync(path).size > 0)
-      .sort()
-  );
+  return entries
+    .filter((entry) => !entry.isDirectory())
+    .map((entry) => join(entry.parentPath, entry.name))
+    .sort();
 }
 
 /** The scope of a tenant's request. */

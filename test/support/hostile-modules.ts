@@ -57,7 +57,7 @@ export function hugeFunction(sizeBytes: number): Uint8Array {
  * A module with one function of many short blocks, like the `init` of a generated Go table. Its
  * compile needs far more memory than other code of that size.
  */
-export function hugeInitializer(blocks: number): Uint8Array {
+export function hugeInitializer(blocks: number, count = 1): Uint8Array {
   // Each block may call `wasmfn_alloc`, and keeps the result.
   const block = Uint8Array.of(
     op.block,
@@ -74,7 +74,9 @@ export function hugeInitializer(blocks: number): Uint8Array {
     op.end,
   );
   const code = Buffer.alloc(blocks * block.length, block);
-  return assembleCoreModule({ extraFunctions: [{ locals: 1, code }] });
+  return assembleCoreModule({
+    extraFunctions: Array.from({ length: count }, () => ({ locals: 1, code })),
+  });
 }
 
 /**

@@ -1,6 +1,7 @@
-import { lstat } from "node:fs/promises";
+import { join } from "node:path";
 
 import type { Digest } from "../../common/ports.js";
+import { temporaryName } from "../../util/atomic-file.js";
 import { type CacheFiles, createCacheFiles } from "../../util/cache-files.js";
 import type { ArtifactStore } from "./artifact-store.js";
 import { type NativeEngine, nativeError } from "../native.js";
@@ -10,7 +11,7 @@ import { type NativeEngine, nativeError } from "../native.js";
  * the incremental cache.
  */
 const FILE_NAME =
-  /^sha256-(?<hex>[0-9a-f]{64})(?:\.(?:by-)?[0-9a-f]{64})?(?<snapshot>\.snapshot)?$/u;
+  /^sha256-(?<hex>[0-9a-f]{64})(?:\.(?:by-)?[0-9a-f]{64})?(?:\.snapshot)?$/u;
 
 /** The artifact store's files, which are valid only in a process with the same artifact key. */
 export interface ArtifactFiles extends CacheFiles {
@@ -31,9 +32,6 @@ export function createArtifactFiles(
   artifacts: ArtifactStore,
 ): ArtifactFiles {
   async function authenticate(filePath: string, name: string): Promise<void> {
-    const isSnapshot = FILE_NAME.exec(name)?.groups?.["snapshot"] !== undefined;
-    // An empty snapshot file records that the module has no snapshot.
-    if (isSnapshot && (await lstat(filePath)).size === 0) return;
     // The HMAC covers the digest and the suffixes, so a file is valid under one name only.
     const digest = name.replace("-", ":") as Digest;
     try {
@@ -47,7 +45,7 @@ export function createArtifactFiles(
     compatibilityHash: native.compatibilityHash,
     ...createCacheFiles({
       directories: () => artifacts.directories(),
-      temporaryPath: () => artifacts.temporaryPath(),
+      temporaryPath: () => join(artifacts.directory, temporaryName()),
       digestOf: digestOfArtifact,
       verify: authenticate,
     }),

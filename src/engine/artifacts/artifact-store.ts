@@ -1,20 +1,15 @@
-import { randomBytes } from "node:crypto";
-import {
-  chmodSync,
-  lstatSync,
-  mkdtempSync,
-  readdirSync,
-  rmSync,
-  type Stats,
-} from "node:fs";
+import { chmodSync, lstatSync, readdirSync, rmSync, type Stats } from "node:fs";
 import { rm } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { dirname, join, resolve } from "node:path";
+import { basename, dirname, join, resolve } from "node:path";
 
 import { errnoOf, errorText, escaped } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { makePrivateDirs, ownerRemedy } from "../../util/private-dirs.js";
 import { isLeftover, temporaryName } from "../../util/atomic-file.js";
+import {
+  createFallbackDirectory,
+  type FallbackDirectory,
+} from "../../util/fallback-directory.js";
 import { EngineError } from "../error.js";
 
 const PRIVATE_MODE = 0o700;
@@ -23,41 +18,41 @@ const SET_GROUP_ID = 0o2000;
 const GROUP_WRITE = 0o020;
 const WORLD_WRITE = 0o002;
 const WORLD_MODE_BITS = 0o007;
-const FALLBACK_PREFIX = "function-wasm-artifacts-";
+/** With the fallback for downloads, this is under half of the 512Mi that the chart gives `/tmp`. */
+const MAX_FALLBACK_BYTES = 128 * 1024 * 1024;
+const SPARE_NAME = "spare";
 
 /** The directories that hold compiled artifacts, one per engine compatibility hash. */
 export interface ArtifactStore {
-  /** The absolute path of the directory that new artifacts are written to. */
+  /** The absolute path of the cache directory, even while it is not writable. */
   readonly directory: string;
-  /** Every directory that may hold artifacts, the current one first. */
+  /** Every directory that may hold artifacts. The fallback comes first, because its files are newer. */
   directories(): readonly string[];
-  /**
-   * The paths at which a module's artifact may be stored. Artifacts written before the switch to a
-   * fallback directory remain usable.
-   */
+  /** The paths at which a module's artifact may be stored. */
   pathsOf(digest: Digest): readonly string[];
   /**
-   * The final path of an artifact that was written to the temporary `path`. The final file may not
-   * exist.
+   * The final path of an artifact that was written to a temporary or spare `path`.
+   * @throws EngineError load-failed if the fallback directory cannot be created
    */
-  pathBeside(path: string, digest: Digest): string;
-  /** A unique path in the current directory for the compiler's output. */
+  finalPath(path: string, digest: Digest): string;
+  /** Reports a sealed artifact, so that the fallback directory stays within its size limit. */
+  added(filePath: string): Promise<void>;
+  /** A unique path for the compiler's output. It is in the fallback after a recent failed write. */
   temporaryPath(): string;
   /**
-   * A unique path for the compiler to use if the current directory is not writable. The compiler
+   * A unique path for the compiler to use if the temporary path is not writable. The compiler
    * creates its parent directory, under the system's temporary directory.
    */
   sparePath(): string;
   /** Removes a temporary file, or a spare file and its directory. A missing file is ignored. */
   discard(path: string): Promise<void>;
   /**
-   * Switches to a fallback directory because the current one is not writable: the directory of
-   * `sparePath` if the compiler already wrote there, otherwise a new temporary directory.
+   * Uses the fallback directory for a minute, because a write to the cache has failed.
    * @throws EngineError load-failed if the fallback directory cannot be created
    */
-  fallBack(reason: string, sparePath?: string): void;
-  /** Removes the fallback directories. */
-  close(): void;
+  fallBack(reason: string): void;
+  /** Removes this process's files from the fallback directory. */
+  close(): Promise<void>;
 }
 
 /**
@@ -74,52 +69,58 @@ export function openArtifactStore(
   clock: Clock,
   logger: Logger,
 ): ArtifactStore {
-  const primary = openPrivateDir(cacheDir, compatibilityHash, trustCacheDir);
-  /** Newest first. */
-  const fallbacks: string[] = [];
-  const directories = () => [...fallbacks, primary];
-  let directory = primary;
-  sweep(primary, clock.nowMs(), logger);
+  const directory = openPrivateDir(cacheDir, compatibilityHash, trustCacheDir);
+  const fallback = createFallbackDirectory(
+    {
+      directory,
+      kind: "artifacts",
+      maxBytes: MAX_FALLBACK_BYTES,
+      onFirstUse: (path, reason) =>
+        logger.warn(
+          { directory, fallback: path, reason },
+          "cannot write to the cache directory, artifacts go to a temporary one",
+        ),
+    },
+    clock,
+  );
+  const directories = () => fallback.directories().toReversed();
+  sweep(directory, clock.nowMs(), logger);
 
   return {
-    get directory() {
-      return directory;
-    },
+    directory,
     directories,
     pathsOf: (digest) =>
       directories().map((dir) => join(dir, fileNameOf(digest))),
-    pathBeside: (path, digest) => join(dirname(path), fileNameOf(digest)),
-    temporaryPath: () => join(directory, temporaryName()),
-    sparePath: () =>
-      join(tmpdir(), FALLBACK_PREFIX + randomName(), temporaryName()),
+    finalPath: (path, digest) =>
+      join(
+        dirname(path) === directory ? directory : openFallback(fallback),
+        fileNameOf(digest),
+      ),
+    added: (filePath) => fallback.added(filePath),
+    temporaryPath() {
+      const [current = directory] =
+        fallback.failure() === null ? [] : directories();
+      return join(current, temporaryName());
+    },
+    sparePath: () => join(fallback.scratchPath(), SPARE_NAME),
     async discard(path) {
-      const isSpare = !directories().includes(dirname(path));
+      const isSpare = basename(path).startsWith(SPARE_NAME);
       await rm(isSpare ? dirname(path) : path, {
         recursive: true,
         force: true,
       });
     },
-    fallBack(reason, sparePath) {
-      if (sparePath === undefined && fallbacks.length > 0) return;
-      const fallback =
-        sparePath === undefined ? makeFallback() : dirname(sparePath);
-      logger.warn(
-        { directory, fallback, reason },
-        "cannot write to the cache directory, artifacts go to a temporary one",
-      );
-      fallbacks.unshift(fallback);
-      directory = fallback;
+    fallBack(reason) {
+      fallback.recordFailure(reason);
+      openFallback(fallback);
     },
-    close() {
-      for (const fallback of fallbacks)
-        rmSync(fallback, { recursive: true, force: true });
-    },
+    close: () => fallback.close(),
   };
 }
 
-function makeFallback(): string {
+function openFallback(fallback: FallbackDirectory): string {
   try {
-    return mkdtempSync(join(tmpdir(), FALLBACK_PREFIX));
+    return fallback.open();
   } catch (thrown) {
     throw new EngineError(
       "load-failed",
@@ -131,10 +132,6 @@ function makeFallback(): string {
 
 function fileNameOf(digest: Digest): string {
   return digest.replace(":", "-");
-}
-
-function randomName(): string {
-  return randomBytes(12).toString("hex");
 }
 
 /**

@@ -44,15 +44,8 @@ export interface PrecompiledModules {
   ): Promise<FetchedModule | null>;
   /** Whether the artifact's signing key is still trusted. */
   isTrusted(ref: PrecompiledRef): boolean;
-  /**
-   * Attaches the precompiled snapshot to a module, downloading it if necessary.
-   * @param snapshot null = use only a snapshot that is already on disk
-   */
-  attachSnapshot(
-    ref: PrecompiledRef,
-    module: NativeModule,
-    snapshot: PrecompiledCode | null,
-  ): Promise<void>;
+  /** Stores the snapshot that was published with a module's code. Rejects on any failure. */
+  downloadSnapshot(snapshot: PrecompiledCode, digest: Digest): Promise<unknown>;
   /** Removes code whose signing key is no longer trusted from memory and disk. Never rejects. */
   forgetUntrusted(): Promise<void>;
 }
@@ -98,7 +91,7 @@ export function createPrecompiledModules(
   ): PrecompiledRef {
     const key = signedBy.replace("sha256:", "");
     return {
-      filePath: `${artifacts.pathBeside(path, digest)}${SIGNER_INFIX}${key}`,
+      filePath: `${path}${SIGNER_INFIX}${key}`,
       // The HMAC covers this string, so code that was signed by another key or compiled locally
       // cannot be substituted.
       digest: `${digest}${SIGNER_INFIX}${key}`,
@@ -114,13 +107,15 @@ export function createPrecompiledModules(
     observer?: CodeDownload,
   ): Promise<PrecompiledRef> {
     const temporaryPath = artifacts.temporaryPath();
-    const ref = withSuffix(refAt(temporaryPath, digest, code.signedBy), suffix);
+    const finalPath = artifacts.finalPath(temporaryPath, digest);
+    const ref = withSuffix(refAt(finalPath, digest, code.signedBy), suffix);
     const packedPath = artifacts.temporaryPath();
     try {
       await code.writeTo(packedPath, observer);
       const failure = await compiler.unpack(code, packedPath, temporaryPath);
       if (failure !== null) throw new Error(failure.text);
       await native.seal(temporaryPath, code.kind, ref);
+      await artifacts.added(ref.filePath);
       return ref;
     } finally {
       for (const path of [packedPath, temporaryPath])
@@ -185,32 +180,8 @@ export function createPrecompiledModules(
       }
     },
 
-    async attachSnapshot(ref, module, snapshot) {
-      const digest = ref.digest.slice(
-        0,
-        ref.digest.indexOf(SIGNER_INFIX),
-      ) as Digest;
-      let mapped: NativeModule | undefined;
-      try {
-        mapped = await native
-          .load(withSuffix(ref, SNAPSHOT_SUFFIX))
-          .catch(async (thrown: unknown) => {
-            if (snapshot === null) throw thrown;
-            return await native.load(
-              await download(snapshot, digest, SNAPSHOT_SUFFIX),
-            );
-          });
-        if (trustedKeys().has(ref.signedBy)) module.useSnapshot(mapped);
-      } catch (thrown) {
-        logger.debug(
-          { digest, reason: nativeError(thrown).text },
-          "running without a snapshot",
-        );
-      } finally {
-        // The module keeps its own reference.
-        mapped?.dispose();
-      }
-    },
+    downloadSnapshot: (snapshot, digest) =>
+      download(snapshot, digest, SNAPSHOT_SUFFIX),
 
     async forgetUntrusted() {
       const trusted = trustedKeys();

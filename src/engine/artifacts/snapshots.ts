@@ -1,305 +1,112 @@
+import { existsSync } from "node:fs";
+
+import { LRUCache } from "lru-cache";
 import pLimit from "p-limit";
 
-import { lastingDemand, PLATFORM_DEMAND } from "../../common/demand.js";
-import { errorText } from "../../common/errors.js";
-import type {
-  Clock,
-  Demand,
-  Digest,
-  LogFields,
-  Logger,
-  Metrics,
-  ModuleFile,
-  ModuleKind,
-} from "../../common/ports.js";
-import { writeFileAtomic } from "../../util/atomic-file.js";
-import { createArtifactBuilder } from "../compile/artifact-builder.js";
-import type { ArtifactStore } from "./artifact-store.js";
-import type { Compiler, SnapshotResult } from "../compile/compiler.js";
+import { demandOf } from "../../common/demand.js";
+import type { Digest, ModuleKind, RequestScope } from "../../common/ports.js";
+import { entryLimit } from "../../util/lru.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
-import type { ModuleStore } from "../load/module-store.js";
+import type { SnapshotResult } from "../compile/snapshot-job.js";
+import { nativeError, type NativeModule } from "../native.js";
+import { Backoff, causeOfSnapshotReason, type FailureCause } from "../retry.js";
 import {
-  nativeError,
-  type ArtifactRef,
-  type NativeEngine,
-  type NativeModule,
-} from "../native.js";
+  reportFailure,
+  type SnapshotsParts,
+  storageFailure,
+} from "./snapshot-attempt.js";
+
+const MAX_REMEMBERED_FAILURES = 10_000;
 
 /**
  * Manages snapshots: additional artifacts that capture a slow-starting module's state after
  * initialization. Runs use a snapshot once it exists, and never wait for one to be taken.
  *
- * A snapshot is stored next to its module's artifact. An empty file records that the module has
- * none, which prevents further attempts until the next compile.
+ * A module's compile takes its snapshot. One that is missing or unusable is taken from the loaded
+ * code, without a download or a compile. That is cheap, so failures are remembered only in memory.
  */
 export interface Snapshots {
-  /**
-   * Returns the callback that stores a compile's snapshot, or `undefined` if the compile should not
-   * take one.
-   */
-  snapshotHandlerFor(
-    module: ModuleFile,
-    kind: ModuleKind,
-    fromGo: boolean,
-    logFields: LogFields,
-    demand?: Demand,
-  ): ((taken: SnapshotResult) => void) | undefined;
-  /**
-   * Attaches a loaded module's stored snapshot, and resolves once it is attached or known to be
-   * missing. Never rejects.
-   * @param locate fetches the module file for a background snapshot if none was ever attempted, as
-   * with artifacts from earlier versions; `null` = a compile is already taking one
-   */
-  attach(
+  /** Returns the receiver of the snapshot that a compile is about to take. */
+  expectFromCompile(
     digest: Digest,
-    module: NativeModule,
-    locate: (() => Promise<ModuleFile | null>) | null,
-    logFields: LogFields,
-    demand?: Demand,
-  ): Promise<void>;
+    kind: ModuleKind,
+    caller: Caller,
+  ): CompileSnapshot;
+  /** Announces a module that was added to the store. Ignores code that cannot have a snapshot. */
+  register(module: NativeModule, source: SnapshotSource): void;
+  /**
+   * Attaches a module's stored or published snapshot. If there is none, takes one in the background
+   * when the backoff allows. Returns `undefined` if there is nothing to do. Never rejects.
+   */
+  attach(module: NativeModule, caller: Caller): Promise<void> | undefined;
   /** Resolves when no snapshot is being loaded or taken. */
   settled(): Promise<void>;
 }
 
-export interface SnapshotsParts {
-  readonly native: NativeEngine;
-  readonly store: ModuleStore;
-  readonly artifacts: ArtifactStore;
-  readonly compiler: Compiler;
-  readonly clock: Clock;
-  readonly logger: Logger;
-  readonly metrics: Pick<Metrics, "snapshotEnded">;
+type Caller = Pick<RequestScope, "demand" | "logFields">;
+
+export interface CompileSnapshot {
+  readonly onSnapshot: (result: SnapshotResult) => void;
+  isPending: boolean;
+}
+
+export interface SnapshotSource {
+  readonly digest: Digest;
+  /** The artifact's name in its HMAC: the digest, with a suffix for precompiled code. */
+  readonly name: Digest;
+  readonly compile?: CompileSnapshot | undefined;
+  /** Stores the snapshot that was published with precompiled code. */
+  readonly download?: (() => Promise<unknown>) | undefined;
+}
+
+/** A loaded module that lacks its final snapshot. */
+interface Incomplete extends SnapshotSource {
+  state: "new" | "busy" | "waiting";
+  /** Whether it runs from a snapshot whose warm-up will be retried. */
+  hasProvisional: boolean;
+}
+
+interface Attempt extends Pick<SnapshotSource, "digest" | "name"> {
+  readonly kind: ModuleKind;
+  readonly caller: Caller;
+  readonly startedMs: number;
 }
 
 export function createSnapshots(parts: SnapshotsParts): Snapshots {
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
-  const builder = createArtifactBuilder(native, artifacts, compiler, logger);
-  /** Modules compiled by an earlier process that are queued for a snapshot. */
-  const waiting = new Set<Digest>();
-  /** Not recorded on disk, because a pod with a higher memory limit may reuse or copy the cache. */
-  const overBudget = new Set<Digest>();
-  /**
-   * Background snapshots run one at a time, so a new module's compile waits for at most one
-   * snapshot.
-   */
+  const incomplete = new WeakMap<NativeModule, Incomplete>();
+  /** By artifact name, so that evicting and reloading a module earns no further attempt. */
+  const backoffs = new LRUCache<Digest, Backoff>(
+    entryLimit(MAX_REMEMBERED_FAILURES),
+  );
+  /** One at a time, so that these jobs never fill a tenant's place in the compile queue. */
   const serially = pLimit(1);
   const pending = new Set<Promise<void>>();
 
-  function track(work: Promise<void>): Promise<void> {
-    pending.add(work);
-    return work.finally(() => pending.delete(work));
-  }
-
-  function snapshotHandlerFor(
-    module: ModuleFile,
-    kind: ModuleKind,
-    fromGo: boolean,
-    logFields: LogFields,
-    demand = PLATFORM_DEMAND,
-  ): ((taken: SnapshotResult) => void) | undefined {
-    const { digest } = module;
-    if (!fromGo || kind === "component") {
-      void track(markAsNone(digest));
-      return undefined;
-    }
-    const startedMs = clock.monotonicMs();
-    return (taken) => {
-      if (taken.kind === "preempted") {
-        logger.info(
-          { ...logFields, digest },
-          "snapshot postponed for another compile",
-        );
-        void track(retake(module, taken.path, logFields, demand));
-        return;
-      }
-      const stored = storeSnapshot(digest, kind, taken).then((reason) => {
-        const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
-        const fields = { ...logFields, digest, elapsedMs };
-        const warmUpSkipped =
-          taken.kind === "taken" ? taken.warmUpSkipped : undefined;
-        if (reason === null)
-          logger.info({ ...fields, warmUpSkipped }, "snapshot taken");
-        else
-          logger.info(
-            { ...fields, reason },
-            "no snapshot: every run initializes the module",
-          );
-        metrics.snapshotEnded(reason === null ? "taken" : "none");
-      });
-      void track(stored);
-    };
-  }
-
-  /**
-   * Seals and attaches a snapshot. Resolves to `null` on success, otherwise to the reason why there
-   * is none.
-   */
-  async function storeSnapshot(
-    digest: Digest,
-    kind: ModuleKind,
-    taken: Exclude<SnapshotResult, { kind: "preempted" }>,
-  ): Promise<string | null> {
-    if (taken.kind !== "taken") {
-      if (taken.kind === "over-budget") overBudget.add(digest);
-      else await markAsNone(digest);
-      return taken.reason;
-    }
-    try {
-      const filePath = artifacts.pathBeside(taken.path, digest);
-      await native.seal(taken.path, kind, snapshotRef({ filePath, digest }));
-      // If the module was evicted, its next load finds the snapshot on disk.
-      const lease = store.lease(digest);
-      try {
-        if (lease !== null) await attachStored(digest, lease.module);
-      } finally {
-        lease?.release();
-      }
-      return null;
-    } catch (thrown) {
-      const { code, text } = nativeError(thrown);
-      await builder.discard(taken.path);
-      // An internal error means that the sandbox was closed, so the next process should retry.
-      if (code !== "internal") await markAsNone(digest);
-      return text;
-    }
-  }
-
-  async function markAsNone(digest: Digest): Promise<void> {
-    const { filePath } = snapshotRef({
-      filePath: artifacts.pathBeside(artifacts.temporaryPath(), digest),
-      digest,
-    });
-    try {
-      // Replace the file atomically, because running modules may have an existing snapshot mapped.
-      await writeFileAtomic(filePath, "", { fsync: "none" });
-    } catch (thrown) {
-      logger.debug(
-        { digest, reason: errorText(thrown) },
-        "cannot record that a module has no snapshot",
-      );
-    }
-  }
-
-  /**
-   * Attaches the snapshot on disk. Resolves to false if no snapshot was ever attempted.
-   * @throws the addon's error if the module was disposed of or the artifact is not a snapshot
-   */
-  async function attachStored(
-    digest: Digest,
-    module: NativeModule,
-  ): Promise<boolean> {
-    for (const filePath of artifacts.pathsOf(digest)) {
-      let snapshot: NativeModule;
-      try {
-        snapshot = await native.load(snapshotRef({ filePath, digest }));
-      } catch (thrown) {
-        if (nativeError(thrown).code === "absent") continue;
-        logNoSnapshot(digest, thrown);
-        return true;
-      }
-      try {
-        module.useSnapshot(snapshot);
-        logger.debug({ digest }, "snapshot attached");
-      } finally {
-        // The module keeps its own reference.
-        snapshot.dispose();
-      }
-      return true;
-    }
-    return false;
-  }
-
-  /** Recompiles a module to take its snapshot. The existing artifact stays in use meanwhile. */
-  async function takeInBackground(
-    locate: () => Promise<ModuleFile | null>,
-    logFields: LogFields,
-    demand: Demand,
-  ): Promise<void> {
-    const module = await locate();
-    if (module === null) return;
-    const checked = await compiler.check(module, lastingDemand(demand));
-    if (checked.kind !== "done") return;
-    const { moduleKind, fromGo = false, largeFunctions } = checked;
-    const onSnapshot = snapshotHandlerFor(
-      module,
-      moduleKind,
-      fromGo,
-      logFields,
-      demand,
-    );
-    if (onSnapshot === undefined) return;
-    await builder.build({ ...module, largeFunctions }, moduleKind, {
-      onSnapshot,
-      logFields,
-      demand,
-      isForSnapshot: true,
-    });
-  }
-
-  /**
-   * Retries a preempted snapshot. Bypasses `waiting`, which still holds the digest if the preempted
-   * job was a background compile.
-   */
-  async function retake(
-    module: ModuleFile,
-    partialPath: string,
-    logFields: LogFields,
-    demand: Demand,
-  ): Promise<void> {
-    try {
-      await builder.discard(partialPath);
-      await serially(() =>
-        takeInBackground(() => Promise.resolve(module), logFields, demand),
-      );
-    } catch (thrown) {
-      logNoSnapshot(module.digest, thrown);
-    }
-  }
-
-  async function enqueueSnapshot(
-    digest: Digest,
-    locate: () => Promise<ModuleFile | null>,
-    logFields: LogFields,
-    demand: Demand,
-  ): Promise<void> {
-    if (waiting.has(digest) || overBudget.has(digest)) return;
-    waiting.add(digest);
-    try {
-      await serially(() => takeInBackground(locate, logFields, demand));
-    } catch (thrown) {
-      logNoSnapshot(digest, thrown);
-    } finally {
-      waiting.delete(digest);
-    }
-  }
-
-  function logNoSnapshot(digest: Digest, thrown: unknown): void {
-    logger.debug(
-      { digest, reason: nativeError(thrown).text },
-      "running without a snapshot",
-    );
-  }
-
-  async function attach(
-    ...[
-      digest,
-      module,
-      locate,
-      logFields,
-      demand = PLATFORM_DEMAND,
-    ]: Parameters<Snapshots["attach"]>
-  ): Promise<void> {
-    try {
-      if ((await attachStored(digest, module)) || locate === null) return;
-      void track(enqueueSnapshot(digest, locate, logFields, demand));
-    } catch (thrown) {
-      logNoSnapshot(digest, thrown);
-    }
-  }
-
   return {
-    snapshotHandlerFor,
-    attach: (...args) => track(attach(...args)),
+    expectFromCompile(digest, kind, caller) {
+      const startedMs = clock.monotonicMs();
+      const attempt = { digest, name: digest, kind, caller, startedMs };
+      const receive = async (result: SnapshotResult) => {
+        await finish(attempt, result);
+        compile.isPending = false;
+        await withLoaded(digest, (module) => attach(module, caller));
+      };
+      const compile: CompileSnapshot = {
+        isPending: true,
+        onSnapshot: (result) => void track(receive(result)),
+      };
+      return compile;
+    },
+    register(module, source) {
+      if (module.snapshotSource === null) return;
+      incomplete.set(module, {
+        ...source,
+        state: "new",
+        hasProvisional: false,
+      });
+    },
+    attach,
     async settled() {
       do {
         await Promise.all(pending);
@@ -307,12 +114,210 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
       } while (pending.size > 0);
     },
   };
+
+  function attach(
+    module: NativeModule,
+    caller: Caller,
+  ): Promise<void> | undefined {
+    const entry = incomplete.get(module);
+    if (
+      entry === undefined ||
+      entry.state === "busy" ||
+      entry.compile?.isPending
+    )
+      return undefined;
+    if (entry.state === "waiting" && retryInMs(entry.name, caller) > 0)
+      return undefined;
+    const download = entry.state === "new" ? entry.download : undefined;
+    entry.state = "busy";
+    const found = attachExisting(module, entry, download);
+    void track(
+      found.then(async () => {
+        if (incomplete.has(module))
+          await serially(takeWhileDue, module, entry, caller);
+        entry.state = "waiting";
+      }),
+    );
+    return found;
+  }
+
+  async function attachExisting(
+    module: NativeModule,
+    entry: Incomplete,
+    download: SnapshotSource["download"],
+  ): Promise<void> {
+    const { digest } = entry;
+    const name = snapshotName(entry);
+    const logUnusable = (thrown: unknown) => {
+      const { code, text: reason } = nativeError(thrown);
+      if (code !== "absent")
+        logger.debug({ digest, reason }, "running without a snapshot");
+    };
+    // Earlier releases left an empty file after any failure. It is unusable like any damaged file.
+    for (const filePath of artifacts.pathsOf(name)) {
+      await use(module, filePath, true).catch(logUnusable);
+      if (!incomplete.has(module)) return;
+    }
+    if (download === undefined) return;
+    await download().catch(logUnusable);
+    await attachExisting(module, entry, undefined);
+  }
+
+  /** A preempted attempt is not a failure, so it is queued again immediately. */
+  async function takeWhileDue(
+    module: NativeModule,
+    { digest, name }: Incomplete,
+    caller: Caller,
+  ): Promise<void> {
+    await withLoaded(digest, async (loaded) => {
+      const artifact = loaded === module ? module.snapshotSource : null;
+      if (artifact === null) return;
+      while (incomplete.has(module) && retryInMs(name, caller) === 0) {
+        const startedMs = clock.monotonicMs();
+        const request = {
+          digest,
+          artifact,
+          stepEnv: [],
+          demand: demandOf(caller),
+          borrowMemory: parts.borrowMemory,
+          snapshotPath: artifacts.temporaryPath(),
+          sparePath: artifacts.sparePath(),
+        };
+        const result = await compiler
+          .snapshot(request)
+          .catch((thrown: unknown) => ({
+            ...storageFailure(thrown),
+            path: request.snapshotPath,
+          }));
+        await finish(
+          { digest, name, kind: artifact.kind, caller, startedMs },
+          result,
+        );
+        if (result.kind !== "preempted") return;
+      }
+    });
+  }
+
+  /** Keeps a snapshot or records the failure, and reports the outcome. Never rejects. */
+  async function finish(
+    attempt: Attempt,
+    result: SnapshotResult,
+  ): Promise<void> {
+    const { caller, digest, name, startedMs } = attempt;
+    const outcome =
+      result.kind === "taken"
+        ? await keep(attempt, result).then(() => result, storageFailure)
+        : result;
+    await artifacts.discard(result.path).catch(() => undefined);
+    const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
+    const fields = { ...caller.logFields, digest, elapsedMs };
+    switch (outcome.kind) {
+      case "taken":
+        logger.info(
+          { ...fields, warmUpSkipped: outcome.warmUpSkipped },
+          "snapshot taken",
+        );
+        metrics.snapshotEnded("taken");
+        break;
+      case "preempted":
+        logger.info(fields, "snapshot postponed for another compile");
+        break;
+      case "closed":
+        break;
+      case "none":
+        recordFailure(name, outcome.cause);
+        reportFailure(
+          parts,
+          { ...fields, reason: outcome.reason },
+          retryInMs(name, caller),
+        );
+    }
+  }
+
+  /**
+   * Seals and attaches a snapshot. If its warm-up timed out and will be retried, it is provisional:
+   * it is used, but not stored.
+   */
+  async function keep(
+    attempt: Attempt,
+    { path, warmUpSkipped = "" }: Extract<SnapshotResult, { kind: "taken" }>,
+  ): Promise<void> {
+    const { caller, digest, kind, name } = attempt;
+    const cause = causeOfSnapshotReason(warmUpSkipped);
+    if (cause !== "module") recordFailure(name, cause);
+    const isFinal = cause === "module" || retryInMs(name, caller) === Infinity;
+    const sealedName = snapshotName(attempt);
+    const filePath = isFinal ? artifacts.finalPath(path, sealedName) : path;
+    await native.seal(path, kind, { filePath, digest: sealedName });
+    await artifacts.added(filePath);
+    // If the module was evicted, its next load finds the snapshot on disk.
+    await withLoaded(digest, async (module) => {
+      if (incomplete.get(module)?.name === name)
+        await use(module, filePath, isFinal);
+    });
+    if (isFinal) backoffs.delete(name);
+  }
+
+  /** @throws the addon's error if the file is unusable, or the module was disposed of */
+  async function use(
+    module: NativeModule,
+    filePath: string,
+    isFinal: boolean,
+  ): Promise<void> {
+    const entry = incomplete.get(module);
+    if (entry === undefined) return;
+    const { digest, name } = entry;
+    const snapshot = await native.load({
+      filePath,
+      digest: snapshotName(entry),
+    });
+    try {
+      module.useSnapshot(snapshot);
+    } finally {
+      // The module keeps its own reference.
+      snapshot.dispose();
+    }
+    logger.debug({ digest }, "snapshot attached");
+    if (!isFinal) {
+      entry.hasProvisional = true;
+      return;
+    }
+    incomplete.delete(module);
+    // A loaded module keeps its first snapshot, so the next call must load it from disk again.
+    if (entry.hasProvisional && artifacts.pathsOf(name).some(existsSync))
+      store.dropWhere((_module, key) => key === digest);
+  }
+
+  /** Calls `work` if the module is in memory. The lease keeps its artifact open. */
+  async function withLoaded(
+    digest: Digest,
+    work: (module: NativeModule) => Promise<void> | undefined,
+  ): Promise<void> {
+    const lease = store.lease(digest);
+    try {
+      if (lease !== null) await work(lease.module);
+    } finally {
+      lease?.release();
+    }
+  }
+
+  function recordFailure(name: Digest, cause: FailureCause): void {
+    const backoff = backoffs.get(name) ?? new Backoff(clock);
+    backoff.recordFailure(cause);
+    backoffs.set(name, backoff);
+  }
+
+  function retryInMs(name: Digest, caller: Caller): number {
+    return backoffs.get(name)?.remainingMs(demandOf(caller).tenant) ?? 0;
+  }
+
+  function track(work: Promise<void>): Promise<void> {
+    pending.add(work);
+    return work.finally(() => pending.delete(work));
+  }
 }
 
 /** The HMAC covers the suffix, so a snapshot and a plain artifact cannot be swapped. */
-function snapshotRef({ filePath, digest }: ArtifactRef): ArtifactRef {
-  return {
-    filePath: filePath + SNAPSHOT_SUFFIX,
-    digest: `${digest}${SNAPSHOT_SUFFIX}`,
-  };
+function snapshotName({ name }: Pick<SnapshotSource, "name">): Digest {
+  return `${name}${SNAPSHOT_SUFFIX}`;
 }

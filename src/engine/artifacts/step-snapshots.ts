@@ -4,7 +4,7 @@
  * Each is taken from the module's loaded artifact, in seconds and without a compile. They are
  * therefore not cached across processes: a snapshot's file is deleted as soon as it is mapped.
  */
-import { existsSync, statSync } from "node:fs";
+import { statSync } from "node:fs";
 
 import { lastingDemand } from "../../common/demand.js";
 import type {
@@ -17,14 +17,17 @@ import type {
 import { largestUser } from "../../util/fair-share.js";
 import { WorkQueue } from "../../util/work-queue.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
-import type { StepSnapshotResult } from "../compile/snapshot-job.js";
-import { nativeError, type NativeModule } from "../native.js";
-import type { BorrowMemory } from "../run/memory-loan.js";
-import type { SnapshotsParts } from "./snapshots.js";
+import type { SnapshotFailure } from "../compile/snapshot-job.js";
+import type { NativeModule } from "../native.js";
+import { Backoff } from "../retry.js";
+import {
+  reportFailure,
+  type SnapshotsParts,
+  storageFailure,
+} from "./snapshot-attempt.js";
 
 const IDLE_MS = 600_000;
 const SWEEP_INTERVAL_MS = 60_000;
-const RETRY_AFTER_MS = 30_000;
 
 /** A run that could start from a snapshot with its step's variables. */
 export interface StepRun {
@@ -55,8 +58,8 @@ interface Entry {
   snapshot: NativeModule | null;
   /** 0 until it was first taken. It outlives an eviction, so that it is retaken only if it fits. */
   sizeBytes: number;
-  /** Infinity while it is being taken, or if it cannot be. */
-  retryAtMs: number;
+  isBeingTaken: boolean;
+  backoff: Backoff;
   usedAtMs: number;
 }
 
@@ -67,7 +70,6 @@ interface Entry {
  */
 export function createStepSnapshots(
   maxBytes: number,
-  borrowMemory: BorrowMemory,
   parts: SnapshotsParts,
 ): StepSnapshots {
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
@@ -87,17 +89,24 @@ export function createStepSnapshots(
     find(run) {
       const key = JSON.stringify([run.digest, run.stepEnv]);
       const { tenant } = run.demand;
-      const entry = entries.get(key) ?? newEntry(tenant);
+      const entry = entries.get(key) ?? newEntry(tenant, new Backoff(clock));
       entries.set(key, entry);
       entry.usedAtMs = clock.monotonicMs();
-      if (entry.snapshot !== null || entry.usedAtMs < entry.retryAtMs)
+      if (
+        entry.snapshot !== null ||
+        entry.isBeingTaken ||
+        entry.backoff.remainingMs(tenant) > 0
+      )
         return entry.snapshot;
       entry.tenant = tenant;
       if (entriesToEvictFor(entry) === null) return null;
-      entry.retryAtMs = Infinity;
+      entry.isBeingTaken = true;
       const work = takeInTurn(entry, run, () => entries.get(key) === entry);
       pending.add(work);
-      void work.then(() => pending.delete(work));
+      void work.then(() => {
+        entry.isBeingTaken = false;
+        pending.delete(work);
+      });
       return null;
     },
     async settled() {
@@ -118,7 +127,7 @@ export function createStepSnapshots(
   ): Promise<void> {
     const turn = await queue.enter(null, lastingDemand(run.demand));
     if (turn.kind !== "started") {
-      entry.retryAtMs = clock.monotonicMs() + RETRY_AFTER_MS;
+      entry.backoff.recordFailure("transient");
       return;
     }
     const startedMs = clock.monotonicMs();
@@ -150,12 +159,16 @@ export function createStepSnapshots(
         artifact,
         stepEnv,
         demand,
-        borrowMemory,
+        borrowMemory: parts.borrowMemory,
         ...paths,
       };
       const result = await compiler.snapshot(request);
+      if (result.kind === "closed")
+        return { kind: "postponed", reason: "the runtime is shutting down" };
+      if (result.kind === "preempted")
+        return { kind: "postponed", reason: "a compile is waiting" };
       if (result.kind !== "taken") return result;
-      const filePath = Object.values(paths).find(existsSync) ?? "";
+      const filePath = result.path;
       const ref = {
         filePath,
         digest: `${digest}.env${SNAPSHOT_SUFFIX}` as const,
@@ -165,7 +178,7 @@ export function createStepSnapshots(
       const snapshot = await native.load(ref);
       return { ...result, kind: "loaded", snapshot, sizeBytes };
     } catch (thrown) {
-      return { kind: "none", reason: nativeError(thrown).text };
+      return storageFailure(thrown);
     } finally {
       lease?.release();
       for (const path of Object.values(paths))
@@ -175,31 +188,28 @@ export function createStepSnapshots(
 
   /** Stores a snapshot if it fits, and reports the outcome. */
   function keep(entry: Entry, taken: Taken, fields: LogFields): void {
-    const reportNone = (reason: string) => {
-      logger.info(
-        { ...fields, reason },
-        "no snapshot: every run initializes the module",
-      );
-      metrics.snapshotEnded("none");
-    };
     if (taken.kind === "postponed") {
       logger.info({ ...fields, reason: taken.reason }, "snapshot postponed");
-      entry.retryAtMs = clock.monotonicMs() + RETRY_AFTER_MS;
+      entry.backoff.recordFailure("transient");
       return;
     }
     if (taken.kind === "none") {
-      reportNone(taken.reason);
+      entry.backoff.recordFailure(taken.cause);
+      reportFailure(
+        parts,
+        { ...fields, reason: taken.reason },
+        entry.backoff.remainingMs(entry.tenant),
+      );
       return;
     }
     const { sizeBytes, snapshot, warmUpSkipped } = taken;
     entry.sizeBytes = sizeBytes;
-    entry.retryAtMs = 0;
+    entry.backoff = new Backoff(clock);
     const evicted = entriesToEvictFor(entry);
     if (evicted === null) {
       snapshot.dispose();
-      reportNone(
-        `its ${String(sizeBytes)} bytes do not fit into --max-env-snapshot-size`,
-      );
+      const reason = `its ${String(sizeBytes)} bytes do not fit into --max-env-snapshot-size`;
+      reportFailure(parts, { ...fields, reason }, Infinity);
       return;
     }
     evicted.forEach(evict);
@@ -236,7 +246,8 @@ export function createStepSnapshots(
 }
 
 type Taken =
-  | Exclude<StepSnapshotResult, { kind: "taken" }>
+  | SnapshotFailure
+  | { readonly kind: "postponed"; readonly reason: string }
   | {
       readonly kind: "loaded";
       readonly snapshot: NativeModule;
@@ -244,8 +255,15 @@ type Taken =
       readonly warmUpSkipped?: string | undefined;
     };
 
-function newEntry(tenant: Tenant): Entry {
-  return { tenant, snapshot: null, sizeBytes: 0, retryAtMs: 0, usedAtMs: 0 };
+function newEntry(tenant: Tenant, backoff: Backoff): Entry {
+  return {
+    tenant,
+    snapshot: null,
+    sizeBytes: 0,
+    isBeingTaken: false,
+    backoff,
+    usedAtMs: 0,
+  };
 }
 
 /** A run that has started keeps its own reference. */

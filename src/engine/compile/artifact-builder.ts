@@ -1,8 +1,12 @@
+import { dirname, join } from "node:path";
+
 import { errorText } from "../../common/errors.js";
 import type { LogFields, Logger, ModuleKind } from "../../common/ports.js";
+import { temporaryName } from "../../util/atomic-file.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
 import { PREEMPTED } from "./compile-jobs.js";
-import type { CompileExtras, Compiler, SnapshotResult } from "./compiler.js";
+import type { CompileExtras, Compiler } from "./compiler.js";
+import type { SnapshotResult } from "./snapshot-job.js";
 import type { CompileFailure } from "./compiler-process.js";
 import { type IncrementalCompile, scopedRef } from "./incremental-cache.js";
 import type { CheckedFile } from "./large-functions.js";
@@ -21,7 +25,7 @@ export interface ArtifactBuilder {
 
 export interface BuildOptions extends Pick<
   CompileExtras,
-  "demand" | "isForSnapshot" | "signal" | "yields"
+  "demand" | "signal" | "yields"
 > {
   /**
    * Requests baseline code, which compiles fast and runs slowly. It is sealed under
@@ -95,8 +99,17 @@ export function createArtifactBuilder(
     const { digest } = module;
     const temporaryPath = artifacts.temporaryPath();
     const sparePath = artifacts.sparePath();
+    const unneededPaths = new Set([temporaryPath, sparePath]);
+    // The snapshot is written beside the artifact, and its receiver discards the spare directory.
+    // It must not do that before the artifact has left.
+    let onBuilt = (): void => undefined;
+    const built = new Promise<void>((resolve) => (onBuilt = resolve));
+    const onSnapshot =
+      options.onSnapshot &&
+      ((result: SnapshotResult) =>
+        void built.then(() => options.onSnapshot?.(result)));
     try {
-      const extras = { ...options, sparePath, isBaseline };
+      const extras = { ...options, sparePath, isBaseline, onSnapshot };
       const outcome = await compiler.compile(
         module,
         kind,
@@ -105,10 +118,11 @@ export function createArtifactBuilder(
       );
       if (outcome !== null && outcome.kind !== "spared") return outcome;
       const written = outcome === null ? temporaryPath : sparePath;
-      if (outcome !== null) artifacts.fallBack(outcome.text, sparePath);
+      if (outcome !== null) artifacts.fallBack(outcome.text);
+      const finalPath = artifacts.finalPath(written, digest);
       const filePath = isKept
-        ? artifacts.pathBeside(written, digest)
-        : artifacts.temporaryPath();
+        ? finalPath
+        : join(dirname(finalPath), temporaryName());
       const shared = { filePath, digest };
       const plain =
         incremental?.isScoped === true
@@ -116,11 +130,14 @@ export function createArtifactBuilder(
           : shared;
       const artifact = isBaseline ? baselineRef(plain) : plain;
       await native.seal(written, kind, artifact);
+      await artifacts.added(artifact.filePath);
+      if (outcome !== null && onSnapshot) unneededPaths.delete(sparePath);
       return { kind: "made", artifact };
     } catch (thrown) {
       return { kind: "unsealed", text: nativeError(thrown).text };
     } finally {
-      for (const path of [temporaryPath, sparePath]) await discard(path);
+      onBuilt();
+      for (const path of unneededPaths) await discard(path);
     }
   }
 

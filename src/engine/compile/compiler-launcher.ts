@@ -1,8 +1,10 @@
 /** Starts compiler processes with their limits, and logs compiles. */
 import { availableParallelism } from "node:os";
 
+import { includesPlatform, PLATFORM_DEMAND } from "../../common/demand.js";
 import type {
   Clock,
+  Demand,
   LogFields,
   Logger,
   Metrics,
@@ -18,6 +20,7 @@ import {
 } from "./compiler-process.js";
 import type { IncrementalCompile } from "./incremental-cache.js";
 import { NO_ALLOWANCE } from "./large-functions.js";
+import { withThreadFallback } from "./thread-fallback.js";
 
 const MEBIBYTE = 1024 * 1024;
 const BASE_CPU_SECONDS = 20;
@@ -33,6 +36,8 @@ const MAX_THREADS = 4;
 const PROGRESS_INTERVAL_MS = 5_000;
 
 export interface LaunchExtras {
+  /** The tenants that need the compile. Defaults to the platform. */
+  readonly demand?: Demand | undefined;
   readonly incremental?: IncrementalCompile | undefined;
   /** Log fields of the request that started the compile. */
   readonly logFields?: LogFields;
@@ -65,15 +70,19 @@ export function createLauncher(
   logger: Logger,
   metrics: Pick<Metrics, "compileEnded">,
 ): Launcher {
-  const start: Launcher["start"] = (module, task, control, stdin) => {
-    const { allowance = NO_ALLOWANCE, memoryBytes, signal } = control;
+  const runCompile = withThreadFallback();
+
+  function jobFor(
+    module: ModuleFile,
+    control: JobControl,
+  ): Omit<CompilerJob, "task"> {
+    const { allowance = NO_ALLOWANCE, memoryBytes } = control;
     const mebibytes = Math.ceil(module.sizeBytes / MEBIBYTE);
     const extraSeconds = Math.ceil(
       (CPU_SECONDS_PER_FUNCTION_MEBIBYTE * allowance.functionBytes) / MEBIBYTE,
     );
     const maxThreads = allowance.isSingleThreaded ? 1 : MAX_THREADS;
-    const job = {
-      task,
+    return {
       modulePath: module.filePath,
       digest: module.digest,
       sizeBytes: module.sizeBytes,
@@ -84,11 +93,11 @@ export function createLauncher(
       memoryBytes,
       threads: Math.min(maxThreads, availableParallelism()),
     };
-    return runCompiler(job, signal, stdin);
-  };
+  }
 
   return {
-    start,
+    start: (module, task, control, stdin) =>
+      runCompiler({ task, ...jobFor(module, control) }, control.signal, stdin),
     async compile(module, task, control, extras = {}) {
       const cache = extras.incremental;
       const compile = cache
@@ -107,7 +116,11 @@ export function createLauncher(
       const progress = setInterval(() => {
         logger.info(currentFields(), "still compiling");
       }, PROGRESS_INTERVAL_MS);
-      const run = start(module, { compile }, control);
+      const run = runCompile(
+        { task: { compile }, ...jobFor(module, control) },
+        control.signal,
+        !includesPlatform(extras.demand ?? PLATFORM_DEMAND),
+      );
       const outcome = run.outcome.then(async (ended) => {
         clearInterval(progress);
         metrics.compileEnded(elapsedMs() / 1000);

@@ -9,16 +9,23 @@ import {
   startNativeProcess,
 } from "../../util/native-process.js";
 import { compilerPath } from "../native.js";
+import {
+  causeOfSnapshotReason,
+  COMPILE_FAILURE_CAUSES,
+  type FailureCause,
+} from "../retry.js";
 import type { LargeFunctions } from "./large-functions.js";
 
 const MEBIBYTE = 1024 * 1024;
 const MAX_REASON_CHARS = 1_000;
-const POLL_INTERVAL_MS = 10_000;
+const POLL_INTERVAL_MS = 1_000;
+/** The unit of the CPU times in /proc, on every architecture that Node supports. */
+const TICKS_PER_SECOND = 100;
 /**
  * The number of consecutive polls without CPU use after which the compiler is considered stalled.
  * Counting polls instead of time ignores periods in which the server itself was paused.
  */
-const MAX_IDLE_POLLS = 12;
+const MAX_IDLE_POLLS = 120;
 
 /** `Job` in `native/wasmtime-compile/src/main.rs`. Sizes in bytes, times in seconds. */
 export interface CompilerJob {
@@ -160,7 +167,11 @@ export type SnapshotOutcome =
       /** Why the module's own warm-up request was not used. */
       readonly warmUpSkipped?: string;
     }
-  | { readonly kind: "none" | "over-budget"; readonly reason: string };
+  | {
+      readonly kind: "none" | "over-budget";
+      readonly reason: string;
+      readonly cause: FailureCause;
+    };
 
 /** A running compiler process. Its promises never reject. */
 export interface CompilerRun {
@@ -168,6 +179,11 @@ export interface CompilerRun {
   readonly outcome: Promise<CompilerOutcome>;
   /** Resolves when the process exits. A snapshot, if taken, is stored next to the artifact. */
   readonly snapshot: Promise<SnapshotOutcome>;
+}
+
+interface CompilerProcess extends CompilerRun {
+  /** Resolves when the process exits, to an upper estimate of its CPU time. */
+  readonly cpuSeconds: Promise<number>;
 }
 
 /**
@@ -180,14 +196,15 @@ export function runCompiler(
   job: CompilerJob,
   closing: AbortSignal,
   stdin: number | "ignore" = "ignore",
-): CompilerRun {
+): CompilerProcess {
+  const usage = { cpuSeconds: 0 };
   let output = "";
   const lines = () => output.split("\n");
   let onLine = (): void => undefined;
   const firstLineRead = new Promise<void>((resolve) => {
     onLine = resolve;
   });
-  const exited = waitForExit(job, closing, stdin, (text) => {
+  const exited = waitForExit(job, closing, stdin, usage, (text) => {
     output = text;
     if (text.includes("\n")) onLine();
   });
@@ -195,10 +212,16 @@ export function runCompiler(
     outcome: Promise.race([firstLineRead, exited]).then(
       async () => parseOutcome(lines()[0]) ?? (await exited),
     ),
-    snapshot: exited.then(({ kind, text }) =>
-      kind === "over-budget"
-        ? { kind, reason: text }
-        : parseSnapshotOutcome(lines()[1], `the compiler exited: ${text}`),
+    snapshot: exited.then((exit) => {
+      const reported = parseOutcome(lines()[0]) ?? exit;
+      return parseSnapshotOutcome(
+        lines()[1],
+        reported.kind === "done" ? exit : reported,
+      );
+    }),
+    // Every thread may have been busy since the last poll.
+    cpuSeconds: exited.then(() =>
+      Math.ceil(usage.cpuSeconds + (job.threads * POLL_INTERVAL_MS) / 1000),
     ),
   };
 }
@@ -211,6 +234,7 @@ async function waitForExit(
   job: CompilerJob,
   closing: AbortSignal,
   stdin: number | "ignore",
+  usage: { cpuSeconds: number },
   onOutput: (text: string) => void,
 ): Promise<CompileFailure> {
   let child: ChildProcess;
@@ -225,7 +249,7 @@ async function waitForExit(
   const stderr = collectText(child.stderr);
   const kill = () => child.kill("SIGKILL");
   const idle = new AbortController();
-  const stopWatching = whenIdle(child.pid, () => {
+  const stopWatching = watchCpu(child.pid, usage, () => {
     idle.abort();
     kill();
   });
@@ -250,16 +274,21 @@ async function waitForExit(
 }
 
 /**
- * Calls `onIdle` once a process has used no CPU time for {@link MAX_IDLE_POLLS} polls. Returns a
- * function that stops polling.
+ * Keeps a process's `usage` current, and calls `onIdle` once it has used no CPU time for
+ * {@link MAX_IDLE_POLLS} polls. Returns a function that stops polling.
  */
-function whenIdle(pid: number | undefined, onIdle: () => void): () => void {
-  let usedBefore = "";
+function watchCpu(
+  pid: number | undefined,
+  usage: { cpuSeconds: number },
+  onIdle: () => void,
+): () => void {
+  let usedBefore = -1;
   let idlePolls = 0;
   const timer = setInterval(() => {
-    const used = cpuTimeOf(pid);
+    const used = cpuSecondsOf(pid);
     idlePolls = used === usedBefore ? idlePolls + 1 : 0;
-    usedBefore = used ?? "";
+    usedBefore = used ?? -1;
+    usage.cpuSeconds = used ?? usage.cpuSeconds;
     if (idlePolls === MAX_IDLE_POLLS) onIdle();
   }, POLL_INTERVAL_MS);
   return () => {
@@ -271,13 +300,13 @@ function whenIdle(pid: number | undefined, onIdle: () => void): () => void {
  * The user and system CPU time of all the process's threads, or `null` if /proc is missing or
  * unreadable.
  */
-function cpuTimeOf(pid: number | undefined): string | null {
+function cpuSecondsOf(pid: number | undefined): number | null {
   try {
     const stat = readFileSync(`/proc/${String(pid)}/stat`, "utf8");
     // The command name may contain spaces, so count from its end: the state is field 0, and utime
     // and stime are fields 11 and 12.
     const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    return fields.slice(11, 13).join();
+    return (Number(fields[11]) + Number(fields[12])) / TICKS_PER_SECOND;
   } catch {
     return null;
   }
@@ -341,7 +370,7 @@ function parseOutcome(line: string | undefined): CompilerOutcome | null {
 
 function parseSnapshotOutcome(
   line: string | undefined,
-  defaultReason: string,
+  exit: CompileFailure,
 ): SnapshotOutcome {
   const fields = fieldsOf(line);
   const { snapshot, reason, warmUpSkipped } = fields;
@@ -353,13 +382,16 @@ function parseSnapshotOutcome(
         warmUpSkipped: printable(warmUpSkipped, MAX_REASON_CHARS),
       }),
     };
-  return {
-    kind: "none",
-    reason:
-      typeof reason === "string"
-        ? printable(reason, MAX_REASON_CHARS)
-        : defaultReason,
-  };
+  if (typeof reason === "string")
+    return {
+      kind: "none",
+      reason: printable(reason, MAX_REASON_CHARS),
+      cause: causeOfSnapshotReason(reason),
+    };
+  const cause = COMPILE_FAILURE_CAUSES[exit.kind];
+  return exit.kind === "over-budget"
+    ? { kind: exit.kind, reason: exit.text, cause }
+    : { kind: "none", reason: `the compiler exited: ${exit.text}`, cause };
 }
 
 function parsePackedCode({ code }: Record<string, unknown>): PackedCode | null {
@@ -385,6 +417,25 @@ function parseIncrementalReport({
 /** The messages of Rust's allocator and of wasmtime. */
 const OUT_OF_MEMORY = /memory allocation of|out.of.memory/iu;
 
+/** The signals that the compiler's own crash or CPU limit can raise. */
+const OWN_SIGNALS: ReadonlySet<string> = new Set([
+  "SIGABRT",
+  "SIGBUS",
+  "SIGFPE",
+  "SIGILL",
+  "SIGSEGV",
+  "SIGTRAP",
+  "SIGXCPU",
+]);
+
+/** Whether a compile ran out of memory or crashed, which is how a lack of memory can also end. */
+export function mayDependOnThreads(outcome: CompilerOutcome): boolean {
+  if (outcome.kind === "refused") return OUT_OF_MEMORY.test(outcome.text);
+  if (outcome.kind === "exhausted")
+    return outcome.detail?.startsWith("SIGXCPU") !== true;
+  return outcome.kind === "over-budget";
+}
+
 /**
  * Classifies an exit without output: a resource limit, a crash caused by the module, or an external
  * kill.
@@ -400,6 +451,12 @@ function classifyExit(
       text: "the system killed the compiler, which happens when the pod or its node has no memory left",
     };
   }
+  if (signal !== null && !OWN_SIGNALS.has(signal))
+    return {
+      kind: "unavailable",
+      text: "a signal stopped the compiler",
+      detail: signal,
+    };
   const stderrLine = escaped(firstLine(stderr), 200);
   const detail = [signal, stderrLine].filter(Boolean).join(": ");
   if (signal === "SIGXCPU") {

@@ -1,10 +1,6 @@
 import { statSync } from "node:fs";
 
-import {
-  includesPlatform,
-  lastingDemand,
-  PLATFORM_DEMAND,
-} from "../../common/demand.js";
+import { includesPlatform, PLATFORM_DEMAND } from "../../common/demand.js";
 import {
   type CacheQuota,
   type Clock,
@@ -43,8 +39,8 @@ import {
 } from "./large-functions.js";
 import {
   runSnapshotJob,
-  type StepSnapshotRequest,
-  type StepSnapshotResult,
+  type SnapshotRequest,
+  type SnapshotResult,
 } from "./snapshot-job.js";
 
 /** Modules up to this size have their own queue, so they never wait behind a large module. */
@@ -90,7 +86,7 @@ export interface Compiler {
     artifactPath: string,
   ): Promise<CompileFailure | null>;
   /** Takes a snapshot of a module that is already compiled. Resolves when the process has exited. */
-  snapshot(request: StepSnapshotRequest): Promise<StepSnapshotResult>;
+  snapshot(request: SnapshotRequest): Promise<SnapshotResult>;
   /** Resolves when all jobs submitted so far have ended, including their snapshots. */
   idle(): Promise<void>;
   /** Kills running jobs. Waiting jobs fail with `unavailable`. */
@@ -104,10 +100,6 @@ export interface CompileExtras extends LaunchExtras {
   readonly isBaseline?: boolean;
   /** Requests a snapshot. Called once, with the result of the attempt. */
   readonly onSnapshot?: ((taken: SnapshotResult) => void) | undefined;
-  /** The tenants that need the compile, for fair scheduling. Defaults to the platform. */
-  readonly demand?: Demand | undefined;
-  /** Whether the compile only produces a snapshot for a module that is already compiled. */
-  readonly isForSnapshot?: boolean | undefined;
   /**
    * Whether the compile currently lets all others go first. If it is running when another needs its
    * slot or memory, it fails with `PREEMPTED`.
@@ -122,19 +114,6 @@ export interface PackedVariants {
   readonly plain: PackedCode | null;
   readonly snapshot: PackedCode | null;
 }
-
-/** Where a snapshot was written, or why there is none. */
-export type SnapshotResult =
-  | {
-      readonly kind: "taken";
-      readonly path: string;
-      readonly warmUpSkipped?: string | undefined;
-    }
-  | { readonly kind: "none" | "over-budget"; readonly reason: string }
-  /**
-   * The snapshot was killed to let a waiting compile start. A partial file may remain at `path`.
-   */
-  | { readonly kind: "preempted"; readonly path: string };
 
 /**
  * The artifact is complete but was written to the spare path. `text` is the error from the primary
@@ -314,7 +293,7 @@ export function createCompiler(
     { module, kind, artifactPath, extras, allowance }: CompileRequest,
   ): ReturnType<Compiler["compile"]> {
     const { isBaseline = false, onSnapshot, sparePath = null } = extras;
-    const { demand = PLATFORM_DEMAND, isForSnapshot = false } = extras;
+    const { demand = PLATFORM_DEMAND } = extras;
     const withSnapshot = onSnapshot !== undefined;
     const task = {
       kind,
@@ -331,7 +310,7 @@ export function createCompiler(
         lane,
         signal: extras.signal,
         yields: extras.yields,
-        demand: isForSnapshot ? lastingDemand(demand) : demand,
+        demand,
         isBaseline: isBaseline && !isSmall(module),
         memoryBytes: compileMemoryBytes(
           module.sizeBytes,
@@ -343,7 +322,6 @@ export function createCompiler(
           bytes: CODE_BYTES_PER_MODULE_BYTE * module.sizeBytes,
           writtenBytes: () => writtenBytes,
         },
-        isBackground: preemptsSnapshots && isForSnapshot,
         isPreemptible: preemptsSnapshots && withSnapshot,
       },
       async (control) => {
@@ -372,8 +350,8 @@ export function createCompiler(
           });
         else if (taken.kind === "over-budget") {
           const { text } = overBudget(module.sizeBytes, lane.maxBytes, budget);
-          onSnapshot?.({ kind: taken.kind, reason: text });
-        } else onSnapshot?.(taken);
+          onSnapshot?.({ ...taken, kind: "none", reason: text, path });
+        } else onSnapshot?.({ ...taken, kind: "none", path });
       },
     );
     if (outcome.kind !== "done") return outcome;

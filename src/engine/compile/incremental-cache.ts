@@ -10,6 +10,7 @@ import { join } from "node:path";
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, ModuleHandle, Logger } from "../../common/ports.js";
 import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
+import { temporaryName } from "../../util/atomic-file.js";
 import { READ_NO_FOLLOW, WRITE_NO_FOLLOW } from "../../util/open-flags.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
 import type { CompilerOutcome, IncrementalTask } from "./compiler-process.js";
@@ -54,7 +55,7 @@ export interface IncrementalCompile {
 }
 
 export interface IncrementalCacheParts {
-  readonly artifacts: Pick<ArtifactStore, "directory" | "temporaryPath">;
+  readonly artifacts: Pick<ArtifactStore, "directory">;
   readonly artifactKey: Uint8Array;
   readonly compatibilityHash: string;
   readonly clock: Clock;
@@ -147,7 +148,8 @@ export function createIncrementalCache({
           .filter((file) => file !== null)
           .sort((a, b) => b.usedAtMs - a.usedAtMs);
         isScoped ||= inputs.length > 0;
-        outputPath = artifacts.temporaryPath();
+        // These files are too large for the fallback directory.
+        outputPath = join(artifacts.directory, temporaryName());
         return {
           inputs: inputs.map(({ path, indexHash }) => ({ path, indexHash })),
           outputPath,

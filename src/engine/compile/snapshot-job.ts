@@ -1,7 +1,11 @@
-/** The compiler job that takes a snapshot of a compiled module with a step's variables. */
+/** The compiler job that takes a snapshot of a module that is already compiled. */
+import { existsSync } from "node:fs";
+import { dirname } from "node:path";
+
 import { lastingDemand } from "../../common/demand.js";
 import type { Demand, Digest, EnvVariable } from "../../common/ports.js";
 import type { OpenArtifact } from "../native.js";
+import type { FailureCause } from "../retry.js";
 import type { BorrowMemory } from "../run/memory-loan.js";
 import type { CompileJobs, JobControl } from "./compile-jobs.js";
 import { type CompileBudget, compileMemoryBytes } from "./compile-memory.js";
@@ -19,7 +23,7 @@ const DISK_BYTES_PER_CODE_BYTE = 0.4;
 const MEMORY_BYTES_PER_CODE_BYTE = 2;
 const BASE_MEMORY_BYTES = 32 * 1024 * 1024;
 
-export interface StepSnapshotRequest {
+export interface SnapshotRequest {
   readonly digest: Digest;
   readonly artifact: OpenArtifact;
   readonly stepEnv: readonly EnvVariable[];
@@ -32,12 +36,21 @@ export interface StepSnapshotRequest {
   readonly borrowMemory: BorrowMemory;
 }
 
-export type StepSnapshotResult =
-  | { readonly kind: "taken"; readonly warmUpSkipped?: string }
-  /** Another attempt would end the same way. */
-  | { readonly kind: "none"; readonly reason: string }
-  /** A later attempt may succeed. */
-  | { readonly kind: "postponed"; readonly reason: string };
+export interface SnapshotFailure {
+  readonly kind: "none";
+  readonly reason: string;
+  readonly cause: FailureCause;
+}
+
+/** The receiver must discard `path`, where even a failed attempt may have left a partial file. */
+export type SnapshotResult = { readonly path: string } & (
+  | { readonly kind: "taken"; readonly warmUpSkipped?: string | undefined }
+  | SnapshotFailure
+  /** The process was killed to let a waiting compile start. */
+  | { readonly kind: "preempted" }
+  /** The runtime is shutting down. */
+  | { readonly kind: "closed" }
+);
 
 export interface SnapshotJobParts {
   readonly jobs: CompileJobs;
@@ -51,9 +64,9 @@ export interface SnapshotJobParts {
 
 /** Resolves when the process has exited. */
 export async function runSnapshotJob(
-  request: StepSnapshotRequest,
+  request: SnapshotRequest,
   { jobs, launcher, lane, budget, bounds, isBackground }: SnapshotJobParts,
-): Promise<StepSnapshotResult> {
+): Promise<SnapshotResult> {
   const { digest, snapshotPath, sparePath, stepEnv } = request;
   const { fd, kind, sizeBytes } = request.artifact;
   // The child reads the very file that this process authenticated, even if it was evicted since.
@@ -93,15 +106,18 @@ export async function runSnapshotJob(
     start,
   );
   const taken = await ended;
-  if (taken === "preempted")
-    return { kind: "postponed", reason: "a compile is waiting" };
-  if (outcome.kind === "unavailable")
-    return { kind: "postponed", reason: outcome.text };
-  if (taken?.kind === "taken") return taken;
+  const path = existsSync(dirname(sparePath)) ? sparePath : snapshotPath;
+  if (jobs.isClosed) return { kind: "closed", path };
+  if (taken === "preempted") return { kind: taken, path };
+  if (taken === undefined) {
+    const reason = outcome.kind === "done" ? "" : outcome.text;
+    return { kind: "none", reason, cause: "transient", path };
+  }
+  if (taken.kind === "taken") return { ...taken, path };
   const enoughBytes = Math.max(neededBytes, 2 * lane.maxBytes);
   const advice =
-    taken?.kind === "over-budget"
+    taken.kind === "over-budget"
       ? `: give the runtime ${budget.limitFor(enoughBytes)}`
       : "";
-  return { kind: "none", reason: `${taken?.reason ?? ""}${advice}` };
+  return { ...taken, kind: "none", reason: taken.reason + advice, path };
 }

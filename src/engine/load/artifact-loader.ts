@@ -1,14 +1,8 @@
 import { statSync } from "node:fs";
 
-import type {
-  Demand,
-  Digest,
-  ModuleHandle,
-  ModuleFile,
-  RequestScope,
-} from "../../common/ports.js";
+import type { Demand, Digest } from "../../common/ports.js";
 import { createLogOnce } from "../../util/log-once.js";
-import { permanentFailure, type ModuleFailure } from "./load-failure.js";
+import { moduleFailure, type ModuleFailure } from "./load-failure.js";
 import type { CompiledModulesParts, LoadJob } from "./load-job.js";
 import {
   type ArtifactRef,
@@ -17,7 +11,7 @@ import {
   type NativeModule,
 } from "../native.js";
 import type { FetchedModule } from "../artifacts/precompiled-modules.js";
-import type { Snapshots } from "../artifacts/snapshots.js";
+import type { CompileSnapshot } from "../artifacts/snapshots.js";
 
 /** Adds compiled artifacts to the module store and attaches their snapshots. */
 export interface ArtifactLoader {
@@ -26,19 +20,10 @@ export interface ArtifactLoader {
     artifact: ArtifactRef,
     key: Digest,
     job: LoadJob,
-    source: SnapshotSource,
+    compile?: CompileSnapshot,
   ): Promise<ModuleFailure | UnusableArtifact | null>;
   /** Stores mapped precompiled code. Returns false if its signing key is no longer trusted. */
   addPrecompiled(code: FetchedModule, job: LoadJob): boolean;
-  /**
-   * Attaches the snapshot of a module that was first loaded by a pipeline step with `snapshot:
-   * off`.
-   */
-  attachDeferredSnapshot(
-    module: NativeModule,
-    found: ModuleHandle,
-    scope: RequestScope,
-  ): void;
 }
 
 /** The artifact is missing or cannot be loaded. Compiling the module may help. */
@@ -48,28 +33,14 @@ export interface UnusableArtifact {
   readonly reason: string;
 }
 
-/** Where to look for a module's snapshot, and how to get the module file if one must be taken. */
-export interface SnapshotSource {
-  readonly snapshots: Snapshots | null;
-  /** `null` = a compile is already taking the snapshot. */
-  readonly locate: (() => Promise<ModuleFile | null>) | null;
-}
-
-/** For code that will be replaced or serves only a few runs, where a snapshot does not pay off. */
-export const NO_SNAPSHOT: SnapshotSource = { snapshots: null, locate: null };
-
 export function createArtifactLoader(
   parts: CompiledModulesParts,
 ): ArtifactLoader {
   const { native, store, precompiled = null, clock, logger, metrics } = parts;
-  const deferredSnapshots = new WeakMap<
-    NativeModule,
-    (found: ModuleHandle, scope: RequestScope) => void
-  >();
   const copyWarning = createLogOnce();
 
   return {
-    async load(artifact, key, job, source) {
+    async load(artifact, key, job, compile) {
       const { demand, digest, logFields } = job;
       const startedMs = clock.monotonicMs();
       let mapped: NativeModule;
@@ -78,7 +49,7 @@ export function createArtifactLoader(
       } catch (thrown) {
         const { code, text } = nativeError(thrown);
         return code === "invalid"
-          ? permanentFailure("module-invalid", text)
+          ? moduleFailure("module", "module-invalid", text)
           : { kind: "unusable", code, reason: text };
       }
       const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
@@ -95,25 +66,6 @@ export function createArtifactLoader(
       }
       metrics.moduleLoaded(mapped.abi === 1 ? 1 : 2);
 
-      if (job.snapshots === null && source !== NO_SNAPSHOT && mapped.isGo)
-        deferredSnapshots.set(mapped, (found, scope) => {
-          void parts.snapshots?.attach(
-            digest,
-            mapped,
-            () => found.locate(),
-            scope.logFields,
-            scope.demand,
-          );
-        });
-      const attached = source.snapshots?.attach(
-        digest,
-        mapped,
-        source.locate,
-        logFields,
-        demand,
-      );
-      // A snapshot that is still being taken is attached only to a module that is in the store.
-      if (parts.awaitsSnapshots && source.locate !== null) await attached;
       if (job.signal?.aborted) {
         mapped.dispose();
         return null;
@@ -121,6 +73,13 @@ export function createArtifactLoader(
 
       const usage = usageOf(artifact, mapped, demand);
       const lease = store.add(key, mapped, null, usage);
+      parts.snapshots?.register(mapped, {
+        digest,
+        name: artifact.digest,
+        compile,
+      });
+      const attached = job.snapshots?.attach(mapped, job);
+      if (parts.awaitsSnapshots) await attached;
       // Waiting callers take their leases in this event-loop turn. Without this temporary lease, a
       // store full of leased modules would evict the module first, and the callers would reload it
       // forever.
@@ -144,21 +103,16 @@ export function createArtifactLoader(
       progress.key = digest;
       const usage = usageOf(ref, module, demand);
       const lease = store.add(digest, module, ref.signedBy, usage);
-      const attach = () => precompiled.attachSnapshot(ref, module, snapshot);
-      const ready = snapshots === null ? Promise.resolve() : attach();
-      if (snapshots === null && parts.snapshots !== null)
-        deferredSnapshots.set(module, () => void attach());
+      const download =
+        snapshot === null
+          ? undefined
+          : () => precompiled.downloadSnapshot(snapshot, digest);
+      parts.snapshots?.register(module, { digest, name: ref.digest, download });
+      const ready = snapshots?.attach(module, job) ?? Promise.resolve();
       void ready.then(() => {
         lease.release();
       });
       return true;
-    },
-
-    attachDeferredSnapshot(module, found, scope) {
-      const attach = deferredSnapshots.get(module);
-      if (attach === undefined) return;
-      deferredSnapshots.delete(module);
-      attach(found, scope);
     },
   };
 }

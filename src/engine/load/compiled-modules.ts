@@ -31,7 +31,7 @@ import type { StoredLease } from "./module-store.js";
 import { withPrecompiledCode } from "./precompiled-race.js";
 import { createUpgrades } from "./upgrades.js";
 
-/** How long a permanent failure is cached. */
+/** How long a failure is cached, unless it is transient. */
 const FAILURE_TTL_MS = 600_000;
 /** How often a module that cannot be compiled is searched for newly published precompiled code. */
 const CODE_SEARCH_INTERVAL_MS = 30_000;
@@ -74,7 +74,7 @@ interface Flight {
 
 /**
  * Tries memory, the disk cache, precompiled code and a local compile, in that order. Concurrent
- * loads of one digest are merged (single-flight), and permanent failures are cached.
+ * loads of one digest are merged (single-flight), and only transient failures are not cached.
  */
 export function createCompiledModules(
   parts: CompiledModulesParts,
@@ -102,8 +102,7 @@ export function createCompiledModules(
       metrics.compiledLookedUp(inMemory === null ? "miss" : "hit");
       if (inMemory !== null) scope.observer?.loaded("memory");
       const lease = inMemory ?? (await joinFlight(module, scope, maySnapshot));
-      if (maySnapshot)
-        loader.attachDeferredSnapshot(lease.module, module, scope);
+      if (maySnapshot) void parts.snapshots?.attach(lease.module, scope);
       return lease;
     },
     upgradeOf(module, scope) {
@@ -214,7 +213,11 @@ export function createCompiledModules(
       .then((failure) => {
         flights.delete(digest);
         if (failure === null) failures.delete(progress.key);
-        else if (failure.kind === "unloadable" && failure.permanent && !known)
+        else if (
+          failure.kind === "unloadable" &&
+          failure.cause !== "transient" &&
+          !known
+        )
           failures.set(progress.key, {
             failure,
             searchedAtMs: clock.monotonicMs(),

@@ -1,9 +1,5 @@
 import type { Digest } from "../../common/ports.js";
-import {
-  type ArtifactLoader,
-  NO_SNAPSHOT,
-  type SnapshotSource,
-} from "./artifact-loader.js";
+import type { ArtifactLoader } from "./artifact-loader.js";
 import {
   type ArtifactBuilder,
   baselineRef,
@@ -38,17 +34,16 @@ export function withDiskCache(
   const { precompiled = null, incremental = null, baselineOnDisk } = parts;
 
   return async (job) => {
-    const { module, digest, race, logFields, snapshots } = job;
+    const { module, digest, logFields } = job;
     await upgrades.expedite(digest);
     let missKind: "miss" | "stale" = "miss";
     /** Resolves to `undefined` if none of the artifacts is usable. */
     const loadFirst = async (
       refs: readonly ArtifactRef[],
-      source: SnapshotSource,
       key: Digest = digest,
     ): Promise<LoadFailure | null | undefined> => {
       for (const ref of refs) {
-        const result = await loader.load(ref, key, job, source);
+        const result = await loader.load(ref, key, job);
         if (result?.kind !== "unusable") {
           job.progress.key = key;
           metrics.artifactLookedUp("hit");
@@ -67,13 +62,12 @@ export function withDiskCache(
     const shared = artifacts
       .pathsOf(digest)
       .map((filePath) => ({ filePath, digest }));
-    const locate = () => race.run();
-    const fromShared = await loadFirst(shared, { snapshots, locate });
+    const fromShared = await loadFirst(shared);
     if (fromShared !== undefined) return fromShared;
 
     const scoped =
       incremental === null ? [] : shared.map((ref) => scopedRef(ref, module));
-    const fromScoped = await loadFirst(scoped, NO_SNAPSHOT, scopedKey(module));
+    const fromScoped = await loadFirst(scoped, scopedKey(module));
     if (fromScoped !== undefined) return fromScoped;
 
     for (const ref of precompiled?.refsOf(digest) ?? []) {
@@ -87,10 +81,10 @@ export function withDiskCache(
 
     if (baselineOnDisk !== null && module.repository === undefined) {
       let baseline = shared.map(baselineRef);
-      let result = await loadFirst(baseline, NO_SNAPSHOT);
+      let result = await loadFirst(baseline);
       if (result === undefined) {
         baseline = scoped.map(baselineRef);
-        result = await loadFirst(baseline, NO_SNAPSHOT, scopedKey(module));
+        result = await loadFirst(baseline, scopedKey(module));
       }
       if (result === null && baselineOnDisk === "improved")
         upgradeAndDiscard(job, baseline);

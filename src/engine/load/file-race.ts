@@ -52,6 +52,7 @@ export function createFileRace(): FileRace {
     run: () =>
       new Promise((resolve) => {
         end = resolve;
+        failures.clear();
         for (const module of joined) download(module);
       }),
     isDeliveredBy: (repository) => delivered.has(repository),

@@ -2,6 +2,7 @@ import type { ModuleHandle } from "../../common/ports.js";
 import type { CompileFailure } from "../compile/compiler-process.js";
 import { EngineError, type EngineErrorCode } from "../error.js";
 import { nativeError } from "../native.js";
+import { COMPILE_FAILURE_CAUSES, type FailureCause } from "../retry.js";
 
 /**
  * A failed load. It omits the module's name, because callers may reference one digest by different
@@ -22,7 +23,7 @@ export interface ModuleFailure {
   readonly reason: string;
   /** Details that can differ between calls. Logged only. */
   readonly detail: string | undefined;
-  readonly permanent: boolean;
+  readonly cause: FailureCause;
   /** See {@link CompileFailure}. */
   readonly isOnlyForTenants?: boolean | undefined;
 }
@@ -32,15 +33,16 @@ export function transientFailure(
   reason: string,
   detail?: string,
 ): ModuleFailure {
-  return { kind: "unloadable", code, reason, detail, permanent: false };
+  return moduleFailure("transient", code, reason, detail);
 }
 
-export function permanentFailure(
+export function moduleFailure(
+  cause: FailureCause,
   code: EngineErrorCode,
   reason: string,
   detail?: string,
 ): ModuleFailure {
-  return { kind: "unloadable", code, reason, detail, permanent: true };
+  return { kind: "unloadable", code, reason, detail, cause };
 }
 
 /**
@@ -58,11 +60,13 @@ export function unexpectedFailure(thrown: unknown): ModuleFailure {
 
 /** Converts a failed check to a load failure. */
 export function checkError(failure: CompileFailure): ModuleFailure {
+  const cause = COMPILE_FAILURE_CAUSES[failure.kind];
   switch (failure.kind) {
     case "refused":
-      return permanentFailure("module-invalid", failure.text);
+      return moduleFailure(cause, "module-invalid", failure.text);
     case "exhausted":
-      return permanentFailure(
+      return moduleFailure(
+        cause,
         "module-invalid",
         `it could not be checked: ${failure.text}`,
         failure.detail,
@@ -78,16 +82,19 @@ export function checkError(failure: CompileFailure): ModuleFailure {
 
 /** Converts a failed compile to a load failure. */
 export function compileError(failure: CompileFailure): ModuleFailure {
+  const cause = COMPILE_FAILURE_CAUSES[failure.kind];
   switch (failure.kind) {
     case "refused":
-      return permanentFailure(
+      return moduleFailure(
+        cause,
         "module-invalid",
         `the compiler refused it: ${failure.text}`,
       );
     case "exhausted":
     case "over-budget":
       return {
-        ...permanentFailure(
+        ...moduleFailure(
+          cause,
           "compile-failed",
           `it could not be compiled: ${failure.text}`,
           failure.detail,
@@ -95,11 +102,16 @@ export function compileError(failure: CompileFailure): ModuleFailure {
         isOnlyForTenants: failure.isOnlyForTenants,
       };
     case "changed":
-      return transientFailure("module-changed", failure.text, failure.detail);
+      return moduleFailure(
+        cause,
+        "module-changed",
+        failure.text,
+        failure.detail,
+      );
     case "io":
     case "unwritable":
     case "unavailable":
-      return transientFailure("load-failed", failure.text, failure.detail);
+      return moduleFailure(cause, "load-failed", failure.text, failure.detail);
   }
 }
 

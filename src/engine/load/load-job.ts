@@ -72,6 +72,8 @@ export interface LoadJob {
   readonly snapshots: Snapshots | null;
   /** Whether the job replaces baseline code that is already in memory. */
   readonly isUpgrade: boolean;
+  /** Whether an earlier attempt of the upgrade has failed. */
+  readonly isRetry?: boolean;
   /** Set if the job only looks for precompiled code, because the compile has failed before. */
   readonly knownFailure?: LoadFailure | undefined;
   /** Set for an upgrade; see `CompileExtras`. */

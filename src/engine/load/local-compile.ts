@@ -1,10 +1,6 @@
 import type { Digest, ModuleFile, ModuleHandle } from "../../common/ports.js";
 import { isRepositoryPrefix } from "../../util/formats/repository-prefix.js";
-import {
-  type ArtifactLoader,
-  NO_SNAPSHOT,
-  type UnusableArtifact,
-} from "./artifact-loader.js";
+import type { ArtifactLoader, UnusableArtifact } from "./artifact-loader.js";
 import type {
   ArtifactBuilder,
   BuildOptions,
@@ -18,7 +14,7 @@ import {
   compileError,
   transientFailure,
   type LoadFailure,
-  permanentFailure,
+  moduleFailure,
 } from "./load-failure.js";
 import {
   type CompiledModulesParts,
@@ -26,6 +22,7 @@ import {
   type LoadStage,
   scopedKey,
 } from "./load-job.js";
+import { LOAD_ERROR_CAUSES } from "../retry.js";
 import type { Upgrades } from "./upgrades.js";
 
 /** Limits recompiles when another process replaces the artifact before this process loads it. */
@@ -55,7 +52,10 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     const checked = await compiler.check(module, job.demand);
     if (checked.kind !== "done") return checkError(checked);
     const optimize: LoadStage = async (next) => {
-      const failure = await loadOptimized(module, checked, next);
+      // The file may have been evicted or moved before a retry.
+      const file = next.isRetry ? await race.run() : module;
+      if (file === null) return { kind: "unfetched" };
+      const failure = await loadOptimized(file, checked, next);
       if (!next.signal?.aborted) return failure;
       next.progress.key = next.digest;
       return null;
@@ -139,7 +139,7 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     });
     if (built.kind !== "made") return built;
     const { artifact, key } = built;
-    const loaded = await loader.load(artifact, key, job, NO_SNAPSHOT);
+    const loaded = await loader.load(artifact, key, job);
     // Not awaited: the upgrade must be pending before a call leases this code.
     if (!isKept) void builder.discard(artifact.filePath);
     return loaded;
@@ -152,31 +152,34 @@ export function createLocalCompile(parts: LocalCompileParts): LoadStage {
     job: LoadJob,
   ): Promise<LoadFailure | null> {
     const { moduleKind, fromGo = false } = checked;
-    const { logFields, snapshots, demand } = job;
-    const onSnapshot = snapshots?.snapshotHandlerFor(
-      module,
-      moduleKind,
-      fromGo,
-      logFields,
-      demand,
-    );
+    const snapshots =
+      fromGo && moduleKind !== "component" ? job.snapshots : null;
     for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
-      const built = await compile(module, checked, job, { onSnapshot });
-      if (built.kind !== "made") return built;
-      const loaded = await loader.load(built.artifact, built.key, job, {
-        // The snapshot may reach the disk before the module is in memory.
-        snapshots: onSnapshot === undefined ? null : snapshots,
-        locate: null,
+      const snapshot = snapshots?.expectFromCompile(
+        job.digest,
+        moduleKind,
+        job,
+      );
+      const built = await compile(module, checked, job, {
+        onSnapshot: snapshot?.onSnapshot,
       });
+      if (built.kind !== "made") return built;
+      const loaded = await loader.load(
+        built.artifact,
+        built.key,
+        job,
+        snapshot,
+      );
       if (loaded?.kind !== "unusable") return loaded;
       switch (loaded.code) {
         // A process with another artifact key may have replaced the file before it was loaded.
         case "absent":
         case "stale":
           continue;
-        // A recompile would fail the same way, and can take a minute.
+        // A recompile will probably fail the same way, and can take a minute.
         case "unmappable":
-          return permanentFailure(
+          return moduleFailure(
+            LOAD_ERROR_CAUSES[loaded.code],
             "load-failed",
             "its compiled code cannot be mapped into memory",
             loaded.reason,

@@ -1,6 +1,7 @@
 import { lastingDemand } from "../../common/demand.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
-import { unexpectedFailure } from "./load-failure.js";
+import { Backoff } from "../retry.js";
+import { transientFailure, unexpectedFailure } from "./load-failure.js";
 import type { LoadJob, LoadStage } from "./load-job.js";
 import type { ModuleStore } from "./module-store.js";
 
@@ -9,8 +10,7 @@ import type { ModuleStore } from "./module-store.js";
  * takes its turn anyway, so that a tenant's stream of new modules cannot starve them.
  */
 const MAX_YIELD_MS = 300_000;
-const INITIAL_BACKOFF_MS = 60_000;
-const MAX_BACKOFF_MS = 3_600_000;
+const UNFETCHED = transientFailure("load-failed", "it could not be downloaded");
 
 /** Background jobs that replace a module's baseline code with optimized code. */
 export interface Upgrades {
@@ -37,16 +37,16 @@ export function createUpgrades(
   function start(
     job: LoadJob,
     optimize: LoadStage,
-    backoffMs = INITIAL_BACKOFF_MS,
+    backoff = new Backoff(clock),
   ): void {
     if (pending.size === 0) progressAtMs = clock.monotonicMs();
-    pending.set(job.digest, upgrade(job, optimize, backoffMs));
+    pending.set(job.digest, upgrade(job, optimize, backoff));
   }
 
   async function upgrade(
     job: LoadJob,
     optimize: LoadStage,
-    backoffMs: number,
+    backoff: Backoff,
   ): Promise<boolean> {
     const { digest, logFields } = job;
     const baselineKey = job.progress.key;
@@ -65,18 +65,21 @@ export function createUpgrades(
     progressAtMs = clock.monotonicMs();
     if (failure === null && progress.key !== baselineKey)
       store.dropWhere((_module, key) => key === baselineKey);
-    if (failure?.kind !== "unloadable") return failure === null;
+    if (failure === null) return true;
 
-    const { code, detail, permanent, reason } = failure;
+    const { cause, detail, reason } =
+      failure.kind === "unfetched" ? UNFETCHED : failure;
     logger.warn(
       { ...logFields, digest, reason, detail },
       "optimized compile failed; keeping baseline code",
     );
-    if (!permanent && code !== "module-changed")
+    backoff.recordFailure(cause);
+    const delayMs = backoff.remainingMs(job.demand.tenant);
+    if (delayMs < Infinity)
       setTimeout(() => {
         if (store.has(baselineKey) && !pending.has(digest))
-          start(job, optimize, Math.min(2 * backoffMs, MAX_BACKOFF_MS));
-      }, backoffMs).unref();
+          start({ ...job, isRetry: true }, optimize, backoff);
+      }, delayMs).unref();
     return false;
   }
 

@@ -124,7 +124,7 @@ async function perform(job: ArtifactJob): Promise<ArtifactResult> {
     const lease = await loader.load(found, scope);
     return { abi: lease.module.abi, warnings };
   } finally {
-    artifacts.close();
+    await artifacts.close();
     native.close();
   }
 }

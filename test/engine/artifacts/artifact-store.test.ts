@@ -286,7 +286,7 @@ describe("engine/artifacts/artifact-store paths", () => {
       `sha256-${digestOf(1).slice("sha256:".length)}`,
     );
     expect(store.pathsOf(digestOf(1))).toEqual([path]);
-    expect(store.pathBeside(store.temporaryPath(), digestOf(1))).toBe(path);
+    expect(store.finalPath(store.temporaryPath(), digestOf(1))).toBe(path);
   });
 
   it("gives each compile a unique temporary path in the artifact directory", () => {
@@ -340,19 +340,6 @@ describe("engine/artifacts/artifact-store fallback", () => {
     store.close();
   });
 
-  it("removes the fallback directory on close, but not the cache", () => {
-    const { store } = open();
-    store.fallBack("no space left on device");
-    const [inFallback = "", inCache = ""] = store.pathsOf(digestOf(1));
-    for (const path of [inFallback, inCache]) writeFileSync(path, "artifact");
-
-    store.close();
-    store.close();
-
-    expect(existsSync(dirname(inFallback))).toBe(false);
-    expect(existsSync(inCache)).toBe(true);
-  });
-
   it("keeps the cache on close when there was no fallback", () => {
     const { store } = open();
     const [path = ""] = store.pathsOf(digestOf(1));
@@ -361,29 +348,6 @@ describe("engine/artifacts/artifact-store fallback", () => {
     store.close();
 
     expect(existsSync(path)).toBe(true);
-  });
-
-  it("adopts the compiler's spare directory as the fallback and removes it on close", async () => {
-    const { store, lines } = open();
-    const [used, unused] = [store.sparePath(), store.sparePath()];
-    for (const path of [used, unused]) {
-      expect(dirname(dirname(path))).toBe(tmpdir());
-      mkdirSync(dirname(path), { mode: 0o700 });
-      writeFileSync(path, "artifact");
-    }
-
-    store.fallBack("no space left on device", used);
-    for (const path of [used, unused]) await store.discard(path);
-
-    expect(store.directory).toBe(dirname(used));
-    expect(lines).toMatchObject([
-      { level: "warn", fields: { directory, fallback: dirname(used) } },
-    ]);
-    expect(existsSync(used)).toBe(false);
-    expect(existsSync(dirname(used))).toBe(true);
-    expect(existsSync(dirname(unused))).toBe(false);
-    store.close();
-    expect(existsSync(dirname(used))).toBe(false);
   });
 
   it("throws when the fallback directory cannot be created either", () => {

@@ -1,15 +1,7 @@
 import { readFile } from "node:fs/promises";
 import { join } from "node:path";
 
-import {
-  afterAll,
-  afterEach,
-  beforeAll,
-  describe,
-  expect,
-  it,
-  vi,
-} from "vitest";
+import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest";
 
 import { noMetrics } from "../../../src/runtime/noop.js";
 import type { ModuleLease } from "../../../src/engine/index.js";
@@ -251,10 +243,9 @@ describe.skipIf(missingTool("go"))(
         "requests random bytes",
       ],
       ["dies", "it does not start (trap", "traps"],
-      ["spins", "it does not start (timeout", "times out"],
       ["swells", "it does not start (memory", "exceeds the memory limit"],
     ])(
-      "takes no snapshot, logs the reason and does not retry when initialization $2",
+      "takes no snapshot, logs the reason and does not recompile when initialization $2",
       async (behaviour, reason) => {
         const artifactKey = Buffer.alloc(32, 7);
         const cacheDir = join(dir, `cache-${behaviour}`);
@@ -262,7 +253,7 @@ describe.skipIf(missingTool("go"))(
         const engine = await start({
           artifactKey,
           cacheDir,
-          timeoutLimitMs: behaviour === "spins" ? 1_000 : 60_000,
+          timeoutLimitMs: 60_000,
           metrics: {
             ...noMetrics,
             snapshotEnded: (outcome) => outcomes.push(outcome),
@@ -285,10 +276,7 @@ describe.skipIf(missingTool("go"))(
         );
         const later = await start({ artifactKey, cacheDir });
         await later.load(module);
-        await vi.waitFor(() => {
-          const logged = later.lines.map(({ message }) => message);
-          expect(logged).toContain("running without a snapshot");
-        });
+        await snapshotEnded(later, "no snapshot");
         expect(later.compiles()).toBe(0);
       },
     );
@@ -359,6 +347,7 @@ describe.skipIf(missingTool("go"))(
       const upgraded = await start({ cacheDir, artifactKey });
       await upgraded.call(module);
       await snapshotEnded(upgraded, "snapshot taken");
+      expect(upgraded.compiles()).toBe(0);
       await upgraded.close();
       const later = await start({ cacheDir, artifactKey });
       const lease = await later.load(module);

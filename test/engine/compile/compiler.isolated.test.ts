@@ -261,7 +261,7 @@ describe("engine/compile/compiler jobs", () => {
   ])(
     "limits CPU and address space of a $name by the module's size",
     async ({ start, task }) => {
-      useFakeCompiler('printf %s "$1" > "${0%/*}/job"');
+      useFakeCompiler('printf %s "$1" > "${0%/*}/job"; kill -XCPU $$');
       const { compiler } = open({
         stackLimitBytes: 12345,
         memoryLimitBytes: 54321,
@@ -285,6 +285,24 @@ describe("engine/compile/compiler jobs", () => {
         cpuLimitSeconds: 20 + 15 * 77,
         addressSpaceBytes: 320 * MiB + 24 * 77 * MiB,
       });
+    },
+  );
+
+  it.skipIf(availableParallelism() < 2)(
+    "gives a tenant one CPU limit for both attempts, and later starts with one thread",
+    async () => {
+      useFakeCompiler('echo "$1" >> "${0%/*}/jobs"');
+      const { compiler } = open();
+      const extras = { demand: new RequestDemand("a") };
+
+      await compiler.compile(moduleOfSize("m", 1), "core", artifact(), extras);
+      await compiler.compile(moduleOfSize("m", 1), "core", artifact(), extras);
+
+      const jobs = readFileSync(join(dir, "jobs"), "utf8").trim().split("\n");
+      const [first, second, ...later] = jobs.map((job) => JSON.parse(job));
+      expect(second.threads).toBe(1);
+      expect(second.cpuLimitSeconds).toBeLessThan(first.cpuLimitSeconds);
+      expect(later).toEqual([{ ...first, threads: 1 }]);
     },
   );
 
@@ -619,19 +637,23 @@ describe("engine/compile/compiler tenants", () => {
 
   it("takes a postponed snapshot only when no compile is waiting", async () => {
     useFakeCompiler(scriptThatWaits());
+    // A snapshot job asks for memory when it leaves the queue.
+    const borrowMemory = vi.fn(() => new Promise(() => undefined));
     const { compiler } = open({ preemptsSnapshots: true });
     void start(compiler, "first", "a");
-    void start(compiler, "snapshot", "b", {
-      onSnapshot: vi.fn(),
-      isForSnapshot: true,
+    void compiler.snapshot({
+      artifact: { kind: "core", sizeBytes: 1 },
+      stepEnv: [],
+      demand: new RequestDemand("b"),
+      borrowMemory,
     });
     void start(compiler, "second", "a");
 
     await finish("first");
     await until(() => hasStarted(artifact("second")));
-    expect(hasStarted(artifact("snapshot"))).toBe(false);
+    expect(borrowMemory).not.toHaveBeenCalled();
     await finish("second");
 
-    await until(() => hasStarted(artifact("snapshot")));
+    await until(() => borrowMemory.mock.calls.length > 0);
   });
 });

@@ -37,6 +37,18 @@ it("compiles a huge function for the platform, even after it has failed for a te
   expect(await load(scope())).toMatchObject({ abi: 1 });
 });
 
+it.each([
+  ["the platform", scope()],
+  ["a tenant", tenantScope("team-a")],
+])(
+  "compiles functions that fit into memory only one at a time, for %s",
+  async (_name, caller) => {
+    const load = await loaderFor(hugeInitializer(6_000, 2), 96);
+
+    expect(await load(caller)).toMatchObject({ abi: 1 });
+  },
+);
+
 it("keeps the memory budget, and names the function and the setting", async () => {
   const load = await loaderFor(MODULE, 128);
 

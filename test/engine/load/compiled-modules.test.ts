@@ -94,10 +94,8 @@ function setUp(
     written.add(path);
     return Promise.resolve(null);
   });
-  const fallBack = vi.fn<ArtifactStore["fallBack"]>((_reason, sparePath) => {
-    directories.unshift(
-      sparePath === undefined ? "/fallback" : dirname(sparePath),
-    );
+  const fallBack = vi.fn<ArtifactStore["fallBack"]>(() => {
+    directories.unshift("/fallback");
   });
   const discard = vi.fn<ArtifactStore["discard"]>((path) => {
     written.delete(path);
@@ -109,7 +107,9 @@ function setUp(
       return directories[0] ?? "";
     },
     pathsOf: (digest) => directories.map((place) => `${place}/${digest}`),
-    pathBeside: (path, digest) => `${dirname(path)}/${digest}`,
+    finalPath: (path, digest) =>
+      `${dirname(path).replace("spare", "fallback")}/${digest}`,
+    added: () => Promise.resolve(),
     temporaryPath: () => `${directories[0] ?? ""}/tmp-${temporaries++}`,
     sparePath: () => "/spare/tmp",
     discard,
@@ -197,7 +197,7 @@ async function failure(loader: CompiledModules, module = m1) {
 describe("engine/load/compiled-modules tiers", () => {
   it("stores a module before its compile's snapshot can arrive", async () => {
     const attach = vi.fn(() => new Promise(() => undefined));
-    const snapshots = { snapshotHandlerFor: () => () => undefined, attach };
+    const snapshots = { register: () => undefined, attach };
 
     void setUp(0, { snapshots }).loader.load(m1, scope(), true);
 
@@ -1037,7 +1037,7 @@ describe("engine/load/compiled-modules fallback directory", () => {
 
     expect(lease.module.abi).toBe(1);
     expect(parts.calls().compiles).toBe(1);
-    expect([...parts.sealed.keys()]).toEqual([`/spare/${m1.digest}`]);
+    expect([...parts.sealed.keys()]).toEqual([`/fallback/${m1.digest}`]);
   });
 
   it("still finds artifacts written before the fallback", async () => {

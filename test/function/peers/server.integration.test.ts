@@ -86,7 +86,7 @@ describe("peers: --peer-address", () => {
     const { files } = JSON.parse(
       String((await send(replica, "/v1/code/")).body),
     );
-    expect(files.map(({ name }) => name)).toEqual([file, `${file}.snapshot`]);
+    expect(files.map(({ name }) => name)).toEqual([file]);
     expect(readdirSync(replica.codeDir)).toEqual(before);
   });
 
