@@ -204,7 +204,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
     isStopping = true;
     isReady = false;
     const startedMs = clock.monotonicMs();
-    await server.drain(drainMs);
+    await Promise.all([server.drain(drainMs), peers?.drain(peerDrainMs)]);
     const remainingMs = drainMs - (clock.monotonicMs() - startedMs);
     await withShutdownTimeout(Math.max(remainingMs, closeMs), async () => {
       await peers?.close();
@@ -235,6 +235,8 @@ async function withShutdownTimeout(
 
 /** Kubernetes sends SIGKILL 30 s after SIGTERM. */
 const drainMs = 25_000;
+/** A replacement may still be copying. The last sweep of a large cache needs the rest of the time. */
+const peerDrainMs = 20_000;
 /** Minimum time for the rest of the shutdown, even if draining used up `drainMs`. */
 const closeMs = 1_000;
 

@@ -1,5 +1,13 @@
-/**
- * File name suffix of incremental compilation caches. The engine writes these files; the sweeper
- * evicts them first.
- */
+/** The file names of incremental compilation caches, which the engine writes and the sweeper evicts. */
+import { createHash } from "node:crypto";
+
+import type { ModuleHandle } from "./ports.js";
+
 export const INCREMENTAL_SUFFIX = ".incremental";
+
+/** Identifies the modules of one repository, or all local files. It takes the place of a digest. */
+export function scopeId({
+  repository = "",
+}: Pick<ModuleHandle, "repository">): string {
+  return createHash("sha256").update(repository).digest("hex");
+}

@@ -50,16 +50,18 @@ export type { Trust } from "./signatures/evidence.js";
 export { watchTrust, readTrust, type TrustFiles } from "./signatures/trust.js";
 export type { DigestUse } from "./cache/use-log.js";
 export {
-  KEEP_MS,
   startSweeper,
   sweepOnce,
   type Sweeper,
   type SweeperOptions,
 } from "./store/sweeper.js";
+export { digestOfBlob, type DownloadCache } from "./store/download-cache.js";
+export { responseTimeOf } from "./store/record-file.js";
 export {
-  digestOfBlob,
-  type DownloadCache,
-  openDownloadCache,
-} from "./store/download-cache.js";
+  KEEP_MS,
+  RECORD_KEEP_MS,
+  recordsToKeep,
+  type StoredRecord,
+} from "./store/retention.js";
 export { createCircuits } from "./transport/circuit-breaker.js";
 export { createCacheQuota } from "./store/cache-quota.js";

@@ -45,11 +45,16 @@ import { createPathSource } from "./sources/path/path.js";
 import type { SchemeOptions } from "./reference/registry-scheme.js";
 import { createSourceParsers } from "./reference/source-parsers.js";
 import { createAccessStore } from "./store/access-store.js";
-import { createBlobStore, type BlobStore } from "./store/blob-store.js";
+import { createBlobStore } from "./store/blob-store.js";
 import {
   withoutStoredAccess,
   withoutStoredSignatures,
 } from "./store/bypass.js";
+import {
+  createDownloadCache,
+  type DownloadCache,
+} from "./store/download-cache.js";
+import { createManifestStore } from "./store/manifest-store.js";
 import { createFileDigests } from "./store/file-digests.js";
 import {
   createSignatureStore,
@@ -148,12 +153,12 @@ export interface Loader {
     context: PullContext,
     scope: RequestScope,
   ): Promise<ResolvedModule>;
-  /** The digests of all content used since `atMs` on the monotonic clock. */
-  usedSince(atMs: number): Iterable<Digest>;
-  /** Like {@link usedSince}, with one entry per digest and tenant. */
+  /** Each tenant's last use of each digest, since `atMs` on the monotonic clock. */
   usesSince(atMs: number): Iterable<DigestUse>;
   /** The directories that currently contain blobs and OCI manifests. */
   directories(): readonly SweptDirectory[];
+  /** @throws LoaderError cache-unwritable */
+  downloadCache(): DownloadCache;
   close(): Promise<void>;
 }
 
@@ -176,14 +181,12 @@ export function createLoader(
   } = parts;
   const used = createUseLog(clock);
   const blobStore = createBlobStore(
-    { cacheDir, kind: "blobs", onStale: () => metrics.blobLookedUp("stale") },
+    { cacheDir, onStale: () => metrics.blobLookedUp("stale") },
     clock,
     logger,
   );
-  const manifestStore = createBlobStore(
-    { cacheDir, kind: "manifests", onStored: (bytes) => quota?.wrote(bytes) },
-    clock,
-    logger,
+  const manifestStore = createManifestStore(cacheDir, clock, logger, (bytes) =>
+    quota?.wrote(bytes),
   );
   const credentialFiles = credentialFileLocations(options).map(
     (at) => at.filePath,
@@ -200,10 +203,10 @@ export function createLoader(
     parts.circuits,
   );
   const accessStore = createAccessStore(cacheDir, clock, logger, fileDigestKey);
-  const openSignatureStore = (): SignatureStore => {
-    const store = createSignatureStore(cacheDir, clock, logger);
-    return options.bypassesCache ? withoutStoredSignatures(store) : store;
-  };
+  const pointers = createPointerStore(cacheDir, clock, logger);
+  let signatureStore: SignatureStore | undefined;
+  const openSignatureStore = (): SignatureStore =>
+    (signatureStore ??= createSignatureStore(cacheDir, clock, logger));
   const proofs = createAccessProofs(
     options.bypassesCache ? withoutStoredAccess(accessStore) : accessStore,
     options.accessRecheckIntervalMs,
@@ -211,12 +214,7 @@ export function createLoader(
   );
   const downloads = createDownloads(quota, used, clock, metrics);
   const blobs = createBlobs(blobStore, downloads, clock, logger, metrics);
-  const manifests = createModuleManifestBlobs(
-    manifestStore,
-    timeouts,
-    clock,
-    logger,
-  );
+  const manifests = createModuleManifestBlobs(manifestStore, timeouts, clock);
 
   const registry = createRegistry(
     network.authorizer,
@@ -257,7 +255,9 @@ export function createLoader(
       createSignatures({
         trust,
         registry,
-        store: openSignatureStore(),
+        store: options.bypassesCache
+          ? withoutStoredSignatures(openSignatureStore())
+          : openSignatureStore(),
         clock,
         logger,
       }),
@@ -272,7 +272,7 @@ export function createLoader(
     images,
     packed,
     proofs,
-    pointers: createPointerStore(cacheDir, clock, logger),
+    pointers,
     timeouts,
     clock,
     logger,
@@ -317,6 +317,7 @@ export function createLoader(
     { path, manifestPath }: Extract<ModuleSource, { type: "Path" }>,
     scope: RequestScope,
   ): Promise<ResolvedModule> {
+    used.usedRepository("");
     const file =
       files.getCached(path) ??
       (await withDeadline(files.resolve(path, scope), scope, clock));
@@ -372,10 +373,12 @@ export function createLoader(
     scope: RequestScope,
   ): Promise<ResolvedModule> {
     const name = describeSource(source);
+    const { location } = source.type === "OCI" ? source.ref : source.url;
+    // Before the download, which may evict files.
+    used.usedRepository(location);
     const found = await withModulePrefix(name, () =>
       withDeadline(resolveRemote(source, context, scope), scope, clock),
     );
-    const { location } = source.type === "OCI" ? source.ref : source.url;
     return {
       ...found,
       module: { ...found.module, repository: location },
@@ -395,16 +398,30 @@ export function createLoader(
       used.used(found.module.digest, scope.demand?.tenant);
       return found;
     },
-    usedSince: (atMs) => used.since(atMs),
     usesSince: (atMs) => used.usesSince(atMs),
     directories: () => [
-      ...directoriesOf("blob", blobStore),
-      ...directoriesOf("manifest", manifestStore),
+      ...blobStore
+        .directories()
+        .map((directory) => ({ kind: "blob", directory })),
+      { kind: "manifest", directory: manifestStore.records.directory },
     ],
+    downloadCache: () =>
+      createDownloadCache(cacheDir, () => blobStore.directories(), {
+        access: accessStore.records,
+        refs: pointers.records,
+        signatures: openSignatureStore().records,
+        manifests: manifestStore.records,
+      }),
     async close() {
       await network.close();
       await blobStore.close();
-      await manifestStore.close();
+      for (const store of [
+        manifestStore,
+        accessStore,
+        pointers,
+        signatureStore,
+      ])
+        await store?.records.flush();
     },
   };
 }
@@ -459,11 +476,4 @@ function withDeadline<T>(
     });
     work.then(resolve, reject).finally(stopTimer);
   });
-}
-
-function directoriesOf(
-  kind: string,
-  store: BlobStore,
-): readonly SweptDirectory[] {
-  return store.directories().map((directory) => ({ kind, directory }));
 }

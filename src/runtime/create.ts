@@ -91,9 +91,13 @@ export async function createRuntime(
   const cacheUse = (alsoUsed: readonly Digest[] = []): CacheUse => ({
     compiledDir: started.engine?.compiledDir ?? null,
     directories: () => started.loader?.directories() ?? [],
-    usedSince: (atMs) => [
-      ...alsoUsed,
-      ...(started.loader?.usedSince(atMs) ?? []),
+    usesSince: (atMs) => [
+      ...alsoUsed.map((digest) => ({
+        digest,
+        tenant: null,
+        atMs: clock.monotonicMs(),
+      })),
+      ...(started.loader?.usesSince(atMs) ?? []),
     ],
   });
 
@@ -103,11 +107,7 @@ export async function createRuntime(
       ? null
       : createCacheQuota(
           maxCacheBytes,
-          () => ({
-            ...cacheUse(),
-            cacheDir,
-            usesSince: (atMs) => started.loader?.usesSince(atMs) ?? [],
-          }),
+          () => ({ ...cacheUse(), cacheDir }),
           clock,
           logger,
           metrics,

@@ -28,7 +28,7 @@ export interface UserCache {
 /** The cache's directories, and the entries that this process used. */
 export type CacheUse = Pick<
   SweeperOptions,
-  "compiledDir" | "directories" | "usedSince"
+  "compiledDir" | "directories" | "usesSince"
 >;
 
 export interface CommandCache extends UserCache {

@@ -19,7 +19,8 @@ export interface CacheFile {
 
 /** Access to the files of one cache, for copying them between processes. */
 export interface CacheFiles {
-  list(): Promise<readonly CacheFile[]>;
+  /** @param digests lists only the files of these modules, which is faster than listing all */
+  list(digests?: ReadonlySet<Digest>): Promise<readonly CacheFile[]>;
   /** Null if the cache has no such file. */
   read(
     name: string,
@@ -48,14 +49,15 @@ export interface CacheLayout {
 export function createCacheFiles(layout: CacheLayout): CacheFiles {
   const { digestOf, directories, temporaryPath, verify } = layout;
   return {
-    async list() {
+    async list(digests) {
       const files: CacheFile[] = [];
       for (const directory of directories())
         for (const name of await readdir(directory).catch(() => [])) {
           const digest = digestOf(name);
-          if (digest === null) continue;
+          if (digest === null || digests?.has(digest) === false) continue;
           const stats = await lstat(join(directory, name)).catch(() => null);
-          if (stats?.isFile() !== true) continue;
+          // Earlier releases left an empty file for a failure.
+          if (stats?.isFile() !== true || stats.size === 0) continue;
           const { mtimeMs: modifiedAtMs, size: sizeBytes } = stats;
           files.push({ name, digest, sizeBytes, modifiedAtMs });
         }

@@ -114,7 +114,7 @@ export function fakeLoader(
         warning: null,
         readModuleManifest: () => Promise.resolve(manifest),
       }),
-    usedSince: () => [],
+    usesSince: () => [],
     directories: () => [],
     close: () => Promise.resolve(),
   };

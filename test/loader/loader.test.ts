@@ -5,6 +5,7 @@ import { LoaderError } from "../../src/loader/index.js";
 import type { ModuleSource } from "../../src/common/ports.js";
 import { createTestLoader, openScope } from "./loading.js";
 import { tempDir } from "../support/harness/workspace.js";
+import { sha256 } from "../support/digest.js";
 
 const NO_CONTEXT = { credentialOf: () => null, redirectPolicy: null };
 
@@ -33,7 +34,10 @@ describe("loader/loader", () => {
     expect(found.imageDigest).toBeNull();
     expect(found.warning).toBeNull();
     expect(await found.readModuleManifest(openScope())).toBeNull();
-    expect([...loader.usedSince(-Infinity)]).toEqual([digest]);
+    expect([...loader.usesSince(-Infinity)]).toMatchObject([
+      { digest },
+      { digest: sha256("") },
+    ]);
   });
 
   it("reads the module manifest of a Path source", async () => {

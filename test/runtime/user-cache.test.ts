@@ -15,7 +15,7 @@ import { tempDir } from "../support/harness/workspace.js";
 
 const GIB = 1024 ** 3;
 const MINUTE_MS = 60_000;
-const NOTHING = { directories: () => [], usedSince: () => [] };
+const NOTHING = { directories: () => [], usesSince: () => [] };
 
 function home(): string {
   const dir = tempDir();
@@ -45,7 +45,9 @@ describe("runtime/user-cache", () => {
     await cache.close({
       ...NOTHING,
       compiledDir,
-      usedSince: () => [`sha256:${"a".repeat(64)}`],
+      usesSince: () => [
+        { digest: `sha256:${"a".repeat(64)}`, atMs: realClock.monotonicMs() },
+      ],
     });
 
     expect(readdirSync(compiledDir)).toEqual([nameOf("a"), nameOf("d")]);

@@ -6,7 +6,6 @@ import {
   reportUnresolvedPeers,
   startPeerServer,
 } from "../../function/index.js";
-import { openDownloadCache } from "../../loader/index.js";
 import type { Runtime } from "../../runtime/create.js";
 import { readArtifactKey, type Settings } from "../../runtime/settings.js";
 import { systemLookup } from "../../util/dns.js";
@@ -15,11 +14,16 @@ import { systemLookup } from "../../util/dns.js";
 export interface Peers {
   /** The listen address of the peer server (`--peer-address`). */
   readonly address: string | undefined;
-  /** Copies the cache of the replicas in `--peers`, if that flag is set. Never rejects. */
+  /**
+   * Copies the cache of the replicas in `--peers`, if that flag is set. Resolves when the modules in
+   * use have been copied, and continues with the others. Never rejects.
+   */
   copy(): Promise<void>;
   /** Starts the check that the names in `--peers` resolve. Call it when the server is ready. */
   checkNames(): void;
-  /** Aborts the cache transfer from peers and stops listening. Never rejects. */
+  /** Aborts the copy from peers, and waits for the replicas that are copying from this one. */
+  drain(timeoutMs: number): Promise<void>;
+  /** Stops listening. Call it after `drain`. Never rejects. */
   close(): Promise<void>;
 }
 
@@ -49,7 +53,7 @@ export async function startPeers(
   const { clock, logger, quota } = runtime;
   const { artifactFiles: files, trustsCacheDir } = runtime.engine();
   const { peerAddress, peers, peerTimeoutMs: timeoutMs } = config;
-  const downloads = openDownloadCache(config.cacheDir);
+  const downloads = runtime.loader().downloadCache();
   const parts = { key, files, downloads, clock, logger };
   const server =
     peerAddress &&
@@ -63,25 +67,35 @@ export async function startPeers(
   const { signal } = closing;
   const discovery = { ...parts, peers, signal, metrics, lookup: systemLookup };
   let copying: Promise<void> | undefined;
+
+  async function copyInUse(): Promise<void> {
+    if (peers.length === 0) return;
+    if (trustsCacheDir) {
+      logger.warn(
+        {},
+        "--peers is ignored, because --trust-cache-dir would run copied code without verifying it",
+      );
+      return;
+    }
+    await new Promise<void>((onReady) => {
+      copying = copyFromPeers({ ...discovery, timeoutMs, quota, onReady });
+    });
+  }
+
   return {
     address: server?.address,
     async copy() {
-      if (peers.length === 0) return;
-      if (trustsCacheDir) {
-        logger.warn(
-          {},
-          "--peers is ignored, because --trust-cache-dir would run copied code without verifying it",
-        );
-        return;
-      }
-      copying = copyFromPeers({ ...discovery, timeoutMs, quota });
-      await copying;
+      await copyInUse();
+      void server?.findInherited();
     },
     checkNames() {
       reportUnresolvedPeers(discovery);
     },
-    async close() {
+    async drain(drainMs) {
       closing.abort();
+      await server?.drain(drainMs);
+    },
+    async close() {
       await copying;
       await server?.close();
     },

@@ -3,13 +3,13 @@
  * files that the compiler reads. The file format is in
  * `native/wasmtime-compile/src/incremental.rs`; decision 0014 has the reasoning.
  */
-import { createHash, createHmac, timingSafeEqual } from "node:crypto";
+import { createHmac, timingSafeEqual } from "node:crypto";
 import { lutimes, open, rename, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, ModuleHandle, Logger } from "../../common/ports.js";
-import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
+import { INCREMENTAL_SUFFIX, scopeId } from "../../common/cache-names.js";
 import { temporaryName } from "../../util/atomic-file.js";
 import { READ_NO_FOLLOW, WRITE_NO_FOLLOW } from "../../util/open-flags.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";
@@ -76,10 +76,6 @@ export function scopedRef(
 ): ArtifactRef {
   const id = scopeId(scope);
   return { filePath: `${filePath}.${id}`, digest: `${digest}.${id}` };
-}
-
-function scopeId({ repository = "" }: CompileScope): string {
-  return createHash("sha256").update(repository).digest("hex");
 }
 
 export function createIncrementalCache({

@@ -1,19 +1,24 @@
 import { once } from "node:events";
-import type { IncomingMessage } from "node:http";
+import type { ClientRequest, IncomingMessage } from "node:http";
 import { get, type RequestOptions } from "node:https";
 import { Writable } from "node:stream";
 import { pipeline } from "node:stream/promises";
 import type { ConnectionOptions } from "node:tls";
 
 import { errnoOf } from "../../common/errors.js";
-import { type PeerAddress, PSK_IDENTITY, TLS_OPTIONS } from "./protocol.js";
+import {
+  LEASE_PATH,
+  type PeerAddress,
+  PSK_IDENTITY,
+  RESPONSE_TIMEOUT_MS,
+  SCAN_TIMEOUT_MS,
+  type Selection,
+  SELECTION_HEADER,
+  TLS_OPTIONS,
+} from "./protocol.js";
 
-/**
- * Throughput check interval. In each interval, a response must finish or average at least 1 MiB per
- * second.
- */
-const WINDOW_MS = 5_000;
-const MIN_WINDOW_BYTES = 5 * 1024 * 1024;
+/** In each timeout interval, a response must finish or average at least 1 MiB per second. */
+const MIN_BYTES_PER_SECOND = 1024 * 1024;
 
 /** The peer did not respond, or sent too slowly. */
 export class PeerTimeout extends Error {}
@@ -22,23 +27,23 @@ export interface PeerRequest {
   readonly peer: PeerAddress;
   readonly key: Buffer;
   readonly path: string;
+  readonly selection?: Selection;
   readonly maxBytes: number;
   readonly signal: AbortSignal;
 }
 
-/**
- * Writes a peer's response to `destination`, and ends it.
- * @returns the number of bytes
- * @throws PeerTimeout; Error for every other failure
- */
-export async function download(
-  { key, maxBytes, path, peer, signal }: PeerRequest,
-  destination: NodeJS.WritableStream,
-): Promise<number> {
+function send({
+  key,
+  path,
+  peer,
+  selection,
+  signal,
+}: Omit<PeerRequest, "maxBytes">): ClientRequest {
   const options: RequestOptions & ConnectionOptions = {
     ...peer,
     ...TLS_OPTIONS,
     path,
+    headers: selection && { [SELECTION_HEADER]: selection },
     agent: false,
     signal,
     pskCallback: () => ({ psk: key, identity: PSK_IDENTITY }),
@@ -47,16 +52,36 @@ export async function download(
     rejectUnauthorized: true,
     checkServerIdentity: () => new Error("it presented a certificate"),
   };
-  const request = get(options);
-  // The awaits below report errors. This listener keeps a later error event from crashing the
-  // process.
-  request.on("error", () => undefined);
+  // Callers handle errors. This listener keeps a later error event from crashing the process.
+  return get(options).on("error", () => undefined);
+}
+
+/** Delays a peer's shutdown until `signal` is aborted. */
+export function holdLease(
+  target: Pick<PeerRequest, "key" | "peer" | "signal">,
+): void {
+  send({ ...target, path: LEASE_PATH });
+}
+
+/**
+ * Writes a peer's response to `destination`, and ends it.
+ * @returns the number of bytes
+ * @throws PeerTimeout; Error for every other failure
+ */
+export async function download(
+  { maxBytes, ...target }: PeerRequest,
+  destination: NodeJS.WritableStream,
+): Promise<number> {
+  const request = send(target);
+  const windowMs =
+    target.selection === "all" ? SCAN_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
+  const minWindowBytes = (MIN_BYTES_PER_SECOND * windowMs) / 1000;
   let [bytes, windowStartBytes] = [0, 0];
   const tooSlow = new AbortController();
   const watchdog = setInterval(() => {
-    if (bytes - windowStartBytes < MIN_WINDOW_BYTES) tooSlow.abort();
+    if (bytes - windowStartBytes < minWindowBytes) tooSlow.abort();
     windowStartBytes = bytes;
-  }, WINDOW_MS);
+  }, windowMs);
 
   async function* bounded(body: AsyncIterable<Buffer>): AsyncIterable<Buffer> {
     for await (const chunk of body) {
@@ -79,7 +104,7 @@ export async function download(
   } catch (cause) {
     if (tooSlow.signal.aborted)
       throw new PeerTimeout(
-        `it sent less than 1 MiB per second for ${WINDOW_MS / 1000} s`,
+        `it sent less than 1 MiB per second for ${windowMs / 1000} s`,
       );
     if (errnoOf(cause) === "EPROTO")
       throw new Error(

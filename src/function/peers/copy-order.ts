@@ -38,13 +38,10 @@ export function inCopyOrder(
     modules.set(file.digest, module);
   }
   const nowMs = clock.monotonicMs();
-  for (const { atMs, digest, tenant } of usesSince(nowMs - KEEP_MS)) {
+  for (const { atMs, digest, tenant } of usesSince(-Infinity)) {
     const module = modules.get(digest);
     if (module === undefined) continue;
-    // Prefer the usage log to file modification times, which a cache sweep updates for all modules
-    // in use together.
-    if (module.users.size === 0) module.ageMs = Infinity;
-    module.users.add(tenant);
+    if (nowMs - atMs <= KEEP_MS) module.users.add(tenant);
     module.ageMs = Math.min(module.ageMs, nowMs - atMs);
   }
   const oldestFirst = [...modules.values()].sort((a, b) => b.ageMs - a.ageMs);

@@ -12,8 +12,14 @@ import {
   parseIndex,
   type PeerAddress,
   type PeerIndex,
+  type Selection,
 } from "./protocol.js";
 
+/**
+ * Failures after which a peer is skipped. A few are tolerated, because a healthy peer may have
+ * evicted or replaced a file after listing it.
+ */
+export const MAX_FAILURES = 3;
 const DNS_TIMEOUT_MS = 2_000;
 const MAX_PEERS = 8;
 /** A new pod may have no connectivity until its NetworkPolicy is applied or its sidecar starts. */
@@ -111,7 +117,9 @@ async function contactPeers(
   const failures = resolved.flat().filter((one) => "thrown" in one);
   const addresses = resolved.flat().filter((one) => "host" in one);
   const indexes = await Promise.all(
-    addresses.slice(0, MAX_PEERS).map((address) => readIndex(address, options)),
+    addresses
+      .slice(0, MAX_PEERS)
+      .map((address) => readIndex(address, "in-use", options)),
   );
   return [...failures, ...indexes];
 }
@@ -135,13 +143,14 @@ async function resolve(
   }
 }
 
-async function readIndex(
+export async function readIndex(
   address: PeerAddress,
+  selection: Selection,
   { key, signal }: DiscoveryOptions,
 ): Promise<Peer | Unreachable> {
   try {
     const request = { key, signal, path: CODE_PATH, maxBytes: MAX_INDEX_BYTES };
-    const index = await downloadText({ ...request, peer: address });
+    const index = await downloadText({ ...request, peer: address, selection });
     return { ...parseIndex(index), address, failures: 0 };
   } catch (thrown) {
     return { address, thrown };

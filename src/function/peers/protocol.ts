@@ -3,7 +3,11 @@
  *
  * - `GET /v1/code/` returns the index.
  * - `GET /v1/code/<name>` and `GET /v1/blobs/<name>` return one of its files.
- * - `GET /v1/records` returns all small files of the download cache.
+ * - `GET /v1/records` returns the small files of the download cache.
+ * - `GET /v1/lease` never responds. While it is open, the peer delays its shutdown.
+ *
+ * The `selection` header limits the index and the records to the modules in use. Earlier releases
+ * neither send nor read it.
  */
 import { hkdfSync } from "node:crypto";
 
@@ -19,6 +23,8 @@ import {
 export const CODE_PATH = "/v1/code/";
 export const BLOB_PATH = "/v1/blobs/";
 export const RECORDS_PATH = "/v1/records";
+export const LEASE_PATH = "/v1/lease";
+export const SELECTION_HEADER = "selection";
 export const PSK_IDENTITY = "function-wasm";
 /** OpenSSL uses an external PSK only with SHA-256 cipher suites. */
 export const TLS_OPTIONS = {
@@ -34,6 +40,13 @@ export const MAX_RECORD_BYTES = 16 * 1024 * 1024;
 /** JSON and base64 less than double the size of a record. */
 export const MAX_RECORDS_RESPONSE_BYTES = 2 * MAX_RECORD_BYTES;
 
+/** How long a client waits for a response. Earlier releases wait no longer for any. */
+export const RESPONSE_TIMEOUT_MS = 5_000;
+/** How long it waits for the selection `all`, for which the peer scans its whole cache. */
+export const SCAN_TIMEOUT_MS = 20_000;
+
+export type Selection = "in-use" | "all";
+
 export interface PeerAddress {
   readonly host: string;
   readonly port: number;
@@ -47,6 +60,9 @@ export interface PeerIndex<File = IndexEntry> {
   readonly files: readonly File[];
   /** Downloaded modules and layers. Null for an earlier release, which serves no records either. */
   readonly blobs: readonly File[] | null;
+  readonly selection: Selection;
+  /** Whether the files, or the records in use, exceed the limits of the protocol. */
+  readonly isTruncated: boolean;
 }
 
 export interface IndexEntry {
@@ -107,6 +123,8 @@ export function parseIndex(text: string): PeerIndex<OfferedFile> {
     compatibilityHash,
     files: filesIn(member(index, "files"), digestOfArtifact),
     blobs: blobs === null ? null : filesIn(blobs, digestOfBlob),
+    selection: member(index, "selection") === "in-use" ? "in-use" : "all",
+    isTruncated: member(index, "isTruncated") === true,
   };
 }
 

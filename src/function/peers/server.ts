@@ -1,11 +1,10 @@
+import { once } from "node:events";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer } from "node:https";
 import { pipeline } from "node:stream/promises";
 
 import { errorText } from "../../common/errors.js";
-import type { Clock, Logger } from "../../common/ports.js";
-import type { ArtifactFiles } from "../../engine/index.js";
-import type { DigestUse, DownloadCache } from "../../loader/index.js";
+import type { Logger } from "../../common/ports.js";
 import type { CacheFiles } from "../../util/cache-files.js";
 import {
   HTTP_LIMITS,
@@ -13,27 +12,31 @@ import {
   listenBounded,
 } from "../server/bounded-http.js";
 import type { ListenAddress } from "../server/listen-address.js";
-import { inCopyOrder } from "./copy-order.js";
+import { createOffer, type Offer, type OfferParts } from "./offer.js";
 import {
   BLOB_PATH,
   CODE_PATH,
-  MAX_INDEX_FILES,
-  MAX_RECORD_BYTES,
-  type OfferedRecord,
-  type PeerIndex,
+  LEASE_PATH,
   RECORDS_PATH,
+  RESPONSE_TIMEOUT_MS,
+  SCAN_TIMEOUT_MS,
+  SELECTION_HEADER,
   TLS_OPTIONS,
 } from "./protocol.js";
 
-export interface PeerServerParts {
+export interface PeerServerParts extends OfferParts {
   /** The TLS pre-shared key, derived by `peerKey`. */
   readonly key: Buffer;
-  readonly files: ArtifactFiles;
-  readonly downloads: DownloadCache;
-  readonly usesSince: (atMs: number) => Iterable<DigestUse>;
-  readonly clock: Clock;
   readonly logger: Logger;
 }
+
+export interface PeerServer extends HttpListener, Pick<Offer, "findInherited"> {
+  /** Waits for the replicas that are copying from this one, for at most `timeoutMs`. */
+  drain(timeoutMs: number): Promise<void>;
+}
+
+/** Ends the lease of a replica that has vanished without closing its connection. */
+const MAX_LEASE_MS = 600_000;
 
 /**
  * Serves compiled code and downloads to replicas, read-only. It has no certificate, so the handshake
@@ -43,8 +46,10 @@ export interface PeerServerParts {
 export async function startPeerServer(
   address: ListenAddress,
   parts: PeerServerParts,
-): Promise<HttpListener> {
+): Promise<PeerServer> {
   const { key, logger } = parts;
+  const offer = createOffer(parts);
+  const leases = new Set<ServerResponse>();
   const server = createServer(
     {
       ...HTTP_LIMITS,
@@ -53,18 +58,34 @@ export async function startPeerServer(
       pskCallback: () => key,
     },
     (request, response) => {
-      respond(request, response, parts).catch((thrown: unknown) => {
+      if (request.url === LEASE_PATH) {
+        leases.add(response.setTimeout(MAX_LEASE_MS));
+        response.once("close", () => leases.delete(response));
+        return;
+      }
+      respond(request, response, offer, parts).catch((thrown: unknown) => {
         logger.debug({ reason: errorText(thrown) }, "cannot respond to a peer");
         response.destroy();
       });
     },
   );
-  return await listenBounded(server, address, "--peer-address", logger);
+  return {
+    ...(await listenBounded(server, address, "--peer-address", logger)),
+    findInherited: () => offer.findInherited(),
+    async drain(timeoutMs) {
+      const timer = setTimeout(() => {
+        for (const lease of leases) lease.destroy();
+      }, timeoutMs);
+      await Promise.allSettled([...leases].map((one) => once(one, "close")));
+      clearTimeout(timer);
+    },
+  };
 }
 
 async function respond(
-  { method, url = "" }: IncomingMessage,
+  { headers, method, url = "" }: IncomingMessage,
   response: ServerResponse,
+  offer: Offer,
   parts: PeerServerParts,
 ): Promise<void> {
   // Serve one request per connection, and never read the request body.
@@ -73,10 +94,17 @@ async function respond(
     response.writeHead(405, { allow: "GET" }).end();
     return;
   }
-  if (url === CODE_PATH) response.end(JSON.stringify(await indexOf(parts)));
-  else if (url === RECORDS_PATH)
-    response.end(JSON.stringify(await recordsOf(parts)));
-  else if (url.startsWith(CODE_PATH))
+  const requested = headers[SELECTION_HEADER];
+  const selection = requested === "in-use" ? "in-use" : "all";
+  if (url === CODE_PATH)
+    response.end(JSON.stringify(await offer.index(selection)));
+  else if (url === RECORDS_PATH) {
+    const timeoutMs =
+      requested === "all" ? SCAN_TIMEOUT_MS : RESPONSE_TIMEOUT_MS;
+    // Omit unused records rather than let the client time out.
+    const signal = AbortSignal.timeout(timeoutMs / 2);
+    response.end(JSON.stringify(await offer.records(selection, signal)));
+  } else if (url.startsWith(CODE_PATH))
     await sendFile(parts.files, url.slice(CODE_PATH.length), response);
   else if (url.startsWith(BLOB_PATH))
     await sendFile(
@@ -85,27 +113,6 @@ async function respond(
       response,
     );
   else response.writeHead(404).end();
-}
-
-async function indexOf(parts: PeerServerParts): Promise<PeerIndex> {
-  const { clock, downloads, files, usesSince } = parts;
-  const entriesOf = async (cache: CacheFiles) =>
-    inCopyOrder(await cache.list(), usesSince, clock).slice(0, MAX_INDEX_FILES);
-  return {
-    compatibilityHash: files.compatibilityHash,
-    files: await entriesOf(files),
-    blobs: await entriesOf(downloads.blobs),
-  };
-}
-
-async function recordsOf(parts: PeerServerParts): Promise<OfferedRecord[]> {
-  const records = await parts.downloads.readRecords(MAX_RECORD_BYTES);
-  const nowMs = parts.clock.nowMs();
-  return records.map(({ content, modifiedAtMs, name }) => ({
-    name,
-    ageMs: Math.max(0, Math.round(nowMs - modifiedAtMs)),
-    content: content.toString("base64"),
-  }));
 }
 
 async function sendFile(

@@ -1,5 +1,6 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest } from "../../common/ports.js";
+import { accessKey } from "../store/access-name.js";
 import type { AccessStore } from "../store/access-store.js";
 import { createKeyedQueue } from "../store/keyed-queue.js";
 import { entryLimit } from "../../util/lru.js";
@@ -49,10 +50,21 @@ export interface AccessProofs {
   disprove(access: AccessRequest): Promise<void>;
   /**
    * Whether the location's last response to this identity was a refusal. Persists across restarts.
+   * @param images the access that a fallback would use, after `statusOf` has found it
    */
-  wasRefused(request: TagAccessRequest): Promise<boolean>;
-  /** Returns false, and changes nothing, if a later request's response has been recorded. */
-  setRefused(request: TagAccessRequest, isRefused: boolean): Promise<boolean>;
+  wasRefused(
+    request: TagAccessRequest,
+    images?: readonly AccessRequest[],
+  ): Promise<boolean>;
+  /**
+   * Returns false, and changes nothing, if a later request's response has been recorded.
+   * @param images the access that a fallback would use. The refusal lasts as long as its records.
+   */
+  setRefused(
+    request: TagAccessRequest,
+    isRefused: boolean,
+    images?: readonly AccessRequest[],
+  ): Promise<boolean>;
 }
 
 /** An access request without a digest, as used for tags. */
@@ -65,16 +77,6 @@ export const ANONYMOUS = "anonymous";
  */
 const MAX_STALE_MS = 7 * 24 * 3_600_000;
 const MAX_CACHED = 10_000;
-const DAY_MS = 86_400_000;
-
-interface CachedProof {
-  readonly provedAtMs: number;
-  /**
-   * When the store was last read or written for this record, on `Clock.monotonicMs`. The store
-   * removes records that go unused.
-   */
-  readonly accessedAtMs: number;
-}
 
 /**
  * Anonymous access records never expire, because content that was public cannot become secret
@@ -85,12 +87,9 @@ export function createAccessProofs(
   recheckIntervalMs: number,
   clock: Clock,
 ): AccessProofs {
-  /** In-memory cache, so that most requests do not access the store. */
-  const known = new LRUCache<string, CachedProof>(entryLimit(MAX_CACHED));
   const sequences = new LRUCache<string, number>(entryLimit(MAX_CACHED));
   const serialize = createKeyedQueue();
   let lastSequence = 0;
-  let changes = 0;
 
   /** Applies a change to a record, unless the response to a later request has arrived first. */
   function inOrder(
@@ -104,33 +103,23 @@ export function createAccessProofs(
     return serialize(key, () => change(access)).then(() => true);
   }
 
-  async function provedAt(access: AccessRequest): Promise<number | null> {
-    const key = accessKey(access);
-    const cached = known.get(key);
-    const accessedAtMs = clock.monotonicMs();
-    if (cached !== undefined && accessedAtMs - cached.accessedAtMs < DAY_MS)
-      return cached.provedAtMs;
-    const before = changes;
-    const stored = await store.provedAt(access);
-    // Do not cache a record that was deleted during the read.
-    if (stored !== null && before === changes)
-      known.set(key, { provedAtMs: stored, accessedAtMs });
-    return stored;
-  }
+  const provedAt = (access: AccessRequest) => store.provedAt(access);
+  const record = (access: AccessRequest) => store.record(access, clock.nowMs());
+  const forget = (access: AccessRequest) => store.forget(access);
 
-  async function record(access: AccessRequest): Promise<void> {
-    const nowMs = clock.nowMs();
-    const accessedAtMs = clock.monotonicMs();
-    known.set(accessKey(access), { provedAtMs: nowMs, accessedAtMs });
-    await store.record(access, nowMs);
-  }
-
-  async function forget(access: AccessRequest): Promise<void> {
-    known.delete(accessKey(access));
-    await store.forget(access);
-    // A concurrent read may still have found the record.
-    changes += 1;
-    known.delete(accessKey(access));
+  async function wasRefused(
+    request: TagAccessRequest,
+    images: readonly AccessRequest[] = [],
+  ): Promise<boolean> {
+    const refusal = tagRecord("refused", request);
+    let refusedAtMs = await provedAt(refusal);
+    for (const grant of images.flatMap(grantsOf))
+      if (await store.hasRefusal(grant, refusal)) refusedAtMs ??= 0;
+    if (refusedAtMs === null) return false;
+    // A cache can have both records, if it has copied from several peers.
+    return (
+      refusedAtMs >= ((await provedAt(tagRecord("restored", request))) ?? 0)
+    );
   }
 
   return {
@@ -168,34 +157,39 @@ export function createAccessProofs(
       await inOrder(access, forget);
     },
 
-    async wasRefused(request) {
-      return (await provedAt(refusalOf(request))) !== null;
-    },
+    wasRefused,
 
-    setRefused: (request, isRefused) =>
-      inOrder(refusalOf(request), async (refusal) => {
-        const isSet = (await provedAt(refusal)) !== null;
-        if (isSet === isRefused) return;
-        await (isRefused ? record(refusal) : forget(refusal));
+    setRefused: (request, isRefused, images = []) =>
+      inOrder(tagRecord("refused", request), async (refusal) => {
+        const hasChanged = (await wasRefused(request, images)) !== isRefused;
+        if (hasChanged) {
+          const restored = tagRecord("restored", request);
+          await record(isRefused ? refusal : restored);
+          await forget(isRefused ? restored : refusal);
+        }
+        if (!isRefused) return;
+        for (const grant of images.flatMap(grantsOf))
+          await store.addRefusal(grant, refusal);
       }),
   };
 }
 
-/** A string key for in-memory maps. */
-export function accessKey({
-  location,
-  digest,
-  identity,
-}: AccessRequest): string {
-  return `${identity} ${digest} ${location}`;
+/** The records that each grant the access. */
+function grantsOf(access: AccessRequest): AccessRequest[] {
+  return access.identity === ANONYMOUS
+    ? [access]
+    : [access, { ...access, identity: ANONYMOUS }];
 }
 
 const NO_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
 /**
- * Returns the key under which a refusal is stored as an ordinary access record. No real location
- * can have its prefix.
+ * Returns the key under which a tag's refusal, or its end, is stored as an ordinary access record.
+ * No real location can have its prefix.
  */
-function refusalOf({ location, ...request }: TagAccessRequest): AccessRequest {
-  return { ...request, location: `refused ${location}`, digest: NO_DIGEST };
+function tagRecord(
+  state: "refused" | "restored",
+  { location, ...request }: TagAccessRequest,
+): AccessRequest {
+  return { ...request, location: `${state} ${location}`, digest: NO_DIGEST };
 }

@@ -2,12 +2,11 @@ import { LRUCache } from "lru-cache";
 import type {
   Clock,
   Digest,
-  Logger,
   ModuleManifestBytes,
   RequestScope,
 } from "../../common/ports.js";
 import { type BlobOrigin, type Download, toDownloadError } from "./blobs.js";
-import { chunksOf, collect, digestOf } from "../chunks.js";
+import { collect, digestOf } from "../chunks.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../single-flight.js";
 import {
   doubled,
@@ -15,7 +14,7 @@ import {
   type Timeouts,
 } from "../limits.js";
 import { refuse, withDetail } from "../error.js";
-import { type BlobStore, storeIfPossible } from "../store/blob-store.js";
+import type { ManifestStore } from "../store/manifest-store.js";
 
 /** Caches remote module manifests by digest, in memory and on disk. */
 export interface ModuleManifestBlobs {
@@ -36,10 +35,9 @@ const MAX_CACHED_BYTES = 4 * 1024 * 1024;
 
 /** @param timeouts how long a server may take to start responding; a fetch gets twice that time */
 export function createModuleManifestBlobs(
-  store: BlobStore,
+  store: ManifestStore,
   timeouts: Timeouts,
   clock: Clock,
-  logger: Logger,
 ): ModuleManifestBlobs {
   const known = new LRUCache<Digest, Uint8Array>({
     maxSize: MAX_CACHED_BYTES,
@@ -70,7 +68,7 @@ export function createModuleManifestBlobs(
   ): Promise<Uint8Array> {
     const download = await origin.fetch(scope);
     const bytes = await collectVerified(digest, download);
-    await storeIfPossible(store, digest, chunksOf(bytes), logger);
+    await store.write(digest, bytes);
     await download.verified();
     return bytes;
   }
@@ -97,9 +95,10 @@ export function createModuleManifestBlobs(
 
   return {
     async obtain(digest, form, origin, scope) {
-      const cached = (await origin.mustDownload())
-        ? undefined
-        : known.get(digest);
+      const cached =
+        (await origin.mustDownload()) || !store.use(digest)
+          ? undefined
+          : known.get(digest);
       const bytes =
         cached ??
         (await flights.share(

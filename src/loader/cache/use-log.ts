@@ -1,4 +1,5 @@
 import { LRUCache } from "lru-cache";
+import { scopeId } from "../../common/cache-names.js";
 import type { Clock, Digest, Tenant } from "../../common/ports.js";
 import { entryLimit } from "../../util/lru.js";
 
@@ -20,22 +21,33 @@ export interface UseLog {
    * @param tenant defaults to the platform
    */
   used(digest: Digest, tenant?: Tenant): void;
-  /** The digests used at or after `atMs` on the monotonic clock. */
-  since(atMs: number): Iterable<Digest>;
-  /** Like {@link since}, with one entry per digest and tenant. */
+  /** Records a use of a repository's incremental compilation cache; `""` for local files. */
+  usedRepository(repository: string): void;
+  /** Each tenant's last use of each digest, at or after `atMs` on the monotonic clock. */
   usesSince(atMs: number): Iterable<DigestUse>;
 }
 
 const MAX_DIGESTS = 10_000;
+const MAX_REPOSITORIES = 2_000;
 
 export function createUseLog(clock: Clock): UseLog {
   const uses = new LRUCache<Digest, Map<Tenant, number>>(
     entryLimit(MAX_DIGESTS),
   );
+  const repositories = new LRUCache<string, number>(
+    entryLimit(MAX_REPOSITORIES),
+  );
   function* usesSince(sinceMs: number): Iterable<DigestUse> {
     for (const [digest, users] of uses)
       for (const [tenant, atMs] of users)
         if (atMs >= sinceMs) yield { digest, tenant, atMs };
+    for (const [repository, atMs] of repositories)
+      if (atMs >= sinceMs)
+        yield {
+          digest: `sha256:${scopeId({ repository })}`,
+          tenant: null,
+          atMs,
+        };
   }
   return {
     used(digest, tenant = null) {
@@ -44,8 +56,9 @@ export function createUseLog(clock: Clock): UseLog {
         uses.set(digest, new Map([[tenant, clock.monotonicMs()]]));
       else users.set(tenant, clock.monotonicMs());
     },
-    since: (atMs) =>
-      new Set(Array.from(usesSince(atMs), ({ digest }) => digest)),
+    usedRepository(repository) {
+      repositories.set(repository, clock.monotonicMs());
+    },
     usesSince,
   };
 }

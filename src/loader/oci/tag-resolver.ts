@@ -24,6 +24,7 @@ import type { PointerStore } from "../store/pointer-store.js";
 import { sniffContent } from "../transport/content-sniffing.js";
 import type { Image } from "./images/image.js";
 import {
+  accessRequest,
   withDigest,
   type FetchedManifest,
   type Images,
@@ -157,8 +158,10 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
       if (isRefusal(response)) throw response;
       parts.metrics.tagResolved("registry");
       const image = await imageOf(response, query, scope);
-      if (!(await proofs.setRefused(tagAccess(query), false))) return image;
       const { digest } = image;
+      const access = accessRequest(digest, query.puller);
+      if (!(await proofs.setRefused(tagAccess(query), false, [access])))
+        return image;
       resolved.set(lookupKey(query), { digest, atMs: startedAtMs });
       // Only steps without an expected digest fall back to the last digest, so only they store it.
       if (query.expected === null)
@@ -175,11 +178,16 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
     { code }: LoaderError,
   ): Promise<void> {
     const { ref, expected, puller } = query;
-    if (!(await proofs.setRefused(tagAccess(query), true))) return;
+    const last = resolved.get(lookupKey(query));
+    const fallbacks = [
+      expected,
+      last?.digest,
+      (await pointers.read(ref))?.digest,
+    ].flatMap((digest) => (digest ? accessRequest(digest, puller) : []));
+    if (!(await proofs.setRefused(tagAccess(query), true, fallbacks))) return;
     resolved.delete(lookupKey(query));
     if (puller.credential === null || code !== "registry-auth-failed") return;
-    for (const digest of [expected, (await pointers.read(ref))?.digest])
-      if (digest) await images.revokeAccess(digest, puller);
+    for (const access of fallbacks) await proofs.disprove(access);
   }
 
   async function imageOf(
@@ -252,8 +260,7 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
       // The tag and the expected digest may both have been updated.
       if (expected !== null && expected !== digest) return null;
       // Access must be re-verified periodically, and a tag lookup does that.
-      const { at, identity } = puller;
-      const access = { location: at.location, digest, identity };
+      const access = accessRequest(digest, puller);
       if ((await proofs.statusOf(access)) !== "proved") return null;
       return await images.cached(digest, puller);
     },

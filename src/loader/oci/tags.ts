@@ -17,6 +17,7 @@ import { detachedScope } from "../../common/request-scope.js";
 import { createLogOnce } from "../../util/log-once.js";
 import { entryLimit } from "../../util/lru.js";
 import type { Image } from "./images/image.js";
+import { accessRequest } from "./images/images.js";
 import type { Puller } from "./registry.js";
 import {
   createTagResolver,
@@ -136,7 +137,12 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   async function canFallBack(query: TagQuery): Promise<boolean> {
     if (query.puller.hasOtherRegistry === true) return true;
     const { image } = await findFallback(query);
-    return image !== null && !(await proofs.wasRefused(tagAccess(query)));
+    return image !== null && !(await wasRefused(query, image));
+  }
+
+  function wasRefused(query: TagQuery, image: Image | null): Promise<boolean> {
+    const access = image ? [accessRequest(image.digest, query.puller)] : [];
+    return proofs.wasRefused(tagAccess(query), access);
   }
 
   async function fallBack(
@@ -144,12 +150,12 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     cause: LoaderError,
     { logFields }: RequestScope,
   ): Promise<ResolvedTag> {
-    if (await proofs.wasRefused(tagAccess(query)))
+    const fallback = await findFallback(query);
+    if (await wasRefused(query, fallback.image))
       throw withDetail(
         cause,
         "the registry refused the last request before the outage",
       );
-    const fallback = await findFallback(query);
     // The reason goes in the detail, because it varies between replicas and over time.
     if (fallback.image === null) throw withDetail(cause, fallback.reason);
     const { ref, expected } = query;

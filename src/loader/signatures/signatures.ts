@@ -22,9 +22,10 @@ import {
   FAILURE_TTL_MS,
 } from "../single-flight.js";
 import type { Puller, Registry } from "../oci/registry.js";
-import type {
-  SignatureStore,
-  SignedSubject,
+import {
+  recordNameOf,
+  type SignatureStore,
+  type SignedSubject,
 } from "../store/signature-store.js";
 import { entryLimit } from "../../util/lru.js";
 import { type Evidence, verifyEvidence, type Trust } from "./evidence.js";
@@ -66,7 +67,6 @@ interface SignatureCheck {
 const TIMEOUTS: Timeouts = { budgetMs: 10_000, coldBudgetMs: 60_000 };
 const MAX_ACCEPTED = 10_000;
 const MAX_REASONS = 5;
-const DAY_MS = 86_400_000;
 /**
  * How long a legacy record, which names no repository, is accepted during an outage before the
  * registry is tried again.
@@ -75,11 +75,8 @@ const OUTAGE_RETRY_MS = 300_000;
 
 export function createSignatures(deps: SignaturesDeps): Signatures {
   const { clock, logger, registry, store, trust } = deps;
-  /**
-   * When each accepted record was last marked as used, keyed by repository, digest, requirement and
-   * trust material.
-   */
-  const accepted = new LRUCache<string, number>(entryLimit(MAX_ACCEPTED));
+  /** The names of accepted records, keyed by repository, digest, requirement and trust material. */
+  const accepted = new LRUCache<string, string>(entryLimit(MAX_ACCEPTED));
   /** When each legacy record was accepted during an outage. Uses the same keys as `accepted`. */
   const acceptedInOutage = new LRUCache<string, number>(
     entryLimit(MAX_ACCEPTED),
@@ -121,7 +118,6 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       const verdict = await evaluate(evidence, target);
       if ("reason" in verdict) continue;
       logSigner(verdict.signer, "the cache directory", target, logFields);
-      await store.touch(subject);
       return true;
     }
     return false;
@@ -207,7 +203,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
           (workScope) => find(target, puller, workScope),
           scope,
         );
-        accepted.set(key, clock.monotonicMs());
+        accepted.set(key, recordNameOf(subjectOf(target)));
         return;
       } catch (thrown) {
         if (!isSignatureError(thrown)) throw thrown;
@@ -224,14 +220,10 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       const trusted = trust.current();
       const target = { requirement, digest, trusted };
       const key = `${requirement.location} ${digest} ${trusted.key} ${requirement.key}`;
-      const usedAtMs = accepted.get(key);
+      const name = accepted.get(key);
+      if (name !== undefined && store.records.use(name)) return;
+      accepted.delete(key);
       const nowMs = clock.monotonicMs();
-      if (usedAtMs !== undefined) {
-        if (nowMs - usedAtMs < DAY_MS) return;
-        accepted.set(key, nowMs);
-        await store.touch(subjectOf(target));
-        return;
-      }
       if (nowMs - (acceptedInOutage.get(key) ?? -Infinity) < OUTAGE_RETRY_MS)
         return;
       const searching = search(key, target, repositories, detachedScope(scope));

@@ -1,6 +1,5 @@
 import assert from "node:assert";
 
-import { LRUCache } from "lru-cache";
 import type {
   Digest,
   Logger,
@@ -93,8 +92,8 @@ export interface OciModulesDeps {
 /** The module inside an image. */
 interface Content {
   readonly digest: Digest;
-  /** The layer that contains the module. */
-  readonly layer: Layer;
+  /** The layers that another process must read to find the module. */
+  readonly layers: Iterable<Layer>;
   readonly locate: () => Promise<StoredBlob>;
 }
 
@@ -103,14 +102,13 @@ interface ModulePuller extends Puller {
   readonly loginError?: LoaderError;
 }
 
-const MAX_CACHED_IMAGES = 2_000;
-
 export function createOciModules(deps: OciModulesDeps): OciModules {
   const { code, credentials, images, layers, tags, blobs, packed } = deps;
-  /** The module's layer and path, keyed by image digest. */
-  const files = new LRUCache<Digest, FileInLayer<Layer>>({
-    max: MAX_CACHED_IMAGES,
-  });
+  /** Where an image's module was found. It is searched again when its manifest is read again. */
+  const searches = new WeakMap<
+    Image["modules"],
+    { file: FileInLayer<Layer>; searched: Set<Layer> }
+  >();
   const logOnce = createLogOnce();
 
   async function pullerOf(
@@ -184,7 +182,7 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
     const { digest } = layer;
     return {
       digest,
-      layer,
+      layers: [layer],
       locate: async () =>
         downloaded ??
         (await blobs.obtain(digest, provedOrigin, detachedScope(scope))),
@@ -192,23 +190,29 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
   }
 
   async function packedContentOf(
-    { digest, modules }: Image,
+    { modules }: Image,
     puller: Puller,
     scope: RequestScope,
   ): Promise<Content> {
     const maxExpandedBytes = 8 * deps.maxModuleBytes;
+    const known = searches.get(modules);
+    const searched = known?.searched ?? new Set<Layer>();
     const unpack = async (
       { layer, path }: FileInLayer<Layer>,
       maxBytes: number,
     ): Promise<Content> => {
       const { provedOrigin } = await proveLayerAccess(layer, puller, scope);
       const file = { layer: layer.digest, path };
+      // The layer may have been evicted since this process unpacked it.
+      if (!searched.has(layer) && packed.known(file) !== null)
+        await blobs.obtain(layer.digest, provedOrigin, scope);
+      searched.add(layer);
       const module =
         packed.known(file) ??
         (await packed.unpack(file, maxBytes, provedOrigin, scope));
       return {
         digest: module.digest,
-        layer,
+        layers: searched,
         locate: () =>
           packed.unpack(
             file,
@@ -218,10 +222,15 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
           ),
       };
     };
-    const known = files.get(digest);
-    if (known !== undefined) return await unpack(known, maxExpandedBytes);
+    if (known !== undefined) {
+      // This marks the access records of the other layers as used.
+      for (const layer of searched)
+        if (layer !== known.file.layer)
+          await proveLayerAccess(layer, puller, scope);
+      return await unpack(known.file, maxExpandedBytes);
+    }
     const found = await findInImage(modules, maxExpandedBytes, unpack);
-    files.set(digest, found.file);
+    searches.set(modules, { file: found.file, searched });
     return found.unpacked;
   }
 
@@ -268,13 +277,11 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
         await signatures.check(image.digest, repositories, signature, scope);
       }
       const { manifest: manifestLayer } = image;
-      const { digest, layer, locate } = await contentOf(image, puller, scope);
-      for (const each of [
-        image.digest,
-        image.inIndex,
-        layer.digest,
-        manifestLayer?.digest,
-      ])
+      const content = await contentOf(image, puller, scope);
+      const { digest, locate } = content;
+      for (const layer of content.layers)
+        deps.used.used(layer.digest, scope.demand?.tenant);
+      for (const each of [image.digest, image.inIndex, manifestLayer?.digest])
         if (each) deps.used.used(each, scope.demand?.tenant);
       const description = describeImage(source, image);
       return {

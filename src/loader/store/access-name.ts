@@ -11,6 +11,11 @@ export interface AccessKey {
   readonly identity: string;
 }
 
+/** A string key for in-memory maps. */
+export function accessKey({ location, digest, identity }: AccessKey): string {
+  return `${identity} ${digest} ${location}`;
+}
+
 /** Derives a record's file name, 64 hex digits, from its key. */
 export type AccessName = (key: AccessKey) => Promise<string>;
 

@@ -1,46 +1,49 @@
-import { randomBytes } from "node:crypto";
-import { lutimes, rm } from "node:fs/promises";
-import path from "node:path";
 import { LRUCache } from "lru-cache";
-import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Logger } from "../../common/ports.js";
-import { writeFileAtomic } from "../../util/atomic-file.js";
-import { createLogOnce } from "../../util/log-once.js";
 import { entryLimit } from "../../util/lru.js";
-import { type AccessKey, createAccessName } from "./access-name.js";
+import { type AccessKey, accessKey, createAccessName } from "./access-name.js";
 import { openSalt } from "./access-salt.js";
-import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
-import { readRecord, readTime, timeText } from "./record-file.js";
-import { tidyStore } from "./tidy-store.js";
+import {
+  openRecordDir,
+  type RecordDir,
+  type WriteResult,
+} from "./record-dir.js";
+import { fieldsOf, readTime, timeText } from "./record-file.js";
 
-/** Persists when a location last served a digest to an identity. */
+/** Persists when a location last served a digest to an identity. Its methods never reject. */
 export interface AccessStore {
+  readonly records: RecordDir;
   /** When access was last verified, as Unix time in ms, or null if there is no valid record. */
   provedAt(key: AccessKey): Promise<number | null>;
-  /**
-   * Records a successful access. Ignores a time earlier than the one already cached in this
-   * process. If the write fails, the record is kept only in memory.
-   */
+  /** Records a successful access. */
   record(key: AccessKey, atMs: number): Promise<void>;
   /** Deletes the record. */
   forget(key: AccessKey): Promise<void>;
+  /**
+   * Stores a refusal inside the record that it restricts, if that exists. No sweep or partial copy
+   * can then keep the record without the refusal.
+   */
+  addRefusal(key: AccessKey, refusal: AccessKey): Promise<void>;
+  /** Whether a record that `provedAt` has just found contains the refusal. Reads no file. */
+  hasRefusal(key: AccessKey, refusal: AccessKey): Promise<boolean>;
 }
 
-const DAY_MS = 86_400_000;
+interface AccessRecord {
+  /** The file name. */
+  readonly name: string;
+  readonly provedAtMs: number;
+  /** The names of the refusals' own records. Earlier releases ignore this field. */
+  readonly refusals: readonly string[];
+}
+
 const MAX_IN_MEMORY = 10_000;
-
-interface CachedRecord {
-  readonly provedAtMs: number | null;
-  /** When the record's file was last written, read or touched. */
-  touchedAtMs: number;
-}
-
-const RECORD_NAME = /^[0-9a-f]{64}$/u;
+/** This many fit into a record. An older refusal has only its own record. */
+const MAX_REFUSALS = 50;
+const WRITE_WARNING = "cannot write access records; a restart will lose them";
 
 /**
- * Opens `<cacheDir>/access`, and removes leftover temporary files and records unused for 90 days.
- * The last 10,000 records are also cached in memory.
+ * Opens `<cacheDir>/access`. The last 10,000 records are also cached in memory.
  * @param saltKey see `openSalt`
  * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
@@ -50,108 +53,89 @@ export function createAccessStore(
   logger: Logger,
   saltKey?: Uint8Array | null,
 ): AccessStore {
-  const directory = openCacheDir(cacheDir, "access");
-  tidyStore(directory, RECORD_NAME, clock.nowMs(), logger);
+  const records = openRecordDir(
+    cacheDir,
+    "access",
+    clock,
+    logger,
+    WRITE_WARNING,
+  );
   const serialize = createKeyedQueue();
-  /** A null `provedAtMs` marks a deleted record whose file could not be removed. */
-  const known = new LRUCache<string, CachedRecord>(entryLimit(MAX_IN_MEMORY));
-  const logOnce = createLogOnce();
-  const salt = attemptSalt();
-  const nameOf = createAccessName(salt ?? randomBytes(32));
+  const known = new LRUCache<string, AccessRecord>(entryLimit(MAX_IN_MEMORY));
+  const nameOf = createAccessName(openSalt(records, saltKey));
 
-  function cacheRecord(name: string, provedAtMs: number | null): void {
-    known.set(name, { provedAtMs, touchedAtMs: clock.nowMs() });
+  function inMemory(key: AccessKey): AccessRecord | undefined {
+    const record = known.get(accessKey(key));
+    return record && records.use(record.name) ? record : undefined;
   }
 
-  /**
-   * Opens the salt, or returns null on failure. The store then works only in memory, because no
-   * other process could derive the file names.
-   */
-  function attemptSalt(): Buffer | null {
-    try {
-      return openSalt(directory, saltKey);
-    } catch (error) {
-      warnOnce(error);
-      return null;
-    }
+  async function read(key: AccessKey): Promise<AccessRecord | null> {
+    const name = await nameOf(key);
+    const record = await records.read(name, (content) => {
+      const fields = fieldsOf(content);
+      const provedAtMs = readTime(fields.get("provedAt"), clock.nowMs());
+      const refusals = [fields.get("refusals") ?? []].flat().map(String);
+      return { name, provedAtMs, refusals };
+    });
+    known.set(accessKey(key), record ?? undefined);
+    return record;
   }
 
-  function warnOnce(error: unknown): void {
-    if (!logOnce.shouldLog()) return;
-    logger.warn(
-      { directory, reason: errnoOf(error) },
-      "cannot write access records; a restart will lose them",
+  function write(key: AccessKey, record: AccessRecord): Promise<WriteResult> {
+    const { name, provedAtMs, refusals } = record;
+    known.set(accessKey(key), record);
+    const content = JSON.stringify({
+      provedAt: timeText(provedAtMs),
+      ...(refusals.length > 0 && { refusals }),
+    });
+    return records.write(name, Buffer.from(content));
+  }
+
+  /** Calls `work` with the current record, after all earlier changes to it. */
+  function withRecord<T>(
+    key: AccessKey,
+    work: (record: AccessRecord | null) => T | Promise<T>,
+  ): Promise<T> {
+    return serialize(accessKey(key), async () =>
+      work(inMemory(key) ?? (await read(key))),
     );
   }
 
-  /** Updates the modification time, because sweeps keep recently used records. */
-  async function touch(name: string): Promise<void> {
-    const nowS = clock.nowMs() / 1000;
-    await lutimes(path.join(directory, name), nowS, nowS).catch(() => null);
-  }
-
-  async function readProof(name: string): Promise<number | null> {
-    const filePath = path.join(directory, name);
-    try {
-      const { fields, mtimeMs } = await readRecord(filePath);
-      const nowMs = clock.nowMs();
-      const provedAtMs = readTime(fields.get("provedAt"), nowMs);
-      if (nowMs - mtimeMs > DAY_MS) await touch(name);
-      return provedAtMs;
-    } catch (error) {
-      if (errnoOf(error) !== "ENOENT")
-        logger.debug(
-          { path: filePath, reason: errorText(error) },
-          "ignoring an unreadable access record",
-        );
-      return null;
-    }
-  }
-
   return {
+    records,
+
     async provedAt(key) {
-      const name = await nameOf(key);
-      const cached = known.get(name);
-      if (cached !== undefined) {
-        const { provedAtMs, touchedAtMs } = cached;
-        const nowMs = clock.nowMs();
-        if (provedAtMs !== null && nowMs - touchedAtMs > DAY_MS) {
-          cached.touchedAtMs = nowMs;
-          await serialize(name, () => touch(name));
-        }
-        return provedAtMs;
-      }
-      if (salt === null) return null;
-      return serialize(name, async () => {
-        const provedAtMs = await readProof(name);
-        if (provedAtMs !== null) cacheRecord(name, provedAtMs);
-        return provedAtMs;
-      });
+      const record = inMemory(key) ?? (await withRecord(key, (found) => found));
+      return record?.provedAtMs ?? null;
     },
-    async record(key, atMs) {
-      const name = await nameOf(key);
-      await serialize(name, async () => {
-        if ((known.get(name)?.provedAtMs ?? -Infinity) >= atMs) return;
-        cacheRecord(name, atMs);
-        if (salt === null) return;
-        const content = JSON.stringify({ provedAt: timeText(atMs) });
-        await writeFileAtomic(path.join(directory, name), content).catch(
-          warnOnce,
-        );
-      });
-    },
-    async forget(key) {
-      const name = await nameOf(key);
-      await serialize(name, async () => {
-        known.delete(name);
-        if (salt === null) return;
-        try {
-          await rm(path.join(directory, name), { force: true });
-        } catch (error) {
-          cacheRecord(name, null);
-          warnOnce(error);
-        }
-      });
+
+    record: (key, provedAtMs) =>
+      withRecord(key, async (present) => {
+        const refusals = present?.refusals ?? [];
+        await write(key, { name: await nameOf(key), provedAtMs, refusals });
+      }),
+
+    forget: (key) =>
+      serialize(accessKey(key), async () => {
+        known.delete(accessKey(key));
+        await records.write(await nameOf(key), null);
+      }),
+
+    addRefusal: (key, refusal) =>
+      withRecord(key, async (present) => {
+        const name = await nameOf(refusal);
+        if (present === null || present.refusals.includes(name)) return;
+        const refusals = [...present.refusals, name].slice(-MAX_REFUSALS);
+        const changed = { ...present, refusals };
+        if ((await write(key, changed)) !== "failed") return;
+        // Until a retry succeeds, a restart must find no record rather than the old one.
+        await records.write(present.name, null);
+        await write(key, changed);
+      }),
+
+    async hasRefusal(key, refusal) {
+      const refusals = known.get(accessKey(key))?.refusals ?? [];
+      return refusals.length > 0 && refusals.includes(await nameOf(refusal));
     },
   };
 }

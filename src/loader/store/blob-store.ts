@@ -2,21 +2,14 @@ import path from "node:path";
 import { createHash } from "node:crypto";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { errnoOf } from "../../common/errors.js";
-import {
-  type LoaderError,
-  refuse,
-  isUnwritable,
-  textWithDetail,
-  withDetail,
-} from "../error.js";
+import { type LoaderError, refuse, withDetail } from "../error.js";
 import {
   createTemporaryFile,
   type OnStep,
   type TemporaryFile,
 } from "../../util/atomic-file.js";
 import { createFallbackDirectory } from "../../util/fallback-directory.js";
-import { openCacheDir } from "./cache-dir.js";
-import { tidyStore } from "./tidy-store.js";
+import { openCacheDir, removeLeftovers } from "./cache-dir.js";
 import { verifyFile } from "./verified-file.js";
 
 /** A file on disk that has just been verified against its digest. */
@@ -33,7 +26,7 @@ export interface BlobStore {
    * Stores a stream atomically. The caller must limit its size, and errors from the stream
    * propagate.
    * @param wanted the expected digest; if null, the content is stored under its actual digest
-   * @throws LoaderError digest-mismatch; module-empty (blobs only); cache-unwritable. If no file
+   * @throws LoaderError digest-mismatch; module-empty; cache-unwritable. If no file
    * could be created, `chunks` is not consumed. If the disk failed midway, a retry with a new
    * stream uses the fallback directory.
    */
@@ -47,8 +40,6 @@ export interface BlobStore {
    * @throws LoaderError resolve-cancelled if `signal` is aborted first
    */
   find(digest: Digest, signal: AbortSignal | null): Promise<StoredBlob | null>;
-  /** Returns the verified content, or null if it is missing or larger than `maxBytes`. */
-  read(digest: Digest, maxBytes: number): Promise<Uint8Array | null>;
   /** The directories that currently contain files, for the sweeper. */
   directories(): readonly string[];
   /** Removes this process's files from the fallback directory. */
@@ -57,37 +48,33 @@ export interface BlobStore {
 
 export interface BlobStoreOptions {
   readonly cacheDir: string;
-  readonly kind: "blobs" | "manifests";
   /** Called when a file fails digest verification. */
   readonly onStale?: () => void;
-  /** Called with the size of each file that was stored. */
-  readonly onStored?: (sizeBytes: number) => void;
   /** Awaited after each step of a write; tests pause there. */
   readonly onStep?: OnStep;
 }
 
-const MEBIBYTE = 1024 * 1024;
-const MAX_FALLBACK_BYTES = { blobs: 96 * MEBIBYTE, manifests: 8 * MEBIBYTE };
+const MAX_FALLBACK_BYTES = 96 * 1024 * 1024;
 /** Running out of file descriptors does not indicate a disk problem. */
 const OUT_OF_HANDLES: ReadonlySet<string> = new Set(["EMFILE", "ENFILE"]);
 
 /**
- * Opens `<cacheDir>/<kind>` and removes leftover temporary files.
+ * Opens `<cacheDir>/blobs` and removes leftover temporary files.
  *
  * After a failed write, files go to a fallback directory until the cache is writable again.
  * @throws LoaderError cache-unwritable if the directory cannot be opened
  */
 export function createBlobStore(
-  { cacheDir, kind, onStale, onStep, onStored }: BlobStoreOptions,
+  { cacheDir, onStale, onStep }: BlobStoreOptions,
   clock: Clock,
   logger: Logger,
 ): BlobStore {
-  const directory = openCacheDir(cacheDir, kind);
+  const directory = openCacheDir(cacheDir, "blobs");
   const fallback = createFallbackDirectory(
     {
       directory,
-      kind,
-      maxBytes: MAX_FALLBACK_BYTES[kind],
+      kind: "blobs",
+      maxBytes: MAX_FALLBACK_BYTES,
       onFirstUse: (created, reason) =>
         logger.warn(
           { directory, fallback: created, reason },
@@ -97,7 +84,7 @@ export function createBlobStore(
     clock,
   );
   const running = new Map<Digest, Promise<StoredBlob | null>>();
-  tidyStore(directory, null, clock.nowMs(), logger);
+  removeLeftovers(directory, clock.nowMs(), logger);
 
   async function createFile(): Promise<OpenFile> {
     let reason = fallback.failure();
@@ -138,15 +125,10 @@ export function createBlobStore(
     }
   }
 
-  /** @param begin called for each candidate file; returns the function that receives its content */
-  async function findVerified(
-    digest: Digest,
-    maxBytes: number,
-    begin: () => (chunk: Uint8Array) => void,
-  ): Promise<StoredBlob | null> {
+  async function findVerified(digest: Digest): Promise<StoredBlob | null> {
     for (const where of fallback.directories()) {
       const filePath = path.join(where, fileNameOf(digest));
-      const result = await verifyFile(filePath, digest, maxBytes, begin());
+      const result = await verifyFile(filePath, digest);
       switch (result.kind) {
         case "ok":
           return { digest, filePath, sizeBytes: result.sizeBytes };
@@ -187,12 +169,11 @@ export function createBlobStore(
             refuse("digest-mismatch", `digest mismatch, expected ${wanted}`),
             `got ${digest}`,
           );
-        if (sizeBytes === 0 && kind === "blobs")
+        if (sizeBytes === 0)
           throw refuse("module-empty", "the module has no bytes");
         const filePath = path.join(where, fileNameOf(digest));
         await awaitWrite(where, file.publish(filePath));
         await fallback.added(filePath);
-        onStored?.(sizeBytes);
         return { digest, filePath, sizeBytes };
       } finally {
         await file.discard();
@@ -201,20 +182,10 @@ export function createBlobStore(
     async find(digest, signal) {
       let shared = running.get(digest);
       if (shared === undefined) {
-        shared = findVerified(digest, Infinity, () => ignore).finally(() =>
-          running.delete(digest),
-        );
+        shared = findVerified(digest).finally(() => running.delete(digest));
         running.set(digest, shared);
       }
       return signal === null ? shared : unlessAborted(shared, signal);
-    },
-    async read(digest, maxBytes) {
-      let chunks: Buffer[] = [];
-      const found = await findVerified(digest, maxBytes, () => {
-        chunks = [];
-        return (chunk) => chunks.push(Buffer.from(chunk));
-      });
-      return found === null ? null : Buffer.concat(chunks);
     },
     directories: () => fallback.directories(),
     close: () => fallback.close(),
@@ -226,7 +197,7 @@ interface OpenFile {
   readonly file: TemporaryFile;
 }
 
-function fileNameOf(digest: Digest): string {
+export function fileNameOf(digest: Digest): string {
   return digest.replace(":", "-");
 }
 
@@ -239,10 +210,6 @@ function unwritable(reason: string, cause: unknown): LoaderError {
     ),
     reason,
   );
-}
-
-function ignore(): void {
-  // Discard the content; only the verification result is needed.
 }
 
 /**
@@ -261,25 +228,4 @@ function unlessAborted<T>(work: Promise<T>, signal: AbortSignal): Promise<T> {
       .then(resolve, reject)
       .finally(() => signal.removeEventListener("abort", onAbort));
   });
-}
-
-/**
- * Stores content that is also held in memory. A failed write is only logged, because it just slows
- * down the next startup.
- */
-export async function storeIfPossible(
-  store: BlobStore,
-  digest: Digest,
-  chunks: AsyncIterable<Uint8Array>,
-  logger: Logger,
-): Promise<void> {
-  try {
-    await store.write(digest, chunks);
-  } catch (thrown) {
-    if (!isUnwritable(thrown)) throw thrown;
-    logger.warn(
-      { digest, reason: textWithDetail(thrown) },
-      "cannot cache downloaded content on disk",
-    );
-  }
 }

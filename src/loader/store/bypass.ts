@@ -2,23 +2,24 @@
  * Views of the stores for a loader that behaves as if its cache were empty. They add records to the
  * cache, but neither read nor delete the existing ones, which a server may depend on.
  */
-import type { AccessKey } from "./access-name.js";
+import { accessKey } from "./access-name.js";
 import type { AccessStore } from "./access-store.js";
 import type { SignatureStore } from "./signature-store.js";
 
 /** Without an access record, a loader downloads content even if it is cached. */
 export function withoutStoredAccess(store: AccessStore): AccessStore {
   const own = new Map<string, number>();
-  const nameOf = ({ digest, identity, location }: AccessKey): string =>
-    JSON.stringify([digest, identity, location]);
   return {
-    provedAt: (key) => Promise.resolve(own.get(nameOf(key)) ?? null),
+    records: store.records,
+    addRefusal: () => Promise.resolve(),
+    hasRefusal: () => Promise.resolve(false),
+    provedAt: (key) => Promise.resolve(own.get(accessKey(key)) ?? null),
     async record(key, atMs) {
-      own.set(nameOf(key), atMs);
+      own.set(accessKey(key), atMs);
       await store.record(key, atMs);
     },
     forget(key) {
-      own.delete(nameOf(key));
+      own.delete(accessKey(key));
       return Promise.resolve();
     },
   };

@@ -10,13 +10,9 @@ import type {
 } from "../../common/ports.js";
 import { evictionOrder } from "../../util/fair-share.js";
 import type { DigestUse } from "../cache/use-log.js";
+import { KEEP_MS } from "./retention.js";
 import type { FoundFile, RequiredSpace } from "./sweep-cache.js";
-import {
-  KEEP_MS,
-  namePrefixOf,
-  sweepOnce,
-  type SweeperOptions,
-} from "./sweeper.js";
+import { namePrefixOf, sweepOnce, type SweeperOptions } from "./sweeper.js";
 
 /** How often to rescan the cache size, because other replicas may write to the same volume. */
 const RESCAN_AFTER_MS = 10_000;
@@ -26,10 +22,6 @@ const RESCAN_AFTER_MS = 10_000;
  */
 const UNKNOWN_USERS: ReadonlySet<Tenant> = new Set(["(unknown)"]);
 
-export interface CacheQuotaOptions extends SweeperOptions {
-  readonly usesSince: (atMs: number) => Iterable<DigestUse>;
-}
-
 /**
  * Enforces `--max-cache-size` before each download and compile. Unused files are evicted first,
  * then those of the tenant that uses the most space. Files that the platform has used within the
@@ -38,7 +30,7 @@ export interface CacheQuotaOptions extends SweeperOptions {
  */
 export function createCacheQuota(
   maxBytes: number,
-  options: () => Omit<CacheQuotaOptions, "maxBytes">,
+  options: () => Omit<SweeperOptions, "maxBytes">,
   clock: Clock,
   logger: Logger,
   metrics: Pick<Metrics, "cacheSwept" | "tenantThrottled">,

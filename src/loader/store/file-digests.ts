@@ -6,7 +6,7 @@ import type { Digest, Logger } from "../../common/ports.js";
 import { writeFileAtomic } from "../../util/atomic-file.js";
 import { fileStateKey } from "./hash-file.js";
 import { openCacheDir } from "./cache-dir.js";
-import { readRecord } from "./record-file.js";
+import { fieldsOf, readSmallFile } from "./record-file.js";
 
 /**
  * Persists the digests of large files, keyed by their `lstat` state, so that a restart need not
@@ -42,7 +42,7 @@ export function createFileDigests(
       const state = fileStateKey(stats);
       const filePath = path.join(directory, fileNameOf(state, key));
       try {
-        return readDigest(state, (await readRecord(filePath)).fields, key);
+        return readDigest(state, fieldsOf(await readSmallFile(filePath)), key);
       } catch (error) {
         if (errnoOf(error) !== "ENOENT")
           logger.debug(

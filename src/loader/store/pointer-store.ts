@@ -1,14 +1,14 @@
 import { createHash } from "node:crypto";
-import path from "node:path";
-import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
-import { type OnStep, writeFileAtomic } from "../../util/atomic-file.js";
-import { createLogReminder } from "../../util/log-once.js";
-import { openCacheDir } from "./cache-dir.js";
+import type { OnStep } from "../../util/atomic-file.js";
 import { createKeyedQueue } from "./keyed-queue.js";
-import { readRecord, readTime, timeText } from "./record-file.js";
-import { tidyStore } from "./tidy-store.js";
+import {
+  openRecordDir,
+  type RecordDir,
+  type WriteResult,
+} from "./record-dir.js";
+import { fieldsOf, readTime, timeText } from "./record-file.js";
 
 /** A cached tag resolution: the digest that a tag last resolved to. */
 export interface Pointer {
@@ -22,6 +22,7 @@ export interface Pointer {
  * `host/repository:tag` strings.
  */
 export interface PointerStore {
+  readonly records: RecordDir;
   /** Returns `null` if there is no valid pointer. Never rejects. */
   read(key: string): Promise<Pointer | null>;
   /**
@@ -35,7 +36,7 @@ export interface PointerStore {
     key: string,
     digest: Digest,
     resolvedAtMs: number,
-  ): Promise<"written" | "kept" | "failed">;
+  ): Promise<WriteResult>;
 }
 
 const MIN_REWRITE_INTERVAL_MS = 10_000;
@@ -51,34 +52,21 @@ export function createPointerStore(
   logger: Logger,
   onStep?: OnStep,
 ): PointerStore {
-  const directory = openCacheDir(cacheDir, "refs");
+  const records = openRecordDir(
+    cacheDir,
+    "refs",
+    clock,
+    logger,
+    "cannot store a tag's digest for use during registry outages",
+  );
   const serialize = createKeyedQueue();
-  const logOnce = createLogReminder(clock);
-  tidyStore(directory, null, clock.nowMs(), logger);
-
-  async function read(key: string): Promise<Pointer | null> {
-    const filePath = path.join(directory, fileNameOf(key));
-    try {
-      return readPointer(key, (await readRecord(filePath)).fields, clock);
-    } catch (error) {
-      if (errnoOf(error) !== "ENOENT")
-        logger.debug(
-          { path: filePath, reason: errorText(error) },
-          "ignoring an unreadable tag record",
-        );
-      return null;
-    }
-  }
-
-  function warnRateLimited(errno: string): void {
-    if (!logOnce.shouldLog(errno)) return;
-    logger.warn(
-      { directory, reason: errno },
-      "cannot store a tag's digest for use during registry outages",
+  const read = (key: string): Promise<Pointer | null> =>
+    records.read(fileNameOf(key), (content) =>
+      readPointer(key, fieldsOf(content), clock),
     );
-  }
 
   return {
+    records,
     read,
     write: (key, digest, resolvedAtMs) =>
       serialize(key, async () => {
@@ -88,19 +76,13 @@ export function createPointerStore(
         };
         if (!(await needsWrite())) return "kept";
         const record = { ref: key, digest, resolvedAt: timeText(resolvedAtMs) };
-        try {
-          // Check again just before the rename, because another process may have written a newer
-          // pointer in the meantime.
-          const isWritten = await writeFileAtomic(
-            path.join(directory, fileNameOf(key)),
-            JSON.stringify(record),
-            { onStep, shouldPublish: needsWrite },
-          );
-          return isWritten ? "written" : "kept";
-        } catch (error) {
-          warnRateLimited(errnoOf(error));
-          return "failed";
-        }
+        // Check again just before the rename, because another process may have written a newer
+        // pointer in the meantime.
+        return await records.write(
+          fileNameOf(key),
+          Buffer.from(JSON.stringify(record)),
+          { onStep, shouldPublish: needsWrite },
+        );
       }),
   };
 }

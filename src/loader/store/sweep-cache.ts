@@ -5,6 +5,7 @@ import type { Clock, Logger } from "../../common/ports.js";
 import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
 import { errnoOf } from "../../common/errors.js";
 import { isLeftover, isTemporary } from "../../util/atomic-file.js";
+import { SWEEP_TARGET } from "./retention.js";
 
 /** A directory of files that can be fetched or compiled again. */
 export interface SweptDirectory {
@@ -20,11 +21,8 @@ export interface SweepOptions {
   readonly directories: readonly SweptDirectory[];
   /** The size limit for all directories together; 0 means unlimited. */
   readonly maxBytes: number;
-  /**
-   * Whether a file, such as `sha256-…`, was used recently. Such a file is kept and its modification
-   * time is updated.
-   */
-  readonly inUse: (fileName: string) => boolean;
+  /** When this process last used a file, such as `sha256-…`, as Unix time in ms; 0 if never. */
+  readonly lastUseOf: (fileName: string) => number;
   /** Files written, touched or used within this time are kept. Must be positive. */
   readonly keepMs: number;
   /**
@@ -57,6 +55,8 @@ export interface SweepReport {
 
 const CACHED_PREFIX = "sha256-";
 const DAY_MS = 86_400_000;
+/** Some file systems store times in seconds. */
+const TIME_RESOLUTION_MS = 1000;
 
 export interface FoundFile {
   readonly kind: string;
@@ -64,6 +64,8 @@ export interface FoundFile {
   readonly filePath: string;
   readonly sizeBytes: number;
   readonly mtimeMs: number;
+  /** The last use by any process, as Unix time in ms. */
+  readonly usedAtMs: number;
 }
 
 interface Listing {
@@ -75,7 +77,7 @@ interface Listing {
 /**
  * Removes temporary files older than an hour and the unused directories of other engine versions.
  * If the cache still exceeds `maxBytes`, evicts the least recently used files until it is at 90% of
- * the limit. Incremental compilation caches are evicted first, regardless of age.
+ * the limit. Files in use are kept, but incremental compilation caches only while they fit.
  *
  * Only files named `sha256-*` and `.tmp-*` are considered, and symbolic links are not followed.
  * Several processes may sweep concurrently. Files that cannot be removed are skipped. Never
@@ -106,20 +108,20 @@ export async function sweepCache(
     }
   }
 
-  /**
-   * Updates the modification time of an in-use file, so that later sweeps and other processes see
-   * the use.
-   */
-  async function touchIfInUse(file: FoundFile): Promise<FoundFile> {
-    if (!options.inUse(file.name)) return file;
-    const nowS = nowMs / 1000;
-    await lutimes(file.filePath, nowS, nowS).catch((error: unknown) =>
+  /** Stores a file's last use as its modification time, so that other processes see the use. */
+  async function withLastUse(file: FoundFile): Promise<FoundFile> {
+    const usedAtMs = Math.max(file.mtimeMs, options.lastUseOf(file.name));
+    // The engine chooses among a repository's incremental files by their modification times.
+    if (isIncremental(file) || usedAtMs - file.mtimeMs < TIME_RESOLUTION_MS)
+      return { ...file, usedAtMs };
+    const usedAtS = usedAtMs / 1000;
+    await lutimes(file.filePath, usedAtS, usedAtS).catch((error: unknown) =>
       isGone(error, file.filePath, logger),
     );
     // Read the time back as the file system stored it, or `remove` would mistake it for a later
     // use.
     const stats = await statsOf(file.filePath, logger);
-    return { ...file, mtimeMs: stats?.mtimeMs ?? nowMs };
+    return { ...file, usedAtMs, mtimeMs: stats?.mtimeMs ?? usedAtMs };
   }
 
   /** Lists the cache files in a directory, and removes leftover temporary files. */
@@ -136,10 +138,11 @@ export async function sweepCache(
         subdirectories.push({ kind: swept.kind, directory: filePath });
       if (stats?.isFile() !== true) continue;
       const { mtimeMs, size: sizeBytes } = stats;
-      const file = { kind: swept.kind, name, filePath, sizeBytes, mtimeMs };
+      const times = { mtimeMs, usedAtMs: mtimeMs };
+      const file = { kind: swept.kind, name, filePath, sizeBytes, ...times };
       if (isLeftover(name, mtimeMs, nowMs)) await remove(file);
       else if (name.startsWith(CACHED_PREFIX))
-        files.push(isOtherVersion ? file : await touchIfInUse(file));
+        files.push(isOtherVersion ? file : await withLastUse(file));
       else if (isTemporary(name)) temporaryBytes += sizeBytes;
     }
     return { files, subdirectories };
@@ -177,11 +180,18 @@ export async function sweepCache(
     if (room) totalBytes += temporaryBytes + room.bytes(files, temporaryBytes);
     if (maxBytes === 0 || totalBytes <= maxBytes) return files;
     const remaining: FoundFile[] = [];
-    for (const file of files.toSorted(inEvictionOrder)) {
-      const isKept =
-        !isIncremental(file) &&
-        (options.inUse(file.name) || nowMs - file.mtimeMs < keepMs);
-      const stays = totalBytes <= maxBytes * 0.9 || isKept;
+    const isInUse = (file: FoundFile) => nowMs - file.usedAtMs < keepMs;
+    // A call reads a manifest before its module, which cannot run without it.
+    const timeOf = ({ kind, usedAtMs }: FoundFile) =>
+      kind === "manifest" ? usedAtMs + keepMs : usedAtMs;
+    const ordered = files.toSorted(
+      (a, b) =>
+        Number(isInUse(a)) - Number(isInUse(b)) || timeOf(a) - timeOf(b),
+    );
+    for (const file of ordered) {
+      const stays = isInUse(file)
+        ? totalBytes <= maxBytes || !isIncremental(file)
+        : totalBytes <= maxBytes * SWEEP_TARGET;
       if (stays || !(await remove(file))) remaining.push(file);
       else totalBytes -= file.sizeBytes;
     }
@@ -236,11 +246,6 @@ export async function sweepCache(
 
 function isIncremental({ name }: FoundFile): boolean {
   return name.endsWith(INCREMENTAL_SUFFIX);
-}
-
-function inEvictionOrder(a: FoundFile, b: FoundFile): number {
-  const byKind = Number(isIncremental(b)) - Number(isIncremental(a));
-  return byKind === 0 ? a.mtimeMs - b.mtimeMs : byKind;
 }
 
 function sizeOf(files: readonly FoundFile[]): number {

@@ -1,7 +1,8 @@
 import path from "node:path";
-import { lstat, readdir, unlink } from "node:fs/promises";
-import { errorText, errnoOf } from "../../common/errors.js";
-import type { Clock, Digest, Logger, Metrics } from "../../common/ports.js";
+import { errorText } from "../../common/errors.js";
+import type { Clock, Logger, Metrics } from "../../common/ports.js";
+import type { DigestUse } from "../cache/use-log.js";
+import { KEEP_MS, sweepRecords } from "./retention.js";
 import {
   type RequiredSpace,
   sweepCache,
@@ -20,8 +21,8 @@ export interface SweeperOptions {
    * (unknown), no engine version's directory is treated as obsolete.
    */
   readonly compiledDir: string | null;
-  /** The digests used since `atMs` on the monotonic clock. */
-  readonly usedSince: (atMs: number) => Iterable<Digest>;
+  /** This process's uses of content since `atMs` on the monotonic clock. */
+  readonly usesSince: (atMs: number) => Iterable<DigestUse>;
   /** Space to free for a new file. By default, a sweep keeps every file that is in use. */
   readonly room?: RequiredSpace;
 }
@@ -36,11 +37,6 @@ export interface Sweeper {
 }
 
 const SWEEP_INTERVAL_MS = 600_000;
-/**
- * Content used within this time is treated as in use, so that a step pinned to it keeps working
- * offline.
- */
-export const KEEP_MS = 3_600_000;
 
 /** Sweeps in the background, immediately and then every ten minutes. */
 export function startSweeper(
@@ -77,7 +73,7 @@ export async function sweepOnce(
     directories,
     maxBytes,
     room,
-    usedSince,
+    usesSince,
   }: SweeperOptions,
   clock: Clock,
   logger: Logger,
@@ -85,9 +81,12 @@ export async function sweepOnce(
   keepMs = KEEP_MS,
 ): Promise<number | null> {
   try {
-    const used = new Set(
-      [...usedSince(clock.monotonicMs() - keepMs)].map(namePrefixOf),
-    );
+    const originMs = clock.nowMs() - clock.monotonicMs();
+    const lastUses = new Map<string, number>();
+    for (const { atMs, digest } of usesSince(-Infinity)) {
+      const name = namePrefixOf(digest);
+      lastUses.set(name, Math.max(lastUses.get(name) ?? 0, originMs + atMs));
+    }
     const { bytesByKind, removedBytes, removedFiles, totalBytes } =
       await sweepCache(
         {
@@ -100,7 +99,7 @@ export async function sweepOnce(
             },
           ],
           maxBytes,
-          inUse: (fileName) => used.has(namePrefixOf(fileName)),
+          lastUseOf: (fileName) => lastUses.get(namePrefixOf(fileName)) ?? 0,
           keepMs,
           currentCompiledDir: compiledDir,
           room,
@@ -108,10 +107,11 @@ export async function sweepOnce(
         clock,
         logger,
       );
-    // Skip access records and tag resolutions when freeing space: a download is waiting, and they
-    // do not count towards the limit.
-    for (const name of room ? [] : ["access", "refs"])
-      await sweepRecords(path.join(cacheDir, name), logger);
+    // Skip records when freeing space: a download is waiting, and they do not count towards the
+    // limit.
+    if (room === undefined)
+      for (const kind of ["access", "refs", "signatures"] as const)
+        await sweepRecords(cacheDir, kind, clock.nowMs(), logger);
     for (const kind of ["blob", "compiled-disk"] as const) {
       const bytes = bytesByKind[kind];
       if (bytes !== undefined) metrics.cacheSwept(kind, bytes);
@@ -136,49 +136,3 @@ export function namePrefixOf(digestOrName: string): string {
 const UNBOUNDED = 0;
 /** A compiled artifact's name may have a variant suffix after the digest. */
 const NAME_CHARS = "sha256-".length + 64;
-
-/**
- * Cached tag resolutions and access records are small, but any tenant can create more by using new
- * references.
- */
-const MAX_RECORDS = 20_000;
-/** The number of concurrent `lstat` calls. The event loop runs between batches. */
-const BATCH = 64;
-const RECORD_NAME = /^[0-9a-f]{64}(?:\.json)?$/u;
-
-/**
- * Removes the least recently written or used records from a directory until at most 20,000 remain.
- * Never rejects.
- * @returns the number of records removed
- */
-export async function sweepRecords(
-  directory: string,
-  logger: Logger,
-  maxRecords = MAX_RECORDS,
-): Promise<number> {
-  try {
-    const names = (await readdir(directory)).filter((name) =>
-      RECORD_NAME.test(name),
-    );
-    const surplus = names.length - maxRecords;
-    if (surplus <= 0) return 0;
-    const records: { filePath: string; mtimeMs: number }[] = [];
-    for (let at = 0; at < names.length; at += BATCH) {
-      const batch = names.slice(at, at + BATCH).map(async (name) => {
-        const filePath = path.join(directory, name);
-        return { filePath, mtimeMs: (await lstat(filePath)).mtimeMs };
-      });
-      records.push(...(await Promise.all(batch)));
-    }
-    records.sort((a, b) => a.mtimeMs - b.mtimeMs);
-    for (const { filePath } of records.slice(0, surplus))
-      await unlink(filePath);
-    return surplus;
-  } catch (error) {
-    // Another process may be sweeping too. The next sweep retries in ten minutes.
-    const reason = errnoOf(error);
-    if (reason !== "ENOENT")
-      logger.debug({ path: directory, reason }, "cannot sweep records");
-    return 0;
-  }
-}

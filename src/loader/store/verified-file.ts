@@ -18,14 +18,12 @@ const CHUNK_BYTES = 256 * 1024;
 
 /**
  * Reads the regular file `filePath` and verifies it against `digest`. Never rejects.
- * @param maxBytes a larger file is reported as unreadable
- * @param onChunk receives each chunk before verification, in a buffer that is reused afterwards
+ * @param onChunk called after each read; tests change the file there
  */
 export async function verifyFile(
   filePath: string,
   digest: Digest,
-  maxBytes: number,
-  onChunk: (chunk: Uint8Array) => void,
+  onChunk?: () => void,
 ): Promise<Verification> {
   let file: FileHandle | undefined;
   try {
@@ -33,8 +31,6 @@ export async function verifyFile(
     const stats = await file.stat({ bigint: true });
     if (!stats.isFile())
       return { kind: "unreadable", reason: "not a regular file" };
-    if (stats.size > maxBytes)
-      return { kind: "unreadable", reason: `more than ${maxBytes} bytes` };
     const { got, sizeBytes } = await readAll(file, Number(stats.size), onChunk);
     if (got === digest) return { kind: "ok", sizeBytes };
     await remove(filePath, stats);
@@ -53,7 +49,7 @@ export async function verifyFile(
 async function readAll(
   file: FileHandle,
   maxBytes: number,
-  onChunk: (chunk: Uint8Array) => void,
+  onChunk?: () => void,
 ): Promise<{ got: Digest; sizeBytes: number }> {
   const hash = createHash("sha256");
   const buffer = Buffer.allocUnsafe(Math.min(CHUNK_BYTES, maxBytes + 1));
@@ -61,9 +57,8 @@ async function readAll(
   while (sizeBytes <= maxBytes) {
     const { bytesRead } = await file.read(buffer, 0, buffer.length, sizeBytes);
     if (bytesRead === 0) break;
-    const chunk = buffer.subarray(0, bytesRead);
-    hash.update(chunk);
-    onChunk(chunk);
+    hash.update(buffer.subarray(0, bytesRead));
+    onChunk?.();
     sizeBytes += bytesRead;
   }
   return { got: `sha256:${hash.digest("hex")}`, sizeBytes };

@@ -14,10 +14,7 @@ import {
   createAccessProofs,
 } from "../../../src/loader/cache/access-checks.js";
 import type { LoaderOptions } from "../../../src/loader/index.js";
-import {
-  type AccessStore,
-  createAccessStore,
-} from "../../../src/loader/store/access-store.js";
+import { createAccessStore } from "../../../src/loader/store/access-store.js";
 import type { ModuleSource } from "../../../src/common/ports.js";
 import type { Login } from "../../support/harness/registry/registry-auth.js";
 import {
@@ -64,27 +61,6 @@ describe("loader/cache/access-checks", () => {
     const store = createAccessStore(dir, clock, recordingLogger().logger);
     return createAccessProofs(store, RECHECK_MS, clock);
   }
-
-  it("rereads an in-memory access record from the store once a day, so that it does not expire", async () => {
-    const store = createAccessStore(dir, clock, recordingLogger().logger);
-    let reads = 0;
-    const countingStore: AccessStore = {
-      ...store,
-      provedAt(key) {
-        reads += 1;
-        return store.provedAt(key);
-      },
-    };
-    const proofs = createAccessProofs(countingStore, RECHECK_MS, clock);
-    await proofs.prove(anonymous, true);
-
-    for (let hour = 0; hour < 72; hour++) {
-      clock.advance(DAY_MS / 24);
-      expect(await proofs.statusOf(anonymous)).toBe("proved");
-    }
-
-    expect(reads).toBe(3);
-  });
 
   it.each([
     { name: "a credential", claim: byCredential },

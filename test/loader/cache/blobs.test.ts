@@ -41,7 +41,7 @@ beforeEach(() => {
   clock = manualClock();
   log = recordingLogger();
   metrics = recordingMetrics();
-  const options = { cacheDir: tempDir(), kind: "blobs" } as const;
+  const options = { cacheDir: tempDir() } as const;
   store = createBlobStore(options, clock, log.logger);
   blobs = createBlobs(store, downloads(), clock, log.logger, metrics);
 });

@@ -1,3 +1,4 @@
+import { rmdirSync } from "node:fs";
 import { beforeEach, describe, expect, it } from "vitest";
 import { type BlobOrigin } from "../../../src/loader/cache/blobs.js";
 import {
@@ -6,9 +7,9 @@ import {
 } from "../../../src/loader/cache/module-manifest-blobs.js";
 import { refuse } from "../../../src/loader/error.js";
 import {
-  type BlobStore,
-  createBlobStore,
-} from "../../../src/loader/store/blob-store.js";
+  createManifestStore,
+  type ManifestStore,
+} from "../../../src/loader/store/manifest-store.js";
 import type { Digest } from "../../../src/common/ports.js";
 import { openScope } from "../loading.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
@@ -22,7 +23,7 @@ const DIGEST = sha256(CONTENT);
 let cacheDir: string;
 let clock: ReturnType<typeof manualClock>;
 let log: ReturnType<typeof recordingLogger>;
-let store: BlobStore;
+let store: ManifestStore;
 let manifests: ModuleManifestBlobs;
 
 beforeEach(() => {
@@ -33,15 +34,9 @@ beforeEach(() => {
 });
 
 /** Opens the cache on the same directory; a second call simulates a restart. */
-function open(write?: BlobStore["write"]): void {
-  store = createBlobStore({ cacheDir, kind: "manifests" }, clock, log.logger);
-  const used = write === undefined ? store : { ...store, write };
-  manifests = createModuleManifestBlobs(
-    used,
-    { budgetMs: 5_000 },
-    clock,
-    log.logger,
-  );
+function open(): void {
+  store = createManifestStore(cacheDir, clock, log.logger);
+  manifests = createModuleManifestBlobs(store, { budgetMs: 5_000 }, clock);
 }
 
 /** An origin that serves one of `contents` per fetch, and records its calls in `seen`. */
@@ -153,7 +148,7 @@ describe("loader/cache/module-manifest-blobs", () => {
   });
 
   it("logs a warning and serves from memory when the disk is not writable", async () => {
-    open(() => Promise.reject(refuse("cache-unwritable", "ENOSPC")));
+    rmdirSync(store.records.directory);
     const from = origin([CONTENT]);
 
     await textFrom(from);

@@ -3,6 +3,9 @@ import { createUseLog } from "../../../src/loader/cache/use-log.js";
 import { manualClock } from "../store/fixtures.js";
 import { sha256 } from "../../support/digest.js";
 
+const usedSince = (log, atMs) =>
+  Array.from(log.usesSince(atMs), ({ digest }) => digest);
+
 describe("loader/cache/use-log", () => {
   it("returns the digests used at or after a given time", () => {
     const clock = manualClock();
@@ -17,13 +20,13 @@ describe("loader/cache/use-log", () => {
     log.used(c);
     log.used(a);
 
-    expect(new Set(log.since(0))).toEqual(new Set([a, b, c]));
-    expect(new Set(log.since(1))).toEqual(new Set([a, c]));
-    expect(new Set(log.since(10_000))).toEqual(new Set([a, c]));
-    expect([...log.since(10_001)]).toEqual([]);
+    expect(new Set(usedSince(log, 0))).toEqual(new Set([a, b, c]));
+    expect(new Set(usedSince(log, 1))).toEqual(new Set([a, c]));
+    expect(new Set(usedSince(log, 10_000))).toEqual(new Set([a, c]));
+    expect([...usedSince(log, 10_001)]).toEqual([]);
     clock.advance(1);
     log.used(a);
-    expect([...log.since(10_001)]).toEqual([a]);
+    expect([...usedSince(log, 10_001)]).toEqual([a]);
   });
 
   it("evicts the least recently used digest beyond 10,000 entries", () => {
@@ -33,12 +36,12 @@ describe("loader/cache/use-log", () => {
     log.used(oldest);
     const others = Array.from({ length: 9_999 }, (_, i) => sha256(`${i}`));
     for (const digest of others) log.used(digest);
-    expect([...log.since(0)]).toHaveLength(10_000);
+    expect([...usedSince(log, 0)]).toHaveLength(10_000);
 
     log.used(oldest);
     log.used(sha256("one more"));
 
-    const left = new Set(log.since(0));
+    const left = new Set(usedSince(log, 0));
     expect(left.size).toBe(10_000);
     expect(left.has(oldest)).toBe(true);
     expect(left.has(sha256("0"))).toBe(false);

@@ -11,7 +11,6 @@ import {
   createLoader,
   type Loader,
   LoaderError,
-  openDownloadCache,
   startSweeper,
 } from "../../../src/loader/index.js";
 import {
@@ -64,7 +63,6 @@ export async function startPod(
     maxBytes: MAX_CACHE_BYTES,
     compiledDir: null,
     directories: () => loader.directories(),
-    usedSince: (atMs: number) => loader.usedSince(atMs),
     usesSince: (atMs: number) => loader.usesSince(atMs),
   };
   const quota = createCacheQuota(
@@ -97,7 +95,7 @@ export async function startPod(
   const peerParts = {
     key: peerKey(ARTIFACT_KEY, ""),
     files: NO_COMPILED_CODE,
-    downloads: openDownloadCache(cacheDir),
+    downloads: loader.downloadCache(),
     usesSince: cache.usesSince,
     clock,
     logger,

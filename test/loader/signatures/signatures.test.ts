@@ -2,6 +2,7 @@ import {
   existsSync,
   mkdirSync,
   readFileSync,
+  rmSync,
   statSync,
   writeFileSync,
 } from "node:fs";
@@ -412,19 +413,22 @@ describe("loader/signatures: in-memory cache", () => {
     },
   );
 
-  it("touches a signature's record once a day, so that it does not expire", async () => {
+  it("marks a signature's record as used, and stores it again after its eviction", async () => {
     listReferrers(registry, { referrers: [attach(registry, good)] });
     const checks = createChecks();
     await checks.verdict();
-    const usedAtMs = () => Math.round(statSync(recordFile()).mtimeMs);
-    const keptAtMs = usedAtMs();
+    const file = recordFile();
 
-    checks.clock.advance(DAY_MS - 1);
-    await checks.verdict();
-    expect(usedAtMs()).toBe(keptAtMs);
-    checks.clock.advance(1);
+    checks.clock.advance(600_000);
     expect(await checks.verdict()).toEqual(FROM_MEMORY);
-    expect(usedAtMs()).toBe(checks.clock.nowMs());
+    await expect
+      .poll(() => Math.round(statSync(file).mtimeMs))
+      .toBe(checks.clock.nowMs());
+
+    checks.clock.advance(DAY_MS);
+    rmSync(file);
+    await checks.verdict();
+    expect(statSync(file).isFile()).toBe(true);
   });
 
   it("refuses a module after its key is no longer trusted", async () => {

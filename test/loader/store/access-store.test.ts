@@ -20,7 +20,6 @@ import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { tempDir } from "../../support/harness/workspace.js";
 import { sha256 } from "../../support/digest.js";
 
-const DAY_MS = 86_400_000;
 /** The location's query string is a secret. */
 const key: AccessKey = {
   location: "https://example.com/m.wasm?token=hunter2",
@@ -144,12 +143,12 @@ describe("loader/store/access-store", () => {
     );
   });
 
-  it("updates a record only with a later time", async () => {
+  it("updates a record, also after the clock was set back", async () => {
     const store = open();
     await store.record(key, nowMs);
 
     await store.record(key, nowMs - 1);
-    expect(await open().provedAt(key)).toBe(nowMs);
+    expect(await open().provedAt(key)).toBe(nowMs - 1);
 
     await store.record(key, nowMs + 1);
     expect(await store.provedAt(key)).toBe(nowMs + 1);
@@ -283,7 +282,7 @@ describe("loader/store/access-store salt", () => {
     },
   );
 
-  it("makes the store work only in memory if the salt file cannot be created", async () => {
+  it("lets the store work if the salt file cannot be created", async () => {
     mkdirSync(at("salt"), { recursive: true });
     const store = open();
 
@@ -292,60 +291,21 @@ describe("loader/store/access-store salt", () => {
     await store.forget(key);
 
     expect(await store.provedAt(key)).toBeNull();
-    expect(readdirSync(at(""))).toEqual(["salt"]);
-    expect(warnings()).toHaveLength(1);
   });
 });
 
 describe("loader/store/access-store sweep", () => {
-  it("removes leftover temporary files and records unused for 90 days", () => {
+  it("removes leftover temporary files, but no record for its age", () => {
     mkdirSync(at(""), { recursive: true });
     const names = ["a", "b"].map((digit) => digit.repeat(64));
-    const [unused, used] = names as [string, string];
-    for (const name of [unused, used, "salt", "notes", ".tmp-old"])
+    for (const name of [...names, "salt", "notes", ".tmp-old"])
       writeFileSync(at(name), Buffer.alloc(32));
-    setTime(at(unused), nowMs - 90 * DAY_MS - 1000);
-    setTime(at(used), nowMs - 90 * DAY_MS + 1000);
-    for (const name of ["salt", "notes", ".tmp-old"]) setTime(at(name), 0);
+    for (const name of readdirSync(at(""))) setTime(at(name), 0);
 
     open();
 
-    expect(readdirSync(at("")).sort()).toEqual([used, "notes", "salt"].sort());
-  });
-
-  it("keeps a record that is read daily from the memory cache", async () => {
-    const store = open();
-    await store.record(key, nowMs);
-    await store.record(withCredential, nowMs);
-
-    for (let day = 0; day < 91; day++) {
-      clock.advance(DAY_MS + 1);
-      await store.provedAt(key);
-    }
-
-    const after = open();
-    expect(records()).toHaveLength(1);
-    expect(await after.provedAt(key)).toBe(nowMs);
-  });
-
-  it.each([
-    {
-      name: "a read updates the modification time of a record older than a day",
-      ageMs: DAY_MS + 1000,
-      isRenewed: true,
-    },
-    {
-      name: "a read keeps the modification time of a record newer than a day",
-      ageMs: DAY_MS - 1000,
-      isRenewed: false,
-    },
-  ])("$name", async ({ ageMs, isRenewed }) => {
-    await open().record(key, nowMs);
-    setTime(onlyRecord(), nowMs - ageMs);
-
-    await open().provedAt(key);
-
-    const { mtimeMs } = statSync(onlyRecord());
-    expect(mtimeMs).toBeCloseTo(isRenewed ? nowMs : nowMs - ageMs, -1);
+    expect(readdirSync(at("")).sort()).toEqual(
+      [...names, "notes", "salt"].sort(),
+    );
   });
 });

@@ -44,16 +44,8 @@ afterEach(() => {
   vi.unstubAllEnvs();
 });
 
-function open(
-  kind: "blobs" | "manifests" = "blobs",
-  onStep?: BlobStoreOptions["onStep"],
-): BlobStore {
-  const options = { cacheDir, kind };
-  return createBlobStore(
-    onStep === undefined ? options : { ...options, onStep },
-    clock,
-    log.logger,
-  );
+function open(onStep?: BlobStoreOptions["onStep"]): BlobStore {
+  return createBlobStore({ cacheDir, onStep }, clock, log.logger);
 }
 
 /** The path of a file in the cache. */
@@ -112,16 +104,6 @@ describe("loader/store/blob-store writes", () => {
     expect(storedNames()).toEqual([]);
   });
 
-  it("stores an empty manifest", async () => {
-    const store = open("manifests");
-
-    const stored = await store.write(null, chunksOf());
-
-    expect(stored.sizeBytes).toBe(0);
-    expect(storedNames("manifests")).toEqual([fileNameOf("")]);
-    expect(await store.read(sha256(""), 10)).toHaveLength(0);
-  });
-
   it("propagates a stream error and stores nothing", async () => {
     const store = open();
     const failure = refuse("registry-unreachable", "ghcr.io: reset");
@@ -152,7 +134,7 @@ describe("loader/store/blob-store writes", () => {
 
   it("renames a file to its final name only after its content is synced", async () => {
     const seen: [string, boolean][] = [];
-    const store = open("blobs", (step) => {
+    const store = open((step) => {
       seen.push([step, existsSync(at(fileNameOf("module")))]);
     });
 
@@ -207,7 +189,6 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     expect(statSync(String(fallback)).mode & 0o777).toBe(0o700);
     expect(store.directories()).toEqual([at(""), fallback].map(noSlash));
     expect(await store.find(digest, null)).toEqual(stored);
-    expect(await store.read(digest, 6)).toEqual(Buffer.from("module"));
     expect(warnings()).toMatchObject([
       { fields: { fallback, reason: "ENOTDIR" } },
     ]);
@@ -230,7 +211,9 @@ describe("loader/store/blob-store on an unwritable disk", () => {
 
     expect(path.dirname(path.dirname(again.filePath))).toBe(systemTmp);
     expect(await store.find(digest, null)).toEqual(before);
-    expect(await store.read(sha256("other"), 5)).toEqual(Buffer.from("other"));
+    expect(await store.find(sha256("other"), null)).toMatchObject({
+      sizeBytes: 5,
+    });
     expect(storedNames().filter((name) => name.startsWith(".tmp-"))).toEqual(
       [],
     );
@@ -326,27 +309,20 @@ describe("loader/store/blob-store reads", () => {
 
   it("returns null for a missing file without logging", async () => {
     expect(await open().find(digest, null)).toBeNull();
-    expect(await open().read(digest, 100)).toBeNull();
     expect(log.lines).toEqual([]);
   });
 
-  it.each([
-    { name: "find()", lookup: (store: BlobStore) => store.find(digest, null) },
-    { name: "read()", lookup: (store: BlobStore) => store.read(digest, 100) },
-  ])(
-    "$name removes a file that does not match its digest",
-    async ({ lookup }) => {
-      const store = open();
-      writeFileSync(at(fileNameOf("module")), "eludom");
+  it("removes a file that does not match its digest", async () => {
+    const store = open();
+    writeFileSync(at(fileNameOf("module")), "eludom");
 
-      expect(await lookup(store)).toBeNull();
+    expect(await store.find(digest, null)).toBeNull();
 
-      expect(storedNames()).toEqual([]);
-      expect(warnings()).toMatchObject([
-        { fields: { expected: digest, got: sha256("eludom") } },
-      ]);
-    },
-  );
+    expect(storedNames()).toEqual([]);
+    expect(warnings()).toMatchObject([
+      { fields: { expected: digest, got: sha256("eludom") } },
+    ]);
+  });
 
   it.each([
     {
@@ -366,19 +342,9 @@ describe("loader/store/blob-store reads", () => {
     put(at(fileNameOf("module")));
 
     expect(await store.find(digest, null)).toBeNull();
-    expect(await store.read(digest, 100)).toBeNull();
 
     expect(storedNames()).toEqual([fileNameOf("module")]);
-    expect(log.lines.map(({ level }) => level)).toEqual(["debug", "debug"]);
-  });
-
-  it("returns null for content larger than maxBytes", async () => {
-    const store = open("manifests");
-    await store.write(digest, chunksOf("module"));
-
-    expect(await store.read(digest, 5)).toBeNull();
-    expect(await store.read(digest, 6)).toEqual(Buffer.from("module"));
-    expect(storedNames("manifests")).toEqual([fileNameOf("module")]);
+    expect(log.lines.map(({ level }) => level)).toEqual(["debug"]);
   });
 
   it("returns the valid copy from the fallback directory when the cache directory's copy is corrupt", async () => {
@@ -389,7 +355,7 @@ describe("loader/store/blob-store reads", () => {
     mkdirSync(path.join(cacheDir, "blobs"));
     writeFileSync(at(fileNameOf("module")), "elu");
 
-    expect(await store.read(digest, 100)).toEqual(Buffer.from("module"));
+    expect(await store.find(digest, null)).toMatchObject({ sizeBytes: 6 });
     await store.close();
   });
 

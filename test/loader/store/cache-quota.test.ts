@@ -24,7 +24,6 @@ function open() {
     directories: () => [
       { kind: "blob", directory: cacheDir, recursive: false },
     ],
-    usedSince: (atMs) => uses.since(atMs),
     usesSince: (atMs) => uses.usesSince(atMs),
   });
   const quota = createCacheQuota(

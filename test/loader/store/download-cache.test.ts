@@ -3,12 +3,11 @@ import { pipeline } from "node:stream/promises";
 
 import { expect, it } from "vitest";
 
-import { openDownloadCache } from "../../../src/loader/store/download-cache.js";
-import { tempDir } from "../../support/harness/workspace.js";
+import { createRig } from "../pulling.js";
 import { fileNameOf } from "./store-content.js";
 
 it("stores no blob that does not match its name", async () => {
-  const { blobs } = openDownloadCache(tempDir());
+  const { blobs } = createRig().loader().loader.downloadCache();
   const file = { name: fileNameOf("module"), modifiedAtMs: 0 };
 
   await expect(
@@ -18,14 +17,16 @@ it("stores no blob that does not match its name", async () => {
 });
 
 it.each([
+  [`../access/${"0".repeat(64)}`, "expected the name of a cache record"],
   ["access/salt", "expected the name of a cache record"],
   [`manifests/${fileNameOf("other")}`, "does not match"],
   [`refs/${"0".repeat(64)}.json`, "ENOENT"],
 ])("stores no record %s: %s", async (name, want) => {
-  const dir = tempDir();
-  const cache = openDownloadCache(dir);
-  rmdirSync(`${dir}/refs`);
-  const record = { name, content: Buffer.from("{}"), modifiedAtMs: 0 };
+  const rig = createRig();
+  const cache = rig.loader().loader.downloadCache();
+  rmdirSync(`${rig.cacheDir}/refs`);
 
-  await expect(cache.addRecord(record)).rejects.toThrow(want);
+  await expect(cache.addRecord(name, Buffer.from("{}"), 0)).rejects.toThrow(
+    want,
+  );
 });

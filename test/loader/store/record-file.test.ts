@@ -1,6 +1,9 @@
 import { expect, it } from "vitest";
 
-import { readRecord } from "../../../src/loader/store/record-file.js";
+import {
+  fieldsOf,
+  readSmallFile,
+} from "../../../src/loader/store/record-file.js";
 import { project } from "../../support/harness/workspace.js";
 
 it.each([
@@ -9,5 +12,7 @@ it.each([
 ])("refuses %s as a record: %s", async (name, want) => {
   const { dir } = project({ number: "1" });
 
-  await expect(readRecord(`${dir}/${name}`)).rejects.toThrow(want);
+  await expect(readSmallFile(`${dir}/${name}`).then(fieldsOf)).rejects.toThrow(
+    want,
+  );
 });

@@ -12,7 +12,7 @@ import { sha256 } from "../../support/digest.js";
 const MiB = 1024 * 1024;
 
 describe("loader/store/signature-store", () => {
-  it("stops writing after 128 MiB, warns once, and writes again after a restart", async () => {
+  it("stays within its limit between sweeps, and keeps an ordinary signature in use", async () => {
     const cacheDir = tempDir();
     const { logger, lines } = recordingLogger();
     const open = () => createSignatureStore(cacheDir, manualClock(), logger);
@@ -22,21 +22,17 @@ describe("loader/store/signature-store", () => {
     const large: Evidence = { kind: "bundle", text: "é".repeat(MiB - 64) };
     const store = open();
 
-    for (let n = 0; n < 64; n++) await store.keep(copy(n), large);
-    // The remaining 5 KiB have room for one small record, which counts as 4 KiB.
-    await store.keep(copy(64), null);
-    expect(lines).toEqual([]);
-    await store.keep(copy(65), null);
-    await store.keep(copy(66), large);
+    const small: Evidence = { kind: "bundle", text: "{}" };
 
-    expect(readdirSync(path.join(cacheDir, "signatures"))).toHaveLength(65);
-    expect(await store.read(copy(0))).toEqual([large]);
-    expect(await store.read(copy(65))).toBeNull();
-    expect(lines).toMatchObject([
-      { fields: { reason: "this process has written 128 MiB of signatures" } },
-    ]);
-    const restarted = open();
-    await restarted.keep(copy(65), null);
-    expect(await restarted.read(copy(65))).toEqual([]);
+    await store.keep(copy(0), small);
+    for (let n = 1; n <= 70; n++) await store.keep(copy(n), large);
+
+    expect(
+      readdirSync(path.join(cacheDir, "signatures")).length,
+    ).toBeLessThanOrEqual(65);
+    expect(await open().read(copy(0))).toEqual([small]);
+    expect(await open().read(copy(1))).toBeNull();
+    expect(await open().read(copy(70))).toEqual([large]);
+    expect(lines).toEqual([]);
   });
 });

@@ -90,11 +90,10 @@ async function stopAtEveryStep(cacheDir: string): Promise<void> {
         });
       return [
         stopped((onStep) =>
-          createBlobStore(
-            { cacheDir, kind: "blobs", onStep },
-            clock,
-            silent,
-          ).write(sha256(step), chunksOf(step)),
+          createBlobStore({ cacheDir, onStep }, clock, silent).write(
+            sha256(step),
+            chunksOf(step),
+          ),
         ),
         stopped((onStep) =>
           createPointerStore(cacheDir, clock, silent, onStep).write(
@@ -115,7 +114,7 @@ async function writeBlobs(
   texts: readonly string[],
   concurrent: boolean,
 ): Promise<readonly string[]> {
-  const store = createBlobStore({ cacheDir, kind: "blobs" }, clock, silent);
+  const store = createBlobStore({ cacheDir }, clock, silent);
   const write = (text: string) =>
     store.write(sha256(text), chunksOf(text)).then(
       ({ filePath }) => filePath,

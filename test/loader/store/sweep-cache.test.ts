@@ -40,6 +40,11 @@ function put(name: string, sizeBytes: number, ageMs: number): void {
   setTime(at(name), clock.nowMs() - ageMs);
 }
 
+const usedNow =
+  (...names: string[]) =>
+  (name: string) =>
+    names.includes(name) ? clock.nowMs() : 0;
+
 function sweep(changed: Partial<SweepOptions> = {}) {
   const options: SweepOptions = {
     directories: [
@@ -47,7 +52,7 @@ function sweep(changed: Partial<SweepOptions> = {}) {
       { kind: "compiled", directory: at("compiled"), recursive: true },
     ],
     maxBytes: 0,
-    inUse: () => false,
+    lastUseOf: () => 0,
     keepMs: HOUR_MS,
     currentCompiledDir: at("compiled/current"),
     ...changed,
@@ -121,18 +126,16 @@ describe("loader/store/sweep-cache by size", () => {
   it("skips files that are in use or newer than keepMs", async () => {
     put("blobs/sha256-young", 5, HOUR_MS - 1000);
     put("blobs/sha256-ripe", 5, HOUR_MS + 1000);
-    const checked: string[] = [];
 
     const report = await sweep({
       maxBytes: 45,
-      inUse: (name) => checked.push(name) > 0 && name === "sha256-oldest",
+      lastUseOf: usedNow("sha256-oldest"),
     });
 
     expect(readdirSync(at("blobs")).sort()).toEqual([
       "sha256-oldest",
       "sha256-young",
     ]);
-    expect(checked).toContain("sha256-new.fast");
     expect(report.bytesByKind).toEqual({ blobs: 45, compiled: 0 });
     expect(log.lines).toEqual([]);
   });
@@ -140,7 +143,7 @@ describe("loader/store/sweep-cache by size", () => {
   it("touches in-use files, except in other engine versions' directories", async () => {
     put("compiled/other/sha256-old", 1, 5 * HOUR_MS);
 
-    await sweep({ inUse: (name) => name === "sha256-old" });
+    await sweep({ lastUseOf: usedNow("sha256-old") });
 
     expect(statSync(at("blobs/sha256-old")).mtimeMs).toBeCloseTo(
       clock.nowMs(),
@@ -153,10 +156,32 @@ describe("loader/store/sweep-cache by size", () => {
       );
   });
 
+  it("orders files by a use that no sweep has stored yet", async () => {
+    const lastUseOf = (name) =>
+      name === "sha256-oldest" ? clock.nowMs() - 2 * HOUR_MS : 0;
+
+    await sweep({ maxBytes: 60, lastUseOf });
+
+    expect(readdirSync(at("blobs"))).toEqual(["sha256-oldest"]);
+  });
+
+  it("evicts a manifest only after the module that was used with it", async () => {
+    put("manifests/sha256-image", 1, 5 * HOUR_MS + 60_000);
+    const directories = [
+      { kind: "manifest", directory: at("manifests") },
+      { kind: "blob", directory: at("blobs") },
+    ];
+
+    await sweep({ maxBytes: 60, directories });
+
+    expect(readdirSync(at("manifests"))).toEqual(["sha256-image"]);
+    expect(readdirSync(at("blobs"))).toEqual(["sha256-old"]);
+  });
+
   it("warns once when the files that must be kept exceed the limit", async () => {
     const report = await sweep({
       maxBytes: 39,
-      inUse: (name) => name === "sha256-oldest" || name === "sha256-old",
+      lastUseOf: usedNow("sha256-oldest", "sha256-old"),
     });
 
     expect(report).toMatchObject({ removedFiles: 2, removedBytes: 40 });
@@ -168,11 +193,11 @@ describe("loader/store/sweep-cache by size", () => {
   it("keeps a file that is used during the sweep, and treats a vanished file as freed space", async () => {
     const report = await sweep({
       maxBytes: 90,
-      inUse: (name) => {
+      lastUseOf: (name) => {
         if (name === "sha256-oldest") setTime(at(`blobs/${name}`), 1_000);
         if (name === "sha256-older")
           rmSync(at(`compiled/current/${name}`), { force: true });
-        return false;
+        return 0;
       },
     });
 
@@ -308,20 +333,31 @@ describe("loader/store/sweep-cache with leftover files and directories", () => {
 
 describe("loader/store/sweep-cache with incremental cache files", () => {
   beforeEach(() => {
-    put("compiled/current/sha256-artifact", 40, 5 * HOUR_MS);
-    put("compiled/current/sha256-old.incremental", 30, 2 * HOUR_MS);
-    put("compiled/current/sha256-new.incremental", 30, 0);
+    put("compiled/current/sha256-retired.incremental", 10, 9 * DAY_MS);
+    put("compiled/current/sha256-unused", 30, 5 * HOUR_MS);
+    put("compiled/current/sha256-live.incremental", 30, 20 * DAY_MS);
+    put("compiled/current/sha256-module", 30, 20 * DAY_MS);
   });
+  const lastUseOf = usedNow("sha256-live.incremental", "sha256-module");
 
   it.each([
-    { maxBytes: 80, left: ["sha256-artifact", "sha256-new.incremental"] },
-    { maxBytes: 50, left: ["sha256-artifact"] },
+    { maxBytes: 60, left: ["sha256-live.incremental", "sha256-module"] },
+    { maxBytes: 59, left: ["sha256-module"] },
   ])(
-    "evicts incremental cache files before older artifacts at a limit of $maxBytes bytes",
+    "evicts those in use after unused releases, and before modules in use, at $maxBytes bytes",
     async ({ maxBytes, left }) => {
-      await sweep({ maxBytes });
+      await sweep({ maxBytes, lastUseOf });
 
       expect(readdirSync(at("compiled/current")).sort()).toEqual(left);
     },
   );
+
+  it("keeps their modification times, by which the engine orders them", async () => {
+    await sweep({ lastUseOf });
+
+    const { mtimeMs } = statSync(
+      at("compiled/current/sha256-live.incremental"),
+    );
+    expect(mtimeMs).toBeCloseTo(clock.nowMs() - 20 * DAY_MS, -1);
+  });
 });

@@ -40,7 +40,7 @@ async function sweepAll({ loader }: TestLoader): Promise<void> {
       directories: () => loader.directories(),
       maxBytes: 1,
       compiledDir: path.join(rig.cacheDir, "compiled"),
-      usedSince: (atMs) => loader.usedSince(atMs),
+      usesSince: (atMs) => loader.usesSince(atMs),
     },
     clock,
     logger,

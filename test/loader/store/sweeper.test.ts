@@ -7,7 +7,6 @@ import {
   type Sweeper,
   type SweeperOptions,
 } from "../../../src/loader/store/sweeper.js";
-import type { Digest } from "../../../src/common/ports.js";
 import { manualClock, recordingLogger, setTime } from "./fixtures.js";
 import { fileNameOf } from "./store-content.js";
 import { tempDir } from "../../support/harness/workspace.js";
@@ -66,7 +65,7 @@ function start(
       ],
       maxBytes: 0,
       compiledDir: at("compiled/current"),
-      usedSince: () => [],
+      usesSince: () => [],
       ...changed,
     },
     clock,
@@ -142,14 +141,12 @@ describe("loader/store/sweeper", () => {
     const artifact = put("compiled/current", fileNameOf("used"));
     const variant = put("compiled/current", `${fileNameOf("used")}-v2`);
     const other = put("blobs", fileNameOf("other"));
-    const since: number[] = [];
 
     start({
       maxBytes: 1,
-      usedSince(atMs): Digest[] {
-        since.push(atMs);
-        return [sha256("used")];
-      },
+      usesSince: () => [
+        { digest: sha256("used"), tenant: null, atMs: 9 * HOUR_MS + 1 },
+      ],
     });
     await sweeps(1);
 
@@ -159,7 +156,6 @@ describe("loader/store/sweeper", () => {
       true,
     ]);
     expect(existsSync(other)).toBe(false);
-    expect(since).toEqual([9 * HOUR_MS]);
   });
 
   it("keeps files written within the hour", async () => {

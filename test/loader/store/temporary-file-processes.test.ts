@@ -177,7 +177,7 @@ describe("loader/store after a process was killed during a write", () => {
     const isThere = step === "renamed";
     it(`finds ${isThere ? "the" : "no"} content after a kill at the step "${step}"`, async () => {
       const { logger, lines } = recordingLogger();
-      const options = { cacheDir, kind: "blobs" } as const;
+      const options = { cacheDir } as const;
       const blobs = createBlobStore(options, manualClock(), logger);
       const pointers = createPointerStore(cacheDir, manualClock(), logger);
 
@@ -197,7 +197,7 @@ describe("loader/store after a process was killed during a write", () => {
   it("removes the process's temporary files after an hour, not earlier", () => {
     const { logger } = recordingLogger();
     const open = (clock: ReturnType<typeof manualClock>) => {
-      createBlobStore({ cacheDir, kind: "blobs" }, clock, logger);
+      createBlobStore({ cacheDir }, clock, logger);
       createPointerStore(cacheDir, clock, logger);
     };
     const leftovers = () =>

@@ -4,6 +4,7 @@ import path from "node:path";
 import { beforeEach, describe, expect, it, vi } from "vitest";
 import { createAccessStore } from "../../../src/loader/store/access-store.js";
 import { createBlobStore } from "../../../src/loader/store/blob-store.js";
+import { createManifestStore } from "../../../src/loader/store/manifest-store.js";
 import { createPointerStore } from "../../../src/loader/store/pointer-store.js";
 import { manualClock, recordingLogger } from "./fixtures.js";
 import { chunksOf } from "./store-content.js";
@@ -49,14 +50,22 @@ describe("loader/store durability across a power failure", () => {
     directory: string;
     write: (cacheDir: string) => Promise<unknown>;
   }>([
-    ...(["blobs", "manifests"] as const).map((kind) => ({
-      directory: kind,
+    {
+      directory: "blobs",
       write: (cacheDir: string) =>
-        createBlobStore({ cacheDir, kind }, manualClock(), logger).write(
+        createBlobStore({ cacheDir }, manualClock(), logger).write(
           sha256("module"),
           chunksOf("mod", "ule"),
         ),
-    })),
+    },
+    {
+      directory: "manifests",
+      write: (cacheDir) =>
+        createManifestStore(cacheDir, manualClock(), logger).write(
+          sha256("{}"),
+          Buffer.from("{}"),
+        ),
+    },
     {
       directory: "refs",
       write: (cacheDir) =>

@@ -12,7 +12,6 @@ import { tempDir } from "../../support/harness/workspace.js";
 import { sha256 } from "../../support/digest.js";
 
 const wanted = sha256("right");
-const nothing = () => undefined;
 
 describe("loader/store/verified-file", () => {
   it("does not remove a valid file that replaced the corrupt one during the read", async () => {
@@ -22,9 +21,7 @@ describe("loader/store/verified-file", () => {
     writeFileSync(file, "wrong");
     writeFileSync(next, "right");
 
-    const result = await verifyFile(file, wanted, Infinity, () =>
-      renameSync(next, file),
-    );
+    const result = await verifyFile(file, wanted, () => renameSync(next, file));
 
     expect(result).toEqual({ kind: "mismatch", got: sha256("wrong") });
     expect(readFileSync(file, "utf8")).toBe("right");
@@ -35,7 +32,7 @@ describe("loader/store/verified-file", () => {
     writeFileSync(file, "right");
     let reads = 0;
 
-    const result = await verifyFile(file, wanted, Infinity, () => {
+    const result = await verifyFile(file, wanted, () => {
       reads += 1;
       if (reads < 100) appendFileSync(file, "and more");
     });
@@ -43,19 +40,5 @@ describe("loader/store/verified-file", () => {
     expect(result.kind).toBe("mismatch");
     expect(reads).toBe(2);
     expect(existsSync(file)).toBe(false);
-  });
-
-  it("accepts a file of exactly maxBytes, and refuses a larger one", async () => {
-    const file = path.join(tempDir(), "file");
-    writeFileSync(file, "right");
-
-    expect(await verifyFile(file, wanted, 5, nothing)).toEqual({
-      kind: "ok",
-      sizeBytes: 5,
-    });
-    expect(await verifyFile(file, wanted, 4, nothing)).toEqual({
-      kind: "unreadable",
-      reason: "more than 4 bytes",
-    });
   });
 });

@@ -170,7 +170,7 @@ export async function openPrecompiler(
 const NO_CACHE_USE: CacheUse = {
   compiledDir: null,
   directories: () => [],
-  usedSince: () => [],
+  usesSince: () => [],
 };
 
 /**

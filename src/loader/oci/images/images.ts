@@ -6,12 +6,8 @@ import type {
   Metrics,
   RequestScope,
 } from "../../../common/ports.js";
-import {
-  accessKey,
-  type AccessProofs,
-  type AccessRequest,
-} from "../../cache/access-checks.js";
-import { chunksOf, digestOf } from "../../chunks.js";
+import type { AccessProofs, AccessRequest } from "../../cache/access-checks.js";
+import { digestOf } from "../../chunks.js";
 import {
   isRefusal,
   isUnreachable,
@@ -22,13 +18,14 @@ import {
   withRedirect,
 } from "../../error.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
+import { accessKey } from "../../store/access-name.js";
 import { sniffContent } from "../../transport/content-sniffing.js";
 import {
   coldTimeoutMs,
   MAX_IMAGE_MANIFEST_BYTES,
   type Timeouts,
 } from "../../limits.js";
-import { type BlobStore, storeIfPossible } from "../../store/blob-store.js";
+import type { ManifestStore } from "../../store/manifest-store.js";
 import type { Descriptor } from "./descriptor.js";
 import type { Image, Layer } from "./image.js";
 import { chooseLayers } from "./layer.js";
@@ -78,8 +75,6 @@ export interface Images {
    * registry has confirmed the digest for `puller`.
    */
   renewAccess(digest: Digest, puller: Puller): Promise<Image | null>;
-  /** Revokes cached access to the digest after the registry has refused `puller`. */
-  revokeAccess(digest: Digest, puller: Puller): Promise<void>;
 }
 
 /** A fetched manifest with its computed digest. */
@@ -102,7 +97,7 @@ const RECHECK_BACKOFF_MS = 60_000;
 export interface ImagesDependencies {
   readonly registry: Registry;
   readonly proofs: AccessProofs;
-  readonly manifests: BlobStore;
+  readonly manifests: ManifestStore;
   readonly packed: Pick<PackedModules, "isFileOf">;
   /** For one manifest lookup. */
   readonly timeouts: Timeouts;
@@ -133,8 +128,12 @@ export function createImages(parts: ImagesDependencies): Images {
     clock,
   );
 
+  function entryOf(digest: Digest): ManifestEntry | undefined {
+    return manifests.use(digest) ? entries.get(digest) : undefined;
+  }
+
   async function read(digest: Digest): Promise<ManifestEntry | null> {
-    const inMemory = entries.get(digest);
+    const inMemory = entryOf(digest);
     if (inMemory !== undefined) return inMemory;
     const bytes = await manifests.read(digest, MAX_IMAGE_MANIFEST_BYTES);
     return bytes === null ? null : parseAndCache(digest, bytes, null);
@@ -186,10 +185,9 @@ export function createImages(parts: ImagesDependencies): Images {
     puller: Puller,
   ): Promise<ManifestEntry> {
     const { bytes, digest, usedCredential } = fetched;
-    const before = entries.get(digest);
+    const before = entryOf(digest);
     const entry = before ?? parseFetched(fetched, puller);
-    if (before === undefined)
-      await storeIfPossible(manifests, digest, chunksOf(bytes), logger);
+    if (before === undefined) await manifests.write(digest, bytes);
     const access = accessRequest(digest, puller);
     if (before === undefined || (await proofs.statusOf(access)) !== "proved")
       await proofs.prove(access, !usedCredential);
@@ -330,7 +328,7 @@ export function createImages(parts: ImagesDependencies): Images {
     puller: Puller,
     scope: RequestScope,
   ): Promise<ManifestEntry> {
-    const inMemory = entries.get(digest);
+    const inMemory = entryOf(digest);
     if (
       inMemory !== undefined &&
       (await hasAccess(accessRequest(digest, puller)))
@@ -399,10 +397,6 @@ export function createImages(parts: ImagesDependencies): Images {
       }
       return image;
     },
-
-    async revokeAccess(digest, puller) {
-      await proofs.disprove(accessRequest(digest, puller));
-    },
   };
 }
 
@@ -463,7 +457,7 @@ export function manifestMismatchError(
   return withDetail(refuse("digest-mismatch", reason), `got ${digest}`);
 }
 
-function accessRequest(
+export function accessRequest(
   digest: Digest,
   { at, identity, sequence }: Puller,
 ): AccessRequest {

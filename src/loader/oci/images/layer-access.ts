@@ -1,13 +1,13 @@
 import type { Clock, RequestScope } from "../../../common/ports.js";
 import {
   ANONYMOUS,
-  accessKey,
   type AccessProofs,
   type AccessRequest,
 } from "../../cache/access-checks.js";
 import type { BlobOrigin, Download } from "../../cache/blobs.js";
 import type { Timeouts } from "../../limits.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
+import { accessKey } from "../../store/access-name.js";
 import { sniffStream } from "../../transport/content-sniffing.js";
 import type { Layer } from "./image.js";
 import type { Puller, Registry } from "../registry.js";

@@ -8,7 +8,7 @@ import {
 } from "../../../../src/loader/oci/images/images.js";
 import type { Puller, Registry } from "../../../../src/loader/oci/registry.js";
 import { createAccessStore } from "../../../../src/loader/store/access-store.js";
-import { createBlobStore } from "../../../../src/loader/store/blob-store.js";
+import { createManifestStore } from "../../../../src/loader/store/manifest-store.js";
 import { openScope } from "../../loading.js";
 import { manualClock, recordingLogger } from "../../store/fixtures.js";
 import { tempDir } from "../../../support/harness/workspace.js";
@@ -144,7 +144,7 @@ function open(cacheDir: string) {
       600_000,
       clock,
     ),
-    manifests: createBlobStore({ cacheDir, kind: "manifests" }, clock, logger),
+    manifests: createManifestStore(cacheDir, clock, logger),
     packed: { isFileOf: () => false },
     budgetMs: 5_000,
     clock,
