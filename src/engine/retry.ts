@@ -38,6 +38,7 @@ const WRITE_FAILED = /^cannot write the (?:packed )?artifact/u;
 const UNCERTAIN_REASONS = [
   /^it takes more than \d+ s/u,
   /^it does not start \((?:timeout|deadline|internal)/u,
+  /^its warm-up request cannot be read: the compute budget/u,
   // The compiler does not report whether this was a timeout.
   /^wasmfn_before_snapshot fails/u,
   /\(os error \d+\)/u,

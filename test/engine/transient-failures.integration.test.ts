@@ -22,7 +22,7 @@ import {
   tenantScope,
   type TestEngineOptions,
 } from "../support/engine.js";
-import { goGuest } from "../support/go-guests.js";
+import { goGuest, lifecycleGuest } from "../support/go-guests.js";
 import { tempDir } from "../support/harness/workspace.js";
 import { missingTool } from "../support/tools.js";
 
@@ -130,6 +130,25 @@ describe.skipIf(missingTool("go") || process.platform !== "linux")(
         [FINAL],
         [],
       ]);
+      expect(pod.compileAttempts()).toBe(1);
+    });
+
+    it("stores a snapshot whose warm-up timed out only after the last retry", async () => {
+      const pod = await start({ timeoutLimitMs: 2_000 });
+      const module = await pod.write(await lifecycleGuest("sleeps"));
+      const tenant = tenantScope("team-a");
+
+      expect(await pod.attempts(module, tenant)).toEqual([TAKEN]);
+      expect(await artifactPaths(pod.cacheDir)).toHaveLength(1);
+      pod.passHour();
+      expect(await pod.attempts(module, tenant)).toEqual([TAKEN]);
+      expect(await artifactPaths(pod.cacheDir)).toHaveLength(2);
+
+      expect(await pod.attempts(module, tenant)).toEqual([]);
+      const loads = pod.lines.filter(
+        ({ message }) => message === "module loaded",
+      );
+      expect(loads).toHaveLength(2);
       expect(pod.compileAttempts()).toBe(1);
     });
 
