@@ -20,6 +20,8 @@ groups:
       # A pod exports a module's series only after its first call. increase() would miss the calls before
       # the first scrape, so a new series counts with its whole value. That excludes an old process that
       # was not scraped five minutes ago, because all of its series look new after a gap in scraping.
+      # A pod may also remove an idle module's series and soon create them again. So a series counts with
+      # its whole value, too, if a successful scrape of the last five minutes lacked it.
       - record: job_module_outcome:function_wasm_calls:increase5m
         expr: |
           sum by (job, module, outcome) (
@@ -30,6 +32,11 @@ groups:
                   time() - process_start_time_seconds{job=~".+"} > 600
                     unless process_start_time_seconds{job=~".+"} offset 5m
                 )
+            )
+            or (
+              function_wasm_module_requests_by_module_total{job=~".+",owner="platform"}
+                and count_over_time(function_wasm_module_requests_by_module_total{job=~".+",owner="platform"}[5m])
+                  < ignoring (module, owner, outcome) group_left () count_over_time(process_start_time_seconds{job=~".+"}[5m])
             )
             or increase(function_wasm_module_requests_by_module_total{job=~".+",owner="platform"}[5m])
           )

@@ -21,6 +21,8 @@ interface Scenario {
   readonly restarts?: "pod" | "container";
   /** The minutes at which the scrape of each replica fails. */
   readonly failedScrapes?: readonly number[];
+  /** The minute at which each replica removes the module's series. */
+  readonly evictedAt?: number;
 }
 
 const END = 330;
@@ -59,6 +61,7 @@ function seriesOf({
   owner = "platform",
   restarts,
   failedScrapes = [],
+  evictedAt = Infinity,
 }: Scenario) {
   const scrapes = every(SCRAPE_MINUTES, 0);
   const series = new Map<string, (number | "stale")[]>();
@@ -73,9 +76,10 @@ function seriesOf({
     );
     for (const [index, now] of scrapes.entries()) {
       const started = restarts ? now - (now % 60) : 0;
+      const countedFrom = now >= evictedAt ? evictedAt : started;
       const seen = received.filter(
         ({ minute }) =>
-          minute >= started && minute < now - replica * SCRAPE_MINUTES,
+          minute >= countedFrom && minute < now - replica * SCRAPE_MINUTES,
       );
       if (failedScrapes.includes(now)) continue;
       const instance = restarts === "pod" ? `${replica}-${started}` : replica;
@@ -182,6 +186,15 @@ describe.skipIf(missingTool("promtool"))("FunctionWasmModuleFails", () => {
       );
     },
   );
+
+  it("counts a failed run just after the module's series were removed", () => {
+    const calls = failing([5, 5, 200, 200, 260, 260]);
+
+    expectAlert(
+      { calls, evictedAt: 193 },
+      { firing: every(1, 282, 320), silent: every(1, 0, 275) },
+    );
+  });
 
   it("fires for an hourly Operation without retries, until it is deleted", () => {
     expectAlert(
