@@ -93,6 +93,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
   const { metrics, grpc, exposition } = createMetrics({
     metricsByModule: config.metricsByModule,
     moduleDir: config.moduleDir,
+    clock,
   });
   const sharedCache = await sharedCacheOf(config, host.env);
   const profile = serverProfile(host, sharedCache, { clock, logger, metrics });

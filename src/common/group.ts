@@ -22,8 +22,15 @@ export function isTenant({ family }: Group): boolean {
   return family === TENANTS;
 }
 
+const TENANT_PREFIX = "tenant ";
+
+/** Like {@link isTenant}, for a group's name. */
+export function isTenantName(name: string): boolean {
+  return name.startsWith(TENANT_PREFIX);
+}
+
 export function tenantGroup(tenant: string): Group {
-  const name = `tenant ${escaped(tenant, 63)}`;
+  const name = `${TENANT_PREFIX}${escaped(tenant, 63)}`;
   return { key: name, family: TENANTS, cpuKey: name, dnsKey: TENANTS, name };
 }
 

@@ -88,6 +88,7 @@ const startupCounters = [
 let families: readonly MetricFamily[];
 beforeAll(async () => {
   const { grpc, exposition } = createMetrics({
+    clock: { monotonicMs: () => 0 },
     metricsByModule: true,
     moduleDir: null,
   });

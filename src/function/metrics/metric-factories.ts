@@ -12,12 +12,15 @@ const MAXIMUM_WINDOW_MS = 5 * 60_000;
 export interface MetricDefinition<L extends string> {
   readonly name: string;
   readonly help: string;
-  /** Label names. To bound cardinality, their values are constants or limited to {@link MAX_NAMES}. */
+  /** Label names. To bound cardinality, their values are constants or limited by `seriesByName`. */
   readonly labels: readonly L[];
 }
 
 /** The label values that identify one series. */
 export type SeriesLabels<L extends string> = Readonly<Record<L, string>>;
+
+/** Collects a function for each series that removes it from its metric. */
+export type Removals = (() => void)[];
 
 /**
  * Returns factories for a registry's metrics. A factory registers a metric and returns a series
@@ -30,7 +33,7 @@ export function metricFactories(registry: Registry) {
   const registers = [registry];
   return {
     counter<L extends string>({ name, help, labels }: MetricDefinition<L>) {
-      const series: Series<L>[] = [];
+      const series = new Set<Series<L>>();
       new Counter({
         name,
         help,
@@ -41,8 +44,11 @@ export function metricFactories(registry: Registry) {
           for (const { labels, value } of series) this.inc(labels, value);
         },
       });
-      return (labels: SeriesLabels<L>): ((count?: number) => void) => {
-        const one = addSeries(series, labels);
+      return (
+        labels: SeriesLabels<L>,
+        removals?: Removals,
+      ): ((count?: number) => void) => {
+        const one = addSeries(series, { labels, value: 0 }, removals);
         return (count = 1) => {
           one.value += count;
         };
@@ -50,18 +56,22 @@ export function metricFactories(registry: Registry) {
     },
 
     gauge<L extends string>({ name, help, labels }: MetricDefinition<L>) {
-      const series: Series<L>[] = [];
+      const series = new Set<Series<L>>();
       new Gauge({
         name,
         help,
         labelNames: labels,
         registers,
         collect() {
+          this.reset();
           for (const { labels, value } of series) this.set(labels, value);
         },
       });
-      return (labels: SeriesLabels<L>): ((amount: number) => void) => {
-        const one = addSeries(series, labels);
+      return (
+        labels: SeriesLabels<L>,
+        removals?: Removals,
+      ): ((amount: number) => void) => {
+        const one = addSeries(series, { labels, value: 0 }, removals);
         return (amount) => {
           one.value = amount;
         };
@@ -77,7 +87,7 @@ export function metricFactories(registry: Registry) {
       help,
       labels,
     }: MetricDefinition<L>) {
-      const series: (Series<L> & { previous: number })[] = [];
+      const series = new Set<Series<L> & { previous: number }>();
       let hasWindowEnded = true;
       new Gauge({
         name,
@@ -96,13 +106,17 @@ export function metricFactories(registry: Registry) {
               one.value = 0;
             }
           }
+          this.reset();
           for (const { labels, previous, value } of series)
             this.set(labels, Math.max(previous, value));
         },
       });
-      return (labels: SeriesLabels<L>): ((amount: number) => void) => {
+      return (
+        labels: SeriesLabels<L>,
+        removals?: Removals,
+      ): ((amount: number) => void) => {
         const one = { labels, value: 0, previous: 0 };
-        series.push(one);
+        addSeries(series, one, removals);
         return (amount) => {
           one.value = Math.max(one.value, amount);
         };
@@ -114,19 +128,22 @@ export function metricFactories(registry: Registry) {
       { name, help }: MetricDefinition<L>,
       bounds: readonly number[],
     ) {
-      const series: HistogramSeries[] = [];
+      const series = new Set<HistogramSeries>();
       const get = () => ({
         name,
         help,
         type: "histogram",
-        values: series.flatMap((one) => samplesOf(name, one)),
+        values: [...series].flatMap((one) => samplesOf(name, one)),
       });
       // prom-client's Histogram cannot be filled at scrape time. Its registry needs only these members.
       registry.registerMetric({ name, get } as unknown as Histogram);
-      return (labels: SeriesLabels<L>): ((amount: number) => void) => {
+      return (
+        labels: SeriesLabels<L>,
+        removals?: Removals,
+      ): ((amount: number) => void) => {
         const buckets = bounds.map((bound) => ({ bound, count: 0 }));
         const one = { labels, buckets, sum: 0, count: 0 };
-        series.push(one);
+        addSeries(series, one, removals);
         return (amount) => {
           one.sum += amount;
           one.count += 1;
@@ -181,35 +198,13 @@ export function seriesOf<V, A extends unknown[]>(
   };
 }
 
-/** Bounds label cardinality for the life of the process, because tenants can choose any number of names. */
-export const MAX_NAMES = 100;
-
-/**
- * Like {@link seriesOf}, for names that are not known up front. A name's series appears with its first
- * update. Names beyond {@link MAX_NAMES} share the series `other`.
- */
-export function seriesByName(
-  make: (name: string) => (amount: number) => void,
-): (name: string, amount: number) => void {
-  const others = make("other");
-  const updaters = new Map<string, (amount: number) => void>();
-  return (name, amount) => {
-    if (!updaters.has(name) && updaters.size < MAX_NAMES)
-      updaters.set(name, make(name));
-    (updaters.get(name) ?? others)(amount);
-  };
-}
-
 interface Series<L extends string> {
   readonly labels: SeriesLabels<L>;
   value: number;
 }
 
-function addSeries<L extends string>(
-  series: Series<L>[],
-  labels: SeriesLabels<L>,
-): Series<L> {
-  const one = { labels, value: 0 };
-  series.push(one);
+function addSeries<S>(series: Set<S>, one: S, removals?: Removals): S {
+  series.add(one);
+  removals?.push(() => series.delete(one));
   return one;
 }

@@ -63,10 +63,14 @@ const results = ["ok", "error"] as const;
 /**
  * Creates an independent set of metrics. All fixed series exist from the start. A gRPC method's
  * series appear when its service is added, and a module's with its first request.
- * @param options per-module metrics are off by default
+ * @param options by default, per-module metrics are off and no label value becomes idle
  */
 export function createMetrics(
-  options: ModuleMetricOptions = { metricsByModule: false, moduleDir: null },
+  options: ModuleMetricOptions = {
+    metricsByModule: false,
+    moduleDir: null,
+    clock: { monotonicMs: () => 0 },
+  },
 ): {
   readonly metrics: Metrics;
   readonly grpc: GrpcMetrics;
@@ -308,7 +312,7 @@ function addOwnMetrics(
       byModule?.runEnded(outcome, seconds, module, usage);
     },
     runQueued: queue({}),
-    waitedFor: addQueueWaits(make),
+    waitedFor: addQueueWaits(make, options.clock),
     runsInFlight: inFlight({}),
     memoryDenied: seriesOf(["limit", "pool"], (reason) => denials({ reason })),
     egressEnded: seriesOf(["ok", "refused", "budget", "error"], (outcome) =>

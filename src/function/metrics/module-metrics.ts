@@ -3,6 +3,7 @@ import { relative, resolve } from "node:path";
 import { locationOf } from "../../common/describe-source.js";
 import { printable } from "../../common/errors.js";
 import {
+  type Clock,
   type Metrics,
   type ModuleSource,
   REQUEST_OUTCOMES,
@@ -11,16 +12,19 @@ import {
   type RunUsage,
 } from "../../common/ports.js";
 import {
-  MAX_NAMES,
   type metricFactories,
+  type Removals,
   seriesOf,
 } from "./metric-factories.js";
+import { type Owner, OWNERS, seriesByName } from "./series-by-name.js";
 
 export interface ModuleMetricOptions {
   /** Enables the per-module metrics. */
   readonly metricsByModule: boolean;
   /** The directory of `Path` modules. Their label is the path relative to it. */
   readonly moduleDir: string | null;
+  /** Measures how long a label value has been idle. */
+  readonly clock: Pick<Clock, "monotonicMs">;
 }
 
 /** Updates the series of one module. */
@@ -30,9 +34,7 @@ interface ModuleSeries {
 }
 
 type Factories = ReturnType<typeof metricFactories>;
-type Owner = (typeof OWNERS)[number];
 
-const OWNERS = ["platform", "tenant"] as const;
 const MAX_NAME_CHARS = 300;
 
 /** Bucket bounds in seconds. There are few, because each adds a series for every module. */
@@ -46,14 +48,10 @@ export const MEMORY_BUCKETS = [16, 32, 64, 128, 256, 512, 1024].map(
 /** Adds the metrics that are labelled by a module's location. Returns null if they are off. */
 export function addModuleMetrics(
   make: Factories,
-  { moduleDir, metricsByModule }: ModuleMetricOptions,
+  { clock, moduleDir, metricsByModule }: ModuleMetricOptions,
 ): Pick<Metrics, "requestEnded" | "runEnded"> | null {
   if (!metricsByModule) return null;
-  const addSeries = registerMetrics(make);
-  const other = addSeries("other");
-  const byName = new Map([["other", other]]);
-  // Each owner has its own limit, so that tenants cannot push a platform's module into `other`.
-  const nameCounts = { platform: 0, tenant: 0 };
+  const byName = seriesByName(registerMetrics(make), clock);
   const names = new WeakMap<ModuleSource, string>();
 
   function nameOf({ source }: RequestedModule): string {
@@ -69,14 +67,7 @@ export function addModuleMetrics(
   }
 
   function seriesFor(module: RequestedModule): ModuleSeries {
-    const name = nameOf(module);
-    const known = byName.get(name);
-    if (known !== undefined) return known;
-    if (nameCounts[ownerOf(module)] >= MAX_NAMES) return other;
-    nameCounts[ownerOf(module)] += 1;
-    const added = addSeries(name);
-    byName.set(name, added);
-    return added;
+    return byName(nameOf(module), ownerOf(module));
   }
 
   return {
@@ -88,7 +79,9 @@ export function addModuleMetrics(
 }
 
 /** Returns a function that exposes a module's series. */
-function registerMetrics(make: Factories): (module: string) => ModuleSeries {
+function registerMetrics(
+  make: Factories,
+): (module: string, removals?: Removals) => ModuleSeries {
   const requests = make.counter({
     name: "function_wasm_module_requests_by_module_total",
     help: "Requests handled, by module, by who chose it, and by outcome.",
@@ -129,17 +122,17 @@ function registerMetrics(make: Factories): (module: string) => ModuleSeries {
     labels: ["module"],
   });
 
-  return (module) => {
+  return (module, removals) => {
     const countRequest = seriesOf(OWNERS, (owner) =>
       seriesOf(REQUEST_OUTCOMES, (outcome) =>
-        requests({ module, owner, outcome }),
+        requests({ module, owner, outcome }, removals),
       ),
     );
-    const recordLatency = latency({ module });
-    const recordDuration = runs({ module });
-    const recordMemory = memory({ module });
-    const recordLongest = longest({ module });
-    const recordLargest = largest({ module });
+    const recordLatency = latency({ module }, removals);
+    const recordDuration = runs({ module }, removals);
+    const recordMemory = memory({ module }, removals);
+    const recordLongest = longest({ module }, removals);
+    const recordLargest = largest({ module }, removals);
     return {
       requestEnded(outcome, seconds, owner) {
         countRequest(owner, outcome);

@@ -33,6 +33,7 @@ async function scrapeAfter(
   metricsByModule = true,
 ): Promise<string> {
   const { metrics, exposition } = createMetrics({
+    clock: { monotonicMs: () => 0 },
     metricsByModule,
     moduleDir: "/modules",
   });
@@ -113,6 +114,7 @@ describe("function/metrics/module-metrics", () => {
     vi.useFakeTimers({ toFake: ["setTimeout"] });
     onTestFinished(() => vi.useRealTimers());
     const { metrics, exposition } = createMetrics({
+      clock: { monotonicMs: () => 0 },
       metricsByModule: true,
       moduleDir: null,
     });

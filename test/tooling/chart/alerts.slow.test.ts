@@ -266,6 +266,7 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
 
   it("accepts the /metrics output for a plain curl", async () => {
     const { exposition } = createMetrics({
+      clock: { monotonicMs: () => 0 },
       metricsByModule: true,
       moduleDir: null,
     });
