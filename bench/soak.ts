@@ -2,7 +2,7 @@
  * `npm run soak`: makes many calls over many digests through TLS while the certificates and the
  * operator policy change, and then probes gRPC health during 100 concurrent calls. Prints one
  * table. Exits with 1 if a target is missed, and 2 if nothing could be measured. See
- * bench/soak/options.ts for the flags.
+ * bench/soak/options.ts for the flags, and bench/soak/year/ for the mode `--year`.
  */
 import { mkdtemp, rm } from "node:fs/promises";
 import { tmpdir } from "node:os";
@@ -23,7 +23,11 @@ import { probeHealth, type ProbeFigures } from "./soak/health-probe.js";
 import { createIdentities, type Identity } from "./soak/identities.js";
 import { load, NO_CALLS, sum, type LoadOutcome } from "./soak/load.js";
 import { createMount, type Mount } from "./soak/mount.js";
-import { parseSoakOptions, type SoakOptions } from "./soak/options.js";
+import {
+  parseSoakOptions,
+  parseYearOptions,
+  type SoakOptions,
+} from "./soak/options.js";
 import { readReloads, reloadsBetween } from "./soak/reloads.js";
 import { repeat } from "./soak/repeat.js";
 import { sampleResident } from "./soak/resident.js";
@@ -34,6 +38,7 @@ import {
   policyText,
   type Workload,
 } from "./soak/workload.js";
+import { soakYear } from "./soak/year/year.js";
 import { renderTable } from "./table.js";
 
 const SWAP_EVERY_MS = 3_000;
@@ -56,7 +61,10 @@ try {
 }
 
 async function main(): Promise<number> {
-  const options = parseSoakOptions(process.argv.slice(2));
+  const argv = process.argv.slice(2);
+  if (argv.includes("--year"))
+    return (await soakYear(parseYearOptions(argv))) ? 0 : 1;
+  const options = parseSoakOptions(argv);
   if (!(await hasGo())) {
     throw new Error(
       "go is not installed, and only the grpc-go client can verify Crossplane's certificates",

@@ -56,22 +56,25 @@ export function ratioRow(
   };
 }
 
-/** Renders a Markdown table, padded so that it is also readable in a terminal. */
 export function renderTable(rows: readonly Row[]): string {
-  const heading: Row = {
-    measurement: "measurement",
-    result: "result",
-    baseline: "baseline",
-    comparison: "comparison",
-    target: "target",
-  };
-  const widths = COLUMNS.map((column) =>
-    Math.max(...[heading, ...rows].map((row) => row[column].length)),
+  return renderCells(
+    COLUMNS,
+    rows.map((row) => COLUMNS.map((column) => row[column])),
   );
-  const line = (row: Row): string =>
-    `| ${COLUMNS.map((column, index) => row[column].padEnd(widths[index] ?? 0)).join(" | ")} |`;
-  const rule = `| ${widths.map((width) => "-".repeat(width)).join(" | ")} |`;
-  return [line(heading), rule, ...rows.map(line)].join("\n");
+}
+
+/** Renders a Markdown table, padded so that it is also readable in a terminal. */
+export function renderCells(
+  heading: readonly string[],
+  rows: readonly (readonly string[])[],
+): string {
+  const widths = heading.map((_, index) =>
+    Math.max(...[heading, ...rows].map((row) => row[index]?.length ?? 0)),
+  );
+  const line = (row: readonly string[]): string =>
+    `| ${row.map((cell, index) => cell.padEnd(widths[index] ?? 0)).join(" | ")} |`;
+  const rule = widths.map((width) => "-".repeat(width));
+  return [heading, rule, ...rows].map(line).join("\n");
 }
 
 /** Formats microseconds with up to three significant digits: `87 µs`, `4.21 ms`, `43.0 s`. */

@@ -40,6 +40,8 @@ export interface ServerOptions {
 }
 
 export interface FunctionOptions extends ServerOptions {
+  /** The `dist/main.js` to run. Default: that of this checkout. */
+  readonly program?: string;
   readonly moduleDir?: string;
   readonly cacheDir: string;
   /** Additional flags for `serve`. `--insecure` is added unless they include `--tls-certs-dir`. */
@@ -65,7 +67,7 @@ export function serveCommand(options: FunctionOptions): string[] {
     process.execPath,
     ...NODE_FLAGS,
     ...nodeFlags,
-    PROGRAM,
+    options.program ?? PROGRAM,
     "serve",
     ...(flags.includes("--tls-certs-dir") ? [] : ["--insecure"]),
     "--address",
