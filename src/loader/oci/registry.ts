@@ -16,8 +16,18 @@ import {
   MANIFEST_MEDIA_TYPES,
 } from "./images/image-manifest.js";
 
+/** Set if a module can come from both a mirror and its upstream registry. */
+export interface Mirroring {
+  /** At the upstream registry: the repository's location at the mirror. */
+  readonly mirror?: string;
+  /** At the mirror: the repository's location at the upstream registry. */
+  readonly upstream?: string;
+  /** Whether the other registry is the fallback if this one does not respond. */
+  readonly hasOtherRegistry?: boolean;
+}
+
 /** The repository to pull from and the credential to pull with. */
-export interface Puller {
+export interface Puller extends Mirroring {
   readonly at: Pick<
     OciReference,
     "registry" | "repository" | "location" | "tag" | "digest"
@@ -25,10 +35,6 @@ export interface Puller {
   readonly credential: Credential | null;
   /** A non-secret identifier of the credential, used in cache keys. */
   readonly identity: string;
-  /** Whether a mirror or its upstream registry is the fallback if this one does not respond. */
-  readonly hasOtherRegistry?: boolean | undefined;
-  /** Whether a tag must not fall back to the cache, because the upstream registry comes first. */
-  readonly needsFreshTag?: boolean | undefined;
   /** See `AccessRequest`. */
   readonly sequence?: number;
 }

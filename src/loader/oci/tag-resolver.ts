@@ -7,7 +7,11 @@ import type {
 } from "../../common/ports.js";
 import { detachedScope } from "../../common/request-scope.js";
 import { entryLimit } from "../../util/lru.js";
-import type { AccessProofs, TagAccessRequest } from "../cache/access-checks.js";
+import {
+  type AccessProofs,
+  ANONYMOUS,
+  type TagAccessRequest,
+} from "../cache/access-checks.js";
 import {
   isInvalidArtifact,
   isRefusal,
@@ -105,6 +109,19 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
       ENTRY_OVERHEAD_BYTES,
   });
   const invalidArtifacts = new WeakMap<Target, LoaderError>();
+  /** The last value stored for each {@link overruledTag}, which saves a disk read on every call. */
+  const overruled = new LRUCache<string, boolean>(
+    entryLimit(MAX_CACHE_ENTRIES),
+  );
+
+  async function setOverruled(
+    request: TagAccessRequest,
+    value: boolean,
+  ): Promise<void> {
+    if (!value && overruled.get(request.location) === false) return;
+    overruled.set(request.location, value);
+    await proofs.setRefused(request, value);
+  }
 
   /** Rate limits count a manifest GET as a pull, so a HEAD is sent first if it may be enough. */
   async function fetchTarget(
@@ -163,6 +180,9 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
       if (!(await proofs.setRefused(tagAccess(query), false, [access])))
         return image;
       resolved.set(lookupKey(query), { digest, atMs: startedAtMs });
+      const { at, upstream } = query.puller;
+      if (upstream)
+        await setOverruled(overruledTag(at.location, query.tag), false);
       // Only steps without an expected digest fall back to the last digest, so only they store it.
       if (query.expected === null)
         await pointers.write(query.ref, digest, startedAtUnixMs);
@@ -186,6 +206,8 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
     ].flatMap((digest) => (digest ? accessRequest(digest, puller) : []));
     if (!(await proofs.setRefused(tagAccess(query), true, fallbacks))) return;
     resolved.delete(lookupKey(query));
+    if (puller.mirror)
+      await setOverruled(overruledTag(puller.mirror, query.tag), true);
     if (puller.credential === null || code !== "registry-auth-failed") return;
     for (const access of fallbacks) await proofs.disprove(access);
   }
@@ -279,4 +301,12 @@ function withSequence(query: TagQuery, sequence: number): TagQuery {
 export function tagAccess({ ref, puller }: TagQuery): TagAccessRequest {
   const { identity, sequence } = puller;
   return { location: ref, identity, sequence };
+}
+
+/**
+ * The record that the upstream registry has refused a tag since the mirror last resolved it. It
+ * affects only the credentials that the upstream registry last refused.
+ */
+export function overruledTag(mirror: string, tag: string): TagAccessRequest {
+  return { location: `upstream of ${mirror}:${tag}`, identity: ANONYMOUS };
 }

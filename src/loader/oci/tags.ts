@@ -8,7 +8,7 @@ import type {
 } from "../../common/ports.js";
 import {
   isUnreachable,
-  type LoaderError,
+  LoaderError,
   textWithDetail,
   withDetail,
 } from "../error.js";
@@ -21,6 +21,7 @@ import { accessRequest } from "./images/images.js";
 import type { Puller } from "./registry.js";
 import {
   createTagResolver,
+  overruledTag,
   tagAccess,
   type TagQuery,
   type TagResolverDependencies,
@@ -69,6 +70,9 @@ export interface TagsDependencies extends TagResolverDependencies {
   readonly logger: Logger;
 }
 
+/** An outage after a refusal that also forbids the mirror's cached data. */
+export class RefusedTagError extends LoaderError {}
+
 const MAX_CACHE_ENTRIES = 10_000;
 
 /** An ongoing outage of a tag's registry. */
@@ -108,7 +112,8 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     );
   }
 
-  async function findLastDigest({ ref, puller }: TagQuery): Promise<Fallback> {
+  async function findLastDigest(query: TagQuery): Promise<Fallback> {
+    const { ref, tag, puller } = query;
     const { isStalenessFlag = true, maxStalenessMs } = options;
     if (maxStalenessMs === null) return none("");
     if (maxStalenessMs === 0)
@@ -117,6 +122,14 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     if (pointer === null)
       return none("no earlier resolution of the tag is known");
     const { digest } = pointer;
+    const other = puller.mirror ?? puller.upstream;
+    const last = other ? await pointers.read(`${other}:${tag}`) : null;
+    if (
+      last &&
+      last.resolvedAtMs > pointer.resolvedAtMs &&
+      last.digest !== digest
+    )
+      return none(`the tag has since resolved to ${last.digest}`);
     const ageMs = Math.max(0, clock.nowMs() - pointer.resolvedAtMs);
     const age = `${Math.round(ageMs / 1000)} s`;
     if (ageMs > maxStalenessMs) {
@@ -150,15 +163,23 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     cause: LoaderError,
     { logFields }: RequestScope,
   ): Promise<ResolvedTag> {
+    const { ref, tag, expected, puller } = query;
+    // The upstream registry comes before a mirror's cached data.
+    if (puller.upstream && puller.hasOtherRegistry) throw cause;
     const fallback = await findFallback(query);
-    if (await wasRefused(query, fallback.image))
-      throw withDetail(
+    if (await wasRefused(query, fallback.image)) {
+      const error = withDetail(
         cause,
         "the registry refused the last request before the outage",
       );
+      const { code, message, detail = "" } = error;
+      const { mirror } = puller;
+      throw mirror && (await proofs.wasRefused(overruledTag(mirror, tag)))
+        ? new RefusedTagError(code, message, { cause, detail })
+        : error;
+    }
     // The reason goes in the detail, because it varies between replicas and over time.
     if (fallback.image === null) throw withDetail(cause, fallback.reason);
-    const { ref, expected } = query;
     const { image, ageMs } = fallback;
     const { digest } = image;
     const fields = { ...logFields, ref, digest, reason: textWithDetail(cause) };
@@ -229,7 +250,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
         logChanges(ref, image.digest, scope.logFields);
         return { image, warning: null };
       } catch (thrown) {
-        if (!isUnreachable(thrown) || puller.needsFreshTag) throw thrown;
+        if (!isUnreachable(thrown)) throw thrown;
         return await fallBack(query, thrown, scope);
       }
     },

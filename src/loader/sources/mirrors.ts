@@ -17,6 +17,7 @@ import type {
   OciSource,
   ResolvedOciModule,
 } from "./oci.js";
+import { RefusedTagError } from "../oci/tags.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 import { detachedScope } from "../../common/request-scope.js";
 import { createLogReminder } from "../../util/log-once.js";
@@ -91,17 +92,18 @@ export function createMirroredModules(
           context,
           detachedScope(scope),
         );
-      const either: OciContext = { ...context, upstream: source };
       const key = `${source.ref.text} ${source.expectedDigest ?? ""}`;
+      const resolveAtMirror = async (hasOtherRegistry: boolean) => {
+        const mirroring = { upstream: source.ref.location, hasOtherRegistry };
+        const either: OciContext = { ...context, upstream: source, mirroring };
+        const found = await modules.resolve(atMirror, either, scope);
+        servedByMirror.set(key, true);
+        return found;
+      };
       let failure: LoaderError | null = null;
       if (!isRecent(skippedAtMs.get(atMirror.ref.text))) {
         try {
-          const found = await modules.resolve(
-            atMirror,
-            { ...either, hasOtherRegistry: true, needsFreshTag: true },
-            scope,
-          );
-          servedByMirror.set(key, true);
+          const found = await resolveAtMirror(true);
           return withOriginalName(
             source,
             withUpstreamFallback(found, resolveUpstream),
@@ -114,20 +116,16 @@ export function createMirroredModules(
       }
       try {
         const hasOtherRegistry = servedByMirror.has(key);
-        return await modules.resolve(
-          source,
-          { ...context, hasOtherRegistry },
-          scope,
-        );
+        const mirroring = { mirror: ref.location, hasOtherRegistry };
+        return await modules.resolve(source, { ...context, mirroring }, scope);
       } catch (thrown) {
         // The module may be copied to the mirror to fix this failure.
         skippedAtMs.delete(atMirror.ref.text);
         // If the upstream registry is unavailable too, accept the mirror's cached data.
-        if (!isCausedByOutage(thrown)) throw withMirrorFailure(thrown, failure);
+        if (!isCausedByOutage(thrown) || thrown instanceof RefusedTagError)
+          throw withMirrorFailure(thrown, failure);
         try {
-          const found = await modules.resolve(atMirror, either, scope);
-          servedByMirror.set(key, true);
-          return withOriginalName(source, found);
+          return withOriginalName(source, await resolveAtMirror(false));
         } catch {
           servedByMirror.delete(key);
           throw withMirrorFailure(thrown, failure);

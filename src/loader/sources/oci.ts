@@ -27,7 +27,7 @@ import type { Images } from "../oci/images/images.js";
 import { checkLayerSize } from "../oci/images/layer.js";
 import type { LayerAccess } from "../oci/images/layer-access.js";
 import type { PackedModules } from "../oci/images/packed-modules.js";
-import type { Puller } from "../oci/registry.js";
+import type { Mirroring, Puller } from "../oci/registry.js";
 import type { Tags } from "../oci/tags.js";
 import type { CodeFinder } from "../precompiled/find-code.js";
 import type { Signatures } from "../signatures/signatures.js";
@@ -51,15 +51,13 @@ export interface ResolvedOciModule {
 }
 
 /** A step's credentials and signature requirement for resolving an OCI module. */
-export interface OciContext extends Pick<
-  Puller,
-  "hasOtherRegistry" | "needsFreshTag"
-> {
+export interface OciContext {
   readonly credentialOf: CredentialReader;
   /** If null, the module may run unsigned. */
   readonly signature: SignatureRequirement | null;
   /** When resolving at a mirror: the upstream source, which is also searched for referrers. */
   readonly upstream?: OciSource;
+  readonly mirroring?: Mirroring;
 }
 
 /** Resolves modules in OCI registries. */
@@ -255,11 +253,10 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
   return {
     async resolve(source, context, scope) {
       const { credentialOf, signature, upstream } = context;
-      const { hasOtherRegistry, needsFreshTag } = context;
       const puller = await pullerOf(source, credentialOf, scope);
       const { image, warning } = await imageOf(
         source,
-        { ...puller, hasOtherRegistry, needsFreshTag },
+        { ...puller, ...context.mirroring },
         scope,
       ).catch((thrown: unknown) => {
         if (source.credentials === null && isAuthFailure(thrown))

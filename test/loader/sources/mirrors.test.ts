@@ -10,6 +10,7 @@ import {
   pull,
   regcred,
   type Rig,
+  UNAVAILABLE,
   WASM,
 } from "../pulling.js";
 import { sha256 } from "../../support/digest.js";
@@ -141,7 +142,7 @@ describe("loader/sources/mirrors", () => {
     },
   );
 
-  it("uses the mirror's cached tag only when both registries are unreachable", async () => {
+  it("uses the mirror's cached tag when both registries are unreachable", async () => {
     const { manifestDigest } = mirror.addModule("hub/a/b", {
       wasm: WASM,
       tag: "v1",
@@ -150,15 +151,46 @@ describe("loader/sources/mirrors", () => {
     await pull(mirrored(), tagged(at("v1")));
     await mirror.stop();
 
-    const whileUpstreamIsUp = await failureOf(
-      pull(mirrored(), tagged(at("v1"))),
-    );
     await origin.stop();
     const after = mirrored();
 
-    expect(whileUpstreamIsUp.code).toBe("module-not-found");
     expect((await pull(after, tagged(at("v1")))).bytes).toEqual(WASM);
     expect((await pull(after, expecting)).bytes).toEqual(WASM);
+  });
+
+  it("runs the digest that either registry resolved last when both are unreachable", async () => {
+    origin.addModule("a/b", { wasm: WASM, tag: "v1" });
+    await pull(mirrored(), tagged(at("v1")));
+    publish(OTHER);
+    await pull(mirrored(), tagged(at("v1")));
+    for (const each of [mirror, origin]) each.intercept(() => UNAVAILABLE);
+
+    expect((await pull(mirrored(), tagged(at("v1")))).bytes).toEqual(OTHER);
+  });
+
+  it("keeps the upstream registry's refusal for that credential until the mirror resolves the tag", async () => {
+    mirror.addModule("hub/a/b", { wasm: WASM, tag: "v1" });
+    let down: ScriptedRegistry[] = [];
+    for (const each of [mirror, origin])
+      each.intercept(() => (down.includes(each) ? UNAVAILABLE : "pass"));
+    const login = regcred({ [origin.authority]: ORIGIN_LOGIN });
+    const pullWithout = (
+      registries: ScriptedRegistry[],
+      credentials = null,
+    ) => {
+      down = registries;
+      return pull(mirrored(), tagged(at("v1"), { credentials }), login).then(
+        () => "pulled",
+        ({ code }) => code,
+      );
+    };
+    await pullWithout([]);
+
+    expect(await pullWithout([mirror])).toBe("module-not-found");
+    expect(await pullWithout([mirror, origin])).toBe("registry-unreachable");
+    expect(await pullWithout([mirror, origin], "regcred")).toBe("pulled");
+    await pullWithout([origin]);
+    expect(await pullWithout([mirror, origin])).toBe("pulled");
   });
 
   it("sends the mirror and the upstream registry only their own credentials", async () => {
