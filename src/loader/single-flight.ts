@@ -1,3 +1,4 @@
+import { LRUCache } from "lru-cache";
 import { demandOf, SharedDemand } from "../common/demand.js";
 import { WasmFunctionError } from "../common/errors.js";
 import type { Clock, RequestScope } from "../common/ports.js";
@@ -6,6 +7,7 @@ import {
   createRequestScope,
   startTimer,
 } from "../common/request-scope.js";
+import { entryLimit } from "../util/lru.js";
 import {
   isUnreachable,
   type LoaderError,
@@ -54,11 +56,14 @@ export interface SingleFlightOptions extends Timeouts {
 interface Flight<T> {
   readonly result: Promise<T>;
   /** The result for callers. That of a probe may reject before the work has ended. */
-  done: Promise<T>;
+  readonly done: Promise<T>;
   readonly demand: SharedDemand;
   readonly startedAtMs: number;
-  /** Null if the work has not failed. */
-  failure: { readonly thrown: unknown; readonly atMs: number } | null;
+}
+
+interface Failure {
+  readonly thrown: unknown;
+  readonly atMs: number;
 }
 
 /**
@@ -82,75 +87,12 @@ export function createSingleFlight<T>(
     shouldCacheFailure = isExpectedError,
   } = options;
   const flights = new Map<string, Flight<T>>();
+  /** By name, and then by the flight's key. Bounded, because tenants can cause failures. */
+  const failures = new LRUCache<string, Map<string, Failure>>(
+    entryLimit(MAX_ENTRIES),
+  );
 
-  function start(
-    key: string,
-    work: (scope: RequestScope) => Promise<T>,
-    scope: RequestScope,
-    { timeoutMs, probeWaitMs }: { timeoutMs: number; probeWaitMs: number },
-  ): Flight<T> {
-    const demand = new SharedDemand(demandOf(scope));
-    const startedAtMs = clock.monotonicMs();
-    const outage = probeWaitMs < timeoutMs ? knownOutage(key) : null;
-    // A refusal takes twice the requests of a success, so a slow registry needs a longer probe.
-    const limitMs =
-      outage === null ? timeoutMs : Math.max(timeoutMs, 2 * budgetMs);
-    const workScope = createRequestScope({
-      deadlineAtMs: startedAtMs + limitMs,
-      logFields: scope.logFields,
-      demand,
-    });
-    const done = work(workScope);
-    const flight: Flight<T> = {
-      result: done,
-      done: outage === null ? done : rejectAfter(probeWaitMs, outage, done),
-      demand,
-      startedAtMs,
-      failure: null,
-    };
-    // Reinsert the key, so that the oldest failures are evicted first.
-    flights.delete(key);
-    flights.set(key, flight);
-    done.then(
-      () => flights.delete(key),
-      (thrown: unknown) => {
-        if (!shouldCacheFailure(thrown)) {
-          flights.delete(key);
-          return;
-        }
-        flight.done = done;
-        flight.failure = { thrown, atMs: clock.monotonicMs() };
-        evictFailures();
-      },
-    );
-    return flight;
-  }
-
-  function find(key: string): Flight<T> | undefined {
-    const flight = flights.get(key);
-    const failedAtMs = flight?.failure?.atMs ?? Infinity;
-    return failedAtMs + failureTtlMs > clock.monotonicMs() ? flight : undefined;
-  }
-
-  function knownOutage(key: string): LoaderError | null {
-    const failure = flights.get(key)?.failure;
-    if (!failure || !isUnreachable(failure.thrown)) return null;
-    const ageMs = clock.monotonicMs() - failure.atMs;
-    return ageMs < KNOWN_OUTAGE_MS ? failure.thrown : null;
-  }
-
-  /**
-   * Bounds the number of cached failures, so that deliberately failing requests cannot exhaust
-   * memory.
-   */
-  function evictFailures(): void {
-    if (flights.size <= MAX_ENTRIES) return;
-    for (const [key, { failure }] of flights) {
-      if (flights.size <= MAX_ENTRIES) return;
-      if (failure !== null) flights.delete(key);
-    }
-  }
-
+  /** @throws the cached failure, if there is one */
   function join(
     name: string,
     work: (scope: RequestScope) => Promise<T>,
@@ -161,10 +103,50 @@ export function createSingleFlight<T>(
     const probeWaitMs = hasFallback ? PROBE_WAIT_MS : budgetMs;
     // Callers that wait for different times cannot share the work.
     const key = `${timeoutMs} ${probeWaitMs} ${name}`;
-    const flight =
-      find(key) ?? start(key, work, scope, { timeoutMs, probeWaitMs });
-    flight.demand.join(demandOf(scope));
+    const running = flights.get(key);
+    running?.demand.join(demandOf(scope));
+    if (running !== undefined) return running;
+
+    const startedAtMs = clock.monotonicMs();
+    const { thrown, atMs = -Infinity } = failures.peek(name)?.get(key) ?? {};
+    if (startedAtMs - atMs < failureTtlMs) throw thrown;
+    const isProbe =
+      isUnreachable(thrown) &&
+      startedAtMs - atMs < KNOWN_OUTAGE_MS &&
+      probeWaitMs < timeoutMs;
+    // A refusal takes twice the requests of a success, so a slow registry needs a longer probe.
+    const limitMs = isProbe ? Math.max(timeoutMs, 2 * budgetMs) : timeoutMs;
+    const demand = new SharedDemand(demandOf(scope));
+    const result = work(
+      createRequestScope({
+        deadlineAtMs: startedAtMs + limitMs,
+        logFields: scope.logFields,
+        demand,
+      }),
+    );
+    result.then(
+      () => finish(name, key, null),
+      (error: unknown) =>
+        finish(name, key, { thrown: error, atMs: clock.monotonicMs() }),
+    );
+    const done = isProbe ? rejectAfter(probeWaitMs, thrown, result) : result;
+    const flight = { result, done, demand, startedAtMs };
+    flights.set(key, flight);
     return flight;
+  }
+
+  function finish(name: string, key: string, failure: Failure | null): void {
+    flights.delete(key);
+    // Any response ends the outage for all callers, however long they wait.
+    if (failure === null || !shouldCacheFailure(failure.thrown)) {
+      failures.delete(name);
+      return;
+    }
+    const others = [...(failures.peek(name) ?? [])].filter(
+      ([, { thrown }]) =>
+        isUnreachable(failure.thrown) || !isUnreachable(thrown),
+    );
+    failures.set(name, new Map(others).set(key, failure));
   }
 
   return {

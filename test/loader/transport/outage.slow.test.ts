@@ -151,6 +151,21 @@ it("keeps access to an index's image for 7 days after the tag last resolved", as
   expect(await pullAgain(2 * DAY_MS)).toBe("pulled");
 });
 
+it("ends a known outage when a call without a fallback gets a response", async () => {
+  const source = tagged(`${registry.authority}/a/b:v1`);
+  await pull(loading, { ...source, expectedDigest: publish() });
+  respond = () => UNAVAILABLE;
+  await pull(loading, { ...source, expectedDigest: publish() });
+  respond = () => "pass";
+  await pull(loading, source);
+
+  respond = () => DENIED;
+
+  await expect(pull(loading, source)).rejects.toMatchObject({
+    code: "registry-auth-failed",
+  });
+});
+
 describe("a response that arrives after its caller has stopped waiting", () => {
   /** Responds to the probe of an outage after its call, and waits until `directory` has changed. */
   async function respondLate(pullAgain, directory, response) {
