@@ -88,7 +88,11 @@ const outage = event(
   failure,
 );
 const totalOutage = event("set", anyOf("every server"), failure);
-const recovery = event("set", anyOf("every server"), anyOf("healthy", "slow"));
+const recovery = event(
+  "set",
+  anyOf("every server"),
+  anyOf("healthy", "slow", "slow"),
+);
 const refusal = fc.oneof(
   event("revoke"),
   event("delete the tag"),
@@ -124,7 +128,13 @@ const anyEvent = fc.oneof(
 const noise = optional(anyEvent);
 
 /** Repairs what earlier commands broke, so that an episode starts with a running function. */
-const running = sequence(recovery, event("grant"), release, call);
+const running = sequence(
+  recovery,
+  event("grant"),
+  event("free the volume"),
+  release,
+  call,
+);
 const laterRelease = sequence(pass(150), release, callAll);
 
 const episodes = {
@@ -152,11 +162,21 @@ const episodes = {
   replacementAfterManyReleases: sequence(
     running,
     ...Array.from({ length: CACHED_RELEASES + 1 }, () => laterRelease),
+    optional(sequence(event("roll back", anyOf(CACHED_RELEASES + 1)), call)),
     sequence(totalOutage, event("replace the pod"), callAll, rollBack, call),
   ),
   rollbackAfterMonths: sequence(
     sequence(running, release, pass(40 * DAY, 100 * DAY, 400 * DAY), call),
-    sequence(optional(newProcess), optional(outage, 4), rollBack, call),
+    sequence(optional(newProcess), optional(totalOutage, 8), rollBack, call),
+  ),
+  mirrorOutage: sequence(
+    sequence(running, release, mirror, call),
+    sequence(
+      event("set", anyOf("mirror"), failure),
+      fc.oneof(release, refusal),
+      optional(call),
+    ),
+    sequence(totalOutage, optional(newProcess), call),
   ),
   rotation: sequence(
     running,
@@ -171,7 +191,11 @@ const episodes = {
       fc.oneof(release, refusal),
       call,
     ),
-    sequence(event("free the volume"), optional(call), recheckInterval),
+    sequence(
+      optional(event("free the volume"), 3),
+      optional(call),
+      recheckInterval,
+    ),
     sequence(newProcess, outage, call),
   ),
 };
@@ -200,13 +224,13 @@ class Command implements fc.AsyncCommand<World, Simulation> {
   }
 }
 
-const { randomEvents, refusalBetweenOutages, longOutage } = episodes;
+const { randomEvents, refusalBetweenOutages, rollbackAfterMonths } = episodes;
 /** Listing an episode again makes it more frequent. */
 const weighted = [
   ...Object.values(episodes),
   randomEvents,
   randomEvents,
-  longOutage,
+  rollbackAfterMonths,
   refusalBetweenOutages,
   refusalBetweenOutages,
 ];

@@ -1,5 +1,6 @@
 /** The model's state: what the servers have sent to the pod and its predecessors, and when. */
 import {
+  ACCESS_RECHECK_MS,
   type Release,
   type Site,
   type Step,
@@ -19,6 +20,8 @@ export type Delivery =
 export interface Fact {
   readonly release: Release;
   readonly atMs: number;
+  /** How much earlier the pod may date it. */
+  readonly earlyMs: number;
   /** Whether a call has established or used the fact while the volume was writable. */
   isSaved: boolean;
   /** Why the manual allows the pod to have forgotten it. */
@@ -48,8 +51,8 @@ export const fact = {
 
 export class History {
   readonly facts = new Map<string, Fact>();
-  /** The references to which a site's last response was a refusal. */
-  readonly refused = new Set<string>();
+  /** Each site's last response to each reference. */
+  readonly responses = new Map<string, { isRefusal: boolean; atMs: number }>();
   /** When this process last called a reference that a site could not serve. */
   readonly failedAtMs = new Map<string, number>();
   /** When each release last ran, and when a call last may have read its files. */
@@ -101,8 +104,9 @@ export class History {
     }
   }
 
-  #learn(name: string, release: Release, atMs: number): void {
-    this.facts.set(name, { release, atMs, isSaved: !this.#world.isVolumeFull });
+  #learn(name: string, release: Release, atMs: number, earlyMs = 0): void {
+    const isSaved = !this.#world.isVolumeFull;
+    this.facts.set(name, { release, atMs, earlyMs, isSaved });
     this.readAtMs.set(release, atMs);
   }
 
@@ -110,18 +114,20 @@ export class History {
     const response = this.#world.response(site, step);
     this.failedAtMs.delete(fact.reference(site, step));
     if (typeof response === "string") {
-      this.#recordRefusal(site, step);
+      this.#recordRefusal(site, step, atMs);
       return;
     }
     if (step.source === "expectedDigest" && response !== step.release) return;
-    this.refused.delete(fact.reference(site, step));
-    this.#learn(fact.access(site, step, response), response, atMs);
+    this.responses.set(fact.reference(site, step), { isRefusal: false, atMs });
+    // A tag lookup renews access only when a recheck is due.
+    const earlyMs = usesTag(step) ? ACCESS_RECHECK_MS : 0;
+    this.#learn(fact.access(site, step, response), response, atMs, earlyMs);
     if (step.source === "bare tag")
       this.#learn(fact.tag(site, step), response, atMs);
   }
 
-  #recordRefusal(site: Site, step: Step): void {
-    this.refused.add(fact.reference(site, step));
+  #recordRefusal(site: Site, step: Step, atMs: number): void {
+    this.responses.set(fact.reference(site, step), { isRefusal: true, atMs });
     for (const [name, known] of this.facts)
       if (
         name.startsWith(`${client(site, step)} access`) &&

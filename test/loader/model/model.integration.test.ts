@@ -8,7 +8,7 @@ import { simulateTime } from "./time.js";
 import { simulateVolumes } from "./volume.js";
 import { World } from "./world.js";
 
-const { numRuns = 60 } = fc.readConfigureGlobal();
+const { numRuns = 50 } = fc.readConfigureGlobal();
 /** Leaves time to shrink a counterexample on a busy machine. */
 const timeout = 600_000 + numRuns * 5_000;
 

@@ -49,8 +49,7 @@ function promise(
     }
   }
   // "Registry outages": only an outage allows cached data, and a refused tag stays refused.
-  if (!unavailable.includes(sites.at(-1)) || isRefusedTag(sites.at(-1)))
-    return "refused";
+  if (!unavailable.includes(sites.at(-1))) return "refused";
   const fallbacks = unavailable.filter((site) => !isRefusedTag(site));
   const release =
     step.source === "bare tag" ? lastKnownDigest(fallbacks) : step.release;
@@ -77,13 +76,17 @@ function promise(
   }
 
   function isRefusedTag(site: Site): boolean {
-    return usesTag(step) && history.refused.has(fact.reference(site, step));
+    const [own, upstream] = [site, sites.at(-1)].map((at) =>
+      history.responses.get(fact.reference(at, step)),
+    );
+    const isOverruled = upstream?.isRefusal && upstream.atMs > own?.atMs;
+    return usesTag(step) && (own?.isRefusal || isOverruled);
   }
 
   function lastKnownDigest(at: readonly Site[]): Release | undefined {
     return at
       .map((site) => recall(fact.tag(site, step)))
-      .filter((tag) => tag && isYounger(tag, MAX_TAG_STALENESS_MS, 0))
+      .filter((tag) => tag && isYounger(tag, MAX_TAG_STALENESS_MS))
       .sort((a, b) => b.atMs - a.atMs)[0]?.release;
   }
 
@@ -92,9 +95,7 @@ function promise(
     const access = recall(fact.access(site, step, wanted));
     if (access === undefined) return false;
     return (
-      site !== "registry" ||
-      step.login === null ||
-      isYounger(access, maxAgeMs, ACCESS_RECHECK_MS)
+      site !== "registry" || step.login === null || isYounger(access, maxAgeMs)
     );
   }
 
@@ -111,7 +112,9 @@ function promise(
     }
     // "Cache": eviction goes by last use, never by age, and spares what is in use.
     const ranAtMs = history.ranAtMs.get(wanted);
-    const isKept = ranAtMs !== undefined && hasRoom(wanted, ranAtMs);
+    const isKept =
+      ranAtMs !== undefined &&
+      (nowMs - ranAtMs < HOUR_MS || hasRoom(wanted, ranAtMs));
     if (recall(fact.pull(site, step, wanted)))
       if (isKept || either("the module may have been evicted")) return wanted;
     if (!canPull) return "refused";
@@ -135,12 +138,8 @@ function promise(
       : known;
   }
 
-  /** A call can take a minute, and the pod may date a fact `earlyMs` before its last confirmation. */
-  function isYounger(
-    { atMs }: Fact,
-    limitMs: number,
-    earlyMs: number,
-  ): boolean {
+  /** A call can take a minute, so that is the precision of limits. */
+  function isYounger({ atMs, earlyMs }: Fact, limitMs: number): boolean {
     const leftMs = atMs + limitMs - nowMs;
     if (leftMs > earlyMs + MINUTE_MS) return true;
     return (
