@@ -75,19 +75,26 @@ function promise(
       : response;
   }
 
+  // A refusal by the upstream registry applies to both, until either resolves the tag again.
   function isRefusedTag(site: Site): boolean {
-    const [own, upstream] = [site, sites.at(-1)].map((at) =>
-      history.responses.get(fact.reference(at, step)),
-    );
-    const isOverruled = upstream?.isRefusal && upstream.atMs > own?.atMs;
-    return usesTag(step) && (own?.isRefusal || isOverruled);
+    const responseOf = (at: Site) =>
+      history.responses.get(fact.reference(at, step));
+    const [own, upstream] = [responseOf(site), responseOf(sites.at(-1))];
+    if (!usesTag(step)) return false;
+    return own?.isRefusal || (upstream?.isRefusal && upstream.atMs > own?.atMs);
   }
 
   function lastKnownDigest(at: readonly Site[]): Release | undefined {
+    const tagAt = (site: Site) => recall(fact.tag(site, step));
+    const [last] = sites.map(tagAt).sort((a, b) => b.atMs - a.atMs);
     return at
-      .map((site) => recall(fact.tag(site, step)))
-      .filter((tag) => tag && isYounger(tag, MAX_TAG_STALENESS_MS))
-      .sort((a, b) => b.atMs - a.atMs)[0]?.release;
+      .map(tagAt)
+      .find(
+        (tag) =>
+          tag &&
+          tag.release === last.release &&
+          isYounger(tag, MAX_TAG_STALENESS_MS),
+      )?.release;
   }
 
   // "Access to cached modules": only access with a credential expires.

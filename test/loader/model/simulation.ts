@@ -3,14 +3,14 @@ import { mkdtempSync, readdirSync, rmSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 
-import { expect } from "vitest";
+import { expect, vi } from "vitest";
 
 import { History } from "./history.js";
 import { allowedOutcomes, type Outcome } from "./model.js";
 import { MAX_CACHE_BYTES, type Pod, startPod } from "./pod.js";
 import { startServers } from "./servers.js";
 import type { CheckedCall } from "./statistics.js";
-import { clock, runUntil, skip, sleep } from "./time.js";
+import { advance, clock, resetClock, runUntil, skip, sleep } from "./time.js";
 import { fullVolumes } from "./volume.js";
 import { MINUTE_MS, type Step, type World } from "./world.js";
 
@@ -23,7 +23,10 @@ const SWEEPS_UNTIL_UNUSED = 7;
 export type Simulation = Awaited<ReturnType<typeof startSimulation>>;
 
 export async function startSimulation(world: World) {
+  resetClock();
   const root = mkdtempSync(join(tmpdir(), "model-"));
+  // For the files that do not fit on a full volume.
+  vi.stubEnv("TMPDIR", root);
   const newVolume = () => mkdtempSync(join(root, "cache-"));
   const servers = await startServers(world);
   const history = new History(world);
@@ -77,11 +80,13 @@ export async function startSimulation(world: World) {
 
     /** Runs the first sweeps and the last one. Those in between would find nothing new. */
     async passTime(ms: number): Promise<void> {
-      const firstMs = Math.min(ms, SWEEPS_UNTIL_UNUSED * SWEEP_INTERVAL_MS);
-      const lastMs = Math.min(ms - firstMs, SWEEP_INTERVAL_MS);
-      await runUntil(sleep(firstMs));
-      skip(ms - firstMs - lastMs);
-      await runUntil(sleep(lastMs));
+      const endMs = clock.nowMs() + ms;
+      const leftMs = () => endMs - clock.nowMs();
+      for (let sweeps = 0; leftMs() > 0; sweeps++) {
+        if (sweeps === SWEEPS_UNTIL_UNUSED)
+          skip(Math.max(0, leftMs() - SWEEP_INTERVAL_MS));
+        await advance(Math.min(leftMs(), SWEEP_INTERVAL_MS));
+      }
     },
 
     async restart(): Promise<void> {
@@ -105,6 +110,7 @@ export async function startSimulation(world: World) {
     async stop(): Promise<void> {
       await pod.stop();
       await servers.stop();
+      vi.unstubAllEnvs();
       rmSync(root, { recursive: true });
     },
   };

@@ -11,7 +11,8 @@ import { onTestFinished, vi } from "vitest";
 
 import type { Clock } from "../../../src/common/ports.js";
 
-const START_MS = Date.UTC(2020, 0, 1);
+/** No run reaches the real date, after which a sweep would take a new, empty file for a leftover. */
+const START_MS = Date.UTC(2000, 0, 1);
 const LOCAL_WORK = /^(?:FSReq|CloseReq|FileHandleCloseReq|Immediate)/u;
 const realDelay = promisify(setTimeout);
 const nextTurn = promisify(setImmediate);
@@ -27,7 +28,6 @@ export const clock: Clock = {
 /** Simulates time until the test ends. */
 export function simulateTime(): void {
   vi.useFakeTimers({
-    now: START_MS,
     toFake: [
       "Date",
       "setTimeout",
@@ -101,6 +101,16 @@ export async function runUntil<T>(work: Promise<T>): Promise<T> {
 
 export function sleep(ms: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, ms));
+}
+
+export function resetClock(): void {
+  vi.setSystemTime(START_MS);
+}
+
+/** Fires the timers of a period together. This is faster than `runUntil`, but only for an idle pod. */
+export async function advance(ms: number): Promise<void> {
+  vi.advanceTimersByTime(ms);
+  await untilIdle();
 }
 
 /** Moves the clock without firing timers. */
