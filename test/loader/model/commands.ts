@@ -144,6 +144,13 @@ const episodes = {
       maxLength: 8,
     })
     .map((all) => all.flat()),
+  refusal: sequence(running, refusal, optional(recheckInterval, 4), call),
+  tokenServiceOutage: sequence(
+    running,
+    event("set", anyOf("token service"), failure),
+    recheckInterval,
+    call,
+  ),
   longOutage: sequence(
     running,
     outage,
@@ -224,16 +231,22 @@ class Command implements fc.AsyncCommand<World, Simulation> {
   }
 }
 
-const { randomEvents, refusalBetweenOutages, rollbackAfterMonths } = episodes;
-/** Listing an episode again makes it more frequent. */
-const weighted = [
-  ...Object.values(episodes),
-  randomEvents,
-  randomEvents,
-  rollbackAfterMonths,
-  refusalBetweenOutages,
-  refusalBetweenOutages,
-];
+/** Short episodes are more frequent, because each call costs time. */
+const WEIGHTS: Record<keyof typeof episodes, number> = {
+  randomEvents: 4,
+  refusal: 3,
+  longOutage: 2,
+  tokenServiceOutage: 2,
+  refusalBetweenOutages: 4,
+  replacementAfterManyReleases: 1,
+  rollbackAfterMonths: 2,
+  mirrorOutage: 2,
+  rotation: 2,
+  fullVolume: 3,
+};
+const weighted: Events[] = Object.entries(episodes).flatMap(([name, events]) =>
+  Array(WEIGHTS[name]).fill(events),
+);
 
 export const commands = fc.commands(
   weighted.map((events) =>

@@ -100,6 +100,7 @@ export async function startPod(
     clock,
     logger,
   };
+  const peerServer = await startPeerServer({ host: HOST, port: 0 }, peerParts);
   if (peerPort !== undefined)
     await copyFromPeers({
       ...peerParts,
@@ -110,6 +111,7 @@ export async function startPod(
       metrics,
       quota,
     });
+  await peerServer.findInherited?.();
   const sweeper = startSweeper(cache, clock, logger, metrics);
   await untilIdle();
 
@@ -117,8 +119,9 @@ export async function startPod(
     cacheDir,
     directories: cache.directories,
     call: (step: Step) => load(loader, servers, step),
-    servePeers: () => startPeerServer({ host: HOST, port: 0 }, peerParts),
+    peerPort: Number(peerServer.address.split(":").at(-1)),
     async stop() {
+      await peerServer.close();
       await sweeper.close();
       await loader.close();
       await untilIdle();

@@ -61,20 +61,17 @@ export async function startSimulation(world: World) {
       history.recordCall(step, ran, servers.takeDeliveries(), atMs);
       expect(cacheBytes(pod)).toBeLessThanOrEqual(MAX_CACHE_BYTES);
       const site = step.source === "HTTP" ? "web server" : "registry";
-      const response = world.response(site, step);
-      const isStrict = allowed.size === 1;
-      const { key, isVolumeFull } = world;
-      const health = world.healthOf(site, step);
       calls.push({
         step,
         atMs,
         ran,
-        response,
-        health,
-        isStrict,
+        response: world.response(site, step),
+        health: world.healthOf(site, step),
+        isStrict: allowed.size === 1,
         replacements,
-        key,
-        isVolumeFull,
+        key: world.key,
+        isVolumeFull: world.isVolumeFull,
+        hasEmpty404: world.setup.hasEmpty404,
       });
     },
 
@@ -97,10 +94,7 @@ export async function startSimulation(world: World) {
 
     async replacePod(): Promise<void> {
       const old = pod;
-      const peer = await old.servePeers();
-      const port = Number(peer.address.split(":").at(-1));
-      pod = await startPod(world, servers, newVolume(), port);
-      await peer.close();
+      pod = await startPod(world, servers, newVolume(), old.peerPort);
       await old.stop();
       setVolumeFull(false);
       history.recordRestart();

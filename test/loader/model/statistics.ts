@@ -22,6 +22,7 @@ export interface CheckedCall {
   readonly replacements: number;
   readonly key: number;
   readonly isVolumeFull: boolean;
+  readonly hasEmpty404: boolean;
 }
 
 /** @param earlier the same function's earlier calls, newest first */
@@ -45,6 +46,8 @@ const SITUATIONS: Record<string, Situation> = {
     last.ran &&
     last.health.includes("slow") &&
     failedInOutage(call),
+  "empty 404 for a cached module": ({ hasEmpty404, ran, response }, [last]) =>
+    hasEmpty404 && response === "not found" && last?.ran && !ran,
   "proxy in place of the token service": ({
     health: [registry, tokens],
     ran,
