@@ -54,7 +54,7 @@ export class History {
   /** Each site's last response to each reference. */
   readonly responses = new Map<string, { isRefusal: boolean; atMs: number }>();
   /** When this process last called a reference that a site could not serve. */
-  readonly failedAtMs = new Map<string, number>();
+  readonly failures = new Map<string, { isOutage: boolean; atMs: number }>();
   /** When each release last ran, and when a call last may have read its files. */
   readonly ranAtMs = new Map<Release, number>();
   readonly readAtMs = new Map<Release, number>();
@@ -85,9 +85,12 @@ export class History {
       this.#learn(fact.pull(site, step, release), release, atMs);
       if (site === "web server") this.#recordResolution(site, step, atMs);
     }
-    for (const site of ["registry", "mirror"] as const)
-      if (typeof this.#world.response(site, step) === "string")
-        this.failedAtMs.set(fact.reference(site, step), atMs);
+    for (const site of ["registry", "mirror"] as const) {
+      const response = this.#world.response(site, step);
+      if (typeof response !== "string") continue;
+      const isOutage = response === "outage";
+      this.failures.set(fact.reference(site, step), { isOutage, atMs });
+    }
     this.readAtMs.set(ran ?? step.release, atMs);
     if (ran === null) return;
     this.ranAtMs.set(ran, atMs);
@@ -96,7 +99,7 @@ export class History {
 
   /** A new process starts with the same volume, or with a copy of it. */
   recordRestart(): void {
-    this.failedAtMs.clear();
+    this.failures.clear();
     for (const known of this.facts.values()) {
       if (known.isSaved) continue;
       known.doubt = "the volume was full";
@@ -112,7 +115,7 @@ export class History {
 
   #recordResolution(site: Site, step: Step, atMs: number): void {
     const response = this.#world.response(site, step);
-    this.failedAtMs.delete(fact.reference(site, step));
+    this.failures.delete(fact.reference(site, step));
     if (typeof response === "string") {
       this.#recordRefusal(site, step, atMs);
       return;

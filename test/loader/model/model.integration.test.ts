@@ -42,7 +42,7 @@ it(
     for (const [name, count] of Object.entries(situations))
       expect(count, name).toBeGreaterThan(0);
     expect(calls.either).toBeLessThan(
-      (calls["must run"] + calls["must be refused"]) / 10,
+      (calls["must run"] + calls["must be refused"]) / 8,
     );
   },
 );

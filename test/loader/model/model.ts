@@ -58,12 +58,16 @@ function promise(
   return release && fallbacks.some(runs) ? release : "refused";
 
   function resolve(site: Site): Response {
-    const failedAtMs = history.failedAtMs.get(fact.reference(site, step));
-    const hasFailed = nowMs - failedAtMs < 20 * MINUTE_MS;
+    const failure = history.failures.get(fact.reference(site, step));
+    const hasFailed = nowMs - failure?.atMs < 20 * MINUTE_MS;
     // "OCI": a cached digest needs no network. "Tags": a tag is resolved on every request.
     if (!usesTag(step) && hasAccess(site, step.release, ACCESS_RECHECK_MS))
       return step.release;
-    if (hasFailed && world.healthOf(site, step).includes("slow"))
+    if (
+      hasFailed &&
+      failure.isOutage &&
+      world.healthOf(site, step).includes("slow")
+    )
       if (either(`the call does not wait for its probe of the ${site}`))
         return "outage";
     if (hasFailed && site === "mirror" && !usesTag(step))
@@ -121,21 +125,22 @@ function promise(
     const ranAtMs = history.ranAtMs.get(wanted);
     const isKept =
       ranAtMs !== undefined &&
-      (nowMs - ranAtMs < HOUR_MS || hasRoom(wanted, ranAtMs));
+      (nowMs - ranAtMs < HOUR_MS ||
+        othersUsedSince(wanted, ranAtMs) < CACHED_RELEASES);
     if (recall(fact.pull(site, step, wanted)))
       if (isKept || either("the module may have been evicted")) return wanted;
     if (!canPull) return "refused";
-    return hasRoom(wanted, nowMs) ||
-      either("the modules in use may fill the cache")
+    const fits = othersUsedSince(wanted, nowMs) <= CACHED_RELEASES;
+    return fits || either("the modules in use may fill the cache")
       ? wanted
       : "refused";
   }
 
-  function hasRoom(wanted: Release, usedAtMs: number): boolean {
+  function othersUsedSince(wanted: Release, usedAtMs: number): number {
     const newer = [...history.readAtMs].filter(
       ([other, atMs]) => other !== wanted && atMs > usedAtMs - IN_USE_MS,
     );
-    return newer.length < CACHED_RELEASES;
+    return newer.length;
   }
 
   function recall(name: string): Fact | undefined {
