@@ -85,7 +85,11 @@ function promise(
       history.responses.get(fact.reference(at, step));
     const [own, upstream] = [responseOf(site), responseOf(sites.at(-1))];
     if (!usesTag(step)) return false;
-    return own?.isRefusal || (upstream?.isRefusal && upstream.atMs > own?.atMs);
+    if (own?.isRefusal) return true;
+    if (!own || !upstream?.isRefusal) return false;
+    return upstream.atMs === own.atMs
+      ? either("both responded to one call")
+      : upstream.atMs > own.atMs;
   }
 
   function lastKnownDigest(at: readonly Site[]): Release | undefined {
