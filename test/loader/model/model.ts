@@ -28,6 +28,8 @@ type Either = (reason: string) => boolean;
 
 /** Sweeps count a file as in use for an hour, so the order of eviction is only this precise. */
 const IN_USE_MS = HOUR_MS + 10 * MINUTE_MS;
+/** A server's failure may affect the next call, but not after this time. */
+const RECENT_FAILURE_MS = 20 * MINUTE_MS;
 
 function promise(
   step: Step,
@@ -58,20 +60,19 @@ function promise(
   return release && fallbacks.some(runs) ? release : "refused";
 
   function resolve(site: Site): Response {
-    const failure = history.failures.get(fact.reference(site, step));
-    const hasFailed = nowMs - failure?.atMs < 20 * MINUTE_MS;
     // "OCI": a cached digest needs no network. "Tags": a tag is resolved on every request.
     if (!usesTag(step) && hasAccess(site, step.release, ACCESS_RECHECK_MS))
       return step.release;
-    if (
-      hasFailed &&
-      failure.isOutage &&
-      world.healthOf(site, step).includes("slow")
-    )
-      if (either(`the call does not wait for its probe of the ${site}`))
+    const failure = history.failures.get(fact.reference(site, step));
+    if (failure && nowMs - failure.atMs < RECENT_FAILURE_MS) {
+      const isLate =
+        failure.isOutage && world.healthOf(site, step).includes("slow");
+      if (isLate && either(`the probe of the ${site} ends after the call`))
         return "outage";
-    if (hasFailed && site === "mirror" && !usesTag(step))
-      if (either("a fix at the mirror takes a minute")) return "not found";
+      const maySkip = site === "mirror" && !usesTag(step);
+      if (maySkip && either("a fix at the mirror takes a minute"))
+        return "not found";
+    }
     const response = world.response(site, step);
     const hasMoved = typeof response === "object" && response !== step.release;
     return step.source === "expectedDigest" && hasMoved

@@ -53,7 +53,8 @@ export async function startSimulation(world: World) {
       if (!allowed.has(ran ?? "refused")) {
         const expected = [...allowed].map(nameOf).join(" or ");
         const got =
-          ran?.name ?? `${result.code}: ${result.message} (${result.detail})`;
+          ran?.name ??
+          `${result.code}: ${result.message} ${result.detail ?? ""}`;
         throw new Error(
           `call ${calls.length + 1}: expected ${expected}, got ${got}`,
         );
