@@ -3,8 +3,8 @@ import type { TestContext } from "vitest";
 
 import { list } from "./kubectl.js";
 
-/** Options of `expect.poll`, with time for a module's first compile. */
-export const SLOW = { timeout: 120_000 };
+/** Options of `expect.poll`, with time for a first compile, or for three of Crossplane's polls. */
+export const SLOW = { timeout: 240_000 };
 
 /** After a failed stage, the later ones would only wait for their timeouts. */
 export function skipAfterFailure({ task, skip }: TestContext): void {
