@@ -41,7 +41,11 @@ export function inCopyOrder(
   for (const { atMs, digest, tenant } of usesSince(-Infinity)) {
     const module = modules.get(digest);
     if (module === undefined) continue;
-    if (nowMs - atMs <= KEEP_MS) module.users.add(tenant);
+    if (nowMs - atMs <= KEEP_MS) {
+      // Prefer the usage log to modification times, because a snapshot is written after its call.
+      if (module.users.size === 0) module.ageMs = Infinity;
+      module.users.add(tenant);
+    }
     module.ageMs = Math.min(module.ageMs, nowMs - atMs);
   }
   const oldestFirst = [...modules.values()].sort((a, b) => b.ageMs - a.ageMs);

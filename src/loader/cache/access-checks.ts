@@ -1,17 +1,12 @@
 import { LRUCache } from "lru-cache";
 import type { Clock, Digest } from "../../common/ports.js";
-import { accessKey } from "../store/access-name.js";
+import { type AccessKey, accessKey } from "../store/access-name.js";
 import type { AccessStore } from "../store/access-store.js";
 import { createKeyedQueue } from "../store/keyed-queue.js";
 import { entryLimit } from "../../util/lru.js";
 
 /** A request by one identity to pull a digest from a location. */
-export interface AccessRequest {
-  /** A canonical repository location or a URL. The same digest may exist at several locations. */
-  readonly location: string;
-  readonly digest: Digest;
-  /** See `accessIdentityOf`. */
-  readonly identity: string;
+export interface AccessRequest extends AccessKey {
   /**
    * From `nextSequence`, taken before the request was sent. Responses can arrive out of order, and
    * one to an earlier request never replaces the record of a later one. Default: the latest.
@@ -191,5 +186,10 @@ function tagRecord(
   state: "refused" | "restored",
   { location, ...request }: TagAccessRequest,
 ): AccessRequest {
-  return { ...request, location: `${state} ${location}`, digest: NO_DIGEST };
+  return {
+    ...request,
+    location: `${state} ${location}`,
+    digest: NO_DIGEST,
+    isRefusal: state === "refused",
+  };
 }

@@ -1,3 +1,4 @@
+import { existsSync } from "node:fs";
 import type {
   Clock,
   Digest,
@@ -178,6 +179,11 @@ export function createBlobs(
       );
     },
   };
+}
+
+/** Returns a downloaded blob, unless its file has been evicted or moved since. */
+export function ifStillStored(blob: StoredBlob | null): StoredBlob | null {
+  return blob !== null && existsSync(blob.filePath) ? blob : null;
 }
 
 /**

@@ -31,6 +31,7 @@ export interface ModuleManifestBlobs {
   ): Promise<ModuleManifestBytes>;
 }
 
+const MAX_CACHED_MANIFESTS = 1024;
 const MAX_CACHED_BYTES = 4 * 1024 * 1024;
 
 /** @param timeouts how long a server may take to start responding; a fetch gets twice that time */
@@ -40,6 +41,7 @@ export function createModuleManifestBlobs(
   clock: Clock,
 ): ModuleManifestBlobs {
   const known = new LRUCache<Digest, Uint8Array>({
+    max: MAX_CACHED_MANIFESTS,
     maxSize: MAX_CACHED_BYTES,
     sizeCalculation: (bytes) => bytes.length + 1,
   });

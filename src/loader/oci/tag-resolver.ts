@@ -219,7 +219,7 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
   ): Promise<Image> {
     const { expected, puller } = query;
     if (expected !== null && expected !== target.digest)
-      throw mismatchError(target, expected);
+      throw await mismatchError(target, expected, puller);
     if (!("bytes" in target)) return target;
     const invalid = invalidArtifacts.get(target);
     if (invalid !== undefined) throw invalid;
@@ -233,7 +233,11 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
     }
   }
 
-  function mismatchError(target: Target, expected: Digest): LoaderError {
+  async function mismatchError(
+    target: Target,
+    expected: Digest,
+    puller: Puller,
+  ): Promise<LoaderError> {
     const isFetched = "bytes" in target;
     const mismatch = (actual: string) =>
       refuse(
@@ -253,9 +257,10 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
         `got ${target.digest}`,
       );
     // The hint goes in the error's detail, because it depends on this replica's cache.
-    const part = isFetched
-      ? partInManifest(target.bytes, expected)
-      : partInImage(target, expected, packed);
+    const image = await images.cached(target.digest, puller);
+    const part =
+      (isFetched ? partInManifest(target.bytes, expected) : null) ??
+      (image && partInImage(image, expected, packed));
     return withDetail(
       mismatch(`the tag resolves to ${target.digest}`),
       part === null

@@ -16,6 +16,7 @@ import {
   type BlobOrigin,
   type Blobs,
   type Download,
+  ifStillStored,
   manifestOrigin,
 } from "../cache/blobs.js";
 import {
@@ -201,7 +202,7 @@ export function createHttpModules(deps: HttpModulesDeps): HttpModules {
           locate: () =>
             withModulePrefix(description, async (): Promise<ModuleFile> => {
               const blob =
-                downloaded ??
+                ifStillStored(downloaded) ??
                 (await blobs.obtain(
                   digest,
                   provedOrigin,

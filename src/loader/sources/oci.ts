@@ -12,7 +12,12 @@ import type {
   Warning,
 } from "../../common/ports.js";
 import { createLogOnce } from "../../util/log-once.js";
-import { type BlobOrigin, type Blobs, manifestOrigin } from "../cache/blobs.js";
+import {
+  type BlobOrigin,
+  type Blobs,
+  ifStillStored,
+  manifestOrigin,
+} from "../cache/blobs.js";
 import type { ModuleManifestBlobs } from "../cache/module-manifest-blobs.js";
 import { isRefusal, LoaderError, refuse, withModulePrefix } from "../error.js";
 import type { StoredBlob } from "../store/blob-store.js";
@@ -182,7 +187,7 @@ export function createOciModules(deps: OciModulesDeps): OciModules {
       digest,
       layers: [layer],
       locate: async () =>
-        downloaded ??
+        ifStillStored(downloaded) ??
         (await blobs.obtain(digest, provedOrigin, detachedScope(scope))),
     };
   }

@@ -9,6 +9,8 @@ export interface AccessKey {
   readonly digest: Digest;
   /** See `accessIdentityOf`. */
   readonly identity: string;
+  /** Whether the record states a refusal instead. Even an empty file then counts. */
+  readonly isRefusal?: boolean;
 }
 
 /** A string key for in-memory maps. */

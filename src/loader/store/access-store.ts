@@ -4,11 +4,7 @@ import { entryLimit } from "../../util/lru.js";
 import { type AccessKey, accessKey, createAccessName } from "./access-name.js";
 import { openSalt } from "./access-salt.js";
 import { createKeyedQueue } from "./keyed-queue.js";
-import {
-  openRecordDir,
-  type RecordDir,
-  type WriteResult,
-} from "./record-dir.js";
+import { openRecordDir, type RecordDir } from "./record-dir.js";
 import { fieldsOf, readTime, timeText } from "./record-file.js";
 
 /** Persists when a location last served a digest to an identity. Its methods never reject. */
@@ -72,6 +68,8 @@ export function createAccessStore(
   async function read(key: AccessKey): Promise<AccessRecord | null> {
     const name = await nameOf(key);
     const record = await records.read(name, (content) => {
+      if (key.isRefusal && content.length === 0)
+        return { name, provedAtMs: 0, refusals: [] };
       const fields = fieldsOf(content);
       const provedAtMs = readTime(fields.get("provedAt"), clock.nowMs());
       const refusals = [fields.get("refusals") ?? []].flat().map(String);
@@ -81,14 +79,15 @@ export function createAccessStore(
     return record;
   }
 
-  function write(key: AccessKey, record: AccessRecord): Promise<WriteResult> {
+  async function write(key: AccessKey, record: AccessRecord): Promise<void> {
     const { name, provedAtMs, refusals } = record;
     known.set(accessKey(key), record);
     const content = JSON.stringify({
       provedAt: timeText(provedAtMs),
       ...(refusals.length > 0 && { refusals }),
     });
-    return records.write(name, Buffer.from(content));
+    const result = await records.write(name, Buffer.from(content));
+    if (result === "failed" && key.isRefusal) await records.truncate(name);
   }
 
   /** Calls `work` with the current record, after all earlier changes to it. */
@@ -126,11 +125,7 @@ export function createAccessStore(
         const name = await nameOf(refusal);
         if (present === null || present.refusals.includes(name)) return;
         const refusals = [...present.refusals, name].slice(-MAX_REFUSALS);
-        const changed = { ...present, refusals };
-        if ((await write(key, changed)) !== "failed") return;
-        // Until a retry succeeds, a restart must find no record rather than the old one.
-        await records.write(present.name, null);
-        await write(key, changed);
+        await write(key, { ...present, refusals });
       }),
 
     async hasRefusal(key, refusal) {

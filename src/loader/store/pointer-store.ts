@@ -70,19 +70,21 @@ export function createPointerStore(
     read,
     write: (key, digest, resolvedAtMs) =>
       serialize(key, async () => {
-        const needsWrite = async (): Promise<boolean> => {
-          const present = await read(key);
-          return present === null || supersedes(present, digest, resolvedAtMs);
-        };
-        if (!(await needsWrite())) return "kept";
+        const before = await read(key);
+        if (!supersedes(before, digest, resolvedAtMs)) return "kept";
+        const shouldPublish = async () =>
+          supersedes(await read(key), digest, resolvedAtMs);
         const record = { ref: key, digest, resolvedAt: timeText(resolvedAtMs) };
         // Check again just before the rename, because another process may have written a newer
         // pointer in the meantime.
-        return await records.write(
+        const result = await records.write(
           fileNameOf(key),
           Buffer.from(JSON.stringify(record)),
-          { onStep, shouldPublish: needsWrite },
+          { onStep, shouldPublish },
         );
+        if (result === "failed" && before !== null && before.digest !== digest)
+          await records.truncate(fileNameOf(key));
+        return result;
       }),
   };
 }
@@ -108,10 +110,11 @@ function readPointer(
 }
 
 function supersedes(
-  present: Pointer,
+  present: Pointer | null,
   digest: Digest,
   resolvedAtMs: number,
 ): boolean {
+  if (present === null) return true;
   const laterByMs = resolvedAtMs - present.resolvedAtMs;
   return laterByMs >= (present.digest === digest ? MIN_REWRITE_INTERVAL_MS : 0);
 }

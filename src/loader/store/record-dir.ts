@@ -1,4 +1,4 @@
-import { lutimes, rm } from "node:fs/promises";
+import { lutimes, rm, writeFile } from "node:fs/promises";
 import path from "node:path";
 
 import { LRUCache } from "lru-cache";
@@ -45,6 +45,11 @@ export interface RecordDir {
     content: Buffer | null,
     options?: WriteOptions,
   ): Promise<WriteResult>;
+  /**
+   * Leaves an empty file until a failed write is retried, so that a restart does not find the old
+   * content. A full volume allows that. Never rejects.
+   */
+  truncate(name: string): Promise<void>;
   /** Stores a peer's record, unless this cache has its own or has removed it. Throws system errors. */
   add(name: string, content: Buffer, usedAtMs: number): Promise<boolean>;
   /**
@@ -197,6 +202,15 @@ export function openRecordDir(
       touchedAtMs.set(name, content === null ? -Infinity : clock.monotonicMs());
       return serialize(name, () => store(name, content, options));
     },
+
+    truncate: (name) =>
+      serialize(name, async () => {
+        if (!unwritten.has(name)) return;
+        const filePath = path.join(directory, name);
+        await rm(filePath, { force: true })
+          .then(() => writeFile(filePath, "", { flag: "wx", mode: 0o600 }))
+          .catch(() => undefined);
+      }),
 
     add: (name, content, usedAtMs) =>
       serialize(name, async () => {

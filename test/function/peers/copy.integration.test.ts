@@ -15,7 +15,14 @@ import { assembleText } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 import { signedRepositories } from "../../support/harness/registry/signed-repository.js";
 import { missingTool } from "../../support/tools.js";
-import { compiles, FAILED, FINISHED, HELLO, useReplicas } from "./replicas.js";
+import {
+  compiles,
+  FAILED,
+  FINISHED,
+  HELLO,
+  UNUSED_FINISHED,
+  useReplicas,
+} from "./replicas.js";
 import { goGuest } from "../../support/go-guests.js";
 
 describe("peers: copying compiled code", () => {
@@ -111,13 +118,17 @@ describe("peers: copying compiled code", () => {
       utimesSync(join(second.codeDir, name), yesterday, yesterday);
 
     const third = await start(["--peers", second.peer]);
+    await third.logged(UNUSED_FINISHED);
     await third.stop();
     const cacheDir = join(third.codeDir, "../..");
     const restarted = await start(["--peers", second.peer], [], cacheDir);
 
     const { mtime } = statSync(join(third.codeDir, file));
     expect((Date.now() - mtime.getTime()) / 3_600_000).toBeGreaterThan(23);
-    expect(restarted.lines(FINISHED)).toMatchObject([{ peers: 1, copied: 0 }]);
+    expect(await restarted.logged(UNUSED_FINISHED)).toMatchObject({
+      peers: 1,
+      copied: 0,
+    });
   });
 
   it("checks registry access before it runs copied code", async () => {

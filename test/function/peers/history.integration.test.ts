@@ -18,10 +18,10 @@ import {
   PSK,
   type Replica,
   scriptedPeer,
+  UNUSED_FINISHED,
   useReplicas,
 } from "./replicas.js";
 
-const UNUSED_FINISHED = "finished copying unused modules from peers";
 const YEAR_MS = 365 * 86_400_000;
 
 function targetOf({ peer }: Replica) {

@@ -19,6 +19,7 @@ import { type Program, usePrograms } from "../../support/harness/programs.js";
 export const HELLO = ["hello world"];
 export const FAILED = "cannot copy compiled code from a peer";
 export const FINISHED = "finished copying compiled code from peers";
+export const UNUSED_FINISHED = "finished copying unused modules from peers";
 
 const ARTIFACT_KEY = randomBytes(32);
 export const PSK = peerKey(ARTIFACT_KEY, "");

@@ -84,7 +84,7 @@ describe("loader/cache/module-manifest-blobs", () => {
     const from = origin([CONTENT]);
 
     const first = await textFrom(from);
-    await store.write(null, chunksOf("another"));
+    await store.write(sha256("another"), Buffer.from("another"));
     const again = await manifests.obtain(DIGEST, "file", from, openScope());
 
     expect(first).toEqual(["layer", CONTENT, DIGEST]);

@@ -111,7 +111,7 @@ export async function startPod(
       metrics,
       quota,
     });
-  await peerServer.findInherited?.();
+  await peerServer.findInherited();
   const sweeper = startSweeper(cache, clock, logger, metrics);
   await untilIdle();
 

@@ -207,9 +207,11 @@ describe("loader/store/access-store with two concurrent processes", () => {
       const { provedAtMs, warnings } = await endOf(suspended);
 
       expect(provedAtMs).toBe(FIRST_MS);
-      expect(warnings).toMatchObject([{ reason: "ENOENT" }]);
+      // The salt is written again immediately.
+      const isLost = at === RENAME_RECORD;
+      expect(warnings).toMatchObject(isLost ? [{ reason: "ENOENT" }] : []);
       const store = open();
-      expect(await store.provedAt(key)).toBeNull();
+      expect(await store.provedAt(key)).toBe(isLost ? null : FIRST_MS);
       await store.record(key, SECOND_MS);
       expect(await open().provedAt(key)).toBe(SECOND_MS);
     },

@@ -1,12 +1,18 @@
 /** What a process has evicted, or failed to write, must not change what the next process serves. */
-import { mkdirSync, readdirSync, rmSync, statSync } from "node:fs";
+import {
+  mkdirSync,
+  readdirSync,
+  rmSync,
+  statSync,
+  truncateSync,
+} from "node:fs";
 import path from "node:path";
 
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { sha256 } from "../../support/digest.js";
 import type { ScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
-import { pinned, tagged } from "../loading.js";
+import { openScope, pinned, tagged } from "../loading.js";
 import { tar } from "../oci/tar-writer.js";
 import { createRig, failureOf, pull, type Rig, WASM } from "../pulling.js";
 
@@ -124,6 +130,17 @@ describe.each([
   });
 });
 
+it("loader/store: downloads a module again if it was evicted before a retried compile", async () => {
+  const source = pinned(repository, addModule());
+  const context = { credentialOf: () => null, redirectPolicy: null };
+  const { module } = await rig
+    .loader()
+    .loader.resolve(source, context, openScope());
+  rmSync((await module.locate()).filePath);
+
+  expect(statSync((await module.locate()).filePath).size).toBe(WASM.length);
+});
+
 describe("loader/store: a tag's refusal", () => {
   async function refuseTag() {
     const expectedDigest = addModule();
@@ -133,7 +150,9 @@ describe("loader/store: a tag's refusal", () => {
     const earlier = filesOf("access");
     let isDeleted = true;
     registry.intercept((request) =>
-      isDeleted && request.path.endsWith("/v1") ? { status: 404 } : null,
+      isDeleted && request.path.endsWith("/v1")
+        ? { status: 404, body: '{"errors":[{"code":"MANIFEST_UNKNOWN"}]}' }
+        : undefined,
     );
     await failureOf(pull(old, source));
     isDeleted = false;
@@ -153,6 +172,18 @@ describe("loader/store: a tag's refusal", () => {
     expect(
       (await pull(next, pinned(repository, expectedDigest))).bytes,
     ).toEqual(WASM);
+  });
+
+  it("counts if its file is empty, as on a full volume", async () => {
+    const { added, source } = await refuseTag();
+    const { manifestDigest } = registry.addModule("a/b", { wasm: WASM });
+    await pull(rig.loader(), pinned(repository, manifestDigest));
+    truncateSync(added[0]);
+
+    const other = { ...source, expectedDigest: manifestDigest };
+    const { detail } = await failureOf(pull(await restartInOutage(), other));
+
+    expect(detail).toContain("refused the last request");
   });
 
   it("ends for every digest when the registry serves the tag again", async () => {

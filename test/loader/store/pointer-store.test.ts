@@ -248,23 +248,36 @@ describe("loader/store/pointer-store writes", () => {
 
     expect(await store.write(KEY, a, NOW_MS)).toBe("failed");
     expect(await store.write(KEY, b, NOW_MS + 1)).toBe("failed");
-    expect(await store.read(KEY)).toBeNull();
+    expect(await store.read(KEY)).toMatchObject({ digest: b });
     expect(causes()).toEqual(["ENOTDIR"]);
 
     clock.advance(10 * MINUTE_MS - 1);
-    await store.write(KEY, a, NOW_MS);
+    await store.write(KEY, a, NOW_MS + 2);
     expect(causes()).toEqual(["ENOTDIR"]);
 
     clock.advance(1);
-    await store.write(KEY, a, NOW_MS);
+    await store.write(KEY, b, NOW_MS + 3);
     expect(causes()).toEqual(["ENOTDIR", "ENOTDIR"]);
 
     rmSync(refs());
-    expect(await store.write(KEY, a, NOW_MS)).toBe("failed");
+    expect(await store.write(KEY, a, NOW_MS + 4)).toBe("failed");
     expect(causes()).toEqual(["ENOTDIR", "ENOTDIR", "ENOENT"]);
 
     mkdirSync(refs());
-    expect(await store.write(KEY, a, NOW_MS)).toBe("written");
+    expect(await store.write(KEY, b, NOW_MS + 5)).toBe("written");
+  });
+
+  it("leaves no older digest for a restart when the write of a newer one fails", async () => {
+    await open().write(KEY, a, NOW_MS);
+    const failing = createPointerStore(cacheDir, clock, log.logger, (step) => {
+      if (step === "written") throw new Error("the volume is full");
+    });
+
+    expect(await failing.write(KEY, b, NOW_MS + 1)).toBe("failed");
+
+    expect(await open().read(KEY)).toBeNull();
+    await failing.records.flush();
+    expect(await open().read(KEY)).toMatchObject({ digest: b });
   });
 
   it("removes the temporary file when the final rename fails", async () => {

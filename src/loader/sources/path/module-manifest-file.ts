@@ -25,6 +25,7 @@ export interface ModuleManifestFiles {
   read(manifestPath: string, scope: RequestScope): Promise<ModuleManifestBytes>;
 }
 
+const MAX_CACHED_MANIFESTS = 1024;
 const MAX_CACHED_BYTES = 4 * 1024 * 1024;
 
 /**
@@ -44,6 +45,7 @@ export function createModuleManifestFiles(
     clock,
   );
   const known = new LRUCache<string, ModuleManifestBytes>({
+    max: MAX_CACHED_MANIFESTS,
     maxSize: MAX_CACHED_BYTES,
     sizeCalculation: ({ bytes }) => bytes.length,
   });
