@@ -149,10 +149,10 @@ describe("loader/store: a tag's refusal", () => {
     await pull(old, source);
     const earlier = filesOf("access");
     let isDeleted = true;
-    registry.intercept((request, respond) =>
+    registry.intercept((request) =>
       isDeleted && request.path.endsWith("/v1")
         ? { status: 404, body: '{"errors":[{"code":"MANIFEST_UNKNOWN"}]}' }
-        : respond(),
+        : "pass",
     );
     await failureOf(pull(old, source));
     isDeleted = false;
