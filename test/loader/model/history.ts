@@ -53,11 +53,14 @@ export class History {
   readonly facts = new Map<string, Fact>();
   /** Each site's last response to each reference. */
   readonly responses = new Map<string, { isRefusal: boolean; atMs: number }>();
+  /** When each site last refused each tag, for any credential. */
+  readonly tagRefusedAtMs = new Map<string, number>();
   /** When this process last called a reference that a site could not serve. */
   readonly failures = new Map<string, { isOutage: boolean; atMs: number }>();
   /** When each release last ran, and when a call last may have read its files. */
   readonly ranAtMs = new Map<Release, number>();
   readonly readAtMs = new Map<Release, number>();
+  readonly ranInThisProcess = new Set<Release>();
   readonly #world: World;
 
   constructor(world: World) {
@@ -94,12 +97,14 @@ export class History {
     this.readAtMs.set(ran ?? step.release, atMs);
     if (ran === null) return;
     this.ranAtMs.set(ran, atMs);
+    this.ranInThisProcess.add(ran);
     if (!this.#world.isVolumeFull) this.#markSaved(step, ran);
   }
 
   /** A new process starts with the same volume, or with a copy of it. */
   recordRestart(): void {
     this.failures.clear();
+    this.ranInThisProcess.clear();
     for (const known of this.facts.values()) {
       if (known.isSaved) continue;
       known.doubt = "the volume was full";
@@ -138,8 +143,8 @@ export class History {
         site === "registry"
       )
         known.doubt = "the credential was refused for another reference";
-    if (!usesTag(step))
-      this.facts.delete(fact.access(site, step, step.release));
+    if (usesTag(step)) this.tagRefusedAtMs.set(fact.tag(site, step), atMs);
+    else this.facts.delete(fact.access(site, step, step.release));
   }
 
   /** A transient failure has no lasting effect: a call on a writable volume saves what it needs. */

@@ -2,7 +2,7 @@
  * The manual's promise: which release a call must run, or that it must be refused. It imports nothing
  * from src/. Headings in comments are those of docs/registries.md, unless they name another page.
  *
- * No rule mentions restarts or new pods, because they must make no difference (docs/restarts.md).
+ * A restart or a new pod makes no difference (docs/restarts.md), except on a full volume or cache.
  */
 import { type Fact, fact, type History } from "./history.js";
 import {
@@ -57,7 +57,14 @@ function promise(
     step.source === "bare tag" ? lastKnownDigest(fallbacks) : step.release;
   const runs = (site: Site) =>
     hasAccess(site, release, 7 * DAY_MS) && load(site, release) !== "refused";
-  return release && fallbacks.some(runs) ? release : "refused";
+  if (!release || !fallbacks.some(runs)) return "refused";
+  // A registry that is only slow may still refuse the download of a module that it has never sent.
+  const refuses = (site: Site) =>
+    !recall(fact.pull(site, step, release)) &&
+    ["denied", "not found"].includes(responseByDigest(site, release));
+  return fallbacks.some(refuses) && either("its refusal fails the step")
+    ? "refused"
+    : release;
 
   function resolve(site: Site): Response {
     // "OCI": a cached digest needs no network. "Tags": a tag is resolved on every request.
@@ -88,14 +95,23 @@ function promise(
     if (!usesTag(step)) return false;
     if (own?.isRefusal) return true;
     if (!own || !upstream?.isRefusal) return false;
-    return upstream.atMs === own.atMs
-      ? either("both responded to one call")
-      : upstream.atMs > own.atMs;
+    return isLater(
+      history.tagRefusedAtMs.get(fact.tag("registry", step)),
+      own.atMs,
+    );
+  }
+
+  function isLater(atMs: number, otherMs: number): boolean {
+    return atMs === otherMs
+      ? either("both registries responded to one call")
+      : atMs > otherMs;
   }
 
   function lastKnownDigest(at: readonly Site[]): Release | undefined {
     const tagAt = (site: Site) => recall(fact.tag(site, step));
-    const [last] = sites.map(tagAt).sort((a, b) => b.atMs - a.atMs);
+    const [last] = sites
+      .map(tagAt)
+      .sort((a, b) => (isLater(a.atMs, b.atMs) ? -1 : 1));
     return at
       .map(tagAt)
       .find(
@@ -115,11 +131,14 @@ function promise(
     );
   }
 
+  function responseByDigest(site: Site, wanted: Release): Response {
+    return world.response(site, { ...step, source: "digest", release: wanted });
+  }
+
   function load(site: Site, wanted: Release): Outcome {
-    const byDigest: Step = { ...step, source: "digest", release: wanted };
     const canPull = sites
       .slice(sites.indexOf(site))
-      .some((at) => world.response(at, byDigest) === wanted);
+      .some((at) => responseByDigest(at, wanted) === wanted);
     // docs/signatures.md: signatures are cached. docs/operating.md: trust in a withdrawn key ends.
     if (needsSignature(step)) {
       if (wanted.key !== world.key) return "refused";
@@ -128,10 +147,12 @@ function promise(
     }
     // "Cache": eviction goes by last use, never by age, and spares what is in use.
     const ranAtMs = history.ranAtMs.get(wanted);
+    // docs/tenants.md: after a restart, that protection begins with the module's next call.
+    const isProtected =
+      history.ranInThisProcess.has(wanted) && nowMs - ranAtMs < HOUR_MS;
     const isKept =
       ranAtMs !== undefined &&
-      (nowMs - ranAtMs < HOUR_MS ||
-        othersUsedSince(wanted, ranAtMs) < CACHED_RELEASES);
+      (isProtected || othersUsedSince(wanted, ranAtMs) < CACHED_RELEASES);
     if (recall(fact.pull(site, step, wanted)))
       if (isKept || either("the module may have been evicted")) return wanted;
     if (!canPull) return "refused";
