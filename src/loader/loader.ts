@@ -155,7 +155,7 @@ export interface Loader {
   ): Promise<ResolvedModule>;
   /** Each tenant's last use of each digest, since `atMs` on the monotonic clock. */
   usesSince(atMs: number): Iterable<DigestUse>;
-  /** The directories that currently contain blobs and OCI manifests. */
+  /** The directories of blobs and manifests to sweep. A temporary fallback has its own limit. */
   directories(): readonly SweptDirectory[];
   /** @throws LoaderError cache-unwritable */
   downloadCache(): DownloadCache;
@@ -400,9 +400,7 @@ export function createLoader(
     },
     usesSince: (atMs) => used.usesSince(atMs),
     directories: () => [
-      ...blobStore
-        .directories()
-        .map((directory) => ({ kind: "blob", directory })),
+      { kind: "blob", directory: blobStore.directory },
       { kind: "manifest", directory: manifestStore.records.directory },
     ],
     downloadCache: () =>

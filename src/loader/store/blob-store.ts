@@ -22,6 +22,7 @@ export interface StoredBlob {
 
 /** A content-addressed store. Files are named by their SHA-256 and verified on every read. */
 export interface BlobStore {
+  readonly directory: string;
   /**
    * Stores a stream atomically. The caller must limit its size, and errors from the stream
    * propagate.
@@ -40,7 +41,7 @@ export interface BlobStore {
    * @throws LoaderError resolve-cancelled if `signal` is aborted first
    */
   find(digest: Digest, signal: AbortSignal | null): Promise<StoredBlob | null>;
-  /** The directories that currently contain files, for the sweeper. */
+  /** The directory, followed by its fallback if that exists. */
   directories(): readonly string[];
   /** Removes this process's files from the fallback directory. */
   close(): Promise<void>;
@@ -153,6 +154,7 @@ export function createBlobStore(
   }
 
   return {
+    directory,
     async write(wanted, chunks) {
       const { directory: where, file } = await createFile();
       try {

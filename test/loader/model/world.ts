@@ -6,7 +6,7 @@ export const DAY_MS = 24 * HOUR_MS;
 
 /** The pod's flags. Both durations are the defaults. */
 export const ACCESS_RECHECK_MS = 10 * MINUTE_MS;
-export const MAX_TAG_STALENESS_MS = HOUR_MS;
+export const MAX_TAG_STALENESS_MS = 60 * MINUTE_MS;
 /** `--max-cache-size` has room for this many releases and one download. */
 export const CACHED_RELEASES = 4;
 
