@@ -125,7 +125,12 @@ export function createSingleFlight<T>(
       }),
     );
     result.then(
-      () => finish(name, key, null),
+      () => {
+        // The outage lasts while an ordinary attempt would have timed out.
+        const atMs = clock.monotonicMs();
+        const isTooSlow = isProbe && atMs - startedAtMs > timeoutMs;
+        finish(name, key, isTooSlow ? { thrown, atMs } : null);
+      },
       (error: unknown) =>
         finish(name, key, { thrown: error, atMs: clock.monotonicMs() }),
     );

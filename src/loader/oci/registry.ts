@@ -24,6 +24,8 @@ export interface Mirroring {
   readonly upstream?: string;
   /** Whether the other registry is the fallback if this one does not respond. */
   readonly hasOtherRegistry?: boolean;
+  /** At the mirror: whether a tag must not fall back to the cache. */
+  readonly needsFreshTag?: boolean;
 }
 
 /** The repository to pull from and the credential to pull with. */

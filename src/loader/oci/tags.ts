@@ -164,8 +164,7 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
     { logFields }: RequestScope,
   ): Promise<ResolvedTag> {
     const { ref, tag, expected, puller } = query;
-    // The upstream registry comes before a mirror's cached data.
-    if (puller.upstream && puller.hasOtherRegistry) throw cause;
+    if (puller.needsFreshTag) throw cause;
     const fallback = await findFallback(query);
     if (await wasRefused(query, fallback.image)) {
       const error = withDetail(

@@ -17,6 +17,7 @@ import type {
   OciSource,
   ResolvedOciModule,
 } from "./oci.js";
+import type { Mirroring } from "../oci/registry.js";
 import { RefusedTagError } from "../oci/tags.js";
 import type { IsPlainHttp } from "../reference/registry-scheme.js";
 import { detachedScope } from "../../common/request-scope.js";
@@ -93,8 +94,8 @@ export function createMirroredModules(
           detachedScope(scope),
         );
       const key = `${source.ref.text} ${source.expectedDigest ?? ""}`;
-      const resolveAtMirror = async (hasOtherRegistry: boolean) => {
-        const mirroring = { upstream: source.ref.location, hasOtherRegistry };
+      const resolveAtMirror = async (how: Mirroring) => {
+        const mirroring = { ...how, upstream: source.ref.location };
         const either: OciContext = { ...context, upstream: source, mirroring };
         const found = await modules.resolve(atMirror, either, scope);
         servedByMirror.set(key, true);
@@ -103,7 +104,11 @@ export function createMirroredModules(
       let failure: LoaderError | null = null;
       if (!isRecent(skippedAtMs.get(atMirror.ref.text))) {
         try {
-          const found = await resolveAtMirror(true);
+          // The upstream registry comes before the mirror's cached data.
+          const found = await resolveAtMirror({
+            hasOtherRegistry: true,
+            needsFreshTag: true,
+          });
           return withOriginalName(
             source,
             withUpstreamFallback(found, resolveUpstream),
@@ -122,10 +127,13 @@ export function createMirroredModules(
         // The module may be copied to the mirror to fix this failure.
         skippedAtMs.delete(atMirror.ref.text);
         // If the upstream registry is unavailable too, accept the mirror's cached data.
-        if (!isCausedByOutage(thrown) || thrown instanceof RefusedTagError)
-          throw withMirrorFailure(thrown, failure);
+        if (!isCausedByOutage(thrown)) throw withMirrorFailure(thrown, failure);
         try {
-          return withOriginalName(source, await resolveAtMirror(false));
+          const needsFreshTag = thrown instanceof RefusedTagError;
+          return withOriginalName(
+            source,
+            await resolveAtMirror({ needsFreshTag }),
+          );
         } catch {
           servedByMirror.delete(key);
           throw withMirrorFailure(thrown, failure);

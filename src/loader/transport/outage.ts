@@ -5,7 +5,6 @@
  */
 import { isUnreachable, refuse } from "../error.js";
 import { peek, readStart } from "./bounded-body.js";
-import { HTML_PAGE, sniffContent } from "./content-sniffing.js";
 import type { HttpResponse } from "./transport.js";
 
 /** A registry or token server. While it is down, a proxy may respond in its place. */
@@ -79,13 +78,17 @@ function mayBeFromProxy(status: number): boolean {
 }
 
 function isHtml(body: Buffer): boolean {
-  return sniffContent(body) === HTML_PAGE;
+  return body.toString().trimStart().startsWith("<");
 }
 
-/** Ignores hexadecimal digits, because a page may contain a time or a request ID. */
+/** Most words must match, but not all, because a page may contain a path, time or request ID. */
 function isSamePage(body: Buffer, baseBody: Buffer): boolean {
   if (isHtml(body)) return isHtml(baseBody);
   if (EMPTY_BODY.test(body.toString().trim())) return false;
-  const textOf = (page: Buffer) => page.toString().replace(/[\da-f]/giu, "");
-  return textOf(body) === textOf(baseBody);
+  const wordsOf = (page: Buffer) =>
+    page.toString().match(/[^\s"{}:,]+/gu) ?? [];
+  const [words, baseWords] = [new Set(wordsOf(body)), wordsOf(baseBody)];
+  return (
+    2 * baseWords.filter((word) => words.has(word)).length > baseWords.length
+  );
 }

@@ -193,6 +193,19 @@ describe("loader/sources/mirrors", () => {
     expect(await pullWithout([mirror, origin])).toBe("pulled");
   });
 
+  it("tries a recovered mirror again when the upstream registry is down after a refusal", async () => {
+    mirror.addModule("hub/a/b", { wasm: WASM, tag: "v1" });
+    let isMirrorDown = true;
+    mirror.intercept(() => (isMirrorDown ? UNAVAILABLE : "pass"));
+    await failureOf(pull(mirrored(), tagged(at("v1"))));
+    origin.intercept(() => {
+      isMirrorDown = false;
+      return UNAVAILABLE;
+    });
+
+    expect((await pull(mirrored(), tagged(at("v1")))).bytes).toEqual(WASM);
+  });
+
   it("sends the mirror and the upstream registry only their own credentials", async () => {
     publish(WASM);
     mirror.requireBasic(MIRROR_LOGIN);

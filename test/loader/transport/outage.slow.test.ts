@@ -1,4 +1,6 @@
 /** Which responses are outages, and how late responses are recorded. */
+import { setTimeout as delay } from "node:timers/promises";
+
 import { beforeEach, describe, expect, it } from "vitest";
 
 import { registryError } from "../../support/harness/registry/registry-auth.js";
@@ -74,7 +76,7 @@ describe("a cached module whose token server returns", () => {
     [
       "its own 404",
       "registry-refused",
-      { status: 404, body: '{"details":"unknown"}' },
+      { status: 404, body: '{"message":"unknown"}' },
       NO_ROUTE,
     ],
     ["a 403 page", "registry-auth-failed", { ...PAGE, status: 403 }, PAGE],
@@ -98,6 +100,10 @@ describe("a cached module whose token server returns", () => {
 
 describe("a cached tag with", () => {
   const notice = (id) => ({ status: 200, body: `Maintenance, request ${id}` });
+  const json = (path) => ({
+    status: 200,
+    body: JSON.stringify({ status: "maintenance", path }),
+  });
 
   it.each([
     ["a 404, and JSON at /v2/", "module-not-found", { status: 404 }, STATUS_OK],
@@ -111,7 +117,20 @@ describe("a cached tag with", () => {
     ],
     ["a page, and JSON at /v2/", "artifact-invalid", PAGE, STATUS_OK],
     ["a 404, and 503 at /v2/", "pulled", NO_ROUTE, UNAVAILABLE],
-    ["a notice with a request ID", "pulled", notice("1f"), notice("c20")],
+    ["a notice with a request ID", "pulled", notice("Zx"), notice("qR9")],
+    [
+      "JSON with the path",
+      "pulled",
+      json("/v2/a/b/manifests/v1"),
+      json("/v2/"),
+    ],
+    ["other JSON than /v2/", "artifact-invalid", json("/"), STATUS_OK],
+    [
+      "an indented page",
+      "pulled",
+      { ...PAGE, body: "<p>".padStart(99).padEnd(9_000) },
+      PAGE,
+    ],
   ])("%s is %s", async (_, want, manifest, base) => {
     const pullAgain = await cacheModule("tag");
     respond = ({ method, path }) => {
@@ -204,6 +223,19 @@ describe("a response that arrives after its caller has stopped waiting", () => {
     });
 
     expect(await pullAgain()).not.toBe("pulled");
+  });
+
+  it("does not end the probing if it took longer than a call would wait", async () => {
+    const pullAgain = await cacheModule("tag");
+    await respondLate(pullAgain, "refs", ({ method }) => {
+      if (method === "HEAD") loading.advance(6_000);
+      return "pass";
+    });
+
+    // A call that waited for this response would fail.
+    respond = () => delay(1_000, DENIED);
+
+    expect(await pullAgain()).toBe("pulled");
   });
 
   it("renews the tag's last known digest if it is a success", async () => {

@@ -51,8 +51,6 @@ const CLIENT_ID = "function-wasm";
 const DEFAULT_LIFETIME_SECONDS = 60;
 const MAX_USABLE_MS = 3_600_000;
 const JSON_START = /^\s*["[{]/u;
-/** The error formats of OAuth2 and of Docker Hub. */
-const TOKEN_ERROR = /^\s*\{.*"(?:error|details)"\s*:/su;
 
 /**
  * Requests a token. Anonymous and basic credentials use Docker's token
@@ -67,11 +65,10 @@ export async function requestToken(
   scope: RequestScope,
 ): Promise<Token> {
   const received = await send(httpRequestOf(request), scope);
-  const ownBody = received.status === 200 ? JSON_START : TOKEN_ERROR;
   const response = await rejectProxyResponse(
     received,
     {
-      isOwnBody: (body) => ownBody.test(body.toString()),
+      isOwnBody: (body) => JSON_START.test(body.toString()),
       ping: () =>
         send(httpRequestOf({ ...request, credential: null, scope: "" }), scope),
     },
