@@ -45,7 +45,7 @@ interface Job {
 export async function copyFiles(
   peers: readonly Peer[],
   options: FileOptions,
-): Promise<Record<Job["kind"], Counts>> {
+): Promise<Record<Job["kind"], Counts> & { lacksInUse: boolean }> {
   const { downloads, files } = options;
   const destinations = {
     code: { cache: files, path: CODE_PATH },
@@ -75,11 +75,13 @@ export async function copyFiles(
     code: { copied: 0, skipped: 0, failed: 0 },
     blobs: { copied: 0, skipped: 0, failed: 0 },
   };
+  let lacksInUse = false;
   for (const job of jobs) {
     const outcome = await copyModule(job, destinations[job.kind], options);
     counts[job.kind][outcome] += 1;
+    lacksInUse ||= outcome !== "copied" && job.ageMs <= KEEP_MS;
   }
-  return counts;
+  return { ...counts, lacksInUse };
 }
 
 /**

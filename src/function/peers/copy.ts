@@ -85,7 +85,7 @@ async function withUnusedFiles(
   const all = await readIndex(peer.address, "all", options);
   if ("thrown" in all) {
     logFailure(peer.address, all.thrown, options);
-    options.metrics.peerCopyEnded("failed");
+    if (!options.signal.aborted) options.metrics.peerCopyEnded("failed");
     return [];
   }
   const listed = new Set(peer.files.map(({ name }) => name));
@@ -98,18 +98,16 @@ async function copy(
   selection: Selection,
   options: CopyOptions,
 ): Promise<LogFields> {
-  const [records, { blobs, code }] = await Promise.all([
+  const [records, { blobs, code, lacksInUse }] = await Promise.all([
     copyRecords(peers, options),
     copyFiles(peers, options),
   ]);
   const timedOut = options.signal.aborted;
   const hasReachedLimit =
-    timedOut ||
-    code.skipped + blobs.skipped > 0 ||
-    peers.some(({ isTruncated }) => isTruncated);
+    timedOut || lacksInUse || peers.some(({ isTruncated }) => isTruncated);
   // It is normal that a limit ends the copy of unused modules.
   const isIncomplete =
-    records.hasFailed ||
+    (records.hasFailed && !timedOut) ||
     blobs.failed > 0 ||
     (hasReachedLimit && selection === "in-use");
   const counts = { ...code, failed: code.failed || Number(isIncomplete) };

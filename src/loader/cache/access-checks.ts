@@ -45,15 +45,15 @@ export interface AccessProofs {
   disprove(access: AccessRequest): Promise<void>;
   /**
    * Whether the location's last response to this identity was a refusal. Persists across restarts.
-   * @param images the access that a fallback would use, after `statusOf` has found it
+   * @param image the access that a fallback would use, after `statusOf` has found it
    */
   wasRefused(
     request: TagAccessRequest,
-    images?: readonly AccessRequest[],
+    image?: AccessRequest,
   ): Promise<boolean>;
   /**
    * Returns false, and changes nothing, if a later request's response has been recorded.
-   * @param images the access that a fallback would use. The refusal lasts as long as its records.
+   * @param images the access that a fallback would use. Its records then list the tag.
    */
   setRefused(
     request: TagAccessRequest,
@@ -102,19 +102,24 @@ export function createAccessProofs(
   const record = (access: AccessRequest) => store.record(access, clock.nowMs());
   const forget = (access: AccessRequest) => store.forget(access);
 
-  async function wasRefused(
+  /** Whether the tag's last recorded response was a refusal; null if it has no record. */
+  async function isLastRefused(
     request: TagAccessRequest,
-    images: readonly AccessRequest[] = [],
-  ): Promise<boolean> {
-    const refusal = tagRecord("refused", request);
-    let refusedAtMs = await provedAt(refusal);
-    for (const grant of images.flatMap(grantsOf))
-      if (await store.hasRefusal(grant, refusal)) refusedAtMs ??= 0;
-    if (refusedAtMs === null) return false;
+  ): Promise<boolean | null> {
+    const refusedAtMs = await provedAt(tagRecord("refused", request));
+    const servedAtMs = await provedAt(tagRecord("served", request));
+    if (refusedAtMs === null) return servedAtMs === null ? null : false;
     // A cache can have both records, if it has copied from several peers.
-    return (
-      refusedAtMs >= ((await provedAt(tagRecord("restored", request))) ?? 0)
-    );
+    return refusedAtMs >= (servedAtMs ?? 0);
+  }
+
+  async function listsTag(
+    image: AccessRequest,
+    request: TagAccessRequest,
+  ): Promise<boolean> {
+    for (const grant of grantsOf(image))
+      if (await store.hasTag(grant, tagRecord("served", request))) return true;
+    return false;
   }
 
   return {
@@ -152,19 +157,25 @@ export function createAccessProofs(
       await inOrder(access, forget);
     },
 
-    wasRefused,
+    async wasRefused(request, image) {
+      // An image that lists the tag shows that a record was lost, which may have been a refusal.
+      return (
+        (await isLastRefused(request)) ??
+        (image !== undefined && (await listsTag(image, request)))
+      );
+    },
 
     setRefused: (request, isRefused, images = []) =>
-      inOrder(tagRecord("refused", request), async (refusal) => {
-        const hasChanged = (await wasRefused(request, images)) !== isRefused;
-        if (hasChanged) {
-          const restored = tagRecord("restored", request);
-          await record(isRefused ? refusal : restored);
-          await forget(isRefused ? restored : refusal);
+      inOrder(tagRecord("refused", request), async (refused) => {
+        const served = tagRecord("served", request);
+        if ((await isLastRefused(request)) !== isRefused) {
+          await record(isRefused ? refused : served);
+          await forget(isRefused ? served : refused);
         }
-        if (!isRefused) return;
-        for (const grant of images.flatMap(grantsOf))
-          await store.addRefusal(grant, refusal);
+        for (const image of images)
+          if (!(await listsTag(image, request)))
+            for (const grant of grantsOf(image))
+              await store.addTag(grant, served);
       }),
   };
 }
@@ -179,11 +190,11 @@ function grantsOf(access: AccessRequest): AccessRequest[] {
 const NO_DIGEST: Digest = `sha256:${"0".repeat(64)}`;
 
 /**
- * Returns the key under which a tag's refusal, or its end, is stored as an ordinary access record.
+ * Returns the key under which a tag's last response is stored as an ordinary access record.
  * No real location can have its prefix.
  */
 function tagRecord(
-  state: "refused" | "restored",
+  state: "refused" | "served",
   { location, ...request }: TagAccessRequest,
 ): AccessRequest {
   return {

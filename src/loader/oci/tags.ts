@@ -154,7 +154,9 @@ export function createTags(options: TagOptions, parts: TagsDependencies): Tags {
   }
 
   function wasRefused(query: TagQuery, image: Image | null): Promise<boolean> {
-    const access = image ? [accessRequest(image.digest, query.puller)] : [];
+    const access = image
+      ? accessRequest(image.digest, query.puller)
+      : undefined;
     return proofs.wasRefused(tagAccess(query), access);
   }
 

@@ -21,7 +21,7 @@ export function accessKey({ location, digest, identity }: AccessKey): string {
 /** Derives a record's file name, 64 hex digits, from its key. */
 export type AccessName = (key: AccessKey) => Promise<string>;
 
-const MAX_IDENTITIES = 1000;
+const MAX_CACHED = 1000;
 /**
  * An attacker who can read the directory, including the salt, needs about 10 ms and 4 MiB per
  * password guess.
@@ -31,12 +31,12 @@ const STRETCHED_BYTES = 32;
 const ANONYMOUS = "anonymous";
 
 /**
- * Derives file names that do not reveal their key and resist brute-force guessing. The scrypt
- * results of the last 1000 identities are cached.
+ * Derives file names that do not reveal their key and resist brute-force guessing. The last 1000
+ * names and scrypt results are cached.
  */
 export function createAccessName(salt: Uint8Array): AccessName {
   const stretched = new LRUCache<string, Promise<Buffer>>({
-    max: MAX_IDENTITIES,
+    max: MAX_CACHED,
   });
 
   function stretch(identity: string): Promise<Buffer> {
@@ -53,7 +53,11 @@ export function createAccessName(salt: Uint8Array): AccessName {
     return pending;
   }
 
-  return async ({ location, digest, identity }) => {
+  async function derive({
+    location,
+    digest,
+    identity,
+  }: AccessKey): Promise<string> {
     const identityBytes =
       identity === ANONYMOUS ? Buffer.from(ANONYMOUS) : await stretch(identity);
     const hmac = createHmac("sha256", salt);
@@ -68,5 +72,12 @@ export function createAccessName(salt: Uint8Array): AccessName {
       hmac.update(length).update(part);
     }
     return hmac.digest("hex");
+  }
+
+  const names = new LRUCache<string, string>({ max: MAX_CACHED });
+  return async (key) => {
+    const name = names.get(accessKey(key)) ?? (await derive(key));
+    names.set(accessKey(key), name);
+    return name;
   };
 }

@@ -16,26 +16,23 @@ export interface AccessStore {
   record(key: AccessKey, atMs: number): Promise<void>;
   /** Deletes the record. */
   forget(key: AccessKey): Promise<void>;
-  /**
-   * Stores a refusal inside the record that it restricts, if that exists. No sweep or partial copy
-   * can then keep the record without the refusal.
-   */
-  addRefusal(key: AccessKey, refusal: AccessKey): Promise<void>;
-  /** Whether a record that `provedAt` has just found contains the refusal. Reads no file. */
-  hasRefusal(key: AccessKey, refusal: AccessKey): Promise<boolean>;
+  /** Lists a tag's record in an image's record, if that exists and has room. */
+  addTag(image: AccessKey, tag: AccessKey): Promise<void>;
+  /** Whether a record that `provedAt` has just found lists the tag. Reads no file. */
+  hasTag(image: AccessKey, tag: AccessKey): Promise<boolean>;
 }
 
 interface AccessRecord {
   /** The file name. */
   readonly name: string;
   readonly provedAtMs: number;
-  /** The names of the refusals' own records. Earlier releases ignore this field. */
-  readonly refusals: readonly string[];
+  /** The file names of the tags' records. Earlier releases ignore this field. */
+  readonly tags: readonly string[];
 }
 
 const MAX_IN_MEMORY = 10_000;
-/** This many fit into a record. An older refusal has only its own record. */
-const MAX_REFUSALS = 50;
+/** This many fit into a record. */
+const MAX_TAGS = 50;
 const WRITE_WARNING = "cannot write access records; a restart will lose them";
 
 /**
@@ -69,22 +66,22 @@ export function createAccessStore(
     const name = await nameOf(key);
     const record = await records.read(name, (content) => {
       if (key.isRefusal && content.length === 0)
-        return { name, provedAtMs: 0, refusals: [] };
+        return { name, provedAtMs: 0, tags: [] };
       const fields = fieldsOf(content);
       const provedAtMs = readTime(fields.get("provedAt"), clock.nowMs());
-      const refusals = [fields.get("refusals") ?? []].flat().map(String);
-      return { name, provedAtMs, refusals };
+      const tags = [fields.get("tags") ?? []].flat().map(String);
+      return { name, provedAtMs, tags };
     });
     known.set(accessKey(key), record ?? undefined);
     return record;
   }
 
   async function write(key: AccessKey, record: AccessRecord): Promise<void> {
-    const { name, provedAtMs, refusals } = record;
+    const { name, provedAtMs, tags } = record;
     known.set(accessKey(key), record);
     const content = JSON.stringify({
       provedAt: timeText(provedAtMs),
-      ...(refusals.length > 0 && { refusals }),
+      ...(tags.length > 0 && { tags }),
     });
     const result = await records.write(name, Buffer.from(content));
     if (result === "failed" && key.isRefusal) await records.truncate(name);
@@ -110,8 +107,8 @@ export function createAccessStore(
 
     record: (key, provedAtMs) =>
       withRecord(key, async (present) => {
-        const refusals = present?.refusals ?? [];
-        await write(key, { name: await nameOf(key), provedAtMs, refusals });
+        const tags = present?.tags ?? [];
+        await write(key, { name: await nameOf(key), provedAtMs, tags });
       }),
 
     forget: (key) =>
@@ -120,17 +117,17 @@ export function createAccessStore(
         await records.write(await nameOf(key), null);
       }),
 
-    addRefusal: (key, refusal) =>
-      withRecord(key, async (present) => {
-        const name = await nameOf(refusal);
-        if (present === null || present.refusals.includes(name)) return;
-        const refusals = [...present.refusals, name].slice(-MAX_REFUSALS);
-        await write(key, { ...present, refusals });
+    addTag: (image, tag) =>
+      withRecord(image, async (present) => {
+        if (present === null || present.tags.length >= MAX_TAGS) return;
+        const name = await nameOf(tag);
+        if (!present.tags.includes(name))
+          await write(image, { ...present, tags: [...present.tags, name] });
       }),
 
-    async hasRefusal(key, refusal) {
-      const refusals = known.get(accessKey(key))?.refusals ?? [];
-      return refusals.length > 0 && refusals.includes(await nameOf(refusal));
+    async hasTag(image, tag) {
+      const tags = known.get(accessKey(image))?.tags ?? [];
+      return tags.length > 0 && tags.includes(await nameOf(tag));
     },
   };
 }

@@ -11,8 +11,8 @@ export function withoutStoredAccess(store: AccessStore): AccessStore {
   const own = new Map<string, number>();
   return {
     records: store.records,
-    addRefusal: () => Promise.resolve(),
-    hasRefusal: () => Promise.resolve(false),
+    addTag: () => Promise.resolve(),
+    hasTag: () => Promise.resolve(false),
     provedAt: (key) => Promise.resolve(own.get(accessKey(key)) ?? null),
     async record(key, atMs) {
       own.set(accessKey(key), atMs);

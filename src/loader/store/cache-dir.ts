@@ -55,7 +55,7 @@ export function removeLeftovers(
   } catch (error) {
     logger.debug(
       { directory, reason: errnoOf(error) },
-      "cannot remove expired cache files",
+      "cannot remove leftover temporary files",
     );
   }
 }

@@ -133,6 +133,24 @@ describe("peers: a replica with a long history", () => {
     },
   );
 
+  it("counts a truncated index as failed, but not unused modules that do not fit", async () => {
+    const blobs = [
+      { name: `sha256-${"a".repeat(64)}`, sizeBytes: 2 ** 30, ageMs: YEAR_MS },
+    ];
+    for (const isTruncated of [true, false]) {
+      const index = { compatibilityHash: "", files: [], blobs, isTruncated };
+      const peer = await scriptedPeer(({ url }, response) =>
+        response.end(JSON.stringify(url === "/v1/code/" ? index : [])),
+      );
+
+      const next = await start(["--peers", peer, "--max-cache-size", "1"]);
+
+      expect(next.lines(FINISHED)).toMatchObject([
+        { failed: Number(isTruncated) },
+      ]);
+    }
+  });
+
   it("keeps serving its files after SIGTERM, until its replacement has finished", async () => {
     const old = await start();
     const readIndex = () =>

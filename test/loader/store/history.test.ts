@@ -145,8 +145,7 @@ describe("loader/store: a tag's refusal", () => {
   async function refuseTag() {
     const expectedDigest = addModule();
     const source = tagged(`${repository}:v1`, { expectedDigest });
-    const old = rig.loader();
-    await pull(old, source);
+    await pull(rig.loader(), source);
     const earlier = filesOf("access");
     let isDeleted = true;
     registry.intercept((request) =>
@@ -154,10 +153,13 @@ describe("loader/store: a tag's refusal", () => {
         ? { status: 404, body: '{"errors":[{"code":"MANIFEST_UNKNOWN"}]}' }
         : "pass",
     );
-    await failureOf(pull(old, source));
+    // Neither this process nor its step knows the cached image.
+    await failureOf(
+      pull(rig.loader(), { ...source, expectedDigest: sha256("next") }),
+    );
     isDeleted = false;
     const added = filesOf("access").filter((file) => !earlier.includes(file));
-    return { added, expectedDigest, old, source };
+    return { added, expectedDigest, old: rig.loader(), source };
   }
 
   it("lasts as long as the access record that it restricts", async () => {
