@@ -31,8 +31,10 @@ export interface FallbackOptions {
   readonly directory: string;
   /** Part of the fallback's name. */
   readonly kind: string;
-  /** Only a single file can exceed it. */
+  /** Only the files of a single digest can exceed it. */
   readonly maxBytes: number;
+  /** Whether the fallback has a random name, so that no files of another process are taken over. */
+  readonly isExclusive?: boolean;
   /** Called when writes start going to the fallback. */
   readonly onFirstUse: (fallback: string, reason: string) => void;
 }
@@ -48,9 +50,9 @@ export interface FallbackDirectory {
   open(): string;
   /** A unique path beside the fallback, for a directory that is removed if it is abandoned. */
   scratchPath(): string;
-  /** Reports a new file. If it is in the fallback, evicts the oldest others. Never rejects. */
+  /** Reports a new file. If it is in the fallback, evicts the oldest of other digests. Never rejects. */
   added(filePath: string): Promise<void>;
-  /** Removes the files that this process added. Never rejects. */
+  /** Moves this process's files to the cache if possible, and otherwise removes them. Never rejects. */
   close(): Promise<void>;
 }
 
@@ -62,15 +64,16 @@ interface Entry {
 }
 
 export function createFallbackDirectory(
-  { directory, kind, maxBytes, onFirstUse }: FallbackOptions,
+  { directory, kind, maxBytes, isExclusive, onFirstUse }: FallbackOptions,
   clock: Clock,
 ): FallbackDirectory {
   const id = createHash("sha256")
     .update(`${process.geteuid?.() ?? ""} ${directory}`)
     .digest("hex");
   const sharedName = `function-wasm-${kind}-${id.slice(0, 16)}`;
+  const ownName = isExclusive ? sharedName + temporaryName() : sharedName;
   let privatePath: string | null = null;
-  const currentPath = () => privatePath ?? join(tmpdir(), sharedName);
+  const currentPath = () => privatePath ?? join(tmpdir(), ownName);
   let lastFailure = { reason: "", untilMs: -Infinity };
   let isReported = false;
   let isRestoring = false;
@@ -106,7 +109,8 @@ export function createFallbackDirectory(
       let totalBytes = files.reduce((sum, file) => sum + file.sizeBytes, 0);
       for (const { name, path, sizeBytes } of files) {
         if (totalBytes <= maxBytes) break;
-        if (path === filePath || isTemporary(name)) continue;
+        if (digestOf(path) === digestOf(filePath) || isTemporary(name))
+          continue;
         await remove(path);
         totalBytes -= sizeBytes;
       }
@@ -114,6 +118,9 @@ export function createFallbackDirectory(
     async close() {
       clearInterval(timer);
       if (!isPrivate(currentPath())) return;
+      for (const file of await oldestFirst())
+        if (ownPaths.has(file.path) && !isTemporary(file.name))
+          await restore(file);
       for (const path of ownPaths) await remove(path);
       // This fails if another process has files there.
       await rmdir(currentPath()).catch(() => undefined);
@@ -138,7 +145,10 @@ export function createFallbackDirectory(
     if (files.length === 0) isReported = false;
     const scratch = await entriesOf(tmpdir(), sharedName);
     for (const { name, path, mtimeMs } of [...files, ...scratch])
-      if (isLeftover(name.replace(sharedName, ""), mtimeMs, clock.nowMs()))
+      if (
+        name !== ownName &&
+        isLeftover(name.replace(sharedName, ""), mtimeMs, clock.nowMs())
+      )
         await remove(path);
     for (const file of files) if (!isTemporary(file.name)) await restore(file);
     isRestoring = false;
@@ -164,23 +174,40 @@ export function createFallbackDirectory(
   }
 }
 
-/** Copies a file atomically, unless the attempt would only fill the volume. Throws system errors. */
+/** A file's name is a digest, followed by any suffixes. */
+function digestOf(path: string): string | undefined {
+  return basename(path).split(".")[0];
+}
+
+/**
+ * Copies a file atomically, unless the cache has a newer one or the attempt would only fill the
+ * volume. Throws system errors.
+ */
 async function copyInto(
   directory: string,
-  { path, sizeBytes }: Entry,
+  { name, path, sizeBytes, mtimeMs }: Entry,
 ): Promise<"ENOSPC" | null> {
+  const target = join(directory, name);
+  const shouldPublish = async () => (await writtenAtMs(target)) <= mtimeMs;
+  if (!(await shouldPublish())) return null;
   const { bavail, blocks, bsize } = await statfs(directory);
   // Some file systems report no size.
   if (blocks > 0 && bavail * bsize < sizeBytes) return "ENOSPC";
-  const copy = await createTemporaryFile(directory);
+  const copy = await createTemporaryFile(directory, { shouldPublish });
   try {
     for await (const chunk of createReadStream(path))
       await copy.append(chunk as Buffer);
-    await copy.publish(join(directory, basename(path)));
+    await copy.publish(target);
     return null;
   } finally {
     await copy.discard();
   }
+}
+
+/** Prefers the creation time, because the sweeper sets a cache file's mtime to its last use. */
+async function writtenAtMs(path: string): Promise<number> {
+  const stats = await lstat(path).catch(() => null);
+  return stats?.isFile() ? stats.birthtimeMs || stats.mtimeMs : -Infinity;
 }
 
 /** Lists this user's entries whose names start with `prefix`. Never rejects. */

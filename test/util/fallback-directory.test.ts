@@ -77,6 +77,29 @@ it("evicts the oldest files of any process at the size limit, but never the new 
   expect(readdirSync(fallback.open())).toEqual(["large"]);
 });
 
+it("does not evict a module's code for its snapshot", async () => {
+  const fallback = start();
+  await add(fallback, "a");
+  await add(fallback, "b");
+
+  await add(fallback, "a.snapshot", "more than the limit");
+
+  expect(readdirSync(fallback.open())).toEqual(["a", "a.snapshot"]);
+});
+
+it("replaces an older cache file, but not a newer one", async () => {
+  const fallback = start();
+  for (const name of ["a", "b"]) writeFileSync(join(cache, name), "cached");
+  await add(fallback, "a", "old");
+  const later = new Date(Date.now() + 60_000);
+  utimesSync(await add(fallback, "b", "new"), later, later);
+
+  await fallback.close();
+
+  expect(readFileSync(join(cache, "a"), "utf8")).toBe("cached");
+  expect(readFileSync(join(cache, "b"), "utf8")).toBe("new");
+});
+
 it("keeps a file while the cache is unwritable, and then moves it there", async () => {
   rmSync(cache, { recursive: true });
   writeFileSync(cache, "");
@@ -107,12 +130,13 @@ it("cleans up after a killed process, and ignores the fallback of another cache"
   expect(existsSync(unrelated)).toBe(true);
 });
 
-it("removes only its own files on close, and the directory once that is empty", async () => {
+it("moves only its own files to the cache on close, and removes the directory once that is empty", async () => {
   const [one, another] = [start(), start()];
   await add(one, "a");
   await add(another, "b");
 
   await one.close();
+  expect(readdirSync(cache)).toEqual(["a"]);
   expect(readdirSync(another.open())).toEqual(["b"]);
   await another.close();
   expect(readdirSync(root)).toEqual(["cache"]);

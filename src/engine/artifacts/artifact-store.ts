@@ -51,7 +51,7 @@ export interface ArtifactStore {
    * @throws EngineError load-failed if the fallback directory cannot be created
    */
   fallBack(reason: string): void;
-  /** Removes this process's files from the fallback directory. */
+  /** Moves this process's fallback files to the cache if possible, and otherwise removes them. */
   close(): Promise<void>;
 }
 
@@ -75,6 +75,8 @@ export function openArtifactStore(
       directory,
       kind: "artifacts",
       maxBytes: MAX_FALLBACK_BYTES,
+      // The flag skips HMAC checks, and vouches only for the cache directory.
+      isExclusive: trustCacheDir,
       onFirstUse: (path, reason) =>
         logger.warn(
           { directory, fallback: path, reason },

@@ -340,6 +340,14 @@ describe("engine/artifacts/artifact-store fallback", () => {
     store.close();
   });
 
+  it("with --trust-cache-dir, ignores the fallback of other processes", async () => {
+    const others = [open().store, open({ trusted: true }).store];
+    for (const other of others) other.fallBack("no space left on device");
+
+    expect(open({ trusted: true }).store.directories()).toEqual([directory]);
+    for (const other of others) await other.close();
+  });
+
   it("keeps the cache on close when there was no fallback", () => {
     const { store } = open();
     const [path = ""] = store.pathsOf(digestOf(1));
