@@ -219,7 +219,7 @@ export function createEngine(
   const snapshotsParts = { ...parts, borrowMemory };
   const snapshots =
     options.snapshots && options.keepsIdleModules
-      ? createSnapshots(snapshotsParts)
+      ? createSnapshots(snapshotsParts, options.isFirstSnapshotFinal)
       : null;
   const stepSnapshots =
     snapshots &&

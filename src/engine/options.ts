@@ -39,6 +39,8 @@ export interface EngineOptions {
   readonly compileBudget?: CompileBudget | undefined;
   /** Whether a snapshot is postponed when it would delay a compile. Default false. */
   readonly preemptsSnapshots?: boolean;
+  /** Whether a snapshot is never retaken, even if its warm-up may have timed out. Default false. */
+  readonly isFirstSnapshotFinal?: boolean;
   /** Whether the process periodically returns its unused memory. Default false. */
   readonly sweepsMemory?: boolean;
   /** The disk cache quota. Null, the default, lets compiled code fill the cache between sweeps. */

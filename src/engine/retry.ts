@@ -7,9 +7,9 @@ import type { Clock, Tenant } from "../common/ports.js";
 export type FailureCause =
   /** Another attempt with this process's limits would fail the same way. */
   | "module"
-  /** The pod caused it, as with a killed compiler, a full disk or a full queue. */
+  /** The pod caused it, as with a full disk or a full queue. */
   | "transient"
-  /** Either may have caused it, as with a wall-clock timeout. It gets only a few retries. */
+  /** Either may have caused it, as with a timeout or an OOM kill. It gets only a few retries. */
   | "uncertain";
 
 /** The cause of each kind of `CompileFailure`. */
@@ -35,28 +35,26 @@ export const LOAD_ERROR_CAUSES = {
 
 /** Anchored, because a module can influence the rest of a reason. */
 const WRITE_FAILED = /^cannot write the (?:packed )?artifact/u;
-const UNCERTAIN_REASONS = [
-  /^it takes more than \d+ s/u,
-  /^it does not start \((?:timeout|deadline|internal)/u,
-  /^its warm-up request cannot be read: the compute budget/u,
-  // The compiler does not report whether this was a timeout.
-  /^wasmfn_before_snapshot fails/u,
-  /\(os error \d+\)/u,
-];
+const HOST_FAILED = /^it does not start \(internal|\(os error \d+\)/u;
 
-/** Classifies the compiler's reason for skipping a snapshot or its warm-up. */
-export function causeOfSnapshotReason(reason: string): FailureCause {
+/**
+ * Classifies the compiler's reason for skipping a snapshot or its warm-up.
+ * @param mayHaveTimedOut the compiler reports a timeout under many reasons, or not at all
+ */
+export function causeOfSnapshotReason(
+  reason: string,
+  mayHaveTimedOut: boolean,
+): FailureCause {
   if (WRITE_FAILED.test(reason)) return "transient";
-  return UNCERTAIN_REASONS.some((pattern) => pattern.test(reason))
-    ? "uncertain"
-    : "module";
+  return mayHaveTimedOut || HOST_FAILED.test(reason) ? "uncertain" : "module";
 }
 
+const POSTPONEMENT_MS = 30_000;
 const INITIAL_BACKOFF_MS = 60_000;
 const MAX_BACKOFF_MS = 3_600_000;
 /** The few retries after uncertain failures span an hour, to outlast a period of overload. */
 const BACKOFF_FACTORS = { transient: 2, uncertain: 8 } as const;
-const MAX_UNCERTAIN_RETRIES = { platform: 3, tenant: 1 } as const;
+const MAX_UNCERTAIN_RETRIES = { platform: 3, tenant: 0 } as const;
 
 /** The retry schedule of one background job. */
 export class Backoff {
@@ -80,6 +78,11 @@ export class Backoff {
       BACKOFF_FACTORS[cause] * this.#nextDelayMs,
       MAX_BACKOFF_MS,
     );
+  }
+
+  /** Records that the job yielded to other work, which is no reason to wait longer each time. */
+  postpone(): void {
+    this.#retryAtMs = this.#clock.monotonicMs() + POSTPONEMENT_MS;
   }
 
   /** The time until the job may run on behalf of `tenant`: 0 = now, Infinity = never. */

@@ -79,6 +79,7 @@ export const WORKLOADS = {
   manyRuns: {
     fastFirstCompile: false,
     snapshots: true,
+    isFirstSnapshotFinal: true,
     engineWorkers: Math.min(availableParallelism(), 8),
     maxConcurrentRuns: 8,
   },

@@ -6,7 +6,7 @@ it.each([
   ["module", null, [Infinity]],
   ["transient", "team-a", [1, 2, 4, 8, 16, 32, 60, 60]],
   ["uncertain", null, [1, 8, 60, Infinity]],
-  ["uncertain", "team-a", [1, Infinity]],
+  ["uncertain", "team-a", [Infinity]],
 ] as const)(
   "retries the cause %j for the tenant %j after %s minutes",
   (cause, tenant, want) => {
@@ -26,7 +26,6 @@ it.each([
     "cannot write the artifact: No space left on device (os error 28)",
     "transient",
   ],
-  ["it takes more than 30 s", "uncertain"],
   ["Resource temporarily unavailable (os error 11)", "uncertain"],
   ["it sends an HTTP request when it starts", "module"],
   [
@@ -34,5 +33,14 @@ it.each([
     "module",
   ],
 ])("gives the snapshot reason %j the cause %j", (reason, want) => {
-  expect(causeOfSnapshotReason(reason)).toBe(want);
+  expect(causeOfSnapshotReason(reason, false)).toBe(want);
+});
+
+it("postpones a job by 30 s every time", () => {
+  const backoff = new Backoff({ nowMs: () => 0, monotonicMs: () => 0 });
+
+  backoff.postpone();
+  backoff.postpone();
+
+  expect(backoff.remainingMs("team-a")).toBe(30_000);
 });

@@ -219,7 +219,7 @@ export async function snapshotEnded(
 ): Promise<LogLine> {
   const ended = () =>
     lines.filter(
-      (line) => line.level === "info" && line.message.includes("snapshot"),
+      (line) => line.level !== "debug" && line.message.includes("snapshot"),
     );
   await vi.waitFor(
     () => {

@@ -180,8 +180,11 @@ export function createPrecompiledModules(
       }
     },
 
-    downloadSnapshot: (snapshot, digest) =>
-      download(snapshot, digest, SNAPSHOT_SUFFIX),
+    async downloadSnapshot(snapshot, digest) {
+      const ref = await download(snapshot, digest, SNAPSHOT_SUFFIX);
+      if (!trustedKeys().has(ref.signedBy))
+        await artifacts.discard(ref.filePath);
+    },
 
     async forgetUntrusted() {
       const trusted = trustedKeys();

@@ -1,5 +1,6 @@
-/** What module snapshots and step snapshots share: their dependencies and their failure reports. */
+/** What module snapshots and step snapshots share: dependencies, queueing and failure reports. */
 import type { Clock, LogFields, Logger, Metrics } from "../../common/ports.js";
+import { WorkQueue } from "../../util/work-queue.js";
 import type { Compiler } from "../compile/compiler.js";
 import type { SnapshotFailure } from "../compile/snapshot-job.js";
 import type { ModuleStore } from "../load/module-store.js";
@@ -17,6 +18,14 @@ export interface SnapshotsParts {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly metrics: Pick<Metrics, "snapshotEnded">;
+}
+
+/** Runs one job at a time, so that snapshots never fill a tenant's place in the compile queue. */
+export function createSnapshotQueue(clock: Clock): WorkQueue<null> {
+  return new WorkQueue<null>(
+    (_next, running) => (running.length === 0 ? "start" : "block"),
+    clock,
+  );
 }
 
 /** Converts an error from sealing or loading a snapshot. */

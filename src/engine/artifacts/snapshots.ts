@@ -1,16 +1,16 @@
 import { existsSync } from "node:fs";
 
 import { LRUCache } from "lru-cache";
-import pLimit from "p-limit";
 
-import { demandOf } from "../../common/demand.js";
+import { demandOf, lastingDemand } from "../../common/demand.js";
 import type { Digest, ModuleKind, RequestScope } from "../../common/ports.js";
 import { entryLimit } from "../../util/lru.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
 import type { SnapshotResult } from "../compile/snapshot-job.js";
 import { nativeError, type NativeModule } from "../native.js";
-import { Backoff, causeOfSnapshotReason, type FailureCause } from "../retry.js";
+import { Backoff, type FailureCause } from "../retry.js";
 import {
+  createSnapshotQueue,
   reportFailure,
   type SnapshotsParts,
   storageFailure,
@@ -24,6 +24,9 @@ const MAX_REMEMBERED_FAILURES = 10_000;
  *
  * A module's compile takes its snapshot. One that is missing or unusable is taken from the loaded
  * code, without a download or a compile. That is cheap, so failures are remembered only in memory.
+ *
+ * A snapshot whose warm-up may have timed out is provisional: it is used until a retry replaces it,
+ * and is stored under a name that peers do not copy.
  */
 export interface Snapshots {
   /** Returns the receiver of the snapshot that a compile is about to take. */
@@ -57,30 +60,41 @@ export interface SnapshotSource {
   readonly compile?: CompileSnapshot | undefined;
   /** Stores the snapshot that was published with precompiled code. */
   readonly download?: (() => Promise<unknown>) | undefined;
+  /** Whether the key that signed precompiled code is no longer trusted. */
+  readonly isWithdrawn?: (() => boolean) | undefined;
 }
 
 /** A loaded module that lacks its final snapshot. */
 interface Incomplete extends SnapshotSource {
   state: "new" | "busy" | "waiting";
-  /** Whether it runs from a snapshot whose warm-up will be retried. */
   hasProvisional: boolean;
+  /** Unset once it has succeeded. */
+  download?: SnapshotSource["download"];
+  /** Separate, because a pod that cannot take the snapshot can still download it. */
+  readonly downloadBackoff: Backoff;
 }
 
-interface Attempt extends Pick<SnapshotSource, "digest" | "name"> {
+interface Attempt extends Pick<
+  SnapshotSource,
+  "digest" | "name" | "isWithdrawn"
+> {
   readonly kind: ModuleKind;
   readonly caller: Caller;
   readonly startedMs: number;
 }
 
-export function createSnapshots(parts: SnapshotsParts): Snapshots {
+/** @param isFirstFinal see `EngineOptions.isFirstSnapshotFinal` */
+export function createSnapshots(
+  parts: SnapshotsParts,
+  isFirstFinal = false,
+): Snapshots {
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
   const incomplete = new WeakMap<NativeModule, Incomplete>();
   /** By artifact name, so that evicting and reloading a module earns no further attempt. */
   const backoffs = new LRUCache<Digest, Backoff>(
     entryLimit(MAX_REMEMBERED_FAILURES),
   );
-  /** One at a time, so that these jobs never fill a tenant's place in the compile queue. */
-  const serially = pLimit(1);
+  const queue = createSnapshotQueue(clock);
   const pending = new Set<Promise<void>>();
 
   return {
@@ -104,6 +118,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
         ...source,
         state: "new",
         hasProvisional: false,
+        downloadBackoff: new Backoff(clock),
       });
     },
     attach,
@@ -126,15 +141,21 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
       entry.compile?.isPending
     )
       return undefined;
-    if (entry.state === "waiting" && retryInMs(entry.name, caller) > 0)
+    const download =
+      entry.downloadBackoff.remainingMs(null) === 0
+        ? entry.download
+        : undefined;
+    if (
+      entry.state === "waiting" &&
+      download === undefined &&
+      retryInMs(entry.name, caller) > 0
+    )
       return undefined;
-    const download = entry.state === "new" ? entry.download : undefined;
     entry.state = "busy";
     const found = attachExisting(module, entry, download);
     void track(
       found.then(async () => {
-        if (incomplete.has(module))
-          await serially(takeWhileDue, module, entry, caller);
+        await takeWhileDue(module, entry, caller);
         entry.state = "waiting";
       }),
     );
@@ -147,55 +168,72 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     download: SnapshotSource["download"],
   ): Promise<void> {
     const { digest } = entry;
-    const name = snapshotName(entry);
     const logUnusable = (thrown: unknown) => {
       const { code, text: reason } = nativeError(thrown);
       if (code !== "absent")
         logger.debug({ digest, reason }, "running without a snapshot");
     };
     // Earlier releases left an empty file after any failure. It is unusable like any damaged file.
-    for (const filePath of artifacts.pathsOf(name)) {
-      await use(module, filePath, true).catch(logUnusable);
-      if (!incomplete.has(module)) return;
-    }
+    for (const isFinal of entry.hasProvisional ? [true] : [true, false])
+      for (const filePath of pathsOf(entry, isFinal)) {
+        await use(module, filePath, isFinal).catch(logUnusable);
+        if (!incomplete.has(module)) return;
+      }
     if (download === undefined) return;
-    await download().catch(logUnusable);
+    try {
+      await download();
+      entry.download = undefined;
+    } catch (thrown) {
+      logUnusable(thrown);
+      entry.downloadBackoff.recordFailure("transient");
+    }
     await attachExisting(module, entry, undefined);
   }
 
   /** A preempted attempt is not a failure, so it is queued again immediately. */
   async function takeWhileDue(
     module: NativeModule,
-    { digest, name }: Incomplete,
+    entry: Incomplete,
     caller: Caller,
   ): Promise<void> {
-    await withLoaded(digest, async (loaded) => {
-      const artifact = loaded === module ? module.snapshotSource : null;
-      if (artifact === null) return;
-      while (incomplete.has(module) && retryInMs(name, caller) === 0) {
-        const startedMs = clock.monotonicMs();
-        const request = {
-          digest,
-          artifact,
-          stepEnv: [],
-          demand: demandOf(caller),
-          borrowMemory: parts.borrowMemory,
-          snapshotPath: artifacts.temporaryPath(),
-          sparePath: artifacts.sparePath(),
-        };
-        const result = await compiler
-          .snapshot(request)
-          .catch((thrown: unknown) => ({
-            ...storageFailure(thrown),
-            path: request.snapshotPath,
-          }));
-        await finish(
-          { digest, name, kind: artifact.kind, caller, startedMs },
-          result,
-        );
-        if (result.kind !== "preempted") return;
-      }
-    });
+    const isDue = () =>
+      incomplete.has(module) && retryInMs(entry.name, caller) === 0;
+    while (isDue()) {
+      const turn = await queue.enter(null, lastingDemand(demandOf(caller)));
+      if (turn.kind !== "started")
+        return recordFailure(entry.name, "transient");
+      const result = await withLoaded(entry.digest, (loaded) =>
+        loaded === module && isDue() ? take(module, entry, caller) : undefined,
+      ).finally(turn.end);
+      if (result?.kind !== "preempted") return;
+    }
+  }
+
+  async function take(
+    { snapshotSource: artifact }: NativeModule,
+    source: SnapshotSource,
+    caller: Caller,
+  ): Promise<SnapshotResult | undefined> {
+    if (artifact === null) return undefined;
+    const startedMs = clock.monotonicMs();
+    const request = {
+      digest: source.digest,
+      artifact,
+      stepEnv: [],
+      demand: demandOf(caller),
+      borrowMemory: parts.borrowMemory,
+      mayStart: () => !source.isWithdrawn?.(),
+      snapshotPath: artifacts.temporaryPath(),
+      sparePath: artifacts.sparePath(),
+    };
+    const result = await compiler
+      .snapshot(request)
+      .catch((thrown: unknown) => ({
+        ...storageFailure(thrown),
+        path: request.snapshotPath,
+      }));
+    await finish({ ...source, kind: artifact.kind, caller, startedMs }, result);
+    return result;
   }
 
   /** Keeps a snapshot or records the failure, and reports the outcome. Never rejects. */
@@ -209,6 +247,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
         ? await keep(attempt, result).then(() => result, storageFailure)
         : result;
     await artifacts.discard(result.path).catch(() => undefined);
+    if (attempt.isWithdrawn?.()) return;
     const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
     const fields = { ...caller.logFields, digest, elapsedMs };
     switch (outcome.kind) {
@@ -234,28 +273,40 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     }
   }
 
-  /**
-   * Seals and attaches a snapshot. If its warm-up timed out and will be retried, it is provisional:
-   * it is used, but not stored.
-   */
+  /** Seals and attaches a snapshot. */
   async function keep(
     attempt: Attempt,
-    { path, warmUpSkipped = "" }: Extract<SnapshotResult, { kind: "taken" }>,
+    { path, isUncertain }: Extract<SnapshotResult, { kind: "taken" }>,
   ): Promise<void> {
     const { caller, digest, kind, name } = attempt;
-    const cause = causeOfSnapshotReason(warmUpSkipped);
-    if (cause !== "module") recordFailure(name, cause);
-    const isFinal = cause === "module" || retryInMs(name, caller) === Infinity;
-    const sealedName = snapshotName(attempt);
-    const filePath = isFinal ? artifacts.finalPath(path, sealedName) : path;
+    if (isUncertain) recordFailure(name, "uncertain");
+    const provisionalPaths = pathsOf(attempt, false).filter(existsSync);
+    // A tenant has no retry in this process, so its last attempt is that of the next process.
+    const isLastAttempt =
+      provisionalPaths.length > 0 && retryInMs(name, caller) === Infinity;
+    const isFinal = !isUncertain || isLastAttempt || isFirstFinal;
+    const sealedName = snapshotName(attempt, isFinal);
+    const filePath = artifacts.finalPath(path, sealedName);
     await native.seal(path, kind, { filePath, digest: sealedName });
+    // Checked after sealing, because the removal of a key's files misses any that appear later.
+    if (attempt.isWithdrawn?.()) return await artifacts.discard(filePath);
     await artifacts.added(filePath);
     // If the module was evicted, its next load finds the snapshot on disk.
     await withLoaded(digest, async (module) => {
       if (incomplete.get(module)?.name === name)
         await use(module, filePath, isFinal);
     });
-    if (isFinal) backoffs.delete(name);
+    if (!isFinal) return;
+    backoffs.delete(name);
+    for (const replaced of provisionalPaths)
+      await artifacts.discard(replaced).catch(() => undefined);
+  }
+
+  function pathsOf(
+    source: SnapshotSource,
+    isFinal: boolean,
+  ): readonly string[] {
+    return artifacts.pathsOf(snapshotName(source, isFinal));
   }
 
   /** @throws the addon's error if the file is unusable, or the module was disposed of */
@@ -269,7 +320,7 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
     const { digest, name } = entry;
     const snapshot = await native.load({
       filePath,
-      digest: snapshotName(entry),
+      digest: snapshotName(entry, isFinal),
     });
     try {
       module.useSnapshot(snapshot);
@@ -289,13 +340,13 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
   }
 
   /** Calls `work` if the module is in memory. The lease keeps its artifact open. */
-  async function withLoaded(
+  async function withLoaded<T>(
     digest: Digest,
-    work: (module: NativeModule) => Promise<void> | undefined,
-  ): Promise<void> {
+    work: (module: NativeModule) => Promise<T> | undefined,
+  ): Promise<T | undefined> {
     const lease = store.lease(digest);
     try {
-      if (lease !== null) await work(lease.module);
+      return lease === null ? undefined : await work(lease.module);
     } finally {
       lease?.release();
     }
@@ -318,6 +369,6 @@ export function createSnapshots(parts: SnapshotsParts): Snapshots {
 }
 
 /** The HMAC covers the suffix, so a snapshot and a plain artifact cannot be swapped. */
-function snapshotName({ name }: Pick<SnapshotSource, "name">): Digest {
-  return `${name}${SNAPSHOT_SUFFIX}`;
+function snapshotName({ name }: SnapshotSource, isFinal: boolean): Digest {
+  return `${name}${isFinal ? "" : ".provisional"}${SNAPSHOT_SUFFIX}`;
 }

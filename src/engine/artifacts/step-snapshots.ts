@@ -15,12 +15,12 @@ import type {
   Tenant,
 } from "../../common/ports.js";
 import { largestUser } from "../../util/fair-share.js";
-import { WorkQueue } from "../../util/work-queue.js";
 import { SNAPSHOT_SUFFIX } from "../compile/compiler-process.js";
 import type { SnapshotFailure } from "../compile/snapshot-job.js";
 import type { NativeModule } from "../native.js";
 import { Backoff } from "../retry.js";
 import {
+  createSnapshotQueue,
   reportFailure,
   type SnapshotsParts,
   storageFailure,
@@ -74,11 +74,7 @@ export function createStepSnapshots(
 ): StepSnapshots {
   const { native, store, artifacts, compiler, clock, logger, metrics } = parts;
   const entries = new Map<string, Entry>();
-  /** One at a time, so that these jobs never fill a tenant's place in the compile queue. */
-  const queue = new WorkQueue<null>(
-    (_next, running) => (running.length === 0 ? "start" : "block"),
-    clock,
-  );
+  const queue = createSnapshotQueue(clock);
   const pending = new Set<Promise<void>>();
   const sweeper = setInterval(() => {
     const idleSinceMs = clock.monotonicMs() - IDLE_MS;
@@ -127,13 +123,13 @@ export function createStepSnapshots(
   ): Promise<void> {
     const turn = await queue.enter(null, lastingDemand(run.demand));
     if (turn.kind !== "started") {
-      entry.backoff.recordFailure("transient");
+      entry.backoff.postpone();
       return;
     }
     const startedMs = clock.monotonicMs();
-    const taken = isWanted() ? await take(run) : null;
+    const taken = isWanted() ? await take(run, isWanted) : null;
     if (taken?.kind === "loaded" && !isWanted()) taken.snapshot.dispose();
-    else if (taken !== null)
+    else if (taken !== null && isWanted())
       keep(entry, taken, {
         ...run.logFields,
         digest: run.digest,
@@ -143,7 +139,10 @@ export function createStepSnapshots(
     turn.end();
   }
 
-  async function take({ digest, stepEnv, demand }: StepRun): Promise<Taken> {
+  async function take(
+    { digest, stepEnv, demand }: StepRun,
+    mayStart: () => boolean,
+  ): Promise<Taken> {
     // The lease keeps the artifact's file descriptor open.
     const lease = store.lease(digest);
     const paths = {
@@ -160,6 +159,7 @@ export function createStepSnapshots(
         stepEnv,
         demand,
         borrowMemory: parts.borrowMemory,
+        mayStart,
         ...paths,
       };
       const result = await compiler.snapshot(request);
@@ -190,7 +190,7 @@ export function createStepSnapshots(
   function keep(entry: Entry, taken: Taken, fields: LogFields): void {
     if (taken.kind === "postponed") {
       logger.info({ ...fields, reason: taken.reason }, "snapshot postponed");
-      entry.backoff.recordFailure("transient");
+      entry.backoff.postpone();
       return;
     }
     if (taken.kind === "none") {

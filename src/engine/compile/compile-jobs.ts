@@ -51,7 +51,7 @@ type OnEnd = (
   snapshot: SnapshotOutcome | "preempted",
 ) => void;
 
-/** Most snapshots finish within this time, and preempting one costs a second compile. */
+/** Most snapshots finish within this time, and a preempted one must start over. */
 const SNAPSHOT_GRACE_MS = 5_000;
 
 const NOT_STARTED = {

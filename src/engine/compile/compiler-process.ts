@@ -26,6 +26,8 @@ const TICKS_PER_SECOND = 100;
  * Counting polls instead of time ignores periods in which the server itself was paused.
  */
 const MAX_IDLE_POLLS = 120;
+/** `MAX_TIME` in `native/engine/src/snapshot/mod.rs`. */
+const MAX_SNAPSHOT_PHASE_MS = 30_000;
 
 /** `Job` in `native/wasmtime-compile/src/main.rs`. Sizes in bytes, times in seconds. */
 export interface CompilerJob {
@@ -118,6 +120,8 @@ export type CompileFailure = CompileFailureCause & {
   readonly detail?: string;
   /** Whether the platform would get higher limits for the same module. */
   readonly isOnlyForTenants?: boolean;
+  /** Set after a SIGKILL, which the memory use of the module may have provoked. */
+  readonly wasKilled?: boolean;
 };
 
 type CompileFailureCause =
@@ -166,6 +170,8 @@ export type SnapshotOutcome =
       readonly code: PackedCode | null;
       /** Why the module's own warm-up request was not used. */
       readonly warmUpSkipped?: string;
+      /** Whether the pod may have prevented the warm-up. The compiler does not report its success. */
+      readonly isUncertain: boolean;
     }
   | {
       readonly kind: "none" | "over-budget";
@@ -204,6 +210,10 @@ export function runCompiler(
   const firstLineRead = new Promise<void>((resolve) => {
     onLine = resolve;
   });
+  // The child's time limits run in real time, which an injected Clock need not follow.
+  let snapshotStartSeconds = process.uptime();
+  if ("compile" in job.task)
+    void firstLineRead.then(() => (snapshotStartSeconds = process.uptime()));
   const exited = waitForExit(job, closing, stdin, usage, (text) => {
     output = text;
     if (text.includes("\n")) onLine();
@@ -214,9 +224,11 @@ export function runCompiler(
     ),
     snapshot: exited.then((exit) => {
       const reported = parseOutcome(lines()[0]) ?? exit;
+      const elapsedMs = 1000 * (process.uptime() - snapshotStartSeconds);
       return parseSnapshotOutcome(
         lines()[1],
         reported.kind === "done" ? exit : reported,
+        elapsedMs >= shortestSnapshotLimitMs(job),
       );
     }),
     // Every thread may have been busy since the last poll.
@@ -224,6 +236,13 @@ export function runCompiler(
       Math.ceil(usage.cpuSeconds + (job.threads * POLL_INTERVAL_MS) / 1000),
     ),
   };
+}
+
+function shortestSnapshotLimitMs({ task }: CompilerJob): number {
+  let bounds: SnapshotBounds | null = null;
+  if ("compile" in task) bounds = task.compile.snapshot;
+  if ("snapshot" in task) bounds = task.snapshot.bounds;
+  return Math.min(bounds?.timeoutMs ?? Infinity, MAX_SNAPSHOT_PHASE_MS);
 }
 
 /**
@@ -371,13 +390,17 @@ function parseOutcome(line: string | undefined): CompilerOutcome | null {
 function parseSnapshotOutcome(
   line: string | undefined,
   exit: CompileFailure,
+  mayHaveTimedOut: boolean,
 ): SnapshotOutcome {
   const fields = fieldsOf(line);
   const { snapshot, reason, warmUpSkipped } = fields;
+  const warmUpReason = typeof warmUpSkipped === "string" ? warmUpSkipped : "";
   if (snapshot === true)
     return {
       kind: "taken",
       code: parsePackedCode(fields),
+      isUncertain:
+        causeOfSnapshotReason(warmUpReason, mayHaveTimedOut) !== "module",
       ...(typeof warmUpSkipped === "string" && {
         warmUpSkipped: printable(warmUpSkipped, MAX_REASON_CHARS),
       }),
@@ -386,9 +409,11 @@ function parseSnapshotOutcome(
     return {
       kind: "none",
       reason: printable(reason, MAX_REASON_CHARS),
-      cause: causeOfSnapshotReason(reason),
+      cause: causeOfSnapshotReason(reason, mayHaveTimedOut),
     };
-  const cause = COMPILE_FAILURE_CAUSES[exit.kind];
+  const cause = exit.wasKilled
+    ? "uncertain"
+    : COMPILE_FAILURE_CAUSES[exit.kind];
   return exit.kind === "over-budget"
     ? { kind: exit.kind, reason: exit.text, cause }
     : { kind: "none", reason: `the compiler exited: ${exit.text}`, cause };
@@ -449,6 +474,7 @@ function classifyExit(
     return {
       kind: "unavailable",
       text: "the system killed the compiler, which happens when the pod or its node has no memory left",
+      wasKilled: true,
     };
   }
   if (signal !== null && !OWN_SIGNALS.has(signal))

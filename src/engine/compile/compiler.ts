@@ -347,6 +347,7 @@ export function createCompiler(
             kind: "taken",
             path,
             warmUpSkipped: taken.warmUpSkipped,
+            isUncertain: taken.isUncertain,
           });
         else if (taken.kind === "over-budget") {
           const { text } = overBudget(module.sizeBytes, lane.maxBytes, budget);

@@ -34,6 +34,8 @@ export interface SnapshotRequest {
   readonly demand: Demand;
   /** For a pod that is too small to have compiled the module itself. */
   readonly borrowMemory: BorrowMemory;
+  /** Checked last before the code runs, because its signing key can be withdrawn while the job waits. */
+  readonly mayStart: () => boolean;
 }
 
 export interface SnapshotFailure {
@@ -44,7 +46,11 @@ export interface SnapshotFailure {
 
 /** The receiver must discard `path`, where even a failed attempt may have left a partial file. */
 export type SnapshotResult = { readonly path: string } & (
-  | { readonly kind: "taken"; readonly warmUpSkipped?: string | undefined }
+  | {
+      readonly kind: "taken";
+      readonly warmUpSkipped?: string | undefined;
+      readonly isUncertain: boolean;
+    }
   | SnapshotFailure
   /** The process was killed to let a waiting compile start. */
   | { readonly kind: "preempted" }
@@ -62,7 +68,7 @@ export interface SnapshotJobParts {
   readonly isBackground: boolean;
 }
 
-/** Resolves when the process has exited. */
+/** Resolves when the process has exited. Rejects if the job may no longer start. */
 export async function runSnapshotJob(
   request: SnapshotRequest,
   { jobs, launcher, lane, budget, bounds, isBackground }: SnapshotJobParts,
@@ -83,6 +89,10 @@ export async function runSnapshotJob(
   }: JobControl): Promise<CompilerRun> {
     const missingBytes = neededBytes - (memoryBytes ?? Infinity);
     const loan = await request.borrowMemory(missingBytes, signal);
+    if (!request.mayStart()) {
+      loan.release();
+      throw new Error("the snapshot is no longer needed");
+    }
     const control = {
       signal,
       memoryBytes: memoryBytes && memoryBytes + loan.bytes,

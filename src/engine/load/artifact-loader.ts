@@ -107,7 +107,12 @@ export function createArtifactLoader(
         snapshot === null
           ? undefined
           : () => precompiled.downloadSnapshot(snapshot, digest);
-      parts.snapshots?.register(module, { digest, name: ref.digest, download });
+      parts.snapshots?.register(module, {
+        digest,
+        name: ref.digest,
+        download,
+        isWithdrawn: () => !precompiled.isTrusted(ref),
+      });
       const ready = snapshots?.attach(module, job) ?? Promise.resolve();
       void ready.then(() => {
         lease.release();

@@ -26,6 +26,7 @@ export interface ModuleFailure {
   readonly cause: FailureCause;
   /** See {@link CompileFailure}. */
   readonly isOnlyForTenants?: boolean | undefined;
+  readonly wasKilled?: boolean | undefined;
 }
 
 export function transientFailure(
@@ -111,7 +112,10 @@ export function compileError(failure: CompileFailure): ModuleFailure {
     case "io":
     case "unwritable":
     case "unavailable":
-      return moduleFailure(cause, "load-failed", failure.text, failure.detail);
+      return {
+        ...moduleFailure(cause, "load-failed", failure.text, failure.detail),
+        wasKilled: failure.wasKilled,
+      };
   }
 }
 

@@ -67,14 +67,15 @@ export function createUpgrades(
       store.dropWhere((_module, key) => key === baselineKey);
     if (failure === null) return true;
 
-    const { cause, detail, reason } =
+    const { cause, detail, reason, wasKilled } =
       failure.kind === "unfetched" ? UNFETCHED : failure;
     logger.warn(
       { ...logFields, digest, reason, detail },
       "optimized compile failed; keeping baseline code",
     );
-    backoff.recordFailure(cause);
-    const delayMs = backoff.remainingMs(job.demand.tenant);
+    backoff.recordFailure(wasKilled ? "uncertain" : cause);
+    // Baseline code runs at half speed, so after a kill a tenant gets the platform's retries.
+    const delayMs = backoff.remainingMs(wasKilled ? null : job.demand.tenant);
     if (delayMs < Infinity)
       setTimeout(() => {
         if (store.has(baselineKey) && !pending.has(digest))

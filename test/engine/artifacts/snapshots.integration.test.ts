@@ -274,7 +274,11 @@ describe.skipIf(missingTool("go"))(
         expect(await callModule(engine, lease, "x", { env })).toBe(
           `${behaviour} ${hex("x")}`,
         );
-        const later = await start({ artifactKey, cacheDir });
+        const later = await start({
+          artifactKey,
+          cacheDir,
+          timeoutLimitMs: 60_000,
+        });
         await later.load(module);
         await snapshotEnded(later, "no snapshot");
         expect(later.compiles()).toBe(0);

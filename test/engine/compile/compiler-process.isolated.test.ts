@@ -430,8 +430,35 @@ describe("engine/compile/compiler-process limits", () => {
     expect(await run(jobOf())).toEqual({
       kind: "unavailable",
       text: "the system killed the compiler, which happens when the pod or its node has no memory left",
+      wasKilled: true,
     });
   });
+
+  it.each([
+    [`echo '{"snapshot":true}'`, 30_000, { isUncertain: false }],
+    [`echo '{"snapshot":true}'`, 0, { isUncertain: true }],
+    [`echo '{"reason":"any"}'`, 30_000, { cause: "module" }],
+    [`echo '{"reason":"any"}'`, 0, { cause: "uncertain" }],
+    ["kill -KILL $$", 30_000, { cause: "uncertain" }],
+  ])(
+    "classifies a snapshot that ends with %s under a limit of %i ms",
+    async (script, timeoutMs, want) => {
+      useFakeCompiler(`echo '{"kind":"core"}'; ${script}`);
+      const bounds = {
+        timeoutMs,
+        memoryLimitBytes: MiB,
+        maxResponseBytes: MiB,
+      };
+      const paths = { snapshotPath: artifact(), sparePath: artifact() };
+      const job = jobOf({
+        task: { snapshot: { kind: "core", bounds, env: [], ...paths } },
+      });
+
+      expect(await runCompiler(job, closing.signal).snapshot).toMatchObject(
+        want,
+      );
+    },
+  );
 
   it("does not kill a slow child that is still using CPU time", async () => {
     useFakeCompiler(

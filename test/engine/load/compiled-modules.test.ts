@@ -383,6 +383,22 @@ describe("engine/load/compiled-modules baseline code", () => {
     expect(calls().compiles).toBe(compiles);
   });
 
+  it("stops retrying an upgrade whose compiler is always killed", async () => {
+    const { calls, compile, upgrade } = await startUpgrade();
+    const killed = {
+      kind: "unavailable",
+      text: "no",
+      wasKilled: true,
+    } as const;
+    compile.mockResolvedValue(killed);
+
+    upgrade.resolve(killed);
+    await vi.advanceTimersByTimeAsync(24 * TEN_MINUTES_MS);
+
+    // The baseline compile, the upgrade and three retries.
+    expect(calls().compiles).toBe(5);
+  });
+
   const onDisk = `/cache/${large.digest}.quick`;
 
   it("stores baseline code under a separate file name and HMAC when no optimized code is needed", async () => {

@@ -119,7 +119,7 @@ export async function withServers<T>(
 
 /**
  * Waits for the server's first snapshot, and returns its log line.
- * @throws Error with the server's reason if no snapshot will be taken
+ * @throws Error with the server's reason if the attempt fails
  */
 export async function snapshotTaken(
   server: ServerProcess,
@@ -131,6 +131,7 @@ export async function snapshotTaken(
   const outcomes = [
     "snapshot taken",
     "no snapshot: every run initializes the module",
+    "snapshot failed; a later call retries it",
     ...failures,
   ];
   const line = await Promise.race(outcomes.map((one) => server.logged(one)));
