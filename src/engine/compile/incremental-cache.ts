@@ -9,7 +9,7 @@ import { join } from "node:path";
 
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, ModuleHandle, Logger } from "../../common/ports.js";
-import { INCREMENTAL_SUFFIX, scopeId } from "../../common/cache-names.js";
+import { INCREMENTAL_SUFFIX, scopeId } from "../../util/cache-names.js";
 import { temporaryName } from "../../util/atomic-file.js";
 import { READ_NO_FOLLOW, WRITE_NO_FOLLOW } from "../../util/open-flags.js";
 import type { ArtifactStore } from "../artifacts/artifact-store.js";

@@ -1,5 +1,5 @@
 import { LRUCache } from "lru-cache";
-import { scopeId } from "../../common/cache-names.js";
+import { scopeId } from "../../util/cache-names.js";
 import type { Clock, Digest, Tenant } from "../../common/ports.js";
 import { entryLimit } from "../../util/lru.js";
 

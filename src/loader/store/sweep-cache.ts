@@ -2,7 +2,7 @@ import type { Stats } from "node:fs";
 import { lstat, readdir, rmdir, unlink, lutimes } from "node:fs/promises";
 import path from "node:path";
 import type { Clock, Logger } from "../../common/ports.js";
-import { INCREMENTAL_SUFFIX } from "../../common/cache-names.js";
+import { INCREMENTAL_SUFFIX } from "../../util/cache-names.js";
 import { errnoOf } from "../../common/errors.js";
 import { isLeftover, isTemporary } from "../../util/atomic-file.js";
 import { SWEEP_TARGET } from "./retention.js";

@@ -1,7 +1,7 @@
 /** The file names of incremental compilation caches, which the engine writes and the sweeper evicts. */
 import { createHash } from "node:crypto";
 
-import type { ModuleHandle } from "./ports.js";
+import type { ModuleHandle } from "../common/ports.js";
 
 export const INCREMENTAL_SUFFIX = ".incremental";
 
