@@ -126,8 +126,10 @@ export function createMirroredModules(
       } catch (thrown) {
         // The module may be copied to the mirror to fix this failure.
         skippedAtMs.delete(atMirror.ref.text);
-        // If the upstream registry is unavailable too, accept the mirror's cached data.
-        if (!isCausedByOutage(thrown)) throw withMirrorFailure(thrown, failure);
+        // If the upstream registry is unavailable too, accept the mirror's cached data. A skipped
+        // mirror is always tried, because another step's call may have caused the skip.
+        if (failure !== null && !isCausedByOutage(thrown))
+          throw withMirrorFailure(thrown, failure);
         try {
           const needsFreshTag = thrown instanceof RefusedTagError;
           return withOriginalName(

@@ -206,6 +206,18 @@ describe("loader/sources/mirrors", () => {
     expect((await pull(mirrored(), tagged(at("v1")))).bytes).toEqual(WASM);
   });
 
+  it("tries a skipped mirror for a step that the upstream registry refuses", async () => {
+    origin.requireBasic(ORIGIN_LOGIN);
+    const { manifestDigest } = origin.addModule("a/b", { wasm: WASM });
+    const source = tagged(`${at("v1")}@${manifestDigest}`);
+    const login = regcred({ [origin.authority]: ORIGIN_LOGIN });
+    const loading = mirrored();
+    await pull(loading, { ...source, credentials: "regcred" }, login);
+    mirror.addModule("hub/a/b", { wasm: WASM });
+
+    expect((await pull(loading, source)).bytes).toEqual(WASM);
+  });
+
   it("sends the mirror and the upstream registry only their own credentials", async () => {
     publish(WASM);
     mirror.requireBasic(MIRROR_LOGIN);
