@@ -7,7 +7,10 @@ import { committedFiles, textOf } from "../support/committed-files.js";
 /** `debug` messages are not documented. */
 const LEVELS = ["info", "warn", "error"];
 /** Helpers that forward a message to the logger, and their levels. */
-const FORWARDERS = new Map([["warnOnce", "warn"]]);
+const FORWARDERS = new Map([
+  ["warnOnce", "warn"],
+  ["openRecordDir", "warn"],
+]);
 /** Files outside src that also contain startup errors. */
 const EXTERNAL_FILES = [
   "node_modules/commander/lib/command.js",
@@ -78,7 +81,7 @@ function loggedLevels(): Map<string, Set<string>> {
     visit(file, (node) => {
       if (!ts.isCallExpression(node)) return;
       const level = levelOf(node.expression);
-      const message = node.arguments[1];
+      const message = node.arguments.at(-1);
       if (level === undefined || message === undefined) return;
       for (const text of literalsOf(message))
         logged.set(text, (logged.get(text) ?? new Set<string>()).add(level));

@@ -33,7 +33,6 @@ interface AccessRecord {
 const MAX_IN_MEMORY = 10_000;
 /** This many fit into a record. */
 const MAX_TAGS = 50;
-const WRITE_WARNING = "cannot write access records; a restart will lose them";
 
 /**
  * Opens `<cacheDir>/access`. The last 10,000 records are also cached in memory.
@@ -51,7 +50,7 @@ export function createAccessStore(
     "access",
     clock,
     logger,
-    WRITE_WARNING,
+    "cannot write access records; a restart will lose them",
   );
   const serialize = createKeyedQueue();
   const known = new LRUCache<string, AccessRecord>(entryLimit(MAX_IN_MEMORY));

@@ -64,7 +64,7 @@ export interface RecordDir {
   flush(): Promise<void>;
 }
 
-/** `kept` = `shouldPublish` or `exclusive` cancelled the write. */
+/** `kept` = `shouldPublish` cancelled the write. */
 export type WriteResult = "written" | "kept" | "failed";
 
 interface Change {
@@ -131,11 +131,9 @@ export function openRecordDir(
       return "written";
     } catch (error) {
       const reason = errnoOf(error);
-      if (reason === "EEXIST") {
-        unwritten.delete(name);
-        return "kept";
-      }
-      unwritten.set(name, { content, exclusive: options?.exclusive ?? false });
+      // An exclusive write that has lost cannot succeed later.
+      if (reason === "EEXIST") unwritten.delete(name);
+      else unwritten.set(name, { content, exclusive: !!options?.exclusive });
       retryAtMs = clock.monotonicMs() + RETRY_INTERVAL_MS;
       if (logOnce.shouldLog(reason))
         logger.warn({ directory, reason }, writeWarning);

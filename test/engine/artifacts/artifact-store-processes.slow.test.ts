@@ -330,8 +330,9 @@ describe("engine/artifacts/artifact-store with two concurrent processes", () => 
       abi: 1,
       warnings: [fallbackWarning],
     });
-    expect(await files()).toEqual([]);
-    expect(await call()).toEqual(fresh);
+    // The process moves the artifact back to the cache when it ends.
+    expect(await files()).toHaveLength(1);
+    expect(await call()).toEqual(reused);
   });
 
   it("both processes load the module when they have different artifact keys", async () => {

@@ -100,9 +100,9 @@ export async function startServers(world: World) {
     ? { status: 404 }
     : registryError(404, "MANIFEST_UNKNOWN");
 
-  /** Stores a release at a site just before it is needed, and points the tag at it. */
-  function store(site: Site, release: Release) {
-    const content = { ...contentOf(release), tag: TAG };
+  /** Stores a release at a site just before it is needed, and points `tag` at it. */
+  function store(site: Site, release: Release, tag?: string) {
+    const content = { ...contentOf(release), tag };
     const digests = sites[site].addModule(release.repository.name, content);
     sites[site].addBlob(content.wasm);
     parts.set(digests.manifestDigest, { release, part: "resolution" });
@@ -147,7 +147,11 @@ export async function startServers(world: World) {
     const { part, release } = found;
     if (part === "resolution") deliveries.push({ site, part });
     if (!release?.sites.has(site)) return notFound;
-    const { manifestDigest } = store(site, release);
+    const { manifestDigest } = store(
+      site,
+      release,
+      reference === TAG ? TAG : undefined,
+    );
     if (part === "signature") {
       const { text } = signedBundle(manifestDigest, keyOf(release.key));
       attachTo(sites[site], manifestDigest, text, repository.name);

@@ -48,4 +48,6 @@ async function perform(job: AccessJob): Promise<AccessResult> {
 }
 
 const job = JSON.parse(String(process.argv[2])) as AccessJob;
-process.stdout.write(JSON.stringify(await perform(job)));
+const result = await perform(job);
+// A retry of the salt may still add a warning.
+process.once("beforeExit", () => process.stdout.write(JSON.stringify(result)));

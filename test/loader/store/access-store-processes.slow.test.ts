@@ -207,11 +207,11 @@ describe("loader/store/access-store with two concurrent processes", () => {
       const { provedAtMs, warnings } = await endOf(suspended);
 
       expect(provedAtMs).toBe(FIRST_MS);
-      // The salt is written again immediately.
-      const isLost = at === RENAME_RECORD;
-      expect(warnings).toMatchObject(isLost ? [{ reason: "ENOENT" }] : []);
+      // The retry of the salt finds that of the other process.
+      const reason = at === LINK_SALT ? "EEXIST" : "ENOENT";
+      expect(warnings).toMatchObject([{ reason }]);
       const store = open();
-      expect(await store.provedAt(key)).toBe(isLost ? null : FIRST_MS);
+      expect(await store.provedAt(key)).toBeNull();
       await store.record(key, SECOND_MS);
       expect(await open().provedAt(key)).toBe(SECOND_MS);
     },
