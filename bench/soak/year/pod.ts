@@ -49,6 +49,8 @@ export async function startPod(
     flags: [
       ...installation.flags,
       "--peer-address=127.0.0.1:0",
+      // The client does not retry a call that coincides with the end of its connection.
+      "--max-connection-age=0",
       ...(peer ? [`--peers=${peer.address}`] : []),
     ],
     nodeFlags: ["--expose-gc", `--import=${bundled(PRELOAD)}`],
