@@ -200,8 +200,10 @@ export function createSnapshots(
       incomplete.has(module) && retryInMs(entry.name, caller) === 0;
     while (isDue()) {
       const turn = await queue.enter(null, lastingDemand(demandOf(caller)));
-      if (turn.kind !== "started")
-        return recordFailure(entry.name, "transient");
+      if (turn.kind !== "started") {
+        recordFailure(entry.name, "transient");
+        return;
+      }
       const result = await withLoaded(entry.digest, (loaded) =>
         loaded === module && isDue() ? take(module, entry, caller) : undefined,
       ).finally(turn.end);
@@ -289,7 +291,10 @@ export function createSnapshots(
     const filePath = artifacts.finalPath(path, sealedName);
     await native.seal(path, kind, { filePath, digest: sealedName });
     // Checked after sealing, because the removal of a key's files misses any that appear later.
-    if (attempt.isWithdrawn?.()) return await artifacts.discard(filePath);
+    if (attempt.isWithdrawn?.()) {
+      await artifacts.discard(filePath);
+      return;
+    }
     await artifacts.added(filePath);
     // If the module was evicted, its next load finds the snapshot on disk.
     await withLoaded(digest, async (module) => {
