@@ -59,6 +59,12 @@ vi.mock("../../../src/engine/native.js", async (original) => {
   };
 });
 
+// A compile is repeated with one thread only on a machine with several cores.
+vi.mock("node:os", async (original) => ({
+  ...(await original<object>()),
+  availableParallelism: () => 2,
+}));
+
 const SMALL_BYTES = 2 * MiB;
 
 let dir: string;
@@ -288,23 +294,20 @@ describe("engine/compile/compiler jobs", () => {
     },
   );
 
-  it.skipIf(availableParallelism() < 2)(
-    "gives a tenant one CPU limit for both attempts, and later starts with one thread",
-    async () => {
-      useFakeCompiler('echo "$1" >> "${0%/*}/jobs"');
-      const { compiler } = open();
-      const extras = { demand: new RequestDemand("a") };
+  it("gives a tenant one CPU limit for both attempts, and later starts with one thread", async () => {
+    useFakeCompiler('echo "$1" >> "${0%/*}/jobs"');
+    const { compiler } = open();
+    const extras = { demand: new RequestDemand("a") };
 
-      await compiler.compile(moduleOfSize("m", 1), "core", artifact(), extras);
-      await compiler.compile(moduleOfSize("m", 1), "core", artifact(), extras);
+    await compiler.compile(moduleOfSize("m", 1), "core", artifact(), extras);
+    await compiler.compile(moduleOfSize("m", 1), "core", artifact(), extras);
 
-      const jobs = readFileSync(join(dir, "jobs"), "utf8").trim().split("\n");
-      const [first, second, ...later] = jobs.map((job) => JSON.parse(job));
-      expect(second.threads).toBe(1);
-      expect(second.cpuLimitSeconds).toBeLessThan(first.cpuLimitSeconds);
-      expect(later).toEqual([{ ...first, threads: 1 }]);
-    },
-  );
+    const jobs = readFileSync(join(dir, "jobs"), "utf8").trim().split("\n");
+    const [first, second, ...later] = jobs.map((job) => JSON.parse(job));
+    expect(second.threads).toBe(1);
+    expect(second.cpuLimitSeconds).toBeLessThan(first.cpuLimitSeconds);
+    expect(later).toEqual([{ ...first, threads: 1 }]);
+  });
 
   it("logs every five seconds that it is still compiling", async () => {
     useFakeCompiler(scriptThatWaits());

@@ -1,12 +1,12 @@
 import fc from "fast-check";
 import { expect, it } from "vitest";
 
-import { commands, setups } from "./commands.js";
-import { startSimulation } from "./simulation.js";
-import { createStatistics } from "./statistics.js";
-import { simulateTime } from "./time.js";
-import { simulateVolumes } from "./volume.js";
-import { World } from "./world.js";
+import { commands, setups } from "./model/commands.js";
+import { startSimulation } from "./model/simulation.js";
+import { createStatistics } from "./model/statistics.js";
+import { simulateTime } from "./model/time.js";
+import { simulateVolumes } from "./model/volume.js";
+import { World } from "./model/world.js";
 
 const { numRuns = 50 } = fc.readConfigureGlobal();
 /** Leaves time to shrink a counterexample on a busy machine. */
