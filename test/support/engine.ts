@@ -128,7 +128,7 @@ export async function startEngine({
     keepsIdleModules: true,
     maxCachedModules: 0,
     maxConcurrentCompiles: 1,
-    timeoutLimitMs: 10_000,
+    timeoutLimitMs: 30_000,
     snapshots: true,
     fastFirstCompile: false,
     ...options,

@@ -3,6 +3,7 @@ import { join } from "node:path";
 
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from "vitest";
 
+import { customSection } from "../../../bench/guests.js";
 import { guest } from "../../support/guests.js";
 import { readMetricsPage, sampleOf } from "../../support/metrics-page.js";
 import type { PublishedModule } from "../../support/harness/registry/registry-content.js";
@@ -86,7 +87,9 @@ describe("loader/cache", () => {
   }
 
   it("ignores a partial download left by SIGKILL, and removes it once it is old", async () => {
-    const wasm = await guest("v1/hello");
+    // The first 4 KiB are inspected before any are written.
+    const padding = Array(100).fill(customSection("x".repeat(80)));
+    const wasm = Buffer.concat([await guest("v1/hello"), ...padding]);
     const module = registry.addModule(REPOSITORY, { wasm });
     let isDripping = true;
     registry.intercept(({ method, path }) =>
