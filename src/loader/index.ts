@@ -56,7 +56,7 @@ export {
   type SweeperOptions,
 } from "./store/sweeper.js";
 export { digestOfBlob, type DownloadCache } from "./store/download-cache.js";
-export { responseTimeOf } from "./store/record-file.js";
+export { timestampOf } from "./store/record-file.js";
 export {
   KEEP_MS,
   RECORD_KEEP_MS,

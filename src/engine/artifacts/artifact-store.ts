@@ -6,6 +6,7 @@ import { errnoOf, errorText, escaped } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { makePrivateDirs, ownerRemedy } from "../../util/private-dirs.js";
 import { isLeftover, temporaryName } from "../../util/atomic-file.js";
+import { fileNameOf } from "../../util/cache-names.js";
 import {
   createFallbackDirectory,
   type FallbackDirectory,
@@ -130,10 +131,6 @@ function openFallback(fallback: FallbackDirectory): string {
       { detail: errorText(thrown) },
     );
   }
-}
-
-function fileNameOf(digest: Digest): string {
-  return digest.replace(":", "-");
 }
 
 /**

@@ -1,7 +1,7 @@
 import pLimit from "p-limit";
 
 import { quoted } from "../../common/errors.js";
-import { type DownloadCache, responseTimeOf } from "../../loader/index.js";
+import { type DownloadCache, timestampOf } from "../../loader/index.js";
 import { downloadText } from "./client.js";
 import {
   type DiscoveryOptions,
@@ -64,7 +64,7 @@ function merged(records: readonly PeerRecord[]): Iterable<PeerRecord> {
   for (const record of records.toSorted((a, b) => a.ageMs - b.ageMs)) {
     const other = byName.get(record.name);
     if (other === undefined) byName.set(record.name, record);
-    else if (responseTimeOf(record.content) > responseTimeOf(other.content))
+    else if (timestampOf(record.content) > timestampOf(other.content))
       byName.set(record.name, { ...record, ageMs: other.ageMs });
   }
   return byName.values();

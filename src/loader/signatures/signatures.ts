@@ -186,7 +186,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     );
   }
 
-  /** Searches the repositories in order, and records the result even if the caller has left. */
+  /** Searches the repositories in order, and records the result even if its caller has timed out. */
   async function search(
     key: string,
     target: SignatureCheck,

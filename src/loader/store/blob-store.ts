@@ -8,6 +8,7 @@ import {
   type OnStep,
   type TemporaryFile,
 } from "../../util/atomic-file.js";
+import { fileNameOf } from "../../util/cache-names.js";
 import { createFallbackDirectory } from "../../util/fallback-directory.js";
 import { openCacheDir, removeLeftovers } from "./cache-dir.js";
 import { verifyFile } from "./verified-file.js";
@@ -43,7 +44,7 @@ export interface BlobStore {
   find(digest: Digest, signal: AbortSignal | null): Promise<StoredBlob | null>;
   /** The directory, followed by its fallback if that exists. */
   directories(): readonly string[];
-  /** Removes this process's files from the fallback directory. */
+  /** Moves this process's fallback files to the cache if possible, and otherwise removes them. */
   close(): Promise<void>;
 }
 
@@ -197,10 +198,6 @@ export function createBlobStore(
 interface OpenFile {
   readonly directory: string;
   readonly file: TemporaryFile;
-}
-
-export function fileNameOf(digest: Digest): string {
-  return digest.replace(":", "-");
 }
 
 function unwritable(reason: string, cause: unknown): LoaderError {

@@ -1,8 +1,8 @@
 import path from "node:path";
 
 import type { Clock, Digest, Logger } from "../../common/ports.js";
+import { fileNameOf } from "../../util/cache-names.js";
 import { digestOf } from "../chunks.js";
-import { fileNameOf } from "./blob-store.js";
 import { openRecordDir, type RecordDir } from "./record-dir.js";
 
 /** Persists OCI manifests and module manifests by digest. Its methods never reject. */

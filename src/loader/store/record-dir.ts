@@ -28,7 +28,7 @@ import {
 export interface RecordDir {
   readonly directory: string;
   /**
-   * Marks a record as used. Call it on every hit of a cache in memory.
+   * Marks a record as used. Call it on every hit of an in-memory cache.
    * @returns false if the file may have been evicted, so that the caller must `read` it again
    */
   use(name: string): boolean;
@@ -131,7 +131,7 @@ export function openRecordDir(
       return "written";
     } catch (error) {
       const reason = errnoOf(error);
-      // An exclusive write that has lost cannot succeed later.
+      // An exclusive write that has lost a race cannot succeed later.
       if (reason === "EEXIST") unwritten.delete(name);
       else unwritten.set(name, { content, exclusive: !!options?.exclusive });
       retryAtMs = clock.monotonicMs() + RETRY_INTERVAL_MS;
@@ -148,7 +148,7 @@ export function openRecordDir(
         const change = unwritten.peek(name);
         return change && (await store(name, change.content, change));
       });
-      // The failed record moves to the end, so it cannot block the others for good.
+      // The failed record moves to the end, so it cannot block the others permanently.
       if (result === "failed") return;
     }
   }
@@ -214,7 +214,7 @@ export function openRecordDir(
       serialize(name, async () => {
         if (touchedAtMs.has(name)) return false;
         try {
-          // No fsync: a record that a crash truncates is ignored when it is read.
+          // No fsync: a record that a crash truncates grants nothing when it is read.
           const options = { exclusive: true, fsync: "none" } as const;
           await writeFileAtomic(path.join(directory, name), content, options);
         } catch (thrown) {

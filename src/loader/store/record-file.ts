@@ -55,7 +55,7 @@ export function readTime(value: unknown, nowMs: number): number {
 }
 
 /** When the registry sent the response in an access record or tag resolution; otherwise 0. */
-export function responseTimeOf(content: Buffer): number {
+export function timestampOf(content: Buffer): number {
   try {
     const fields = fieldsOf(content);
     return readTime(
