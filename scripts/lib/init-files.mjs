@@ -84,7 +84,7 @@ const STANDALONE_EDITS = [
   [
     "typescript/tsconfig.json",
     '["src"]',
-    '["src", "module.mjs", "wasmfn/*.js"]',
+    '["src", "module.mjs", "wasmfn/**/*.js"]',
   ],
   [
     "main.go",

@@ -11,6 +11,7 @@ import {
   checkDenials,
   noteClockReads,
   warnAboutVariables,
+  withLastDenial,
 } from "./checks/top-level.js";
 import { componentize } from "./componentize.js";
 import { customSection } from "./sections.js";
@@ -25,7 +26,7 @@ try {
   const component = await componentize(sourcePath, (each) => events.push(each))
     .catch((/** @type {Error} */ error) => {
       // Top-level code runs here, and may throw.
-      throw new Error(mapStack(error.message, table));
+      throw new Error(withLastDenial(mapStack(error.message, table), events));
     })
     // A missing variable may be the cause of a failure.
     .finally(() => warnAboutVariables(events, table));

@@ -1,33 +1,35 @@
 /** Bundles the function and its dependencies into one file for componentize-js. */
 import { readFile, writeFile } from "node:fs/promises";
-import { builtinModules, createRequire, isBuiltin } from "node:module";
+import { createRequire, isBuiltin } from "node:module";
 import path from "node:path";
 
-import * as esbuild from "esbuild";
-
-import { noteRewrittenDeclarations } from "./checks/declarations.js";
-import { refuseLocalFiles } from "./checks/local-files.js";
-import { noteRestoredNames } from "./checks/names.js";
 import {
-  checkOptionalImports,
-  unsupportedBuiltin,
-} from "./checks/optional-imports.js";
+  buildWithBuiltIns,
+  noteUnsupportedImports,
+} from "./built-ins/imports.js";
+import { builtInModules } from "./built-ins/plugin.js";
+import { bundleError, explain } from "./bundle-errors.js";
+import { noteRewrittenDeclarations } from "./checks/declarations.js";
+import { refuseLocalImports } from "./checks/local-files.js";
+import { noteRestoredNames } from "./checks/names.js";
+import { checkOptionalImports } from "./checks/optional-imports.js";
 import { notePackageDifferences } from "./checks/packages.js";
 import { checkServer } from "./checks/server.js";
 import { noteSilentDifferences } from "./checks/source-notes.js";
 import { warnAboutCompilerOptions } from "./checks/tsconfig.js";
+import { embedDataFiles } from "./data-files/embed.js";
+import { LOCATION_MARKERS, sectionsOf } from "./data-files/locations.js";
 import { appendLineTable } from "./line-table.js";
-import { isOwnFile, packageOf, readCode, shortPath } from "./project.js";
+import { isOwnFile, readCode, shortPath } from "./project.js";
 import { instrumentTryBlocks } from "./try-blocks.js";
 import { addUnicodeProperties } from "./unicode-properties.js";
 
-const MAX_SIMILAR_ERRORS = 5;
+/** @import * as esbuild from "esbuild" */
+
 const FILE_LABEL = /(?<=^\/\/ ).+|(?<=^ {2}(?:async )?").+(?="\()/gm;
 const SDK = "@crossplane-org/function-sdk-typescript";
 /** The adapter uses these dependencies of the SDK. With pnpm and Yarn, only the SDK can resolve them. */
 const SDK_DEPENDENCY = /^(@bufbuild\/protobuf|ts-deepmerge)(\/|$)/;
-/** The `buffer` package and its dependencies. The project's Yarn manifest would refuse them. */
-const OWN_DEPENDENCY = /^(buffer\/index\.js|base64-js|ieee754)$/;
 const SDK_FILE = /[\\/]function-sdk-typescript[\\/]dist[\\/]/;
 /** What the SDK imports for its gRPC server, which a module never starts. */
 const SERVER_IMPORT = /^(@grpc\/grpc-js|pino|(node:)?(fs|path|util))$/;
@@ -50,33 +52,23 @@ const SERVER_STUB = `
  * @throws {Error} with one line for each problem
  */
 export async function bundle(entry, outfile, source = sourceFor(entry)) {
-  const { metafile, warnings } = await esbuild
-    .build(optionsFor(source, outfile))
-    .catch(async (/** @type {esbuild.BuildFailure} */ failure) => {
-      if (!failure.errors) throw failure;
-      const chains = await importChains(source, outfile);
-      const problems = groupSimilar(failure.errors).flatMap((errors) => {
-        const lines = errors
-          .slice(0, MAX_SIMILAR_ERRORS)
-          .map(
-            (error) =>
-              explain(error) + advice(chains.get(error.location?.file ?? "")),
-          );
-        const omitted = errors.length - lines.length;
-        if (omitted > 0) lines.push(`  and ${omitted} more like this`);
-        return lines;
-      });
-      throw new Error(problems.join("\n"));
-    });
+  const { errors, warnings, metafile, provided } = await buildWithBuiltIns(
+    (imports) => optionsFor(source, outfile, imports),
+  );
+  const options = optionsFor(source, outfile, provided);
+  if (metafile === undefined) throw await bundleError(errors, options);
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
-  refuseLocalFiles(metafile);
+  refuseLocalImports(metafile);
   const probedImports = checkOptionalImports(metafile);
+  noteUnsupportedImports(provided);
   warnAboutCompilerOptions(metafile, outfile);
-  await notePackageDifferences(metafile, optionsFor(source, outfile));
+  await notePackageDifferences(metafile, options);
   await addUnicodeProperties(outfile);
   const table = await appendLineTable(outfile);
 
-  const code = withShortPaths(await readFile(outfile, "utf8"), metafile);
+  const sections = sectionsOf(await readFile(outfile, "utf8"), metafile);
+  const embedded = embedDataFiles(entry, sections, provided);
+  const code = withShortPaths(embedded.code, metafile);
   noteRestoredNames(code);
   noteRewrittenDeclarations(code);
   const ownFiles = table.files.filter(isOwnFile);
@@ -86,7 +78,7 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   const project = { ownFiles, probedImports, serverVariables };
   await writeFile(
     outfile,
-    `${instrumentTryBlocks(code)}function wasmfnProject() { return ${JSON.stringify(project)}; }\n`,
+    `${instrumentTryBlocks(code)}${embedded.data}function wasmfnProject() { return ${JSON.stringify(project)}; }\n`,
   );
   return table;
 }
@@ -128,9 +120,10 @@ function sourceFor(entry) {
 /**
  * @param {string} source
  * @param {string} outfile
- * @returns {esbuild.BuildOptions & { metafile: true }}
+ * @param {import("./built-ins/plugin.js").Import[]} provided the imports that get a built-in module
+ * @returns {esbuild.BuildOptions}
  */
-function optionsFor(source, outfile) {
+function optionsFor(source, outfile, provided) {
   return {
     stdin: {
       // The globals must exist before any other top-level code runs.
@@ -150,7 +143,7 @@ function optionsFor(source, outfile) {
     keepNames: true,
     define: {
       "process.env.NODE_ENV": '"production"',
-      "import.meta": "wasmfnImportMeta",
+      ...LOCATION_MARKERS,
     },
     // esbuild's replacement throws an error that names the import; see engine-errors.js.
     supported: { "dynamic-import": false },
@@ -158,62 +151,8 @@ function optionsFor(source, outfile) {
     sourcesContent: false,
     metafile: true,
     logLevel: "silent",
-    plugins: [{ name: "wasmfn", setup }],
+    plugins: [builtInModules(provided), { name: "wasmfn", setup }],
   };
-}
-
-/**
- * Returns the shortest import chain to each file. A failed build has no import graph, so this bundles again without
- * the unsupported imports.
- *
- * @param {string} source
- * @param {string} outfile
- * @returns {Promise<Map<string, string[]>>}
- */
-async function importChains(source, outfile) {
-  const external = [...builtinModules, "node:*", "*.node"];
-  const result = await esbuild
-    .build({ ...optionsFor(source, outfile), external, write: false })
-    .catch(() => undefined);
-  /** @type {Map<string, string[]>} */
-  const chains = new Map([["<stdin>", []]]);
-  // A Map's iterator also visits the entries that the loop adds.
-  for (const [file, chain] of chains)
-    for (const { path: imported } of result?.metafile.inputs[file]?.imports ??
-      [])
-      if (!chains.has(imported)) chains.set(imported, [...chain, imported]);
-  return chains;
-}
-
-/**
- * @param {string[]} chain the import chain to a file that failed
- * @returns {string} empty for the project's own files
- */
-function advice(chain = []) {
-  const packages = chain.map(packageOf);
-  const dependency = packages.find((name) => name !== undefined);
-  if (dependency === undefined) return "";
-  const steps = new Set(chain.map((file, index) => packages[index] ?? file));
-  const remedy = packages.includes("@kubernetes/client-node")
-    ? "A module has no kubeconfig: request resources from Crossplane with Requirements (see docs/migration-recipes.md)."
-    : `Replace ${dependency} with a package that runs in a browser.`;
-  return `\n  import chain: ${[...steps].join(" -> ")}\n  ${remedy}`;
-}
-
-/**
- * @param {esbuild.Message[]} errors
- * @returns {esbuild.Message[][]} grouped by package and by their text without file names
- */
-function groupSimilar(errors) {
-  /** @type {Map<string, esbuild.Message[]>} */
-  const groups = new Map();
-  for (const error of errors) {
-    // A missing package keeps its name, so that each is reported.
-    const text = error.text.replaceAll(/"((?:@[^/"]+\/)?[^/".]*)[^"]*"/g, "$1");
-    const key = `${packageOf(error.location?.file ?? "")} ${text}`;
-    groups.set(key, [...(groups.get(key) ?? []), error]);
-  }
-  return [...groups.values()];
 }
 
 /**
@@ -235,13 +174,14 @@ function setup(build) {
     if (name === "process" || name === "node:process")
       return { path: "process", namespace: "wasmfn" };
     const isOwn = importer.startsWith(own(path.sep));
-    if (isOwn && OWN_DEPENDENCY.test(name))
-      return { path: require.resolve(name) };
     if (isOwn && (name === SDK || SDK_DEPENDENCY.test(name))) {
       const sdk = await build.resolve(SDK, { kind, resolveDir: process.cwd() });
       if (name === SDK || sdk.errors.length > 0) return sdk;
       return build.resolve(name, { kind, resolveDir: path.dirname(sdk.path) });
     }
+    // The project's Yarn manifest would refuse the adapter's own dependencies.
+    if (isOwn && !isBuiltin(name))
+      return { path: createRequire(importer).resolve(name) };
     if (!SDK_FILE.test(importer)) return undefined;
     if (SERVER_IMPORT.test(name))
       return { path: "server", namespace: "wasmfn" };
@@ -255,29 +195,6 @@ function setup(build) {
         ? SERVER_STUB
         : "export default process; export const { env, exit, nextTick } = process;",
   }));
-}
-
-/**
- * @param {esbuild.Message} message
- * @returns {string}
- */
-function explain({ text, location, notes }) {
-  const where = location ? `${location.file}:${location.line}: ` : "";
-  if (location?.lineText.includes("\0"))
-    return `${location.file} is UTF-16: save it as UTF-8`;
-  if (location?.file === "<stdin>" && text.endsWith('for import "run"'))
-    return "module.mjs: expected the function as its default export, as in `export default compose`";
-  const unresolved = /^Could not resolve "(.*)"$/.exec(text)?.[1] ?? "";
-  if (isBuiltin(unresolved)) return where + unsupportedBuiltin(unresolved);
-  const missing = /^The module "(.*)" was not found/.exec(notes[0]?.text ?? "");
-  if (missing)
-    return `${where}${text}: its file ${missing[1]} is missing; if it is a workspace package, build it first`;
-  const addon =
-    /^No loader is configured for "\.node" files: (.*)/.exec(text)?.[1] ??
-    unresolved;
-  return addon.endsWith(".node")
-    ? `${where}unsupported import "${addon}": a module cannot load native addons`
-    : where + text;
 }
 
 /**

@@ -4,10 +4,15 @@
  * Bundles and starts the function's native gRPC server, for `function-wasm module run --native`. The main file is
  * src/main.ts by default.
  */
-import { mkdirSync, writeFileSync } from "node:fs";
+import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import path from "node:path";
 import { pathToFileURL } from "node:url";
 
+import {
+  LOCATION_MARKERS,
+  sectionsOf,
+  withLocations,
+} from "./data-files/locations.js";
 import "./install.js";
 import { LIKE_NODE } from "./node-options.js";
 
@@ -32,9 +37,10 @@ const { metafile } = await esbuild
     // Node.js cannot parse decorators.
     target: `node${process.versions.node}`,
     metafile: true,
+    define: LOCATION_MARKERS,
     // CommonJS packages need `require` for Node.js built-in modules.
     banner: {
-      js: 'import { createRequire as wasmfnCreateRequire } from "node:module"; const require = wasmfnCreateRequire(import.meta.url);',
+      js: 'import { createRequire as wasmfnCreateRequire } from "node:module"; const require = wasmfnCreateRequire(import.meta.url), wasmfnImportMeta = import.meta;',
     },
     inject: [path.join(import.meta.dirname, "print-errors.js")],
     sourcemap: true,
@@ -45,6 +51,12 @@ const { metafile } = await esbuild
   .catch(() => process.exit(1));
 await esbuild.stop();
 warnAboutCompilerOptions(metafile, outfile);
+// As in the module, data files are relative to the source files.
+const sections = sectionsOf(readFileSync(outfile, "utf8"), metafile);
+writeFileSync(
+  outfile,
+  withLocations(sections, (file) => (file ? path.resolve(file) : undefined)),
+);
 
 process.setSourceMapsEnabled(true);
 await import(pathToFileURL(outfile).href);

@@ -42,12 +42,13 @@ wrap(globalThis, "fetch", (call, args) =>
     : call(args),
 );
 
-// bundle.js replaces `import.meta`, at which the engine would abandon the running function without an error.
+// The build replaces `import.meta`, at which the engine would abandon the running function without an error. This is
+// for the files that get no location.
 Object.defineProperty(globalThis, "wasmfnImportMeta", {
   get() {
     throw denialError(
       "files",
-      "a module has no import.meta: import files, so that the build bundles them",
+      "a module has import.meta only to locate the data files that it reads with node:fs",
     );
   },
 });

@@ -9,7 +9,7 @@
  * @property {boolean} [isProbed] whether libraries try it to detect their platform, and work equally without it
  */
 
-const WEB_APIS = "use only the APIs in the TypeScript guide";
+const SUPPORTED_APIS = "use only the APIs in the TypeScript guide";
 
 /** @type {MissingApi[]} */
 export const MISSING_APIS = [
@@ -29,7 +29,7 @@ export const MISSING_APIS = [
     pattern:
       /\b(?:__dirname|__filename|(?:__)?require\.resolve|loadEnvFile|(?:readFile|writeFile|readdir|exists|stat)Sync|fs\d*\.(?:readFile|promises))\b/,
     feature: "files",
-    remedy: "import the file, so that the build bundles it",
+    remedy: "read data files with node:fs, in the function's own code",
     isProbed: true,
   },
   {
@@ -57,14 +57,14 @@ export const MISSING_APIS = [
     pattern:
       /\b(?:WebAssembly|navigator|URLPattern|Text(?:En|De)coderStream|Performance(?:Observer|Entry|Mark|Measure)|(?:Transform|Writable)StreamDefault\w+)\b/,
     feature: "apis",
-    remedy: WEB_APIS,
+    remedy: SUPPORTED_APIS,
     isProbed: true,
   },
   {
     pattern:
       /\b(?:performance\.(?!now\b|timeOrigin\b)\w+|Response\.error|ReadableStream\.from|console\.Console|copyBytesFrom|(?:read|write)BigUint64[BL]E)\b|\.(?:unref|hasRef)\b/,
     feature: "apis",
-    remedy: WEB_APIS,
+    remedy: SUPPORTED_APIS,
     isProbed: true,
   },
 ];
@@ -85,4 +85,12 @@ const IMPORT_FEATURES = [
 export function featureOfImport(name) {
   const bare = name.replace(/^node:/, "");
   return IMPORT_FEATURES.find(([names]) => names.test(bare))?.[1] ?? "apis";
+}
+
+/**
+ * @param {string} name of a built-in module
+ * @returns {string}
+ */
+export function remedyForImport(name) {
+  return featureOfImport(name) === "sockets" ? "use fetch" : SUPPORTED_APIS;
 }

@@ -1,14 +1,16 @@
-/** Keeps the developer's local settings, such as `.env`, out of the module. They could enter it only by an import. */
+/** Keeps the developer's local settings, such as `.env`, out of the module. They could enter it as an import or a data file. */
 import { spawnSync } from "node:child_process";
-import { existsSync } from "node:fs";
+import { existsSync, realpathSync } from "node:fs";
 import path from "node:path";
 
 import ignore from "ignore";
 
-import { isOwnFile, readText, shortPath } from "../project.js";
+import { isOwnFile, packageOf, readText, shortPath } from "../project.js";
 
 const CODE = /\.[cm]?[jt]sx?$/;
 const HIDDEN = /(?:^|\/)\.(?!\.\/)/;
+/** These are hidden, but hold no settings. */
+const FOLDER_METADATA = /^\.(?:(?:git)?keep|gitattributes|\w+ignore)$/;
 /** Names of source files that hold settings. */
 const SETTINGS =
   /^\.|(?:^|[._-])(?:local|env|secrets?|credentials|config|settings)[._-]/;
@@ -29,10 +31,46 @@ const rulesByFile = new Map();
  * @returns {void}
  * @throws {Error} with a line for each local settings file in the bundle
  */
-export function refuseLocalFiles(metafile) {
+export function refuseLocalImports(metafile) {
+  refuseLocalFiles(
+    ownImports(metafile).map(({ importer, file }) => ({
+      file,
+      importer,
+      use: `${importer} imports ${file}`,
+      remedy: "Remove the import",
+    })),
+  );
+}
+
+/**
+ * @param {{ source: string, file: string }[]} dataFiles
+ * @returns {void}
+ * @throws {Error} with a line for each local settings file among them
+ */
+export function refuseLocalDataFiles(dataFiles) {
+  const uses = dataFiles.flatMap(({ source, file: link }) =>
+    [...new Set([link, path.relative("", realpathSync(link))])]
+      .filter((file) => packageOf(file) === undefined || isOwnFile(file))
+      .filter((file) => !FOLDER_METADATA.test(path.basename(file)))
+      .map((file) => ({
+        file,
+        // The source may be generated, and so be ignored itself.
+        importer: "package.json",
+        use: `${source} would include ${file}`,
+        remedy: "Move the file away",
+      })),
+  );
+  refuseLocalFiles(uses);
+}
+
+/**
+ * @param {{ file: string, importer: string, use: string, remedy: string }[]} uses
+ * @returns {void}
+ */
+function refuseLocalFiles(uses) {
   const problems = new Set();
   const notes = new Set();
-  for (const { importer, file } of ownImports(metafile)) {
+  for (const { file, importer, use, remedy } of uses) {
     const reason = whyLocal(file, importer);
     if (
       reason === undefined &&
@@ -46,7 +84,7 @@ export function refuseLocalFiles(metafile) {
       notes.add(`the module includes ${file}, which is ${reason}`);
     else
       problems.add(
-        `${importer} imports ${file}, which is ${reason}, and may hold local settings or secrets. Remove the import, or add the file to Git if it belongs in the module.`,
+        `${use}, which is ${reason}, and may hold local settings or secrets. ${remedy}, or add the file to Git if it belongs in the module.`,
       );
   }
   for (const note of notes) console.warn(`note: ${note}`);

@@ -4,7 +4,7 @@
  */
 import { isBuiltin } from "node:module";
 
-import { featureOfImport } from "../missing-apis.js";
+import { featureOfImport, remedyForImport } from "../missing-apis.js";
 import {
   fallbackHint,
   hasFallback,
@@ -15,7 +15,7 @@ import {
   shortPath,
 } from "../project.js";
 
-/** @typedef {{ file: string, name: string }} Import */
+/** @import { Import } from "../built-ins/plugin.js" */
 
 const DISABLED = "(disabled):";
 
@@ -52,20 +52,14 @@ export function checkOptionalImports(metafile) {
  * @returns {string}
  */
 export function unsupportedBuiltin(name) {
-  const bare = name.replace(/^node:/, "");
-  let hint = "";
-  if (/^(https?|http2|net|tls)$/.test(bare)) hint = "; use fetch";
-  if (bare === "crypto")
-    hint = "; the global crypto has digests, HMAC and random values";
-  if (bare === "url") hint = "; use the global URL";
-  return `unsupported import "${name}": Node.js built-in modules are not available in a module${hint}`;
+  return `unsupported import "${name}": a module lacks this Node.js built-in module; ${remedyForImport(name)}`;
 }
 
 /**
  * @param {import("esbuild").Metafile} metafile
  * @returns {Import[]}
  */
-function missingImports({ inputs }) {
+export function missingImports({ inputs }) {
   return Object.entries(inputs).flatMap(([file, { imports }]) => {
     const names = imports
       // An import statement is external only if it is unused, or if the runtime provides it.

@@ -1,21 +1,24 @@
 /** Notes the packages and files that the bundle loads differently from Node.js. */
+import { realpathSync } from "node:fs";
+import path from "node:path";
+
 import * as esbuild from "esbuild";
 
 import { LIKE_NODE } from "../node-options.js";
 import { isOwnFile, packageOf, readCode, readText } from "../project.js";
 
-/** The SDK, its Kubernetes models and the adapter bring these, so a function's author cannot act on a note. */
+/** The SDK and its Kubernetes models bring these, so a function's author cannot act on a note. */
 const SDK_PACKAGES = new Set([
   "@bufbuild/protobuf",
   "@crossplane-org/function-sdk-typescript",
   "ajv-formats-draft2019",
-  "base64-js",
-  "buffer",
-  "ieee754",
   "nearley",
   "punycode",
   "ts-deepmerge",
 ]);
+const ADAPTER_PACKAGES = realpathSync(
+  new URL("../node_modules", import.meta.url),
+);
 const BARE_IMPORT = /\bimport\s*["']([^"']+)["']/g;
 /** It does not match the empty text of an unreadable file. */
 const SLOPPY = /^(?!.*["']use strict["'])./s;
@@ -119,7 +122,7 @@ function importedForEffects({ inputs }) {
       imports.filter(({ original }) => original === name),
     ),
   );
-  return new Set(files.map(({ path }) => path));
+  return new Set(files.map((file) => file.path));
 }
 
 /**
@@ -129,6 +132,7 @@ function importedForEffects({ inputs }) {
  */
 function note(difference, files) {
   const names = files
+    .filter((file) => !path.resolve(file).startsWith(ADAPTER_PACKAGES))
     .flatMap((file) => packageOf(file) ?? (isOwnFile(file) ? file : []))
     .filter((name) => !SDK_PACKAGES.has(name));
   if (names.length > 0)

@@ -22,11 +22,6 @@ const DIFFERENCES = [
     "env",
     "a pod gets this variable automatically, but a module has it only if the step sets it",
   ],
-  [
-    /\b(?:import\.meta|__dirname|__filename)\b/,
-    "files",
-    "a module has no import.meta, __dirname or __filename: import files, so that the build bundles them",
-  ],
   [/\bprocess\.argv\b/, "apis", "process.argv is empty in a module"],
   [
     /\bredirect: *["'](?:manual|error)["']/,

@@ -67,3 +67,15 @@ export function checkDenials(events) {
   for (const note of notes) console.warn(`note: ${note}`);
   if (problems.size > 0) throw new Error([...problems].join("\n"));
 }
+
+/**
+ * @param {string} failure of top-level code. A denial may have caused it with an ordinary error, such as ENOENT.
+ * @param {BuildEvent[]} events
+ * @returns {string} with the last denial, unless it has that already
+ */
+export function withLastDenial(failure, events) {
+  const denial = events.findLast((event) => event.kind === "denial");
+  if (denial === undefined || failure.includes(denial.reason)) return failure;
+  const { location = "top-level code", reason } = denial;
+  return `${failure.trimEnd()}\nnote: ${location}: ${reason}`;
+}

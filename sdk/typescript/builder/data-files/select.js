@@ -1,0 +1,101 @@
+/** Decides which files and folders a module includes: those that its source names, and those that its entry lists. */
+import { existsSync, realpathSync } from "node:fs";
+import path from "node:path";
+
+import { parseSync } from "oxc-parser";
+
+import { isOwnFile, packageOf, readText, shortPath } from "../project.js";
+import { findReferences } from "./references.js";
+
+/** @import { Reference } from "./references.js" */
+
+const EXAMPLE = 'export const files = ["templates"];';
+
+/**
+ * @param {string} entry
+ * @param {import("./locations.js").Section[]} sections
+ * @returns {Reference[]} their targets exist
+ * @throws {Error} if the entry's list is invalid
+ */
+export function selectDataFiles(entry, sections) {
+  const listed = listedPaths(entry);
+  const references = findReferences(
+    sections.filter(({ file }) => file && isOwnFile(file)),
+  ).filter(({ source, target }) => target !== path.resolve(source));
+  const selected = [
+    ...(listed ?? []).map((each) => listedReference(entry, each)),
+    // A source file does not name the folders that it is in.
+    ...references.filter(
+      ({ source, target }) =>
+        existsSync(target) &&
+        !contains(target, source) &&
+        !contains(target, "."),
+    ),
+  ];
+
+  const notes = new Set();
+  for (const { source, target } of references) {
+    if (selected.some((each) => contains(each.target, target))) continue;
+    const relative = path.relative("", target) || ".";
+    if (!existsSync(target))
+      notes.add(
+        `${shortPath(source)} names ${relative}, which does not exist, so reading it fails the call. A path is relative to the source file, not to the compiled one.`,
+      );
+    else if (listed === undefined)
+      notes.add(
+        `${shortPath(source)}: the build cannot tell which files the code reads in ${relative}/. List them in ${entry}, as in: ${EXAMPLE}`,
+      );
+  }
+  for (const note of notes) console.warn(`note: ${note}`);
+  return selected;
+}
+
+/**
+ * @param {string} folder
+ * @param {string} file
+ * @returns {boolean} also true for the folder itself
+ */
+export function contains(folder, file) {
+  return path.relative(folder, file).split(path.sep)[0] !== "..";
+}
+
+/**
+ * @param {string} entry
+ * @returns {string[] | undefined} its `files` export
+ */
+function listedPaths(entry) {
+  const { module, program } = parseSync(entry, readText(entry));
+  const exported = module.staticExports
+    .flatMap(({ entries }) => entries)
+    .find(({ exportName }) => exportName.name === "files");
+  if (exported === undefined) return undefined;
+  const { init } =
+    program.body
+      .flatMap(
+        (/** @type {any} */ node) =>
+          (node.declaration ?? node).declarations ?? [],
+      )
+      .find(({ id }) => id.name === exported.localName.name) ?? {};
+  /** @type {unknown[] | undefined} */
+  const paths = init?.elements?.map((/** @type {any} */ each) => each?.value);
+  if (paths?.every((each) => typeof each === "string")) return paths;
+  throw new Error(
+    `${entry}: files: expected a list of literal strings, as in: ${EXAMPLE}`,
+  );
+}
+
+/**
+ * @param {string} entry
+ * @param {string} listed
+ * @returns {Reference}
+ */
+function listedReference(entry, listed) {
+  const target = path.resolve(path.dirname(entry), listed);
+  if (path.isAbsolute(listed) || !existsSync(target))
+    throw new Error(
+      `${entry}: files: expected the relative path of an existing file or folder, got ${JSON.stringify(listed)}`,
+    );
+  // A package sees the real path of its files, and pnpm installs links.
+  const isInPackage = packageOf(listed) !== undefined;
+  return { source: entry, target: isInPackage ? realpathSync(target) : target };
+}

@@ -1,0 +1,105 @@
+/** Stands in for the members of Node.js built-in modules that a module lacks. Importing one works, and using it is a denial. */
+import { denialError } from "./denials.js";
+import { featureOfImport, remedyForImport } from "./missing-apis.js";
+
+/**
+ * Describes a value of Node.js. Only a function has `methods`, which are those of its prototype. Data, such as
+ * `os.EOL`, is null.
+ *
+ * @typedef {{ members: { [name: string]: Shape }, methods?: string[] } | null} Shape
+ */
+
+/**
+ * @param {string} name of a built-in module, or of a member, such as `dns.promises.lookup`
+ * @param {NonNullable<Shape>} shape
+ * @returns {object}
+ */
+export function unsupported(name, { members, methods }) {
+  const value = methods === undefined ? {} : unsupportedFunction(name, methods);
+  for (const [member, shape] of Object.entries(members)) {
+    const fullName = `${name}.${member}`;
+    if (shape === null) defineUnsupported(value, member, fullName);
+    else define(value, member, unsupported(fullName, shape));
+  }
+  return value;
+}
+
+/**
+ * Defines a property whose value is unknown in a module.
+ *
+ * @param {object} owner
+ * @param {string} member
+ * @param {string} fullName
+ * @returns {void}
+ */
+export function defineUnsupported(owner, member, fullName) {
+  Object.defineProperty(owner, member, {
+    configurable: true,
+    enumerable: true,
+    get: () => refuse(fullName),
+    set(value) {
+      define(this, member, value);
+    },
+  });
+}
+
+/**
+ * @param {{ default?: object }} supported the exports of a file in node/
+ * @param {object} missing the module's other members
+ * @returns {object} the module's default export, which `require` returns too
+ */
+export function defaultExport({ default: base, ...supported }, missing) {
+  const exported = base ?? missing;
+  for (const source of [supported, missing])
+    for (const member of Object.keys(source)) {
+      const descriptor = Object.getOwnPropertyDescriptor(source, member) ?? {};
+      if (!Object.hasOwn(exported, member))
+        Object.defineProperty(exported, member, descriptor);
+    }
+  // Without these, the output of older TypeScript compilers reads every member for `import *`.
+  return Object.defineProperties(exported, {
+    __esModule: { value: true },
+    default: { value: exported },
+  });
+}
+
+/**
+ * @param {string} name starts with that of its built-in module
+ * @returns {never}
+ */
+export function refuse(name) {
+  const [module = ""] = name.split(".");
+  throw denialError(
+    featureOfImport(module),
+    `a module has no ${name}: ${remedyForImport(module)}`,
+  );
+}
+
+/**
+ * @param {string} name
+ * @param {string[]} methods a subclass can call them without calling the constructor
+ * @returns {Function}
+ */
+function unsupportedFunction(name, methods) {
+  /** @returns {never} */
+  function denied() {
+    refuse(name);
+  }
+  for (const method of methods) define(denied.prototype, method, denied);
+  return denied;
+}
+
+/**
+ * @param {object} owner
+ * @param {string} member
+ * @param {unknown} value
+ * @returns {void}
+ */
+function define(owner, member, value) {
+  Object.defineProperty(owner, member, {
+    configurable: true,
+    enumerable: true,
+    writable: true,
+    value,
+  });
+}
