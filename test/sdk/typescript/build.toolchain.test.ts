@@ -131,23 +131,25 @@ describe("TypeScript build: diagnostics", () => {
   });
 
   it.each([
-    ["lib", "Replace outer with"],
-    ["@kubernetes/client-node", "docs/migration-recipes.md"],
-  ])("prints the import chain and the remedy for %s", async (name, remedy) => {
-    const { run } = await template({
-      "fn/src/function.ts": 'export { compose } from "outer";',
-      "node_modules/outer/index.js": `export { compose } from "${name}";`,
-      [`node_modules/${name}/index.js`]:
-        'export { readFile as compose } from "node:fs";',
-    });
+    ["lib", "./addon.node", "Replace outer with"],
+    ["@kubernetes/client-node", "node:https", "docs/migration-recipes.md"],
+  ])(
+    "prints the import chain and the remedy for %s",
+    async (name, imported, remedy) => {
+      const { run } = await template({
+        "fn/src/function.ts": 'export { compose } from "outer";',
+        "node_modules/outer/index.js": `export { compose } from "${name}";`,
+        [`node_modules/${name}/index.js`]: `export { request as compose } from "${imported}";`,
+      });
 
-    const output = await run("fn/build", 1);
+      const output = await run("fn/build", 1);
 
-    expect(output).toContain(
-      `import chain: module.mjs -> src/function.ts -> outer -> ${name}\n`,
-    );
-    expect(output).toContain(remedy);
-  });
+      expect(output).toContain(
+        `import chain: module.mjs -> src/function.ts -> outer -> ${name}\n`,
+      );
+      expect(output).toContain(remedy);
+    },
+  );
 
   it("fails on a denial that top-level code catches, unless fallbacks lists it", async () => {
     const { run, write } = await template({

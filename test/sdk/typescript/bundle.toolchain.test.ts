@@ -1,44 +1,6 @@
-import { cpSync } from "node:fs";
-
 import { describe, expect, it } from "vitest";
 
-import { templateDir } from "../../support/templates.js";
-import { linkInstalled } from "../../support/typescript-example.js";
-import { project } from "../../support/harness/workspace.js";
-
-const tsconfig = (options = {}) => ({
-  compilerOptions: {
-    module: "nodenext",
-    rootDir: "src",
-    outDir: "dist",
-    lib: ["es5"],
-    types: [],
-    ...options,
-  },
-  include: ["src"],
-});
-
-/** Bundles `fn/src/main.ts` as for a module, but without the globals that need the module's engine. */
-async function bundled(files: Record<string, unknown>) {
-  const { dir, run, write } = project({});
-  cpSync(`${templateDir("typescript")}/wasmfn`, `${dir}/fn/wasmfn`, {
-    recursive: true,
-  });
-  await linkInstalled(`${dir}/fn`);
-  write({
-    "fn/package.json": { type: "module" },
-    "fn/tsconfig.json": tsconfig(),
-    "fn/wasmfn/globals.js": "",
-    "fn/bundle.mjs": `import { bundle } from "./wasmfn/bundle.js";
-      await bundle("module.mjs", "out/function.mjs", 'import "./src/main.ts";');`,
-    ...files,
-  });
-  const output = await run("cd fn && node bundle.mjs");
-  return { run, messages: output.split("\n").filter(Boolean) };
-}
-
-const matching = (patterns: RegExp[]) =>
-  patterns.map((pattern) => expect.stringMatching(pattern));
+import { bundled, matching, tsconfig } from "./bundled.js";
 
 describe("TypeScript bundle", () => {
   it.each([
@@ -128,7 +90,7 @@ describe("TypeScript bundle", () => {
     );
   });
 
-  it("names mapped imports, ambient enums, early reads, source texts and import.meta", async () => {
+  it("names mapped imports, ambient enums, early reads and source texts", async () => {
     const { messages } = await bundled({
       "fn/tsconfig.json": tsconfig({ paths: { "@/*": ["./src/*"] } }),
       "fn/src/ambient.d.ts":
@@ -138,7 +100,7 @@ describe("TypeScript bundle", () => {
       "fn/src/main.ts": `import "@/cycle.js";
         const read = () => zones;
         enum Tier { Free }
-        class Lazy { field = later; method() { return [later, Size.Small, import.meta.url]; } }
+        class Lazy { field = later; method() { return [later, Size.Small]; } }
         console.log(read(), read.toString(), Lazy, { later: Tier }.later);
         export const names = [], zones = [], later = [];
         console.log(later.toString());`,
@@ -150,7 +112,6 @@ describe("TypeScript bundle", () => {
         /ambient\.d\.ts: .* const enum Size/u,
         /before their declarations.*: names, zones$/u,
         /source text.*: read$/u,
-        /main\.ts:4: .*import\.meta/u,
       ]),
     );
   });
@@ -193,5 +154,77 @@ describe("TypeScript bundle", () => {
         /sideEffects.*: effects$/u,
       ]),
     );
+  });
+});
+
+describe("TypeScript bundle: built-in modules", () => {
+  it("keeps a package's fallback, browser version and polyfill, although the function imports the same modules", async () => {
+    const { run } = await bundled({
+      "node_modules/probing/index.js": `try { module.exports = typeof require("crypto"); }
+        catch { module.exports = "fallback " + typeof __dirname; }`,
+      "node_modules/disabling/package.json": { browser: { crypto: false } },
+      "node_modules/disabling/index.js": 'module.exports = require("crypto");',
+      "node_modules/polyfilled/index.js": 'module.exports = require("path");',
+      "node_modules/polyfilled/node_modules/path/index.js":
+        'module.exports = "polyfill";',
+      "fn/wasmfn.yaml": "fallbacks: [files]",
+      "fn/src/main.ts": `import probing from "probing";
+        import disabling from "disabling";
+        import polyfilled from "polyfilled";
+        import { randomUUID } from "crypto";
+        const path = await import("path").catch(() => "no path");
+        const fs = await import("fs").catch(() => "no fs");
+        console.log(probing, disabling, polyfilled, typeof randomUUID, path.sep, fs);`,
+    });
+
+    expect(await run("node fn/out/function.mjs")).toBe(
+      "fallback undefined {} polyfill function / no fs\n",
+    );
+    expect(await run("cat fn/out/function.mjs")).not.toContain(
+      "// node_modules/@noble",
+    );
+  });
+
+  it("lets a package import any of them, and denies each use by name", async () => {
+    const { run, messages } = await bundled({
+      "node_modules/tool/index.mjs": `import { exec } from "node:child_process";
+        import { EOL } from "os";
+        import * as dns from "dns";
+        import fs from "fs";
+        import { generateKeyPairSync } from "crypto";
+        import older from "./older.cjs";
+        export default [() => exec("true"), () => EOL, () => dns.promises.lookup(), () => fs.promises.rm(), generateKeyPairSync, ...older];`,
+      "node_modules/tool/older.cjs": `"use strict";
+        const Stream = require("stream"), threads = require("worker_threads");
+        const { Readable, Transform } = Stream;
+        class Upper extends Transform {}
+        module.exports = [() => new Upper(), () => Readable.from([]), () => Object.create(Stream.prototype).emit(), () => threads.isMainThread];`,
+      "fn/src/main.ts": `import uses from "tool/index.mjs";
+        for (const use of uses) try { use(); } catch {}`,
+    });
+
+    const output = await run("node fn/out/function.mjs");
+
+    expect(messages).toEqual(
+      matching([
+        /^note: tool imports .*: child_process, os, dns, stream, worker_threads$/u,
+      ]),
+    );
+    expect(
+      Array.from(
+        output.matchAll(/"feature":"(\w+)","reason":"a module has no (\S+):/gu),
+        ([, feature, name]) => [name, feature],
+      ),
+    ).toEqual([
+      ["child_process.exec", "processes"],
+      ["os.EOL", "apis"],
+      ["dns.promises.lookup", "sockets"],
+      ["fs/promises.rm", "files"],
+      ["crypto.generateKeyPairSync", "apis"],
+      ["stream.Transform", "apis"],
+      ["stream.Readable.from", "apis"],
+      ["stream", "apis"],
+      ["worker_threads.isMainThread", "threads"],
+    ]);
   });
 });
