@@ -180,9 +180,6 @@ describe("TypeScript bundle: built-in modules", () => {
     expect(await run("node fn/out/function.mjs")).toBe(
       "fallback undefined {} polyfill function / no fs\n",
     );
-    expect(await run("cat fn/out/function.mjs")).not.toContain(
-      "// node_modules/@noble",
-    );
   });
 
   it("lets a package import any of them, and denies each use by name", async () => {

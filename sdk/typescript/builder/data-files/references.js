@@ -176,9 +176,7 @@ class Evaluator {
         id.name,
         init ? this.#evaluate(init) : (scope.get(id.name) ?? []),
       );
-    else if (isMarker(init?.name))
-      for (const { key, value } of id.properties ?? [])
-        scope?.set(value?.name, [lookUp(this.#meta, key?.name) ?? UNKNOWN]);
+    else if (isMarker(init?.name)) this.#destructureMeta(id);
     else this.#useChildren(node);
     return [];
   }
@@ -190,6 +188,7 @@ class Evaluator {
    * @returns {string[]}
    */
   #assign(node) {
+    if (isMarker(node.right.name)) this.#destructureMeta(node.left);
     const { name } = node.left;
     const scope = this.#scopeOf(name);
     if (scope === undefined || node.operator !== "=")
@@ -197,6 +196,17 @@ class Evaluator {
     const values = [...(scope.get(name) ?? []), ...this.#evaluate(node.right)];
     scope.set(name, distinct(values));
     return [UNKNOWN];
+  }
+
+  /**
+   * @param {Node} pattern as in `{ dirname } = import.meta`
+   * @returns {void}
+   */
+  #destructureMeta({ properties = [] }) {
+    for (const { key, value } of properties) {
+      const scope = this.#scopeOf(value?.name) ?? this.#scopes.at(-1);
+      scope?.set(value?.name, [lookUp(this.#meta, key?.name) ?? UNKNOWN]);
+    }
   }
 
   /**
