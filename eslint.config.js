@@ -265,6 +265,13 @@ export default defineConfig(
     rules: { "no-undef": "off" },
   },
   {
+    // Some built-in modules of Node.js have a default export.
+    files: ["sdk/typescript/guest/node/*.js"],
+    rules: {
+      "no-restricted-syntax": ["error", noCrashSignals, noLiteralSpread],
+    },
+  },
+  {
     // Tools want their configuration as a default export.
     files: ["**/*.config.ts", "*.config.js", ".dependency-cruiser.mjs"],
     languageOptions: { globals: { process: "readonly" } },

@@ -20,6 +20,7 @@ import { warnAboutCompilerOptions } from "./checks/tsconfig.js";
 import { embedDataFiles } from "./data-files/embed.js";
 import { LOCATION_MARKERS, sectionsOf } from "./data-files/locations.js";
 import { appendLineTable } from "./line-table.js";
+import { packagePatches } from "./package-patches.js";
 import { isOwnFile, readCode, shortPath } from "./project.js";
 import { instrumentTryBlocks } from "./try-blocks.js";
 import { addUnicodeProperties } from "./unicode-properties.js";
@@ -151,7 +152,11 @@ function optionsFor(source, outfile, provided) {
     sourcesContent: false,
     metafile: true,
     logLevel: "silent",
-    plugins: [builtInModules(provided), { name: "wasmfn", setup }],
+    plugins: [
+      builtInModules(provided),
+      packagePatches,
+      { name: "wasmfn", setup },
+    ],
   };
 }
 

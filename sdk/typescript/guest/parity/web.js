@@ -25,6 +25,9 @@ Object.assign(ReadableStream.prototype, {
   [Symbol.asyncIterator]: values,
 });
 
+// The engine requires the optional argument.
+wrap(AbortSignal, "abort", (call, [reason]) => call([reason]));
+
 // The engine fails before the runtime sees the request.
 wrap(globalThis, "fetch", (call, args) => {
   if (/^data:/i.test(Object(args[0]).url ?? args[0]))

@@ -1,0 +1,23 @@
+/** `node:assert/strict`. */
+export {
+  AssertionError,
+  deepStrictEqual,
+  deepStrictEqual as deepEqual,
+  doesNotMatch,
+  doesNotReject,
+  doesNotThrow,
+  fail,
+  ifError,
+  match,
+  notDeepStrictEqual,
+  notDeepStrictEqual as notDeepEqual,
+  notStrictEqual,
+  notStrictEqual as notEqual,
+  ok,
+  rejects,
+  strict,
+  strict as default,
+  strictEqual,
+  strictEqual as equal,
+  throws,
+} from "./assert.js";
