@@ -1,6 +1,8 @@
 /** Generates expressions for test/guests/typescript/built-ins. They avoid the inputs on which Node.js versions differ. */
 import fc from "fast-check";
 
+import { utf16 } from "../../support/harness/workspace.js";
+
 type Source = fc.Arbitrary<string>;
 
 /** A template of source code, whose placeholders are generated. */
@@ -168,7 +170,40 @@ const expectation = oneOf(
   "undefined TypeError /a/ 'a' 'c' 1 {} {message:'a'} {message:/b/} Error('b') ()=>true ()=>1",
 );
 
+export const DATA_FILES = {
+  text: "\ufeffa: é😀\r\n`${b}`\u2028\0\n// wasmfnImportMeta try {\n",
+  "UTF 16": utf16("é\n"),
+  empty: "",
+  "sub/ü#%": Buffer.from([0xff, 0, 0xe2, 0x82, 0x41]),
+};
+const dataPath = fc
+  .tuple(
+    fc.constantFrom("", "./", "sub/../"),
+    fc.constantFrom(...Object.keys(DATA_FILES), ".", "sub", "link", "missing"),
+    fc.constantFrom("", "", "", "/", "/below"),
+    fc.constantFrom("String", "Buffer.from", "url.pathToFileURL"),
+  )
+  .map(
+    ([start, name, end, type]) => `${type}(data + "/${start}${name}${end}")`,
+  );
+const fileOperation = fc.constantFrom(
+  ...[null, "utf8", "base64", "latin1", "utf16le", "none"].map(
+    (name) => `fs.readFileSync(file, ${JSON.stringify(name)})`,
+  ),
+  "fs.promises.readFile(file, { encoding: 'utf-8' })",
+  "util.promisify(fs.readFile)(file)",
+  "fs.existsSync(file)",
+  "fs.promises.access(file, fs.constants.R_OK)",
+  "fs.promises.readdir(file)",
+  "fs.readdirSync(file, { withFileTypes: true }).map((each) => [each.name, each.isFile(), each.isDirectory(), each.isSymbolicLink()])",
+  "fs.statSync(file).isDirectory() || fs.statSync(file).size",
+  "caught(() => fs.readFileSync(file))?.message.replace(data, '')",
+);
+
 export const GENERATED: Record<string, Source> = {
+  fs: fc
+    .tuple(dataPath, fileOperation)
+    .map(([file, operation]) => `((file) => ${operation})(${file})`),
   "crypto hashing": fc.oneof(
     code`crypto.createHash(${algorithm}).update(${update}).copy().update(${update}).digest(${encoding})`,
     code`crypto.createHmac(${algorithm}, ${data}).update(${update}).digest(${encoding})`,

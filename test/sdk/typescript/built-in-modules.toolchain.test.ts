@@ -1,6 +1,6 @@
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
-import { cp, readFile, writeFile } from "node:fs/promises";
+import { cp, readFile, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { types } from "node:util";
 import strictAssert from "node:assert/strict";
@@ -16,11 +16,11 @@ import {
 import { root } from "../../support/committed-files.js";
 import { HOUR_MS, MiB, type TestEngine } from "../../support/engine.js";
 import { PROGRAM, runCommand } from "../../support/harness/command.js";
-import { tempDir } from "../../support/harness/workspace.js";
+import { dirOf, tempDir } from "../../support/harness/workspace.js";
 import { linkInstalled } from "../../support/typescript-example.js";
 import { startSharedEngine } from "../engine.js";
 import { DENIED, EXAMPLES } from "./built-in-examples.js";
-import { GENERATED } from "./built-in-generators.js";
+import { DATA_FILES, GENERATED } from "./built-in-generators.js";
 
 const NATIVE_SCRIPT = `
   import { json } from "node:stream/consumers";
@@ -36,6 +36,8 @@ beforeAll(async () => {
   await cp(join(root, "test/guests/typescript/built-ins"), project, {
     recursive: true,
   });
+  await cp(dirOf(DATA_FILES), `${project}/data`, { recursive: true });
+  await symlink("text", `${project}/data/link`);
   await run(PROGRAM, "module", "init", ".", "--lang", "typescript");
   await linkInstalled(project);
   await run("./build");

@@ -1,4 +1,5 @@
 /** `node:fs`, for the module's data files. */
+import { validateType } from "./internal/errors.js";
 import * as sync from "./internal/fs-sync.js";
 
 // @ts-expect-error -- the build generates this module, with the unsupported members
@@ -26,6 +27,7 @@ export const stat = /* @__PURE__ */ withCallback(sync.statSync);
 function withCallback(operation) {
   return (...args) => {
     const callback = args.pop();
+    validateType(callback, "callback", "function");
     try {
       const result = operation(...args);
       queueMicrotask(() => callback(null, result));

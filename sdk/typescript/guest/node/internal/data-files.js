@@ -8,6 +8,7 @@ import { deny } from "../../denials.js";
 import { callersOf, isOwn } from "../../origin.js";
 import { dirname, normalize } from "../path.js";
 import { fileURLToPath } from "../url.js";
+import { invalidType } from "./errors.js";
 
 /** @typedef {{ encoding: "utf8" | "base64", text: string, size: number }} FileContent */
 /** @typedef {(FileContent | { names: string[] }) & { isLink: boolean }} Content */
@@ -36,10 +37,7 @@ export function toPath(file) {
   if (file instanceof Uint8Array) return Buffer.from(file).toString();
   if (typeof file === "number")
     deny("files", "a module has no file descriptors: pass a path");
-  throw Object.assign(
-    new TypeError(`path: expected a string, Buffer or URL, got ${typeof file}`),
-    { code: "ERR_INVALID_ARG_TYPE" },
-  );
+  throw invalidType("path", "a string, Buffer or URL");
 }
 
 /**

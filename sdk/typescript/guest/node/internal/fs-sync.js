@@ -4,6 +4,7 @@ import { Buffer } from "buffer/index.js";
 import { defineUnsupported, refuse } from "../../unsupported.js";
 import { join } from "../path.js";
 import { contentOf, systemError, toPath } from "./data-files.js";
+import { invalidValue } from "./errors.js";
 
 /** @typedef {Record<string, any>} Options */
 
@@ -125,7 +126,12 @@ export function existsSync(file) {
  * @returns {Options}
  */
 function toOptions(options) {
-  return typeof options === "string" ? { encoding: options } : (options ?? {});
+  const result =
+    typeof options === "string" ? { encoding: options } : (options ?? {});
+  const { encoding } = result;
+  if (encoding && encoding !== "buffer" && !Buffer.isEncoding(encoding))
+    throw invalidValue("encoding", "a known encoding");
+  return result;
 }
 
 /**

@@ -3,6 +3,7 @@ import assert from "node:assert";
 import strictAssert from "node:assert/strict";
 import crypto from "node:crypto";
 import events from "node:events";
+import fs from "node:fs";
 import path from "node:path";
 import timers from "node:timers/promises";
 import url from "node:url";
@@ -13,7 +14,9 @@ import types from "node:util/types";
 const SCOPE = {
   assert,
   crypto,
+  data: path.join(import.meta.dirname, "../data"),
   events,
+  fs,
   path,
   strictAssert,
   timers,
