@@ -1,0 +1,332 @@
+/**
+ * The browser version of the AWS SDK v3 ignores environment variables. This plugin adds the code that reads them,
+ * from the Node.js version of the same packages, so each client and release applies the same variables as on Node.js.
+ */
+import path from "node:path";
+
+import * as esbuild from "esbuild";
+
+import { packageOf, readText, shortPath } from "../project.js";
+
+/** @typedef {(file: string) => string | Promise<string>} Patch returns the file's new code */
+
+const GUEST_FILE = path.join(import.meta.dirname, "settings.js");
+/** Every patched file ends with this import, so that its lines keep their numbers. */
+const GUEST_IMPORT = `import * as wasmfnAws from ${JSON.stringify(GUEST_FILE)};`;
+/** Matches `region: config?.region ?? loadNodeConfig(NODE_REGION_CONFIG_OPTIONS`, also when compiled to ES5. */
+const SETTING =
+  /\bconfig\??\.(\w+)[^,]*?\bloadNodeConfig\([^)]*?\b(NODE_\w+|node[A-Z]\w+)/g;
+/** The credential providers that need no file, process or metadata service. */
+const PORTABLE_PROVIDER =
+  /^from(?:CognitoIdentity(?:Pool)?|Env|Http|NodeProviderChain|TemporaryCredentials|WebToken)$/;
+/** Clients read AWS_ENDPOINT_URL from this minor version on. */
+const ENDPOINT_URL_RELEASE = 451;
+
+const PATCHED_PACKAGE = /^@aws-sdk\/(client-|credential-provider)/;
+const CLIENT_CONFIG = namedFile("runtimeConfig.browser");
+const ENDPOINT = namedFile("getEndpointFromConfig.browser");
+const RETRY_RULES = sdkFile(
+  "(.*/)?service-error-classification(/dist-es/index)?",
+);
+
+/** @type {[RegExp, Patch][]} */
+const PATCHES = [
+  [CLIENT_CONFIG, patchClientConfig],
+  [ENDPOINT, useNodeVersion],
+  [namedFile("getEndpointUrlConfig"), removeProfileImport],
+  [namedFile("stsRegionDefaultResolver.browser"), replaceStsRegion],
+  [namedFile("getInstanceMetadataRegion"), replaceMetadataRegion],
+  [namedFile("clock-skew-defaults.browser"), useNodeVersion],
+  [RETRY_RULES, patchRetryRules],
+  [sdkFile("credential-provider-node/dist-es/index"), replaceDefaultChain],
+  [
+    sdkFile("credential-providers/dist-es/index.(browser|web)"),
+    exportAllProviders,
+  ],
+  [sdkFile("credential-provider-web-identity/dist-es/index"), denyTokenFile],
+  [namedFile("fromTemporaryCredentials.browser"), patchAssumeRole],
+  [namedFile("fromHttp.browser"), patchHttpProvider],
+  [
+    sdkFile(
+      "credential-provider(s|-ini|-login|-process|-sso)/dist-es/from\\w+",
+    ),
+    denyUnlessPortable,
+  ],
+];
+
+/** @type {esbuild.Plugin} */
+export const awsSdk = {
+  name: "aws-sdk",
+  setup(build) {
+    // The checks also bundle the project as Node.js loads it.
+    if (build.initialOptions.platform === "node") return;
+    // Only the ES modules have a browser version.
+    build.onResolve({ filter: PATCHED_PACKAGE }, async (request) => {
+      if (request.kind !== "require-call") return undefined;
+      const result = await build.resolve(request.path, {
+        kind: "import-statement",
+        resolveDir: request.resolveDir,
+      });
+      return path.isAbsolute(result.path) ? result : undefined;
+    });
+    for (const [filter, patch] of PATCHES)
+      build.onLoad({ filter, namespace: "file" }, async ({ path: file }) => {
+        try {
+          return { contents: `${await patch(file)}\n${GUEST_IMPORT}` };
+        } catch (error) {
+          return { errors: [unknownLayout(file, Object(error).message)] };
+        }
+      });
+    build.onEnd(async ({ metafile }) => ({
+      errors: await findUnpatchedClients(Object.keys(metafile?.inputs ?? {})),
+    }));
+  },
+};
+
+/**
+ * @param {string} pattern for a path below the scope, without the extension
+ * @returns {RegExp}
+ */
+function sdkFile(pattern) {
+  const source = `/@(aws-sdk|smithy)/${pattern}\\.js$`;
+  return new RegExp(source.replaceAll("/", "[\\\\/]"));
+}
+
+/**
+ * @param {string} name of a file that has moved between the SDK's packages
+ * @returns {RegExp}
+ */
+function namedFile(name) {
+  return sdkFile(`.*/dist-es/(.*/)?${name}`);
+}
+
+/** @type {Patch} */
+async function patchClientConfig(file) {
+  const node = await readNodeVersion(file);
+  const settings = await findSettings(node, path.dirname(file));
+  const imports = settings.map(
+    ({ option, selector, from }) =>
+      `import { ${selector} as ${option}Selector } from ${JSON.stringify(from)};`,
+  );
+  const signingName = /fromEnvSigningName\(\{ signingName: (".+?")/.exec(node);
+  const hasChain = node.includes("credentialDefaultProvider:");
+  return `${await renameExport(file, "getRuntimeConfig")}
+    ${imports.join("")}
+    ${hasChain ? 'import { defaultProvider } from "@aws-sdk/credential-provider-node";' : "let defaultProvider;"}
+    export const getRuntimeConfig = /* @__PURE__ */ wasmfnAws.withVariables(browserVersion, {
+      selectors: { ${settings.map(({ option }) => `${option}: ${option}Selector`).join()} },
+      defaultProvider,
+      hasToken: ${node.includes('"@aws-sdk/token-providers"')},
+      signingName: ${signingName?.[1]},
+    });`;
+}
+
+/**
+ * A selector reads one setting from the variables. The browser's entry points have placeholders instead, so this
+ * bundles the selectors for Node.js to find the files that define them.
+ *
+ * @param {string} code a client's configuration for Node.js
+ * @param {string} resolveDir its folder
+ * @returns {Promise<{ option: string, selector: string, from: string }[]>}
+ */
+async function findSettings(code, resolveDir) {
+  const settings = [...code.matchAll(SETTING)];
+  if (settings.length !== code.match(/\bloadNodeConfig\(/g)?.length)
+    throw new Error("its settings for Node.js were not recognized");
+  const exports = settings.map(([, option, selector]) => {
+    const from = new RegExp(`\\b${selector}\\b[^}]*} from (".+?")`).exec(code);
+    return `export { ${selector} as ${option} } from ${from?.[1]};`;
+  });
+  const { outputFiles } = await esbuild.build({
+    stdin: { contents: exports.join("\n"), resolveDir },
+    bundle: true,
+    format: "esm",
+    platform: "node",
+    mainFields: ["module", "main"],
+    write: false,
+    logLevel: "silent",
+  });
+  // esbuild starts each file with a comment that names it.
+  const parts = outputFiles.flatMap(({ text }) => text.split(/^\/\/ /m));
+  return settings.map(([, option = "", selector = ""]) => {
+    const part = parts.find((each) => each.includes(` ${selector} = {`));
+    if (part === undefined) throw new Error(`${selector} was not found`);
+    const from = path.resolve(part.slice(0, part.indexOf("\n")));
+    return { option, selector, from };
+  });
+}
+
+/** @type {Patch} */
+async function useNodeVersion(file) {
+  const code = await readNodeVersion(file);
+  const loader = "const loadConfig = wasmfnAws.loadConfig;";
+  return replace(code, /^import \{ loadConfig \} .*/m, loader);
+}
+
+/**
+ * The file needs this import only for profiles, and it would add the package that reads their files.
+ *
+ * @type {Patch}
+ */
+async function removeProfileImport(file) {
+  const code = await readSource(file);
+  return code.replace(/^import \{ CONFIG_PREFIX_SEPARATOR \} .*/m, "");
+}
+
+/** @type {Patch} */
+function replaceStsRegion() {
+  return 'export const stsRegionDefaultResolver = () => async () => process.env.AWS_REGION ?? "us-east-1";';
+}
+
+/** @type {Patch} */
+function replaceMetadataRegion() {
+  return "export const getInstanceMetadataRegion = wasmfnAws.getInstanceMetadataRegion;";
+}
+
+/**
+ * The SDK retries a failed connection by its error code, which a module's `fetch` does not know.
+ *
+ * @type {Patch}
+ */
+async function patchRetryRules(file) {
+  return `${await renameExport(file, "isTransientError")}
+    export const isTransientError = (error, depth) =>
+      (error instanceof TypeError && error.message === "fetch failed") || browserVersion(error, depth);`;
+}
+
+/** @type {Patch} */
+function replaceDefaultChain() {
+  return `import { fromEnv } from "@aws-sdk/credential-provider-env";
+    export const defaultProvider = wasmfnAws.credentialChain(fromEnv);`;
+}
+
+/** @type {Patch} */
+async function exportAllProviders(file) {
+  const browser = await readSource(file);
+  const node = await readNodeVersion(file);
+  return node.replaceAll(/\.\/\w+(?=")/g, (name) =>
+    browser.includes(`${name}.browser`) ? `${name}.browser` : name,
+  );
+}
+
+/** @type {Patch} */
+function patchAssumeRole() {
+  return `import { fromNodeProviderChain } from "./fromNodeProviderChain";
+    import { fromTemporaryCredentials as assumeRole } from "./fromTemporaryCredentials.base";
+    export const fromTemporaryCredentials = (options) =>
+      assumeRole(options, fromNodeProviderChain, async () => process.env.AWS_REGION);`;
+}
+
+/** @type {Patch} */
+async function patchHttpProvider(file) {
+  return `${await renameExport(file, "fromHttp")}
+    export const fromHttp = (options) =>
+      options?.credentialsFullUri ? browserVersion(options) : wasmfnAws.deniedProvider("container credentials");`;
+}
+
+/** @type {Patch} */
+function denyUnlessPortable(file) {
+  const name = path.basename(file, ".js");
+  if (PORTABLE_PROVIDER.test(name)) return readSource(file);
+  return deniedExport(name);
+}
+
+/** @type {Patch} */
+async function denyTokenFile(file) {
+  const line = /^export .*\/fromTokenFile\b.*/m;
+  return replace(await readSource(file), line, deniedExport("fromTokenFile"));
+}
+
+/**
+ * @param {string} name of a credential provider
+ * @returns {string}
+ */
+function deniedExport(name) {
+  return `export const ${name} = () => wasmfnAws.deniedProvider("${name}()");`;
+}
+
+/**
+ * @param {string} file
+ * @param {string} name
+ * @returns {Promise<string>} the file's code, in which that export is the local `browserVersion`
+ */
+async function renameExport(file, name) {
+  const code = await readSource(file);
+  const declaration = new RegExp(
+    `^export (const|var|function) ${name}\\b`,
+    "m",
+  );
+  return replace(code, declaration, "$1 browserVersion");
+}
+
+/**
+ * @param {string} code
+ * @param {RegExp} pattern
+ * @param {string} replacement
+ * @returns {string}
+ */
+function replace(code, pattern, replacement) {
+  if (!pattern.test(code)) throw new Error(`no line matches ${pattern}`);
+  return code.replace(pattern, replacement);
+}
+
+/**
+ * @param {string[]} files those of the bundle
+ * @returns {Promise<esbuild.PartialMessage[]>}
+ */
+async function findUnpatchedClients(files) {
+  const errors = [];
+  for (const file of files) {
+    // A project may import only a client's enums or types from their own files.
+    const entry = /^(.*\/@aws-sdk\/client-[^/]+\/)(?:[^/]+\/)?index\.\w+$/;
+    const folder = entry.exec(file)?.[1];
+    if (folder === undefined) continue;
+    const { version } = JSON.parse(await readSource(`${folder}package.json`));
+    const readsUrl = Number(version.split(".")[1]) >= ENDPOINT_URL_RELEASE;
+    const shared = readsUrl ? [RETRY_RULES, ENDPOINT] : [RETRY_RULES];
+    const own = files.filter((each) => each.startsWith(folder));
+    const isPatched =
+      own.some((each) => CLIENT_CONFIG.test(each)) &&
+      shared.every((pattern) => files.some((each) => pattern.test(each)));
+    if (!isPatched)
+      errors.push(unknownLayout(file, "a file to patch was not found"));
+  }
+  return errors;
+}
+
+/**
+ * @param {string} file
+ * @param {string} problem
+ * @returns {esbuild.PartialMessage}
+ */
+function unknownLayout(file, problem) {
+  return {
+    text: `cannot make this version of ${packageOf(file)} read the AWS_* variables (${shortPath(file)}: ${problem}): upgrade function-wasm, or use another version of the AWS SDK`,
+  };
+}
+
+/**
+ * @param {string} file a browser version
+ * @returns {Promise<string>}
+ */
+function readNodeVersion(file) {
+  return readSource(file.replace(/\.\w+\.js$/, ".js"));
+}
+
+/**
+ * @param {string} file it may be in one of Yarn's archives, which only esbuild can read
+ * @returns {Promise<string>}
+ */
+async function readSource(file) {
+  const text = readText(file);
+  if (text !== "") return text;
+  const { outputFiles } = await esbuild.build({
+    entryPoints: [path.resolve(file)],
+    loader: { [path.extname(file)]: "copy" },
+    platform: "node",
+    outdir: "out",
+    write: false,
+    logLevel: "silent",
+  });
+  return outputFiles[0]?.text ?? "";
+}
