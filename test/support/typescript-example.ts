@@ -13,7 +13,7 @@ import {
   utimes,
   writeFile,
 } from "node:fs/promises";
-import { join } from "node:path";
+import { join, resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 
@@ -36,6 +36,16 @@ export async function linkInstalled(
     const isMinimal = folder === "wasmfn" && !existsSync(join(project, folder));
     await (isMinimal ? linkBuildTools() : link(folder, join(project, folder)));
   }
+}
+
+/** Copies a fixture that has its own lock file, and links its dependencies and the build's tools. */
+export async function copyFixture(
+  name: string,
+  project: string,
+): Promise<void> {
+  const fixture = join(root, "test/guests/typescript", name);
+  await cp(fixture, project, { recursive: true });
+  await Promise.all([link(fixture, project), linkBuildTools()]);
 }
 
 /** Links the build's tools into the shared cache, so that `module build` does not install them. */
@@ -108,7 +118,7 @@ async function link(folder: string, to: string): Promise<void> {
 
 const installations = new Map<string, Promise<string>>();
 
-/** The node_modules for a folder of the template. They are installed once for each version of its lock file. */
+/** The node_modules for a folder of the template, or an absolute one. They are installed once per lock file. */
 function installed(folder: string): Promise<string> {
   const installation = installations.get(folder) ?? install(folder);
   installations.set(folder, installation);
@@ -116,13 +126,13 @@ function installed(folder: string): Promise<string> {
 }
 
 async function install(folder: string): Promise<string> {
-  const lock = await readFile(join(example, folder, "package-lock.json"));
+  const lock = await readFile(resolve(example, folder, "package-lock.json"));
   const target = join(cache, createHash("sha256").update(lock).digest("hex"));
   if (!existsSync(target)) {
     await mkdir(cache, { recursive: true });
     const staging = await mkdtemp(join(cache, "staging-"));
     for (const file of ["package.json", "package-lock.json"])
-      await copyFile(join(example, folder, file), join(staging, file));
+      await copyFile(resolve(example, folder, file), join(staging, file));
     const args = ["ci", "--no-fund", "--no-audit", "--prefer-offline"];
     await promisify(execFile)("npm", args, { cwd: staging });
     // Another test file may have finished first.
