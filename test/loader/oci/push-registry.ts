@@ -125,9 +125,10 @@ export class PushRegistry {
     const rest = path.slice(prefix.length);
     const [, endpoint = "", id = ""] = /^(.*?)\/([^/]*)$/u.exec(rest) ?? [];
     switch (`${request.method} ${endpoint}`) {
+      case "GET blobs":
       case "HEAD blobs":
         return this.#store.blobs.has(id)
-          ? { status: 200 }
+          ? { status: 200, body: this.#store.blobs.get(id) }
           : errorResponse(404, "BLOB_UNKNOWN");
       case "POST blobs/uploads":
         return this.#open();
