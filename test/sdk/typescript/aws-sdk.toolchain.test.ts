@@ -7,13 +7,41 @@ import { templateDir } from "../../support/templates.js";
 import { linkInstalled } from "../../support/typescript-example.js";
 
 const CLIENT = "node_modules/@aws-sdk/client-new";
+const PARSER = "node_modules/@aws-sdk/xml-builder/dist-es/xml-parser";
+
+/** Creates a project whose `bundle.mjs` bundles the source. */
+async function projectWith(source: string, files: object) {
+  const { dir, run } = project({
+    ...files,
+    "bundle.mjs": `import { bundle } from "./wasmfn/bundle.js";
+      await bundle("module.mjs", "out/function.mjs", ${JSON.stringify(source)});`,
+  });
+  cpSync(`${templateDir("typescript")}/wasmfn`, `${dir}/wasmfn`, {
+    recursive: true,
+  });
+  await linkInstalled(dir, ["wasmfn"]);
+  return run;
+}
+
+describe("an AWS SDK release that parses XML with the DOM", () => {
+  it("gets its parser for Node.js", async () => {
+    const run = await projectWith(`import "./${PARSER}.browser.js";`, {
+      [`${PARSER}.browser.js`]: "new DOMParser();",
+      [`${PARSER}.js`]: "new PortableParser();",
+    });
+
+    const code = await run("node bundle.mjs && cat out/function.mjs");
+
+    expect(code).toContain("new PortableParser");
+  });
+});
 
 describe("an AWS client with an unknown layout", () => {
   it.each([
     ["settings", "a file to patch was not found"],
     ["runtimeConfig", "its settings for Node.js were not recognized"],
   ])("fails the build if it has %s.js, because %s", async (name, problem) => {
-    const { dir, run } = project({
+    const run = await projectWith('require("@aws-sdk/client-new");', {
       [`${CLIENT}/package.json`]: {
         version: "3.9000.0",
         main: "dist-cjs/index.js",
@@ -23,13 +51,7 @@ describe("an AWS client with an unknown layout", () => {
       [`${CLIENT}/dist-es/index.js`]: `export * from "./${name}.browser.js";`,
       [`${CLIENT}/dist-es/${name}.browser.js`]: "export const region = 1;",
       [`${CLIENT}/dist-es/${name}.js`]: "export const region = 2;",
-      "bundle.mjs": `import { bundle } from "./wasmfn/bundle.js";
-        await bundle("module.mjs", "out/function.mjs", 'require("@aws-sdk/client-new");');`,
     });
-    cpSync(`${templateDir("typescript")}/wasmfn`, `${dir}/wasmfn`, {
-      recursive: true,
-    });
-    await linkInstalled(dir, ["wasmfn"]);
 
     const output = await run("node bundle.mjs", 1);
 

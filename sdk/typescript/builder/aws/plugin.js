@@ -8,7 +8,7 @@ import * as esbuild from "esbuild";
 
 import { packageOf, readText, shortPath } from "../project.js";
 
-/** @typedef {(file: string) => string | Promise<string>} Patch returns the file's new code */
+/** @typedef {(file: string) => Promise<string>} Patch returns the file's new code */
 
 const GUEST_FILE = path.join(import.meta.dirname, "settings.js");
 /** Every patched file ends with this import, so that its lines keep their numbers. */
@@ -29,7 +29,7 @@ const RETRY_RULES = sdkFile(
   "(.*/)?service-error-classification(/dist-es/index)?",
 );
 
-/** @type {[RegExp, Patch][]} */
+/** @type {[RegExp, Patch | (() => string)][]} */
 const PATCHES = [
   [CLIENT_CONFIG, patchClientConfig],
   [ENDPOINT, useNodeVersion],
@@ -38,6 +38,7 @@ const PATCHES = [
   [namedFile("getInstanceMetadataRegion"), replaceMetadataRegion],
   [namedFile("clock-skew-defaults.browser"), useNodeVersion],
   [RETRY_RULES, patchRetryRules],
+  [namedFile("xml-parser.browser"), avoidDomParser],
   [sdkFile("credential-provider-node/dist-es/index"), replaceDefaultChain],
   [
     sdkFile("credential-providers/dist-es/index.(browser|web)"),
@@ -173,14 +174,24 @@ async function removeProfileImport(file) {
   return code.replace(/^import \{ CONFIG_PREFIX_SEPARATOR \} .*/m, "");
 }
 
-/** @type {Patch} */
+/** @returns {string} */
 function replaceStsRegion() {
   return 'export const stsRegionDefaultResolver = () => async () => process.env.AWS_REGION ?? "us-east-1";';
 }
 
-/** @type {Patch} */
+/** @returns {string} */
 function replaceMetadataRegion() {
   return "export const getInstanceMetadataRegion = wasmfnAws.getInstanceMetadataRegion;";
+}
+
+/**
+ * Some releases parse the responses of STS, S3 and other services with the browser's DOM.
+ *
+ * @type {Patch}
+ */
+async function avoidDomParser(file) {
+  const code = await readSource(file);
+  return code.includes("DOMParser") ? readNodeVersion(file) : code;
 }
 
 /**
@@ -194,7 +205,7 @@ async function patchRetryRules(file) {
       (error instanceof TypeError && error.message === "fetch failed") || browserVersion(error, depth);`;
 }
 
-/** @type {Patch} */
+/** @returns {string} */
 function replaceDefaultChain() {
   return `import { fromEnv } from "@aws-sdk/credential-provider-env";
     export const defaultProvider = wasmfnAws.credentialChain(fromEnv);`;
@@ -209,7 +220,7 @@ async function exportAllProviders(file) {
   );
 }
 
-/** @type {Patch} */
+/** @returns {string} */
 function patchAssumeRole() {
   return `import { fromNodeProviderChain } from "./fromNodeProviderChain";
     import { fromTemporaryCredentials as assumeRole } from "./fromTemporaryCredentials.base";
@@ -225,7 +236,7 @@ async function patchHttpProvider(file) {
 }
 
 /** @type {Patch} */
-function denyUnlessPortable(file) {
+async function denyUnlessPortable(file) {
   const name = path.basename(file, ".js");
   if (PORTABLE_PROVIDER.test(name)) return readSource(file);
   return deniedExport(name);
