@@ -3,6 +3,7 @@ import { readFile, writeFile } from "node:fs/promises";
 import { createRequire, isBuiltin } from "node:module";
 import path from "node:path";
 
+import { awsSdk } from "./aws/plugin.js";
 import {
   buildWithBuiltIns,
   noteUnsupportedImports,
@@ -155,6 +156,7 @@ function optionsFor(source, outfile, provided) {
     plugins: [
       builtInModules(provided),
       packagePatches,
+      awsSdk,
       { name: "wasmfn", setup },
     ],
   };
