@@ -46,7 +46,7 @@ export const TYPESCRIPT_CASES: readonly BackgroundCase[] = [
   ["exit", "crashes", "the function called process.exit(0)"],
   ["caughtExit", "crashes", "the function called process.exit(0)"],
   ["reportError", "fails", "is not a function"],
-  ["neverSettles", "hangs", "event loop error"],
+  ["neverSettles", "hangs", "a promise that never settles"],
   ["handled", ["main"], ["main"]],
   ["handledBuiltIns", ["rrrrrrrrr"], ["rrrrrrrrr"]],
   ["workingCallbacks", ["error true", "argument"], ["error true", "argument"]],

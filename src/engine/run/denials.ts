@@ -1,11 +1,12 @@
 /** Collects a run's denials: those that its adapter reported, and those that the host saw. */
 import { type Denial, type Feature, isFeature } from "../../common/denials.js";
 import type { ReportedDenial, RunReport } from "../native.js";
+import { memoryReason } from "./javascript-failures.js";
 
 /** @param outOfMemory the reason of a memory denial, which names the run's limit */
 export function denialsOf(report: RunReport, outOfMemory: string): Denial[] {
   const denials = report.reportedDenials.map((reported) =>
-    fromAdapter(reported, outOfMemory),
+    fromAdapter(reported, memoryReason(report, outOfMemory)),
   );
   const add = (feature: Feature, reason: string, summary = reason): void => {
     if (denials.some((denial) => denial.feature === feature)) return;

@@ -19,6 +19,7 @@ import { denialsOf } from "./denials.js";
 import { egressDetail, egressNote } from "./egress-failures.js";
 import { EngineError, type EngineErrorCode } from "../error.js";
 import { crashText, logGuestLines } from "./guest-log.js";
+import { javaScriptFailure } from "./javascript-failures.js";
 import {
   nativeError,
   type GuestLine,
@@ -293,7 +294,11 @@ function runError(
   description: string,
   request: BoundedRunRequest,
 ): EngineError {
-  const text = guestText(failure, report?.lines ?? []);
+  const known = report && javaScriptFailure(report, outOfMemory(request));
+  const text =
+    known?.hasGuestText === false
+      ? ""
+      : guestText(failure, report?.lines ?? []);
   const egressFailures = report?.egressFailures ?? [];
   // Failed HTTP requests are omitted after a limit or deadline, because which requests had failed
   // by then depends on timing.
@@ -303,7 +308,7 @@ function runError(
   // truncated or in parts.
   const isWithheld = text !== "" && hasSecrets;
   const isRunError = failure.kind === "guest";
-  let reason = explain(failure, request);
+  let reason = known?.reason ?? explain(failure, request);
   if (text !== "" && !isWithheld)
     reason += isRunError ? `: ${text}` : `; stderr: ${text}`;
   const note = egressNote(causes, reason, hasSecrets);
@@ -317,7 +322,7 @@ function runError(
     ...(failure.backtrace === "" ? [] : [`guest frames: ${failure.backtrace}`]),
   ];
   return new EngineError(
-    CODES[failure.kind],
+    known?.code ?? CODES[failure.kind],
     `module ${description} failed: ${reason}`,
     details.length === 0 ? {} : { detail: details.join("; ") },
   );

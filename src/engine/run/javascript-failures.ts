@@ -1,0 +1,67 @@
+/**
+ * Recognizes the failures of componentize-js's engine that a TypeScript adapter cannot report,
+ * because no JavaScript runs after them. A module's output only selects one of these messages.
+ */
+import type { EngineErrorCode } from "../error.js";
+import type { RunReport } from "../native.js";
+
+interface JavaScriptFailure {
+  readonly code: EngineErrorCode;
+  readonly reason: string;
+  /** Whether the module's own error text adds anything to the reason. */
+  readonly hasGuestText: boolean;
+}
+
+const HEAP_IS_FULL =
+  "it ran out of memory in its JavaScript heap, which holds 32Mi of objects whatever limits.memory is";
+const NEVER_SETTLES =
+  "it awaited a promise that never settles: no timer or HTTP request was pending";
+
+/** The reason of the denial in the adapter's caught.js. */
+const ADAPTER_OUT_OF_MEMORY = "the function ran out of memory";
+const ENGINE_ABORT =
+  /^(?:Error|Exception) while \(call\) |^Redirecting call to abort\(\) to mozalloc_abort/;
+const EMPTY_EVENT_LOOP = "Error while (call) event loop error";
+const REJECTIONS_HEADING = "Additionally, some promises were rejected";
+const OUT_OF_MEMORY =
+  /^(?:uncaught exception|Promise rejected but never handled): "?out of memory"?$/;
+
+/** @param outOfMemory names the run's memory limit */
+export function javaScriptFailure(
+  report: RunReport,
+  outOfMemory: string,
+): JavaScriptFailure | undefined {
+  if (report.failure?.kind === "guest" && adapterRanOutOfMemory(report)) {
+    const reason = memoryReason(report, outOfMemory);
+    const hasGuestText = report.failure.detail !== "out of memory";
+    return { code: "run-memory", reason, hasGuestText };
+  }
+  if (report.failure?.kind !== "trap") return undefined;
+
+  const stderr = report.lines
+    .filter(({ source }) => source === "stderr")
+    .map(({ message }) => message);
+  const start = stderr.findLastIndex((line) => ENGINE_ABORT.test(line));
+  if (start === -1) return undefined;
+  const [abort = "", ...details] = stderr.slice(start);
+  const isHeapFull =
+    stderr.some((line) => OUT_OF_MEMORY.test(line)) ||
+    // The engine could not allocate the iterator that lists the rejections.
+    details.at(-1)?.startsWith(REJECTIONS_HEADING) === true;
+  if (isHeapFull)
+    return { code: "run-memory", reason: HEAP_IS_FULL, hasGuestText: false };
+  if (!abort.startsWith(EMPTY_EVENT_LOOP)) return undefined;
+  const hasGuestText = details.length > 0;
+  return { code: "run-trap", reason: NEVER_SETTLES, hasGuestText };
+}
+
+/** Names the limit behind an adapter's memory denial. The engine throws the same error for both. */
+export function memoryReason(report: RunReport, outOfMemory: string): string {
+  const isHeapFull =
+    report.memoryDenials === 0 && adapterRanOutOfMemory(report);
+  return isHeapFull ? HEAP_IS_FULL : outOfMemory;
+}
+
+function adapterRanOutOfMemory({ reportedDenials }: RunReport): boolean {
+  return reportedDenials.some(({ reason }) => reason === ADAPTER_OUT_OF_MEMORY);
+}
