@@ -35,6 +35,7 @@ Promise.prototype.then = function (onFulfilled, onRejected) {
  * @returns {void}
  */
 export function reportOutOfMemory() {
+  // The runtime recognizes this reason, and replaces it with the limit that the run reached.
   if (ranOutOfMemory) deny("memory", "the function ran out of memory", []);
 }
 

@@ -4,20 +4,21 @@ import { to } from "@crossplane-org/function-sdk-typescript";
 import { reportOutOfMemory } from "./caught.js";
 import { decodeRequest, encodeResponse } from "./codec.js";
 import { startRun } from "./globals.js";
-import { Logger } from "./logger.js";
+import { Logger } from "./logging/logger.js";
 import { failOnUncaughtError, toError } from "./uncaught.js";
 
 /** @import * as sdk from "@crossplane-org/function-sdk-typescript" */
 
 /**
  * @param {sdk.ComposeFunction | sdk.FunctionHandler} fn
- * @param {{ logLevel?: string }} options
+ * @param {{ logLevel?: string, logger?: sdk.Logger }} options `logger` replaces the default logger and its level
  * @returns {(request: Uint8Array) => Promise<Uint8Array>}
  */
-export function component(fn, { logLevel = "debug" } = {}) {
-  const logger = /** @type {sdk.Logger} */ (
-    /** @type {unknown} */ (new Logger(logLevel))
-  );
+export function component(fn, options = {}) {
+  const { logLevel = "debug" } = options;
+  const logger =
+    options.logger ??
+    /** @type {sdk.Logger} */ (/** @type {unknown} */ (new Logger(logLevel)));
   const handler = toHandler(fn);
   return async ({ buffer, byteOffset, length }) => {
     try {
@@ -32,6 +33,7 @@ export function component(fn, { logLevel = "debug" } = {}) {
       reportOutOfMemory();
       return response;
     } catch (thrown) {
+      reportOutOfMemory();
       const error = toError(thrown);
       const { message, stack } = error;
       logger.error({ error: message, stack }, "Function invocation failed");

@@ -2,8 +2,10 @@
 import { Buffer } from "buffer/index.js";
 
 import { denialError } from "./denials.js";
+import "./logging/console.js";
 import { collate } from "./parity/collation.js";
 import "./parity/date.js";
+import "./parity/errors.js";
 import "./parity/fetch.js";
 import "./parity/regexp.js";
 import "./parity/sort.js";

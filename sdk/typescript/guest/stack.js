@@ -20,9 +20,11 @@ const ADAPTER_FRAME = /^wasmfn\/|initializer\.js:\d+:\d+$|^$/;
  */
 export function mapStack(stack, { files, pages }) {
   return stack.replace(
-    // A frame has its position after "@", and a syntax error at the start of a line.
-    /(?:(?<=@)[^@\n]*|^[^@\s]*)function\.js:(\d+):(\d+)/gm,
-    (position, line, column) => {
+    // A frame has its position after "@", and a syntax error at the start of a line. Code from `eval` has only the
+    // line of that call.
+    /(?:(?<=@)[^@\n]*|^[^@\s]*)function\.js(?::(\d+):(\d+)| line (\d+))/gm,
+    (position, frameLine, column = 1, evalLine) => {
+      const line = frameLine ?? evalLine;
       const page = pages[Math.floor((line - 1) / ROWS_PER_PAGE)] ?? "";
       const entries = (page.split("\n")[(line - 1) % ROWS_PER_PAGE] ?? "")
         .split(" ")
@@ -55,23 +57,4 @@ export function callersIn(stack) {
  */
 export function fileOf(location) {
   return location.replace(/:\d+$/, "");
-}
-
-/**
- * Maps the `stack` of every error when it is read. In SpiderMonkey, it is an accessor of Error.prototype.
- *
- * @param {LineTable} table
- * @returns {void}
- */
-export function mapErrorStacks(table) {
-  const original = Object.getOwnPropertyDescriptor(
-    Error.prototype,
-    "stack",
-  )?.get;
-  if (original === undefined) return;
-  Object.defineProperty(Error.prototype, "stack", {
-    get() {
-      return mapStack(original.call(this), table);
-    },
-  });
 }

@@ -2,6 +2,7 @@
  * Fails the run on errors that would end a Node.js process: unhandled rejections, exceptions in callbacks, and
  * `process.exit`. The engine ignores most of them, and Crossplane would delete what the response then omits.
  */
+import { traceOf } from "./logging/error-text.js";
 import "./parity/timers.js";
 import { wrap } from "./parity/wrap.js";
 import { nextUnhandledRejection } from "./rejections.js";
@@ -58,11 +59,13 @@ export function exit(call) {
 /**
  * @param {unknown} thrown
  * @param {string} prefix for the message
- * @returns {Error} with the stack trace of `thrown`, if it has one
+ * @returns {Error} with the stack trace and the causes of `thrown`
  */
 export function toError(thrown, prefix = "") {
   const { message, stack } =
-    thrown instanceof Error ? thrown : { message: describe(thrown) };
+    thrown instanceof Error
+      ? { message: thrown.message, stack: traceOf(thrown) }
+      : { message: describe(thrown) };
   return Object.defineProperty(new Error(prefix + message), "stack", {
     value: stack,
   });

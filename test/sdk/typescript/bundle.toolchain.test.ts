@@ -225,3 +225,23 @@ describe("TypeScript bundle: built-in modules", () => {
     ]);
   });
 });
+
+describe("TypeScript bundle: the gRPC server's logger", () => {
+  it.each([
+    ["warns about its filters", "", ["redact", "formatters"]],
+    ["is accepted in the options", "export const options = { logger };", []],
+  ])("%s", async (_, entry, options) => {
+    const { messages } = await bundled({
+      "fn/module.mjs": entry,
+      "fn/src/main.ts": "",
+      "fn/src/server.ts": `serve(compose, {
+        logger: pino({ redact, formatters: { level: () => ({}), log: hide } }) });`,
+    });
+
+    expect(messages).toEqual(
+      options.map((name) =>
+        expect.stringMatching(`^warning: src/server.ts:2: .*"${name}"`),
+      ),
+    );
+  });
+});

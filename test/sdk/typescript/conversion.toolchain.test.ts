@@ -37,6 +37,7 @@ import {
 } from "../../support/engine.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
 import { linkInstalled } from "../../support/typescript-example.js";
+import { describeFailures, describeLogging } from "./failure-suites.js";
 import { TYPESCRIPT_CASES } from "../background-cases.js";
 import { tempDir } from "../../support/harness/workspace.js";
 import {
@@ -305,7 +306,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       'replaced process.env.NODE_ENV with "production"',
     );
     await expect(withVariable("READ_AT_TOP_LEVEL")).rejects.toThrow(
-      "top-level code read process.env.READ_AT_TOP_LEVEL during the build, when it was not set (src/probes.ts:18)",
+      "top-level code read process.env.READ_AT_TOP_LEVEL during the build, when it was not set (src/probes.ts:19)",
     );
   });
 
@@ -358,15 +359,13 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
         /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
         /^note: src\/denials\.ts:\d+: a module has no import\.meta/u,
         /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,
-        /^warning: src\/probes\.ts:24: the gRPC server reads TIER/u,
-        /^warning: src\/probes\.ts:18: .*READ_AT_TOP_LEVEL/u,
+        /^warning: src\/probes\.ts:25: the gRPC server reads TIER/u,
+        /^warning: src\/probes\.ts:19: .*READ_AT_TOP_LEVEL/u,
       ].map((line) => expect.stringMatching(line)),
     );
   });
 
   describe("denials", () => {
-    const valueOf = ({ desired }) => desired.resources.probe.resource.value;
-
     /** Returns the probe's value, and the denials that fail a call without a fallback. */
     async function observe(input: object, options?: CallOptions) {
       const all = [];
@@ -516,6 +515,14 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
     expect(text).not.toContain("none");
   });
 
+  const probes = {
+    inModule: (input: object, options?: CallOptions) =>
+      callModule({ input }, options).then(valueOf),
+    inNode: (input: object) => callNative({ input }).then(valueOf),
+  };
+  describeLogging(probes);
+  describeFailures(probes);
+
   describe("fetch", () => {
     let servers: EgressServers;
 
@@ -572,7 +579,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       const { code, stdout } = await runProbe("fetch", servers.denied);
 
       expect(code).toBe(1);
-      expect(stdout).toMatch(/NetworkError[^]*no\s+rule\s+for\s+host/u);
+      expect(stdout).toMatch(/fetch\s+failed[^]*no\s+rule\s+for\s+host/u);
     });
   });
 });
@@ -818,6 +825,10 @@ function realisticRequest(count: number) {
     credentials: CREDENTIALS,
     requiredResources: { zones: { items: [{ resource: { name: "a" } }] } },
   };
+}
+
+function valueOf({ desired }) {
+  return desired.resources.probe.resource.value;
 }
 
 function encode(request: object): Uint8Array {

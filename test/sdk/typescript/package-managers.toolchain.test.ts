@@ -51,7 +51,7 @@ describe("sdk/typescript/package-managers: a workspace of another package manage
         dependencies: { [SDK]: "0.7.0", shared: range },
       },
       "fn/fn.ts": `import { text } from "shared";
-export const compose: ComposeFunction = () => console.log(text);`,
+export const compose: ComposeFunction = (_, __, logger) => logger.child({}, { redact: ["a"] }).info(text);`,
     };
     for (const [file, content] of Object.entries(files)) {
       mkdirSync(dirname(join(workspace, file)), { recursive: true });

@@ -32,6 +32,14 @@ const POSSIBLE_READS = [
 /** Settings of the server itself, which do not change a response. environment.js checks the NODE_ variables. */
 const SERVER_SETTING =
   /^(?:ADDRESS|PORT|INSECURE|DEBUG|TLS_(?:SERVER_)?CERTS_DIR|MAX_(?:RECV|SEND)_MESSAGE_SIZE|NODE_(?:ENV|OPTIONS)|LOG_(?:LEVEL|FORMAT)|(?:METRICS|HEALTH)_(?:ADDRESS|PORT)|(?:GRPC|OTEL)_\w+)$/;
+/** The options of pino that remove data from a line, as keys of an object. Only the formatter `log` sees the fields. */
+const LOG_FILTERS = [
+  /[{,]\s*["']?(redact|serializers|logMethod|streamWrite)["']?(?=\s*[:,(}])/g,
+  /\b(formatters): \{(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?\blog\s*[:,(}]/g,
+];
+const PASSES_LOGGER = /\blogger\b|\bFunctionRunner\(/;
+/** A call whose options are written out, so that none comes from another file. */
+const PLAIN_PINO_CALL = /\bpino\((?:\)|\{(?![^;]*\.\.\.))/;
 const RELATIVE_IMPORT = /^import\s+(?!type\b)([^;"']*?)\s+from\s+["']\./gm;
 
 /**
@@ -47,6 +55,7 @@ export async function checkServer(entry, moduleCode, bundled) {
   for (const main of mains) noteSetup(main, entry);
 
   const server = await bundleServer(mains);
+  warnAboutLogFilters(server.files, entry, bundled);
   // The bundles have no unused code, such as a helper in the function's file that only the server calls.
   const inModule = variablesIn(
     codeOfFiles(moduleCode, isOwnFile),
@@ -64,6 +73,26 @@ export async function checkServer(entry, moduleCode, bundled) {
     );
   const possibleReads = locate(server.files, POSSIBLE_READS, isServerOnly);
   return [...new Map([...possibleReads, ...reads])];
+}
+
+/**
+ * @param {string[]} files of the server
+ * @param {string} entry
+ * @param {string[]} bundled the module's files
+ * @returns {void}
+ */
+function warnAboutLogFilters(files, entry, bundled) {
+  if (/[{,]\s*logger\s*[:,}]/.test(readCode(entry))) return;
+  const serverOnly = files.filter((file) => !bundled.includes(file));
+  const serverCode = serverOnly.map(readCode).join("\n");
+  if (!PASSES_LOGGER.test(serverCode)) return;
+  // The function may import the file that creates the logger, and still use the one that it receives.
+  const isSelfContained = PLAIN_PINO_CALL.test(serverCode);
+  const candidates = isSelfContained ? serverOnly : files;
+  for (const [option, location] of locate(candidates, LOG_FILTERS, () => true))
+    console.warn(
+      `warning: ${location}: if the gRPC server's logger has this option "${option}", the module logs what it hides, because the function receives another logger. Pass the same one in the options of ${entry}, as { logger }.`,
+    );
 }
 
 /**

@@ -7,6 +7,7 @@ import type {
 } from "@crossplane-org/function-sdk-typescript";
 
 import { handlers, operations } from "./denials.js";
+import { failures } from "./failures.js";
 import { parity } from "./parity.js";
 
 type Probe = (
@@ -31,6 +32,7 @@ class Resource {
 }
 
 export const probes: Record<string, Probe> = {
+  ...failures,
   ...parity,
   certs: () => certs,
   names: () => Resource.create().constructor.name,

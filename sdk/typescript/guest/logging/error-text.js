@@ -1,0 +1,31 @@
+/** Formats errors for a log. Unlike in Node.js, the engine's `stack` has only the frames. */
+
+/**
+ * @param {Error} error
+ * @param {Set<Error>} seen
+ * @returns {string} its name and message, and then its trace
+ */
+export function errorText(error, seen = new Set()) {
+  const title = Error.prototype.toString.call(error);
+  if (seen.has(error)) return `${title} (see above)`;
+  return `${title}\n${traceOf(error, seen)}`.trimEnd();
+}
+
+/**
+ * @param {Error & { errors?: unknown }} error
+ * @param {Set<Error>} seen
+ * @returns {string} its frames, its cause, and the members of an AggregateError
+ */
+export function traceOf(error, seen = new Set()) {
+  seen.add(error);
+  const { stack, cause, errors } = error;
+  const parts = [String(stack ?? "").trimEnd()];
+  for (const [index, member] of Array.isArray(errors) ? errors.entries() : [])
+    if (member instanceof Error)
+      parts.push(`errors[${index}]: ${errorText(member, seen)}`);
+  // Any other object may be large or secret, such as a response.
+  if (cause instanceof Error)
+    parts.push(`caused by: ${errorText(cause, seen)}`);
+  else if (typeof cause === "string") parts.push(`caused by: ${cause}`);
+  return parts.filter(Boolean).join("\n");
+}
