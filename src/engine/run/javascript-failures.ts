@@ -14,6 +14,11 @@ interface JavaScriptFailure {
 
 const HEAP_IS_FULL =
   "it ran out of memory in its JavaScript heap, which holds 32Mi of objects whatever limits.memory is";
+const HEAP_FAILURE: JavaScriptFailure = {
+  code: "run-memory",
+  reason: HEAP_IS_FULL,
+  hasGuestText: false,
+};
 const NEVER_SETTLES =
   "it awaited a promise that never settles: no timer or HTTP request was pending";
 
@@ -21,6 +26,8 @@ const NEVER_SETTLES =
 const ADAPTER_OUT_OF_MEMORY = "the function ran out of memory";
 const ENGINE_ABORT =
   /^(?:Error|Exception) while \(call\) |^Redirecting call to abort\(\) to mozalloc_abort/;
+/** With a full heap, the pinned engine can also trap here, without any output. */
+const SILENT_ABORT = "function 7290 < function 5168 < function 4448 < run";
 const EMPTY_EVENT_LOOP = "Error while (call) event loop error";
 const REJECTIONS_HEADING = "Additionally, some promises were rejected";
 const OUT_OF_MEMORY =
@@ -37,6 +44,11 @@ export function javaScriptFailure(
     return { code: "run-memory", reason, hasGuestText };
   }
   if (report.failure?.kind !== "trap") return undefined;
+  if (
+    report.failure.backtrace === SILENT_ABORT ||
+    adapterRanOutOfMemory(report)
+  )
+    return HEAP_FAILURE;
 
   const stderr = report.lines
     .filter(({ source }) => source === "stderr")
@@ -48,8 +60,7 @@ export function javaScriptFailure(
     stderr.some((line) => OUT_OF_MEMORY.test(line)) ||
     // The engine could not allocate the iterator that lists the rejections.
     details.at(-1)?.startsWith(REJECTIONS_HEADING) === true;
-  if (isHeapFull)
-    return { code: "run-memory", reason: HEAP_IS_FULL, hasGuestText: false };
+  if (isHeapFull) return HEAP_FAILURE;
   if (!abort.startsWith(EMPTY_EVENT_LOOP)) return undefined;
   const hasGuestText = details.length > 0;
   return { code: "run-trap", reason: NEVER_SETTLES, hasGuestText };

@@ -30,6 +30,15 @@ describe("engine/run/javascript-failures", () => {
     expect(afterTrap(...stderr)?.reason).toContain("JavaScript heap");
   });
 
+  it("names the heap after the engine's trap without output", () => {
+    const backtrace = "function 7290 < function 5168 < function 4448 < run";
+    const report = reportOf({
+      failure: { kind: "trap", detail: "", backtrace },
+    });
+
+    expect(javaScriptFailure(report, LIMIT)?.code).toBe("run-memory");
+  });
+
   it("keeps the rejection that may be why a promise never settles", () => {
     const rejection = "Promise rejected but never handled: no region";
 

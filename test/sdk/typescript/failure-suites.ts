@@ -126,6 +126,14 @@ export function describeFailures(probes: Probes): void {
       },
     );
 
+    it("has the engine whose function numbers javascript-failures.ts matches", async () => {
+      const { detail } = await refusal(
+        probes.inModule({ probe: "neverSettles" }),
+      );
+
+      expect(detail).toContain("function 5161 < function 4448 < run");
+    });
+
     it("rejects a failed fetch with the error of Node.js and the caller's line", async () => {
       // Without a grant, the runtime sends no request.
       const input = { probe: "failedFetch", url: "http://127.0.0.1/" };
