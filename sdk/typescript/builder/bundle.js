@@ -22,6 +22,7 @@ import { embedDataFiles } from "./data-files/embed.js";
 import { LOCATION_MARKERS, sectionsOf } from "./data-files/locations.js";
 import { appendLineTable } from "./line-table.js";
 import { packagePatches } from "./package-patches.js";
+import { pinoForNode, withPinoIfNeeded } from "./pino.js";
 import { isOwnFile, readCode, shortPath } from "./project.js";
 import { instrumentTryBlocks } from "./try-blocks.js";
 import { addUnicodeProperties } from "./unicode-properties.js";
@@ -59,6 +60,8 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   );
   const options = optionsFor(source, outfile, provided);
   if (metafile === undefined) throw await bundleError(errors, options);
+  const withPino = withPinoIfNeeded(source, outfile);
+  if (withPino !== source) return await bundle(entry, outfile, withPino);
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
   refuseLocalImports(metafile);
   const probedImports = checkOptionalImports(metafile);
@@ -130,9 +133,7 @@ function optionsFor(source, outfile, provided) {
     stdin: {
       // The globals must exist before any other top-level code runs.
       contents: `import ${JSON.stringify(own("globals.js"))};
-        import { mapErrorStacks } from ${JSON.stringify(own("stack.js"))};
-        ${source}
-        mapErrorStacks(wasmfnLineTable());`,
+        ${source}`,
       resolveDir: process.cwd(),
     },
     outfile,
@@ -157,6 +158,7 @@ function optionsFor(source, outfile, provided) {
       builtInModules(provided),
       packagePatches,
       awsSdk,
+      pinoForNode,
       { name: "wasmfn", setup },
     ],
   };

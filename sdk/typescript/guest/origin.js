@@ -14,7 +14,7 @@ import { callersIn, fileOf, mapStack } from "./stack.js";
 export const project = wasmfnProject();
 /** @type {import("./stack.js").LineTable} */
 // @ts-expect-error -- the build appends this function to the bundle
-const lineTable = wasmfnLineTable();
+export const lineTable = wasmfnLineTable();
 
 /**
  * @param {Error} error

@@ -20,8 +20,14 @@ const MAY_READ_CLASS_NAME =
 /** As in `type.name` or `({ name })`, but not in `xr.metadata.name`. */
 const MAY_READ_FUNCTION_NAME =
   /(?:(?<![.\w$])(?!metadata|spec)[\w$]+|[\])])\??\.name\b|\{ name(?:: \w+)? \}\)? =/;
-/** The adapter's dependency, which only compares names. */
-const IGNORED_PACKAGE = "buffer";
+/** The adapter brings these, and they only compare or log names. */
+const IGNORED_PACKAGES = [
+  "buffer",
+  "node-inspect-extracted",
+  "pino",
+  "pino-std-serializers",
+  "quick-format-unescaped",
+];
 
 /**
  * @param {string} bundle
@@ -33,7 +39,7 @@ export function noteRestoredNames(bundle) {
     bundle,
     (file) =>
       !isOwnFile(file) &&
-      ![undefined, IGNORED_PACKAGE].includes(packageOf(file)),
+      ![undefined, ...IGNORED_PACKAGES].includes(packageOf(file)),
   );
   const readsClasses = MAY_READ_CLASS_NAME.test(own);
   const changes = [

@@ -13,6 +13,7 @@ const SDK_PACKAGES = new Set([
   "@crossplane-org/function-sdk-typescript",
   "ajv-formats-draft2019",
   "nearley",
+  "pino",
   "punycode",
   "ts-deepmerge",
 ]);
