@@ -118,7 +118,7 @@ function failedImport({ message }) {
   return {
     feature: featureOfImport(subject),
     subject,
-    reason: `a module cannot load "${subject.slice(0, MAX_NAME_LENGTH)}": it has no Node.js built-in modules, and only the files that the build bundles`,
+    reason: `a module cannot load "${subject.slice(0, MAX_NAME_LENGTH)}": it has only the files and built-in modules that the build bundles`,
     isProbed: true,
   };
 }

@@ -357,7 +357,6 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
         /^note: .*Resource \(was _Resource\)/u,
         /^note: src\/denials\.ts:\d+: Intl is undefined/u,
         /^note: src\/denials\.ts:\d+: a pod gets this variable/u,
-        /^note: src\/denials\.ts:\d+: a module has no import\.meta/u,
         /^note: src\/main\.ts:\d+: only the gRPC server calls readTier/u,
         /^warning: src\/probes\.ts:25: the gRPC server reads TIER/u,
         /^warning: src\/probes\.ts:19: .*READ_AT_TOP_LEVEL/u,
@@ -601,8 +600,8 @@ export const compose: ComposeFunction = () => [execSync, net, addon];`,
 
     expect(code).toBe(1);
     expect(stderr.trim().split("\n")).toEqual([
-      'function.ts:1: unsupported import "node:child_process": Node.js built-in modules are not available in a module',
-      'function.ts:2: unsupported import "net": Node.js built-in modules are not available in a module; use fetch',
+      'function.ts:1: unsupported import "node:child_process": a module lacks this Node.js built-in module; use only the APIs in the TypeScript guide',
+      'function.ts:2: unsupported import "net": a module lacks this Node.js built-in module; use fetch',
       'function.ts:3: unsupported import "hash.node": a module cannot load native addons',
       'lib/index.js:1: Could not resolve "unbuilt": its file ./dist/index.js is missing; if it is a workspace package, build it first',
     ]);
@@ -649,14 +648,14 @@ export const compose: ComposeFunction = () => {};`,
   it("names an unsupported import inside try", async () => {
     const project = await writeProject({
       "function.ts": `export const compose: ComposeFunction = async () => {
-          try { await import("node:fs"); } catch {}
+          try { await import("node:os"); } catch {}
         };`,
     });
 
     const { code, stderr } = await convertAndBuild(project);
 
     expect(code).toBe(1);
-    expect(stderr).toContain('function.ts:2: unsupported import "node:fs"');
+    expect(stderr).toContain('function.ts:2: unsupported import "node:os"');
   });
 
   it.each([
