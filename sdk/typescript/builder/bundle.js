@@ -7,6 +7,7 @@ import { awsSdk } from "./aws/plugin.js";
 import {
   buildWithBuiltIns,
   noteUnsupportedImports,
+  warnAboutPolyfills,
 } from "./built-ins/imports.js";
 import { builtInModules } from "./built-ins/plugin.js";
 import { bundleError, explain } from "./bundle-errors.js";
@@ -18,7 +19,7 @@ import { notePackageDifferences } from "./checks/packages.js";
 import { checkServer } from "./checks/server.js";
 import { noteSilentDifferences } from "./checks/source-notes.js";
 import { warnAboutCompilerOptions } from "./checks/tsconfig.js";
-import { embedDataFiles } from "./data-files/embed.js";
+import { embedDataFiles, usesPaths } from "./data-files/embed.js";
 import { LOCATION_MARKERS, sectionsOf } from "./data-files/locations.js";
 import { appendLineTable } from "./line-table.js";
 import { packagePatches } from "./package-patches.js";
@@ -66,6 +67,7 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   refuseLocalImports(metafile);
   const probedImports = checkOptionalImports(metafile);
   noteUnsupportedImports(provided);
+  warnAboutPolyfills(metafile);
   warnAboutCompilerOptions(metafile, outfile);
   await notePackageDifferences(metafile, options);
   await addUnicodeProperties(outfile);
@@ -77,7 +79,7 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   noteRestoredNames(code);
   noteRewrittenDeclarations(code);
   const ownFiles = table.files.filter(isOwnFile);
-  noteSilentDifferences(ownFiles);
+  noteSilentDifferences(ownFiles, usesPaths(provided));
   const serverVariables = await checkServer(entry, code, ownFiles);
   /** @type {import("./origin.js").Project} */
   const project = { ownFiles, probedImports, serverVariables };

@@ -53,6 +53,7 @@ function examine(thrown, handler) {
   const callers = callersOf(thrown);
   const [thrower = ""] = callers;
   if (isProbedImport(thrower, denial.subject)) return thrown;
+  if (denial.isOnlyInLibraries && isOwn(thrower)) return thrown;
   // A promise handler runs without the frames of the code that added it.
   const catchers = handler === "try" ? callersOf(new Error()).slice(0, 1) : [];
   const staysInLibrary =

@@ -7,6 +7,7 @@ import { featureOfImport, MISSING_APIS } from "./missing-apis.js";
  * @property {string} subject what failed
  * @property {string} reason
  * @property {boolean} [isProbed] whether libraries cause this error on purpose, to detect their platform
+ * @property {boolean} [isOnlyInLibraries] whether the project's own code gets the same error on Node.js
  */
 
 const MAX_NAME_LENGTH = 100;
@@ -20,6 +21,10 @@ const MISSING_VALUES = [
 ];
 const FAILED_IMPORT = /^Dynamic require of "(.*)" is not supported$/;
 const TOP_LEVEL_CALL = /^(.*) can only be used during request handling/;
+/** The browser versions of template libraries, such as LiquidJS and Nunjucks, load their files from a web page. */
+const MISSING_PAGE = /^(?:document|XMLHttpRequest) is not defined$/;
+const MISSING_LOADER =
+  /^WebLoader can only |\bFileSystemLoader is not a constructor$/;
 const OVERSIZED =
   /^(?:allocation size overflow|The value "\d+" is invalid for option "size")$/;
 
@@ -32,14 +37,14 @@ export function classify(error) {
   switch (error.name) {
     case "ReferenceError":
     case "TypeError":
-      return missingApi(error) ?? topLevelCall(error);
+      return missingApi(error) ?? topLevelCall(error) ?? browserLoader(error);
     case "InternalError":
     case "RangeError":
       return exceededLimit(error);
     case "NotSupportedError":
       return unsupportedCrypto(error);
     case "Error":
-      return failedImport(error);
+      return failedImport(error) ?? browserLoader(error);
     default:
       return undefined;
   }
@@ -120,5 +125,21 @@ function failedImport({ message }) {
     subject,
     reason: `a module cannot load "${subject.slice(0, MAX_NAME_LENGTH)}": it has only the files and built-in modules that the build bundles`,
     isProbed: true,
+  };
+}
+
+/**
+ * @param {Error} error
+ * @returns {Denial | undefined}
+ */
+function browserLoader({ message: subject }) {
+  const needsPage = MISSING_PAGE.test(subject);
+  if (!needsPage && !MISSING_LOADER.test(subject)) return undefined;
+  return {
+    feature: "files",
+    subject,
+    reason: `the browser version of a library cannot load files (${subject}): read them with node:fs, and pass their text`,
+    isProbed: needsPage,
+    isOnlyInLibraries: needsPage,
   };
 }

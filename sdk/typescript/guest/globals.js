@@ -9,8 +9,12 @@ import { denialError, isBuilding, startReporting } from "./denials.js";
 import { notAtTopLevel } from "./engine-errors.js";
 import { env, loadEnvironment } from "./environment.js";
 import "./node-parity.js";
+import { callersOf } from "./origin.js";
 import { wrap } from "./parity/wrap.js";
 import { exit } from "./uncaught.js";
+
+/** This dependency of minimatch and cdk8s-plus puts random numbers into its internal placeholders while it loads. */
+const NEEDS_ANY_NUMBER = /^node_modules\/(?:@isaacs\/)?brace-expansion\//;
 
 /** @typedef {(callback: (...args: unknown[]) => void, ...args: unknown[]) => unknown} Schedule */
 /** @type {Schedule} */
@@ -72,7 +76,9 @@ export function startRun() {
 function refuseDuringBuild(owner, method, name) {
   const original = Reflect.get(owner, method);
   Reflect.set(owner, method, (/** @type {unknown[]} */ ...args) => {
-    if (isBuilding) throw denialError("apis", notAtTopLevel(name));
-    return original.apply(owner, args);
+    if (!isBuilding) return original.apply(owner, args);
+    const [caller = ""] = callersOf(new Error());
+    if (owner === Math && NEEDS_ANY_NUMBER.test(caller)) return 0.5;
+    throw denialError("apis", notAtTopLevel(name));
   });
 }

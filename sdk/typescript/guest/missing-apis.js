@@ -62,7 +62,7 @@ export const MISSING_APIS = [
   },
   {
     pattern:
-      /\b(?:performance\.(?!now\b|timeOrigin\b)\w+|Response\.error|ReadableStream\.from|console\.Console|copyBytesFrom|(?:read|write)BigUint64[BL]E)\b|\.(?:unref|hasRef)\b/,
+      /\b(?:performance\.(?!now\b|timeOrigin\b)\w+|Response\.error|ReadableStream\.from|console\.Console|copyBytesFrom|import_\w*buffer\d*\.\w+|(?:read|write)BigUint64[BL]E)\b|\.(?:unref|hasRef)\b/,
     feature: "apis",
     remedy: SUPPORTED_APIS,
     isProbed: true,

@@ -9,6 +9,9 @@ import { featureOfImport, remedyForImport } from "./missing-apis.js";
  * @typedef {{ members: { [name: string]: Shape }, methods?: string[] } | null} Shape
  */
 
+/** Supported functions return instances of these on Node.js, so `instanceof` must not be false. */
+const CLASS_OF_RESULTS = /^(?:fs\.(?:Dirent|Stats)|crypto\.(?:Hash|Hmac))$/;
+
 /**
  * @param {string} name of a built-in module, or of a member, such as `dns.promises.lookup`
  * @param {NonNullable<Shape>} shape
@@ -86,6 +89,8 @@ function unsupportedFunction(name, methods) {
     refuse(name);
   }
   for (const method of methods) define(denied.prototype, method, denied);
+  if (CLASS_OF_RESULTS.test(name))
+    Object.defineProperty(denied, Symbol.hasInstance, { value: denied });
   return denied;
 }
 

@@ -153,7 +153,7 @@ describe("TypeScript build: diagnostics", () => {
 
   it("fails on a denial that top-level code catches, unless fallbacks lists it", async () => {
     const { run, write } = await template({
-      "fn/src/function.ts": `import "portable";
+      "fn/src/function.ts": `import "portable"; import "brace-expansion";
         const load = async () => await fetch("http://127.0.0.1/");
         load().catch(() => undefined);
         try { console.log(Math.random()); } catch {}
@@ -163,6 +163,8 @@ describe("TypeScript build: diagnostics", () => {
         try { require("not-installed"); } catch {}
         const settings = { ...process.env, startedAt: Date.now() };
         export const compose = (_, response) => ({ ...response, context: settings });`,
+      "node_modules/brace-expansion/index.js":
+        "globalThis.slash = Math.random();",
       "node_modules/portable/index.js": `try { exports.fs = require("fs"); } catch {}
         try { exports.seed = Math.random(); } catch {}`,
     });

@@ -97,6 +97,7 @@ export const DENIED: [expression: string, name: string, feature?: string][] = [
   ["fs.existsSync('/etc/hosts')", "/etc/hosts", "files"],
   ["fs.readFileSync(data + '/../package.json')", "package.json", "files"],
   ["fs.writeFileSync(data + '/a', '')", "fs.writeFileSync", "files"],
+  ["fs.statSync(data) instanceof fs.Stats", "fs.Stats", "files"],
   ["fs.statSync(data).mtime", "mtime", "files"],
   ["fs.promises.readdir(data, { recursive: true })", "recursive", "files"],
   ["path.resolve('a')", "path.resolve", "files"],

@@ -178,7 +178,7 @@ export const DATA_FILES = {
 };
 const dataPath = fc
   .tuple(
-    fc.constantFrom("", "./", "sub/../"),
+    fc.constantFrom("", "./", "sub/../", "missing/../"),
     fc.constantFrom(...Object.keys(DATA_FILES), ".", "sub", "link", "missing"),
     fc.constantFrom("", "", "", "/", "/below"),
     fc.constantFrom("String", "Buffer.from", "url.pathToFileURL"),

@@ -159,7 +159,8 @@ describe("TypeScript bundle", () => {
 
 describe("TypeScript bundle: built-in modules", () => {
   it("keeps a package's fallback, browser version and polyfill, although the function imports the same modules", async () => {
-    const { run } = await bundled({
+    const { run, messages } = await bundled({
+      "node_modules/util/index.js": "",
       "node_modules/probing/index.js": `try { module.exports = typeof require("crypto"); }
         catch { module.exports = "fallback " + typeof __dirname; }`,
       "node_modules/disabling/package.json": { browser: { crypto: false } },
@@ -171,6 +172,7 @@ describe("TypeScript bundle: built-in modules", () => {
       "fn/src/main.ts": `import probing from "probing";
         import disabling from "disabling";
         import polyfilled from "polyfilled";
+        import "util";
         import { randomUUID } from "crypto";
         const path = await import("path").catch(() => "no path");
         const fs = await import("fs").catch(() => "no fs");
@@ -179,6 +181,9 @@ describe("TypeScript bundle: built-in modules", () => {
 
     expect(await run("node fn/out/function.mjs")).toBe(
       "fallback undefined {} polyfill function / no fs\n",
+    );
+    expect(messages).toContainEqual(
+      expect.stringMatching(/^warning: src\/main\.ts: .* import "node:util"$/u),
     );
   });
 

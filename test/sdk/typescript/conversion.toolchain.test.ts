@@ -391,6 +391,8 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       ["hrtime", "apis", "process.hrtime"],
       ["importedProcess", "apis", "uptime"],
       ["processInLibrary", "apis", "process.cwd"],
+      ["browserLoader", "files", "browser version"],
+      ["isUtf8", "apis", "isUtf8"],
       ["textStream", "apis", "TextDecoderStream"],
       ["unref", "apis", "unref"],
       ["cloneResponse", "apis", "clone"],

@@ -21,18 +21,20 @@ describe("TypeScript data files", () => {
       "../shared/logo.txt",
       "config/dev.yaml",
       "config/prod.yaml",
+      "listed/.gitkeep",
       "listed/a.txt",
       "node_modules/reader/data.txt",
       "src/lazy.txt",
       "src/my motd ü.txt",
-      "templates/.gitkeep",
       "templates/a.hbs",
     ];
     const omitted = [
       "observed.yaml",
       "config/other.yaml",
       "src/unused.txt",
-      "templates/.DS_Store",
+      "listed/.DS_Store",
+      "templates/observed.yaml",
+      "dump.json",
     ];
     const files = {
       ...withOwnName(
@@ -64,6 +66,7 @@ describe("TypeScript data files", () => {
         const motd = new URL("my motd ü.txt", import.meta.url);
         for (const each of [logo, config(true), template("a"), any("listed/a.txt"), file, motd])
           console.log(fs.readFileSync(each, "utf8"));
+        if (process.env.DUMP) fs.writeFileSync(join(ROOT, "dump.json"), "");
         console.log(ofPackage);`,
     };
 
@@ -103,11 +106,16 @@ describe("TypeScript data files", () => {
   });
 
   it("refuses local settings, also in a folder, behind a link, or named by generated code", async () => {
-    const local = [".env", "data/dev.local.yaml", ".aws/credentials"];
+    const local = [
+      ".env",
+      "data/dev.local.yaml",
+      ".aws/credentials",
+      "data/lib/prod.tfvars",
+    ];
     const { messages } = await bundled(
       {
         ...withOwnName([...local, "data/.tracked", "dist/copied.txt"]),
-        "fn/.gitignore": "dist/\n*.local.*\n",
+        "fn/.gitignore": "dist/\n*.local.*\n*.tfvars\n",
         "fn/src/main.ts": 'import "../dist/function.js";',
         "fn/dist/function.js": `${IMPORTS}
           console.log(fs, join(__dirname, "../.env"), join(__dirname, "../data"), join(__dirname, "copied.txt"));`,

@@ -37,7 +37,8 @@ function membersOf(value, depth) {
   /** @type {Record<string, Shape>} */
   const members = {};
   for (const name in Object(value))
-    if (IDENTIFIER.test(name)) members[name] = describe(value[name], depth + 1);
+    if (IDENTIFIER.test(name) && value[name] !== undefined)
+      members[name] = describe(value[name], depth + 1);
   return members;
 }
 

@@ -62,6 +62,21 @@ export function noteUnsupportedImports(provided) {
 }
 
 /**
+ * Any dependency may install a polyfill, which Node.js would ignore.
+ *
+ * @param {esbuild.Metafile} metafile
+ * @returns {void}
+ */
+export function warnAboutPolyfills({ inputs }) {
+  for (const [file, { imports }] of Object.entries(inputs))
+    for (const { original: name = "", path: resolved } of imports)
+      if (isOwnFile(file) && isSupported(name) && packageOf(resolved) === name)
+        console.warn(
+          `warning: ${file}: "${name}" resolves to an npm package, whose results can differ from those of Node.js: import "node:${name}"`,
+        );
+}
+
+/**
  * @param {esbuild.BuildOptions} options
  * @returns {Promise<Attempt>}
  */

@@ -7,6 +7,15 @@ import ignore from "ignore";
 
 import { isOwnFile, packageOf, readText, shortPath } from "../project.js";
 
+/**
+ * @typedef {object} Use
+ * @property {string} file
+ * @property {string} importer
+ * @property {string} generated if the file is in a generated folder, a rule that also ignores this path exempts it
+ * @property {string} use starts the error
+ * @property {string} remedy
+ */
+
 const CODE = /\.[cm]?[jt]sx?$/;
 const HIDDEN = /(?:^|\/)\.(?!\.\/)/;
 /** These are hidden, but hold no settings. */
@@ -36,6 +45,7 @@ export function refuseLocalImports(metafile) {
     ownImports(metafile).map(({ importer, file }) => ({
       file,
       importer,
+      generated: path.join(path.dirname(file), `index${path.extname(file)}`),
       use: `${importer} imports ${file}`,
       remedy: "Remove the import",
     })),
@@ -56,6 +66,7 @@ export function refuseLocalDataFiles(dataFiles) {
         file,
         // The source may be generated, and so be ignored itself.
         importer: "package.json",
+        generated: `${generatedFolder(file)}index`,
         use: `${source} would include ${file}`,
         remedy: "Move the file away",
       })),
@@ -64,14 +75,14 @@ export function refuseLocalDataFiles(dataFiles) {
 }
 
 /**
- * @param {{ file: string, importer: string, use: string, remedy: string }[]} uses
+ * @param {Use[]} uses
  * @returns {void}
  */
 function refuseLocalFiles(uses) {
   const problems = new Set();
   const notes = new Set();
-  for (const { file, importer, use, remedy } of uses) {
-    const reason = whyLocal(file, importer);
+  for (const { file, importer, generated, use, remedy } of uses) {
+    const reason = whyLocal(file, importer, generated);
     if (
       reason === undefined &&
       SECRETS.test(file) &&
@@ -131,20 +142,21 @@ function expandGlob(pattern, importer, inputs) {
 /**
  * @param {string} file
  * @param {string} importer
+ * @param {string} generated
  * @returns {string | undefined} undefined for an ordinary or generated file
  */
-function whyLocal(file, importer) {
+function whyLocal(file, importer, generated) {
   // The folders that both files are in say nothing about one of them.
   const relative = shortPath(path.relative(path.dirname(importer), file));
   if (HIDDEN.test(relative.replace(GENERATED, "/"))) return "hidden";
   // tsc may have written its output next to the source.
   const source = file.replace(/js$/, "ts");
-  if (source !== file && existsSync(source)) return whyLocal(source, importer);
+  if (source !== file && existsSync(source))
+    return whyLocal(source, importer, generated.replace(/js$/, "ts"));
 
   // A rule that also ignores the importer, or a whole generated folder, is not about local settings.
   const peers = [importer];
-  if (GENERATED.test(relative))
-    peers.push(path.join(path.dirname(file), `index${path.extname(file)}`));
+  if (GENERATED.test(relative)) peers.push(generated);
   const list = ignoreFilesFor(file).find(
     (each) =>
       isListed(file, each) && !peers.some((peer) => isListed(peer, each)),
@@ -158,6 +170,14 @@ function whyLocal(file, importer) {
   )
     return "ignored by Git";
   return undefined;
+}
+
+/**
+ * @param {string} file
+ * @returns {string} the innermost one that it is in, with a final slash, or else nothing
+ */
+function generatedFolder(file) {
+  return new RegExp(`^.*${GENERATED.source}`).exec(file)?.[0] ?? "";
 }
 
 /**

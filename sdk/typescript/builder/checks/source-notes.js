@@ -32,14 +32,16 @@ const DIFFERENCES = [
 
 /**
  * @param {string[]} files the project's bundled files
+ * @param {boolean} hasLocations whether they have `__dirname` and `__filename`
  * @returns {void}
  */
-export function noteSilentDifferences(files) {
+export function noteSilentDifferences(files, hasLocations) {
   const printed = new Set();
   for (const file of files.filter((each) => /\.[cm]?[jt]sx?$/.test(each))) {
     const code = readCode(file);
     for (const { index, feature, text } of differencesIn(code)) {
       if (printed.has(text) || hasFallback(feature)) continue;
+      if (hasLocations && /^__(?:dir|file)name /.test(text)) continue;
       printed.add(text);
       console.warn(`note: ${file}:${lineAt(code, index)}: ${text}`);
     }

@@ -13,15 +13,13 @@ import { moduleOf } from "../built-ins/plugin.js";
 import { refuseLocalDataFiles } from "../checks/local-files.js";
 import { isOwnFile, shortPath } from "../project.js";
 import { withLocations } from "./locations.js";
-import { contains, selectDataFiles } from "./select.js";
+import { contains, isLeftover, selectDataFiles } from "./select.js";
 
 /** @import { Reference } from "./references.js" */
 /** @typedef {{ source: string, file: string, names?: string[] }} Entry a file, or a folder with the names in it */
 
 const MAX_ENTRIES = 2000;
 const MAX_MIB = 16;
-/** File managers and editors leave these in a folder. */
-const LEFTOVER = /^(?:\.DS_Store|Thumbs\.db|\.[_#].*|\..*\.sw[op]|.*~)$/;
 
 /**
  * @param {string} entry
@@ -31,8 +29,6 @@ const LEFTOVER = /^(?:\.DS_Store|Thumbs\.db|\.[_#].*|\..*\.sw[op]|.*~)$/;
  * @throws {Error} if a file cannot or must not be included
  */
 export function embedDataFiles(entry, sections, provided) {
-  if (provided.length === 0)
-    return { code: withLocations(sections, () => undefined), data: "" };
   const readsFiles = provided.some(({ name }) => /^fs\b/.test(moduleOf(name)));
   const entries = readsFiles ? expand(selectDataFiles(entry, sections)) : [];
   const files = entries.filter(({ names }) => names === undefined);
@@ -45,9 +41,11 @@ export function embedDataFiles(entry, sections, provided) {
         .join(", ")}`,
     );
 
-  // A library that imports no built-in module may use `__dirname` to detect Node.js.
+  // Other code may use `__dirname` to detect Node.js.
   const located = new Set([
-    ...sections.map(({ file }) => file).filter(isOwnFile),
+    ...(usesPaths(provided)
+      ? sections.map(({ file }) => file).filter(isOwnFile)
+      : []),
     ...provided.map(({ file }) => file),
   ]);
   const pathOf = modulePaths([...located, ...entries.map(({ file }) => file)]);
@@ -58,6 +56,14 @@ export function embedDataFiles(entry, sections, provided) {
     ),
     data: `function wasmfnDataFiles() { return ${JSON.stringify(contents)}; }\n`,
   };
+}
+
+/**
+ * @param {import("../built-ins/plugin.js").Import[]} provided
+ * @returns {boolean} whether the project's files get `import.meta` and `__dirname`
+ */
+export function usesPaths(provided) {
+  return provided.some(({ name }) => /^(?:fs|path|url)\b/.test(moduleOf(name)));
 }
 
 /**
@@ -104,7 +110,7 @@ function inspect(file) {
     throw new Error(
       "it has the whole project, which may have exports and secrets. Name only the files and subfolders that the function reads.",
     );
-  const names = readdirSync(file).filter((name) => !LEFTOVER.test(name));
+  const names = readdirSync(file).filter((name) => !isLeftover(name));
   return { size: 0, names };
 }
 

@@ -12,7 +12,13 @@ import { parseSync } from "oxc-parser";
 import { isMarker, metaOf } from "./locations.js";
 
 /** @typedef {any} Node of the syntax tree */
-/** @typedef {{ source: string, target: string }} Reference a source file, and the absolute path that it names */
+/**
+ * @typedef {object} Reference
+ * @property {string} source
+ * @property {string} target the absolute path that it names. If that is not all literal, its last folder that is.
+ * @property {string} [prefix] the literal start of the rest
+ * @property {string} [suffix] its literal end
+ */
 
 /** Stands for a part of a string that is not literal. Neither paths nor URLs escape it. */
 const UNKNOWN = "wasmfn-unknown";
@@ -21,6 +27,9 @@ const ANCHOR = "/wasmfn-anchor";
 /** Each conditional in an expression doubles its possible values. */
 const MAX_VALUES = 64;
 const MAX_PATH_LENGTH = 4096;
+/** A file that the function writes, such as a dump of a request, is not its data. */
+const WRITES =
+  /^(?:(?:write|append)File|createWriteStream|mkdir|rm|rmdir|unlink)(?:Sync)?\d*$/;
 
 /** @type {Record<string, (...args: string[]) => unknown>} */
 const PATH_FUNCTIONS = {
@@ -40,7 +49,7 @@ const URL_PROPERTIES = {
 
 /**
  * @param {import("./locations.js").Section[]} sections
- * @returns {Reference[]} for a path that is not all literal, the last folder that is
+ * @returns {Reference[]}
  */
 export function findReferences(sections) {
   const programs = sections.map(({ file, code }) => ({
@@ -72,7 +81,7 @@ class Evaluator {
     this.#meta = metaOf(ANCHOR + path.resolve(source));
     this.#targets.clear();
     this.#evaluate(program);
-    return [...this.#targets].map((target) => ({ source, target }));
+    return [...this.#targets].map((file) => toReference(source, file));
   }
 
   /**
@@ -155,6 +164,8 @@ class Evaluator {
     // esbuild writes `join2(…)`, `path_default.join(…)` or `(0, import_path.join)(…)`.
     const callee = node.callee.expressions?.at(-1) ?? node.callee;
     const { name = "" } = callee.property ?? callee;
+    if (WRITES.test(name))
+      return this.#useChildren({ ...node, arguments: node.arguments.slice(1) });
     const pathFunction = lookUp(PATH_FUNCTIONS, name.replace(/\d+$/, ""));
     if (pathFunction === undefined) return this.#useChildren(node);
     this.#evaluate(callee);
@@ -249,10 +260,21 @@ function targetOf(value) {
   const file = value.startsWith("file:")
     ? attempt((url) => fileURLToPath(url), [value])
     : value;
-  if (!file.startsWith(`${ANCHOR}/`)) return undefined;
-  const unknownAt = file.indexOf(UNKNOWN);
-  const end = unknownAt === -1 ? file.length : file.lastIndexOf("/", unknownAt);
-  return path.resolve("/", file.slice(ANCHOR.length, end));
+  return file.startsWith(`${ANCHOR}/`) ? file.slice(ANCHOR.length) : undefined;
+}
+
+/**
+ * @param {string} source
+ * @param {string} file may have unknown parts
+ * @returns {Reference}
+ */
+function toReference(source, file) {
+  const [start = "", ...rest] = path.resolve(file).split(UNKNOWN);
+  const suffix = rest.at(-1);
+  if (suffix === undefined) return { source, target: start };
+  const nameAt = start.lastIndexOf("/") + 1;
+  const target = path.resolve(start.slice(0, nameAt));
+  return { source, target, prefix: start.slice(nameAt), suffix };
 }
 
 /**

@@ -4,11 +4,18 @@ import path from "node:path";
 
 import { parseSync } from "oxc-parser";
 
-import { isOwnFile, packageOf, readText, shortPath } from "../project.js";
+import {
+  filesIn,
+  isOwnFile,
+  packageOf,
+  readText,
+  shortPath,
+} from "../project.js";
 import { findReferences } from "./references.js";
 
 /** @import { Reference } from "./references.js" */
 
+const LEFTOVER = /^(?:\.DS_Store|Thumbs\.db|\.[_#].*|\..*\.sw[op]|.*~)$/;
 const EXAMPLE = 'export const files = ["templates"];';
 
 /**
@@ -47,7 +54,33 @@ export function selectDataFiles(entry, sections) {
       );
   }
   for (const note of notes) console.warn(`note: ${note}`);
-  return selected;
+  return selected.flatMap(matchingFiles);
+}
+
+/**
+ * @param {Reference} reference
+ * @returns {Reference[]} only the files that it can mean, if its folder has others too
+ */
+function matchingFiles({ source, target, prefix = "", suffix = "" }) {
+  const files =
+    prefix || suffix
+      ? filesIn(target, { recursive: true }).filter((file) => !isLeftover(file))
+      : [];
+  const matches = files.filter((file) => {
+    const name = path.relative(target, file);
+    // The suffix may be the name of a folder.
+    return name.startsWith(prefix) && `${name}/`.includes(`${suffix}/`);
+  });
+  const targets = matches.length === files.length ? [target] : matches;
+  return targets.map((each) => ({ source, target: each }));
+}
+
+/**
+ * @param {string} file
+ * @returns {boolean} whether a file manager or an editor has left it
+ */
+export function isLeftover(file) {
+  return LEFTOVER.test(path.basename(file));
 }
 
 /**

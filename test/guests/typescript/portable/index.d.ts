@@ -1,3 +1,4 @@
 export function detectPlatform(): Promise<unknown>;
 export function isTimeZone(timeZone: string): boolean;
 export function workingDirectory(): string;
+export function loadTemplate(): string;

@@ -1,5 +1,5 @@
 /** A library that runs on several platforms. Tests copy it into node_modules. */
-/* global exports, WebAssembly */
+/* global document, exports, WebAssembly */
 exports.detectPlatform = async () => {
   const probes = [
     () => typeof Intl === "object" && new Intl.Collator(),
@@ -15,6 +15,8 @@ exports.isTimeZone = (timeZone) =>
   attempt(() => new Intl.DateTimeFormat("en", { timeZone })) !== null;
 
 exports.workingDirectory = () => process.cwd();
+
+exports.loadTemplate = () => process.versions?.node ?? document.baseURI;
 
 function attempt(probe) {
   try {

@@ -46,6 +46,22 @@ export function toPath(file) {
  * @returns {Content}
  */
 export function contentOf(file, syscall) {
+  // Node.js enters a folder before `..` leaves it.
+  for (const { index } of file.matchAll(/(?<=\/)\.\.(?:\/|$)/g)) {
+    const folder = find(file.slice(0, index));
+    if (typeof folder === "string") throw systemError(folder, syscall, file);
+  }
+  const found = find(file);
+  if (typeof found === "object") return found;
+  if (found === undefined) denyAccess(normalize(file));
+  throw systemError(found ?? "ENOENT", syscall, file);
+}
+
+/**
+ * @param {string} file
+ * @returns {Content | "ENOENT" | "ENOTDIR" | undefined} undefined if the module cannot know
+ */
+function find(file) {
   const normalized = normalize(file);
   let known = normalized.replace(/(?<=.)\/$/, "");
   const content = contents.get(known);
@@ -55,9 +71,8 @@ export function contentOf(file, syscall) {
   while (!contents.has(known) && known !== dirname(known))
     known = dirname(known);
   const parent = contents.get(known);
-  if (parent === undefined) denyAccess(normalized);
-  const isBelowFile = parent !== undefined && "text" in parent;
-  throw systemError(isBelowFile ? "ENOTDIR" : "ENOENT", syscall, file);
+  if (parent === undefined) return undefined;
+  return "names" in parent ? "ENOENT" : "ENOTDIR";
 }
 
 /**

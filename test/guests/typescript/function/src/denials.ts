@@ -1,4 +1,5 @@
 /** Code that catches its errors. Each operation works in Node.js, unless its name starts with "ordinary". */
+import { isUtf8 } from "node:buffer";
 import importedProcess from "node:process";
 
 import * as library from "portable";
@@ -34,6 +35,8 @@ export const operations: Record<string, Operation> = {
   hrtime: () => process.hrtime.bigint(),
   importedProcess: () => importedProcess.uptime(),
   processInLibrary: () => library.workingDirectory(),
+  browserLoader: () => library.loadTemplate(),
+  isUtf8: () => isUtf8(KEY),
   textStream: () => new TextDecoderStream(),
   unref: () => setTimeout(ignore).unref(),
   cloneResponse: () => new Response("text").clone(),
