@@ -22,7 +22,15 @@ const TYPES = [
 ];
 /** These depend on the container's image. */
 const UNKNOWN_STATS = [
-  ...["dev", "mode", "nlink", "uid", "gid", "rdev", "blksize", "ino", "blocks"],
+  "dev",
+  "mode",
+  "nlink",
+  "uid",
+  "gid",
+  "rdev",
+  "blksize",
+  "ino",
+  "blocks",
   ...["atime", "mtime", "ctime", "birthtime"].flatMap((name) => [
     name,
     `${name}Ms`,
