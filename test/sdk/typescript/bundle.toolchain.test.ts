@@ -233,7 +233,18 @@ describe("TypeScript bundle: built-in modules", () => {
 
 describe("TypeScript bundle: the gRPC server's logger", () => {
   it.each([
-    ["warns about its filters", "", ["redact", "formatters"]],
+    [
+      "warns about its filters, although the function's constructor gets it",
+      `import { logger } from "./log.js";
+      export const options = {};
+      export default component(new F(1, { logger }), options);`,
+      ["redact", "formatters"],
+    ],
+    [
+      "is accepted as an option of component",
+      "component(new F(), { logger: pino({}) });",
+      [],
+    ],
     ["is accepted in the options", "export const options = { logger };", []],
   ])("%s", async (_, entry, options) => {
     const { messages } = await bundled({

@@ -37,6 +37,11 @@ export function describeLogging(probes: Probes): void {
 
     it.each([
       { probe: "topLevelPino" },
+      { probe: "pinoStdout" },
+      { probe: "pinoUnsetLevel" },
+      { probe: "pinoMultistream" },
+      { probe: "pinoReady" },
+      { transport: pretty({ messageFormat: "{name}: {msg}" }) },
       { transport: { target: "pino-pretty" } },
       { transport: pretty({ colorize: true, ignore: "pid,hostname" }) },
       {
@@ -64,6 +69,9 @@ export function describeLogging(probes: Probes): void {
       ["pretty.log", { transport: pretty({ destination: "pretty.log" }) }],
       ["ignore", { transport: pretty({ ignore: "pid,db" }) }],
       ["hideObject", { transport: pretty({ hideObject: true }) }],
+      ["messageFormat", { transport: pretty({ messageFormat: "{name}" }) }],
+      ["end", { probe: "pinoEnd" }],
+      ["multistream", { probe: "pinoMultistream", isBare: true }],
       ["pino-loki", { transport: { target: "pino-loki" } }],
       ["pipeline", { transport: { pipeline: [pretty({})] } }],
     ])("reports a denial that names %s", async (name, input) => {
@@ -101,6 +109,21 @@ export function describeFailures(probes: Probes): void {
       }
     });
 
+    it.each([
+      ["properties", "logger", "E_REQUEST"],
+      ["properties", "console", "E_REQUEST"],
+      ["getters", "logger", "E_REQUEST"],
+      ["getters", "console", "E_REQUEST"],
+      ["views", "field", "JSON view"],
+      ["views", "console", "console view"],
+      ["views", "nested", "console view"],
+    ])("logs no secret of an error with %s: %s", async (kind, sink, text) => {
+      const log = await logOf(kind, sink);
+
+      expect(log).toContain(text);
+      expect(log).not.toContain("example2");
+    });
+
     it("prints source lines for a nested error and for console.trace", async () => {
       expect(await logOf("cause", "nested")).toContain(locationOf("cause"));
       expect(await logOf("plain", "stack")).toContain(locationOf("trace"));
@@ -113,6 +136,7 @@ export function describeFailures(probes: Probes): void {
         /failed: it awaited a promise that never settles[^;]*$/u,
       ],
       ["fillHeap", "run-memory", /JavaScript heap, which holds 32Mi/u],
+      ["hugeBuffer", "run-memory", /limits\.memory is 128Mi$/u],
       ["fillMemory", "run-memory", /limits\.memory is 128Mi$/u],
     ])(
       "explains %s, also for a request with secrets",

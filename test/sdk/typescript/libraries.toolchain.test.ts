@@ -48,6 +48,10 @@ const xrWith = (spec: object) => ({ ...RECIPE_FILES["xr.yaml"], spec });
 
 /** Acts as STS and SSM. A parameter's value describes the request that read it. */
 const respondAsAws: RequestListener = ({ headers, socket, url }, response) => {
+  if (url === "/reset") {
+    socket.destroy();
+    return;
+  }
   const [, key, region, service] =
     /Credential=(\w+)\/\d+\/([^/]+)\/(\w+)/u.exec(headers.authorization);
   const attempt = String(headers["amz-sdk-request"]).match(/\d+/gu).join("/");
@@ -140,6 +144,16 @@ describe("a TypeScript function with cdk8s, zod, Handlebars, pino and the AWS SD
     expect(output).not.toContain(PASSWORD);
   });
 
+  it("retries a failed fetch with p-retry", async () => {
+    write("xr.yaml", xrWith({ client: "retryFetch" }));
+
+    const output = await run(
+      `function-wasm module run ${WASM} --xr xr.yaml ${GRANTS} ${envFlags()}`,
+    );
+
+    expect(output).toContain("vpc=attempt 2");
+  });
+
   it("has its template in the module, but not the exports in its folder", () => {
     const wasm = readFileSync(at(WASM));
     const contains = (text: string) =>
@@ -204,6 +218,24 @@ describe("an AWS client that top-level code creates", () => {
       expect(output).toContain(`vpc=${value}`);
     },
   );
+
+  it.each(["iterateBody", "transformBody"])(
+    "reads a streamed response as text: %s",
+    async (probe) => {
+      const { denials, text } = await callWithoutEgress(probe, {});
+
+      expect(text).toContain("vpc=hello");
+      expect(denials).toEqual([]);
+    },
+  );
+
+  it("reports a listener on a streamed response as a denial", async () => {
+    const { denials } = await callWithoutEgress("listenToBody", {});
+
+    expect(denials).toMatchObject([
+      { reason: expect.stringContaining("transformToString()") },
+    ]);
+  });
 
   it.each([
     ["Region is missing", {}],

@@ -11,6 +11,7 @@ import { packageOf, readText, shortPath } from "../project.js";
 /** @typedef {(file: string) => Promise<string>} Patch returns the file's new code */
 
 const GUEST_FILE = path.join(import.meta.dirname, "settings.js");
+const BODY_FILE = path.join(import.meta.dirname, "body.js");
 /** Every patched file ends with this import, so that its lines keep their numbers. */
 const GUEST_IMPORT = `import * as wasmfnAws from ${JSON.stringify(GUEST_FILE)};`;
 /** Matches `region: config?.region ?? loadNodeConfig(NODE_REGION_CONFIG_OPTIONS`, also when compiled to ES5. */
@@ -37,6 +38,8 @@ const PATCHES = [
   [namedFile("stsRegionDefaultResolver.browser"), replaceStsRegion],
   [namedFile("getInstanceMetadataRegion"), replaceMetadataRegion],
   [namedFile("clock-skew-defaults.browser"), useNodeVersion],
+  [namedFile("sdk-stream-mixin.browser"), patchBody],
+  [sdkFile("util-stream-browser/dist-es/sdk-stream-mixin"), patchBody],
   [RETRY_RULES, patchRetryRules],
   [namedFile("xml-parser.browser"), avoidDomParser],
   [sdkFile("credential-provider-node/dist-es/index"), replaceDefaultChain],
@@ -203,6 +206,13 @@ async function patchRetryRules(file) {
   return `${await renameExport(file, "isTransientError")}
     export const isTransientError = (error, depth) =>
       (error instanceof TypeError && error.message === "fetch failed") || browserVersion(error, depth);`;
+}
+
+/** @type {Patch} */
+async function patchBody(file) {
+  return `${await renameExport(file, "sdkStreamMixin")}
+    import { withNodeMethods } from ${JSON.stringify(BODY_FILE)};
+    export const sdkStreamMixin = (stream) => withNodeMethods(browserVersion(stream));`;
 }
 
 /** @returns {string} */

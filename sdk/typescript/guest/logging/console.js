@@ -1,6 +1,9 @@
 /** Makes `console` print errors with their source lines and causes. */
 import { wrap } from "../parity/wrap.js";
-import { errorText } from "./error-text.js";
+import { codeOf, errorText } from "./error-text.js";
+
+const INSPECT = Symbol.for("nodejs.util.inspect.custom");
+const INSPECT_DEPTH = 2;
 
 for (const method of ["debug", "dir", "error", "info", "log", "warn"])
   wrap(console, method, (call, args) =>
@@ -12,7 +15,7 @@ Object.defineProperty(Error.prototype, "toSource", {
   configurable: true,
   writable: true,
   value() {
-    return describe(this);
+    return toText(describe(this));
   },
 });
 
@@ -24,12 +27,35 @@ console.trace = function trace(...args) {
 
 /**
  * @param {Error} error
- * @returns {string} with its primitive properties, such as `code`
+ * @returns {unknown} the value to print in its place
  */
 function describe(error) {
-  const properties = Object.entries(error)
-    .filter(([name]) => !["name", "message", "stack"].includes(name))
-    .filter(([, value]) => value !== undefined && Object(value) !== value)
-    .map(([name, value]) => `${name}: ${String(value)}`);
-  return [errorText(error), ...properties].join("\n");
+  const shown = customView(error);
+  if (!(shown instanceof Error)) return shown;
+  const code = codeOf(shown);
+  return errorText(shown) + (code === undefined ? "" : `\ncode: ${code}`);
+}
+
+/**
+ * @param {Error} error
+ * @returns {unknown} the result of its custom inspection method, or else the error
+ */
+function customView(error) {
+  const inspect = Reflect.get(error, INSPECT);
+  if (typeof inspect !== "function") return error;
+  const options = { depth: INSPECT_DEPTH, stylize: String };
+  return inspect.call(error, INSPECT_DEPTH, options, toText);
+}
+
+/**
+ * @param {unknown} value
+ * @returns {string}
+ */
+function toText(value) {
+  if (value instanceof Error) return errorText(value);
+  try {
+    return typeof value === "object" ? JSON.stringify(value) : String(value);
+  } catch {
+    return "[not serializable]";
+  }
 }

@@ -12,13 +12,15 @@ export function errorText(error, seen = new Set()) {
 }
 
 /**
- * @param {Error & { errors?: unknown }} error
+ * @param {Error} error
  * @param {Set<Error>} seen
  * @returns {string} its frames, its cause, and the members of an AggregateError
  */
 export function traceOf(error, seen = new Set()) {
   seen.add(error);
-  const { stack, cause, errors } = error;
+  const [stack, cause, errors] = ["stack", "cause", "errors"].map((name) =>
+    readProperty(error, name),
+  );
   const parts = [String(stack ?? "").trimEnd()];
   for (const [index, member] of Array.isArray(errors) ? errors.entries() : [])
     if (member instanceof Error)
@@ -28,4 +30,43 @@ export function traceOf(error, seen = new Set()) {
     parts.push(`caused by: ${errorText(cause, seen)}`);
   else if (typeof cause === "string") parts.push(`caused by: ${cause}`);
   return parts.filter(Boolean).join("\n");
+}
+
+/**
+ * Omits all other properties, which may be secret, such as the headers of a failed request.
+ *
+ * @param {Error} error
+ * @returns {object} as in pino, `stack` includes the causes
+ */
+export function errorFields(error) {
+  return {
+    type: error.constructor.name,
+    message: String(error.message),
+    code: codeOf(error),
+    stack: errorText(error),
+  };
+}
+
+/**
+ * @param {Error} error
+ * @returns {string | number | undefined}
+ */
+export function codeOf(error) {
+  const code = readProperty(error, "code");
+  return typeof code === "string" || typeof code === "number"
+    ? code
+    : undefined;
+}
+
+/**
+ * @param {Error} error
+ * @param {string} name
+ * @returns {unknown} undefined if its getter throws
+ */
+function readProperty(error, name) {
+  try {
+    return Reflect.get(error, name);
+  } catch {
+    return undefined;
+  }
 }

@@ -1,12 +1,10 @@
 /** The logger that the function receives: pino's logging methods, writing to the runtime's log. */
-// @ts-expect-error -- only the package's index has types
-import serializeError from "pino-std-serializers/lib/err.js";
 // @ts-expect-error -- the package has no types
 import format from "quick-format-unescaped";
 
 import { denialError } from "../denials.js";
 import { log } from "../host.js";
-import { errorText } from "./error-text.js";
+import { errorFields, errorText } from "./error-text.js";
 
 /** @import * as pino from "pino" */
 /** @import { LogLevel } from "../host.js" */
@@ -121,12 +119,14 @@ export function writeLine(level, message, fields) {
  */
 function toText(value, field) {
   if (typeof value !== "object") return String(value);
-  const isError = value instanceof Error;
-  if (isError && field !== "err") return errorText(value);
   try {
+    if (value instanceof Error) {
+      if (field === "err") return JSON.stringify(errorFields(value));
+      if (!("toJSON" in value)) return errorText(value);
+    }
     // `toJSON` may return undefined, to keep the value out of a log.
-    return JSON.stringify(isError ? serializeError(value) : value) ?? "";
+    return JSON.stringify(value) ?? "";
   } catch (error) {
-    return isError ? errorText(value) : `[not serializable: ${String(error)}]`;
+    return `[not serializable: ${String(error)}]`;
   }
 }

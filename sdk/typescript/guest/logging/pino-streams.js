@@ -10,8 +10,15 @@ const PRINTERS = new Map([
   ["2", console.error],
   ["/dev/stderr", console.error],
 ]);
+const DENIED_METHODS = ["destroy", "end", "reopen"];
 /** With these options, pino-pretty hides fields or lines. */
-const PRETTY_FILTERS = ["ignore", "include", "hideObject", "minimumLevel"];
+const PRETTY_FILTERS = [
+  "ignore",
+  "include",
+  "hideObject",
+  "minimumLevel",
+  "messageFormat",
+];
 /** Lists of the fields that pino adds, which have none of the function's data. */
 const STANDARD_FIELDS = /^(?:\s*(?:pid|hostname|time|level|name)\s*(?:,|$))*$/;
 
@@ -28,15 +35,62 @@ export function destination(target) {
       "files",
       `a module cannot write to pino's destination "${file}": log to stdout`,
     );
-  // It has no buffer and never fails, so it has nothing to flush and no events.
+  // It has no buffer and never fails or closes, so it has nothing to flush and only one event.
+  /** @type {(event: string, listener: () => void) => DestinationStream} */
+  const on = (event, listener) => {
+    if (event === "ready") queueMicrotask(listener);
+    return stream;
+  };
   const stream = {
     writable: true,
     write: (/** @type {string} */ line) => print(line.trimEnd()),
     flush: (/** @type {(() => void) | undefined} */ done) => done?.(),
     flushSync: () => undefined,
-    on: () => stream,
+    on,
+    once: on,
+    addListener: on,
+    off: () => stream,
+    removeListener: () => stream,
   };
+  for (const name of DENIED_METHODS)
+    Reflect.set(stream, name, () => {
+      throw denialError(
+        "files",
+        `a module cannot call "${name}" on pino's destination: remove the call, because nothing is buffered`,
+      );
+    });
   return stream;
+}
+
+/**
+ * @param {Function} multistream pino's
+ * @returns {Function} one that accepts entries with `process.stdout` or `process.stderr`, which are undefined in a module
+ */
+export function adaptMultistream(multistream) {
+  return (
+    /** @type {unknown} */ entries = [],
+    /** @type {unknown} */ options = undefined,
+  ) => {
+    const combined = multistream([entries].flat().map(withStream), options);
+    const add = combined.add.bind(combined);
+    combined.add = (/** @type {unknown} */ entry) => add(withStream(entry));
+    return combined;
+  };
+}
+
+/**
+ * @param {any} entry of a multistream
+ * @returns {unknown}
+ */
+function withStream(entry) {
+  // This may be stdout, or an entry that Node.js would skip.
+  if (entry === undefined)
+    throw denialError(
+      "apis",
+      `an entry of pino's "multistream" is undefined, as process.stdout is in a module: use pino.destination(1)`,
+    );
+  const isMissing = "stream" in Object(entry) && !entry.stream && !entry.write;
+  return isMissing ? { ...entry, stream: destination() } : entry;
 }
 
 /**
@@ -79,9 +133,21 @@ function refuseFilters(options) {
     const value = options[name] ?? false;
     if (value === false) continue;
     if (name === "ignore" && STANDARD_FIELDS.test(value)) continue;
+    if (name === "messageFormat" && showsMessage(value)) continue;
     throw denialError(
       "threads",
       `a module cannot apply the option "${name}" of the transport pino-pretty: use pino's redact or level`,
     );
   }
+}
+
+/**
+ * @param {unknown} format pino-pretty's `messageFormat`
+ * @returns {boolean} whether it has the message outside of its conditions
+ */
+function showsMessage(format) {
+  return (
+    typeof format === "string" &&
+    format.replace(/\{if .*?\{end\}/g, "").includes("{msg}")
+  );
 }

@@ -1,5 +1,5 @@
 /** Runs the Node.js version of the project's pino. The browser version ignores `redact` and most other options. */
-import { destination, transport } from "./pino-streams.js";
+import { adaptMultistream, destination, transport } from "./pino-streams.js";
 
 /** @import { DestinationStream, Logger, LoggerOptions } from "pino" */
 /** @typedef {typeof import("pino")} Pino */
@@ -30,6 +30,8 @@ export function adaptPino(load) {
     const { transport: targets, ...options } = /** @type {LoggerOptions} */ (
       first
     );
+    // Variables are unset in top-level code, and pino rejects an undefined level.
+    if (options.level === undefined) delete options.level;
     if (targets) stream = transport(targets, multistream, options.customLevels);
     if (!stream || typeof stream === "string") stream = destination(stream);
 
@@ -47,6 +49,7 @@ export function adaptPino(load) {
     default: pino,
     pino,
     destination,
+    multistream: adaptMultistream(multistream),
     transport: (/** @type {object} */ options) =>
       transport(options, multistream),
   });

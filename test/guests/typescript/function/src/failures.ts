@@ -70,7 +70,45 @@ const errors: Record<string, () => unknown> = {
   },
 };
 
+class RequestError extends Error {
+  code = "E_REQUEST";
+  token = db.password;
+  config = { db };
+}
+
+function failToRead() {
+  throw new Error("already consumed");
+}
+
+const privateErrors: Record<string, () => Error> = {
+  properties: () => new RequestError("failed", { cause: new RequestError() }),
+  getters: () =>
+    Object.defineProperties(new RequestError(), {
+      body: { enumerable: true, get: failToRead },
+      errors: { get: failToRead },
+    }),
+  views: () =>
+    Object.assign(new Error(db.password), {
+      toJSON: () => "JSON view",
+      [Symbol.for("nodejs.util.inspect.custom")]: () => "console view",
+    }),
+};
+
+const stdout = () => Reflect.get(process, "stdout");
+
 export const failures = {
+  pinoStdout: () => pino(stdout()).child({}, { redact }).info({ db }),
+  pinoMultistream({ isBare }: Input) {
+    const entry = isBare ? stdout() : { stream: stdout() };
+    pino({ redact }, pino.multistream([entry])).info({ db });
+  },
+  async pinoReady() {
+    const stream = pino.destination(1);
+    await new Promise((resolve) => stream.once("ready", resolve));
+    pino({ redact }, stream).info({ db });
+  },
+  pinoUnsetLevel: () => pino({ redact, level: undefined }).info({ db }),
+  pinoEnd: () => pino.destination(1).end(),
   pinoOptions: () =>
     Object.values(rootOptions).map((options) =>
       collect(options, (logger) => {
@@ -90,7 +128,8 @@ export const failures = {
     (file ? pino(pino.destination(file)) : pino(options)).info({ db });
   },
   async error({ kind, sink }: Input, _req: unknown, logger?: Logger) {
-    const err = await Promise.resolve(errors[kind]()).catch((error) => error);
+    const create = errors[kind] ?? privateErrors[kind];
+    const err = await Promise.resolve(create()).catch((error) => error);
     if (sink === "throw") throw err;
     if (sink === "logger") logger?.error(err);
     if (sink === "field") logger?.error({ error: err });
@@ -103,6 +142,7 @@ export const failures = {
   fillHeap() {
     for (let list = {}; ;) list = { list, a: 1, b: 2, c: 3, d: 4, e: 5 };
   },
+  hugeBuffer: () => new ArrayBuffer(2 ** 31 - 1).byteLength,
   fillMemory: () => new Uint8Array(2 ** 28).length,
   failedFetch: ({ url }: Input) =>
     fetch(url).catch((error) => [

@@ -8,6 +8,7 @@ import { pino } from "pino";
 import { z } from "zod";
 
 import { readParameter } from "./parameters.js";
+import { probes } from "./probes.js";
 
 const Composite = z.object({
   metadata: z.object({ name: z.string() }),
@@ -27,7 +28,8 @@ export const compose: sdk.ComposeFunction = async (request, response) => {
     request.observed?.composite?.resource,
   );
   log.info({ spec }, "composing");
-  const vpc = await readParameter(spec.client, "vpc").catch(String);
+  const lookup = probes[spec.client]?.() ?? readParameter(spec.client, "vpc");
+  const vpc = await lookup.catch(String);
   const config = template({ name: metadata.name, vpc, ports: spec.ports });
   const checksum = createHash("sha256").update(config).digest("hex");
 
