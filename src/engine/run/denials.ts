@@ -1,10 +1,13 @@
 /** Collects a run's denials: those that its adapter reported, and those that the host saw. */
 import { type Denial, type Feature, isFeature } from "../../common/denials.js";
-import type { ReportedDenial, RunReport } from "../native.js";
-import { memoryReason } from "./javascript-failures.js";
+import type { ReportedDenial } from "../native.js";
+import { type MeasuredReport, memoryReason } from "./javascript-failures.js";
 
 /** @param outOfMemory the reason of a memory denial, which names the run's limit */
-export function denialsOf(report: RunReport, outOfMemory: string): Denial[] {
+export function denialsOf(
+  report: MeasuredReport,
+  outOfMemory: string,
+): Denial[] {
   const denials = report.reportedDenials.map((reported) =>
     fromAdapter(reported, memoryReason(report, outOfMemory)),
   );

@@ -5,6 +5,10 @@
 import type { EngineErrorCode } from "../error.js";
 import type { RunReport } from "../native.js";
 
+export interface MeasuredReport extends RunReport {
+  readonly peakMemoryBytes: number;
+}
+
 interface JavaScriptFailure {
   readonly code: EngineErrorCode;
   readonly reason: string;
@@ -12,13 +16,9 @@ interface JavaScriptFailure {
   readonly hasGuestText: boolean;
 }
 
+const HEAP_BYTES = 32 * 1024 * 1024;
 const HEAP_IS_FULL =
   "it ran out of memory in its JavaScript heap, which holds 32Mi of objects whatever limits.memory is";
-const HEAP_FAILURE: JavaScriptFailure = {
-  code: "run-memory",
-  reason: HEAP_IS_FULL,
-  hasGuestText: false,
-};
 const NEVER_SETTLES =
   "it awaited a promise that never settles: no timer or HTTP request was pending";
 
@@ -35,7 +35,7 @@ const OUT_OF_MEMORY =
 
 /** @param outOfMemory names the run's memory limit */
 export function javaScriptFailure(
-  report: RunReport,
+  report: MeasuredReport,
   outOfMemory: string,
 ): JavaScriptFailure | undefined {
   if (report.failure?.kind === "guest" && adapterRanOutOfMemory(report)) {
@@ -44,11 +44,16 @@ export function javaScriptFailure(
     return { code: "run-memory", reason, hasGuestText };
   }
   if (report.failure?.kind !== "trap") return undefined;
+  const memoryFailure: JavaScriptFailure = {
+    code: "run-memory",
+    reason: heapMayBeFull(report) ? HEAP_IS_FULL : outOfMemory,
+    hasGuestText: false,
+  };
   if (
     report.failure.backtrace === SILENT_ABORT ||
     adapterRanOutOfMemory(report)
   )
-    return HEAP_FAILURE;
+    return memoryFailure;
 
   const stderr = report.lines
     .filter(({ source }) => source === "stderr")
@@ -60,17 +65,27 @@ export function javaScriptFailure(
     stderr.some((line) => OUT_OF_MEMORY.test(line)) ||
     // The engine could not allocate the iterator that lists the rejections.
     details.at(-1)?.startsWith(REJECTIONS_HEADING) === true;
-  if (isHeapFull) return HEAP_FAILURE;
+  if (isHeapFull) return memoryFailure;
   if (!abort.startsWith(EMPTY_EVENT_LOOP)) return undefined;
   const hasGuestText = details.length > 0;
   return { code: "run-trap", reason: NEVER_SETTLES, hasGuestText };
 }
 
 /** Names the limit behind an adapter's memory denial. The engine throws the same error for both. */
-export function memoryReason(report: RunReport, outOfMemory: string): string {
+export function memoryReason(
+  report: MeasuredReport,
+  outOfMemory: string,
+): string {
   const isHeapFull =
-    report.memoryDenials === 0 && adapterRanOutOfMemory(report);
+    report.memoryDenials === 0 &&
+    heapMayBeFull(report) &&
+    adapterRanOutOfMemory(report);
   return isHeapFull ? HEAP_IS_FULL : outOfMemory;
+}
+
+/** The engine also refuses a huge allocation without requesting any memory. */
+function heapMayBeFull({ peakMemoryBytes }: MeasuredReport): boolean {
+  return peakMemoryBytes >= HEAP_BYTES;
 }
 
 function adapterRanOutOfMemory({ reportedDenials }: RunReport): boolean {

@@ -19,14 +19,16 @@ import { denialsOf } from "./denials.js";
 import { egressDetail, egressNote } from "./egress-failures.js";
 import { EngineError, type EngineErrorCode } from "../error.js";
 import { crashText, logGuestLines } from "./guest-log.js";
-import { javaScriptFailure } from "./javascript-failures.js";
+import {
+  javaScriptFailure,
+  type MeasuredReport,
+} from "./javascript-failures.js";
 import {
   nativeError,
   type GuestLine,
   type NativeEngine,
   type NativeModule,
   type RunFailure,
-  type RunReport,
 } from "../native.js";
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
 import type { Slot } from "./slots.js";
@@ -138,19 +140,23 @@ export function run(
   return new Promise((resolve, reject) => {
     let stopTimer = (): void => undefined;
     let stopListening = (): void => undefined;
-    const fail = (failure: RunFailure, report?: RunReport) => {
+    const fail = (failure: RunFailure, report?: MeasuredReport) => {
       const waitError = failure.kind === "deadline" && slot.deadlineError();
       reject(waitError || runError(failure, report, description, request));
     };
     const ended: RunEnded = (
       response,
-      report,
+      nativeReport,
       neededBytes,
       memoryBytes,
       computeMs,
     ) => {
       stopTimer();
       stopListening();
+      const report = nativeReport && {
+        ...nativeReport,
+        peakMemoryBytes: memoryBytes,
+      };
       const settle = () => {
         if (report?.failure === undefined) resolve(response ?? EMPTY);
         else fail(report.failure, report);
@@ -216,7 +222,7 @@ const EMPTY = new Uint8Array(0);
 
 /** Updates the metrics and calls the request's callbacks. Returns a promise if output remains to be logged. */
 function applyReport(
-  report: RunReport,
+  report: MeasuredReport,
   request: BoundedRunRequest,
   metrics: Metrics,
 ): Promise<void> | undefined {
@@ -290,7 +296,7 @@ const ENDED_BY_MODULE: ReadonlySet<RunFailure["kind"]> = new Set([
 
 function runError(
   failure: RunFailure,
-  report: RunReport | undefined,
+  report: MeasuredReport | undefined,
   description: string,
   request: BoundedRunRequest,
 ): EngineError {

@@ -5,6 +5,7 @@ import { javaScriptFailure } from "../../../src/engine/run/javascript-failures.j
 import { failed, reportOf } from "../fixtures.js";
 
 const LIMIT = "limits.memory is 64Mi";
+const peakMemoryBytes = 48 * 1024 * 1024;
 const EVENT_LOOP = "Error while (call) event loop error, but no exception";
 const NO_PROMISE = "Exception while (call) unable to obtain call promise";
 const REJECTIONS = "Additionally, some promises were rejected, but";
@@ -15,7 +16,10 @@ function afterTrap(...stderr: string[]) {
     message,
     pairs: [],
   }));
-  return javaScriptFailure({ ...failed("trap"), lines }, LIMIT);
+  return javaScriptFailure(
+    { ...failed("trap"), lines, peakMemoryBytes },
+    LIMIT,
+  );
 }
 
 describe("engine/run/javascript-failures", () => {
@@ -36,7 +40,9 @@ describe("engine/run/javascript-failures", () => {
       failure: { kind: "trap", detail: "", backtrace },
     });
 
-    expect(javaScriptFailure(report, LIMIT)?.code).toBe("run-memory");
+    expect(javaScriptFailure({ ...report, peakMemoryBytes }, LIMIT)?.code).toBe(
+      "run-memory",
+    );
   });
 
   it("keeps the rejection that may be why a promise never settles", () => {
@@ -52,7 +58,10 @@ describe("engine/run/javascript-failures", () => {
     expect(afterTrap("fatal error: out of memory")).toBeUndefined();
     expect(afterTrap(NO_PROMISE, "too much recursion")).toBeUndefined();
     expect(
-      javaScriptFailure(failed("guest", "out of memory"), LIMIT),
+      javaScriptFailure(
+        { ...failed("guest", "out of memory"), peakMemoryBytes },
+        LIMIT,
+      ),
     ).toBeUndefined();
   });
 
@@ -66,7 +75,7 @@ describe("engine/run/javascript-failures", () => {
       const reportedDenials = [{ feature: "memory", reason }];
 
       const [denial] = denialsOf(
-        reportOf({ reportedDenials, memoryDenials }),
+        { ...reportOf({ reportedDenials, memoryDenials }), peakMemoryBytes },
         LIMIT,
       );
 
