@@ -16,6 +16,7 @@ import {
 import { componentize } from "./componentize.js";
 import { customSection } from "./sections.js";
 import { mapStack } from "./stack.js";
+import { applyWarmUp } from "./warm-up/warm-up.js";
 
 const [entry = "", output = "", source] = process.argv.slice(2);
 const sourcePath = path.resolve(path.dirname(output), "function.js");
@@ -23,7 +24,7 @@ try {
   const table = await bundle(entry, sourcePath, source);
   /** @type {import("./denials.js").BuildEvent[]} */
   const events = [];
-  const component = await componentize(sourcePath, (each) => events.push(each))
+  const cold = await componentize(sourcePath, (each) => events.push(each))
     .catch((/** @type {Error} */ error) => {
       // Top-level code runs here, and may throw.
       throw new Error(withLastDenial(mapStack(error.message, table), events));
@@ -32,10 +33,14 @@ try {
     .finally(() => warnAboutVariables(events, table));
   noteClockReads(events);
   checkDenials(events);
-  // `function-wasm module inspect` shows this section.
+  const { component, warmUp } = await applyWarmUp(cold, table);
   const version = await readFile(new URL("VERSION", import.meta.url), "utf8");
-  const marker = customSection("wasmfn.adapter", version.trim());
-  await writeFile(output, Buffer.concat([component, marker]));
+  // `function-wasm module inspect` and `module compare` read these.
+  const markers = [
+    customSection("wasmfn.adapter", version.trim()),
+    customSection("wasmfn.warm-up", warmUp),
+  ];
+  await writeFile(output, Buffer.concat([component, ...markers]));
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
   process.exitCode = 1;

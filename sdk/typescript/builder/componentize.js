@@ -15,6 +15,7 @@ import { deserialize, serialize } from "node:v8";
 
 import * as componentizeJs from "@bytecodealliance/componentize-js";
 
+import { takeEvents } from "./build-events.js";
 // componentize-js has no options for this, and does not export its splicer. package.json pins its version.
 import { splicer } from "./node_modules/@bytecodealliance/componentize-js/lib/spidermonkey-embedding-splicer.js";
 import { withoutState, withStateOf } from "./sections.js";
@@ -111,14 +112,9 @@ function interceptWizer(sourcePath, onEvent) {
           cwd: wizerCache(),
         }),
       );
-      const stderr = String(result.stderr ?? "").replace(
-        /^.*?wasmfn\.event (\{.*\})\n/gm,
-        (_, json) => {
-          onEvent(JSON.parse(json));
-          return "";
-        },
-      );
-      return { ...result, stderr };
+      const { events, rest } = takeEvents(String(result.stderr ?? ""));
+      for (const event of events) onEvent(event);
+      return { ...result, stderr: rest };
     },
   );
   return () => install(spawnSync);

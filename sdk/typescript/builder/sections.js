@@ -5,9 +5,19 @@
 const HEADER_BYTES = 8;
 const CUSTOM = 0;
 const CORE_MODULE = 1;
+const MEMORY = 5;
+const GLOBAL = 6;
 const CODE = 10;
-/** The memory, global, data and data count sections: what initialization changes in a core module. */
-const STATE = new Set([5, 6, 11, 12]);
+const DATA = 11;
+const DATA_COUNT = 12;
+/** What initialization changes in a core module. */
+const STATE = new Set([MEMORY, GLOBAL, DATA, DATA_COUNT]);
+const I32_CONST = 0x41;
+const END = 0x0b;
+const PAGE_BYTES = 65_536;
+/** Wizer's limit too. */
+const MAX_SEGMENTS = 10_000;
+const MIN_GAP_BYTES = 16;
 
 /**
  * @param {Uint8Array} module a core module
@@ -36,6 +46,37 @@ export function withStateOf(component, snapshot) {
     isFirst = false;
     return mapSections(content, (old) => state.get(old.id) ?? old.content);
   });
+}
+
+/**
+ * @param {Uint8Array} component
+ * @returns {Uint8Array} its first core module, the JavaScript engine
+ */
+export function engineOf(component) {
+  const engine = readSections(component).find(({ id }) => id === CORE_MODULE);
+  return engine?.content ?? new Uint8Array();
+}
+
+/**
+ * @param {Uint8Array} module a core module
+ * @param {Uint8Array} memory
+ * @returns {Uint8Array} a module that starts with that memory
+ */
+export function withMemory(module, memory) {
+  const ranges = nonZeroRanges(memory, MIN_GAP_BYTES);
+  const count = Uint8Array.from(leb128(ranges.length));
+  const segments = ranges.flatMap(({ start, end }) => [
+    Uint8Array.of(0, I32_CONST, ...leb128(start, { isSigned: true }), END),
+    ...sized(memory.subarray(start, end)),
+  ]);
+  /** @type {Record<number, Uint8Array>} */
+  const contents = {
+    // One memory, without a maximum.
+    [MEMORY]: Uint8Array.of(1, 0, ...leb128(memory.length / PAGE_BYTES)),
+    [DATA_COUNT]: count,
+    [DATA]: Buffer.concat([count, ...segments]),
+  };
+  return mapSections(module, ({ id, content }) => contents[id] ?? content);
 }
 
 /**
@@ -80,10 +121,40 @@ function mapSections(binary, newContent) {
  * @returns {Uint8Array[]} its size as LEB128, and the content
  */
 function sized(content) {
-  const prefix = [];
-  let size = content.length;
-  for (; size > 0x7f; size >>>= 7) prefix.push((size & 0x7f) | 0x80);
-  return [Uint8Array.of(...prefix, size), content];
+  return [Uint8Array.from(leb128(content.length)), content];
+}
+
+/**
+ * @param {number} value not negative
+ * @param {{ isSigned?: boolean }} options
+ * @returns {number[]}
+ */
+function leb128(value, { isSigned = false } = {}) {
+  const maxLastByte = isSigned ? 0x3f : 0x7f;
+  const bytes = [];
+  for (; value > maxLastByte; value >>>= 7) bytes.push((value & 0x7f) | 0x80);
+  return [...bytes, value];
+}
+
+/**
+ * @param {Uint8Array} memory
+ * @param {number} minGap fewer zeros than this do not end a range
+ * @returns {{ start: number, end: number }[]}
+ */
+function nonZeroRanges(memory, minGap) {
+  const ranges = [];
+  let last;
+  for (let at = 0; at < memory.length; at++) {
+    if (memory[at] === 0) continue;
+    if (last === undefined || at - last.end >= minGap) {
+      if (ranges.length === MAX_SEGMENTS)
+        return nonZeroRanges(memory, minGap * 2);
+      last = { start: at, end: at };
+      ranges.push(last);
+    }
+    last.end = at + 1;
+  }
+  return ranges;
 }
 
 /**

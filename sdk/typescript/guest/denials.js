@@ -9,10 +9,12 @@ import { callersOf, isOwn } from "./origin.js";
 /** @typedef {{ kind: "denial", feature: Feature, reason: string, location: string | undefined, isOwn: boolean }} DenialEvent */
 /** @typedef {{ kind: "variable", name: string, stack: string }} VariableEvent */
 /** @typedef {{ kind: "clock", location: string }} ClockEvent */
-/** @typedef {DenialEvent | VariableEvent | ClockEvent} BuildEvent something that top-level code did */
+/** @typedef {DenialEvent | VariableEvent | ClockEvent} BuildEvent something that code did during the build */
 
 /** Whether top-level code is running. It cannot call the runtime. */
 export let isBuilding = true;
+/** Whether the build is watching the reads of variables and the clock: in top-level code, and during the warm-up. */
+export let isTraced = true;
 
 /** @type {Set<Feature>} */
 const reported = new Set();
@@ -27,7 +29,13 @@ const printError = console.error.bind(console);
  */
 export function startReporting() {
   isBuilding = false;
+  isTraced = false;
   log("debug", "wasmfn.strict", [["features", "http,files"]]);
+}
+
+/** @returns {void} */
+export function traceThisRun() {
+  isTraced = true;
 }
 
 /**
@@ -69,6 +77,6 @@ export function denialError(feature, reason) {
  * @returns {void}
  */
 export function reportToBuild(event) {
-  // componentize.js collects these lines.
+  // build-events.js collects these lines.
   printError(`wasmfn.event ${JSON.stringify(event)}`);
 }

@@ -2,13 +2,21 @@
  * Provides `process.env`. Top-level code runs during the build, without the step's variables. This file records what
  * that code reads, so that the build can report it, and so that no run uses a stale value.
  */
-import { deny, isBuilding, reportToBuild } from "./denials.js";
+import {
+  deny,
+  isBuilding,
+  isTraced,
+  reportToBuild,
+  traceThisRun,
+} from "./denials.js";
 import { getEnvironment, log } from "./host.js";
 import { whyNotApplied } from "./node-variables.js";
 import { callersOf, isOwn, project } from "./origin.js";
 
 /** Stands for all variables, when code lists or copies them. */
 const ALL = "*";
+/** Only the build's warm-up can set a variable with this name. */
+const TRACE = "=trace";
 /** Serializers and validators look for these on any object. */
 const NOT_VARIABLES = new Set(["then", "toJSON"]);
 /** Code reads these to find the API server, or to see whether it runs in a cluster. */
@@ -41,7 +49,7 @@ export const env = new Proxy(variables, {
   set: (_, name, value) => assign(name, String(value)),
   defineProperty: (_, name, { value }) => assign(name, String(value)),
   deleteProperty(_, name) {
-    overwritten.add(name);
+    overwrite(name);
     return Reflect.deleteProperty(variables, name);
   },
 });
@@ -55,7 +63,8 @@ export const env = new Proxy(variables, {
 export function loadEnvironment() {
   const names = [];
   for (const [name, value] of getEnvironment()) {
-    if (value === DEFAULTS[name]) continue;
+    if (name === TRACE) traceThisRun();
+    if (name === TRACE || value === DEFAULTS[name]) continue;
     refuseStaleValue(name, value);
     if (overwritten.has(name)) continue;
     const reason = whyNotApplied(name, value) ?? whyUnread(name);
@@ -120,7 +129,7 @@ function assign(name, value) {
   // Node.js reads its other variables only at startup.
   const reason = name === "TZ" ? whyNotApplied(name, value) : undefined;
   if (reason !== undefined) deny("env", reason);
-  overwritten.add(name);
+  overwrite(name);
   return Reflect.set(variables, name, value);
 }
 
@@ -131,14 +140,26 @@ function assign(name, value) {
 function recorded(name) {
   if (typeof name !== "string" || overwritten.has(name)) return variables;
   if (CLUSTER_VARIABLES.has(name) && !(name in variables)) denyCluster(name);
-  if (!isBuilding) return variables;
+  if (!isTraced) return variables;
   if (name in Object.prototype || NOT_VARIABLES.has(name)) return variables;
   const read = new Error();
+  if (!isBuilding || !(name in DEFAULTS))
+    reportToBuild({ kind: "variable", name, stack: read.stack ?? "" });
+  // The build discards a warm-up that may have stored the value.
+  if (!isBuilding) return variables;
   if (name === ALL) copiers.push(...callersOf(read));
   else if (!reads.has(name)) reads.set(name, read);
-  if (!(name in DEFAULTS))
-    reportToBuild({ kind: "variable", name, stack: read.stack ?? "" });
   return variables;
+}
+
+/**
+ * @param {string | symbol} name
+ * @returns {void}
+ */
+function overwrite(name) {
+  // After a warm-up, this would hide the step's value from every run.
+  if (isTraced && !isBuilding) recorded(name);
+  overwritten.add(name);
 }
 
 /**

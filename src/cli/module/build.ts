@@ -96,7 +96,7 @@ function. In a directory with the adapter and ./build of "module init", it runs 
 
 Optional files beside the function:
   wasmfn.yaml                       the module manifest
-  warmup.json                       Go: a typical request, which makes calls faster
+  warmup.json                       Go, TypeScript: a typical request, which makes calls faster
   module.go, module.py, module.mjs  the entry point, with its arguments
 
 Examples:

@@ -123,7 +123,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--save-request <file>",
-      "after a successful run, write the request as JSON, such as for a Go module's warmup.json. Lists removed and secret-looking fields",
+      "after a successful run, write the request as JSON, such as for a module's warmup.json. Lists removed and secret-looking fields",
     );
   addPreviewOptions(command)
     .option("--watch", "rerun when the module or an input file changes")

@@ -81,7 +81,7 @@ export async function saveStepRequest(
 }
 
 /**
- * Writes a request that also serves as a Go module's warm-up request.
+ * Writes a request that also serves as a module's warm-up request.
  * @returns the saved request as RunFunctionRequest bytes
  * @throws FileError file-unreadable, file-invalid
  */

@@ -1,6 +1,6 @@
 /** Checks what top-level code did. It runs during the build, and in a container it would run at startup. */
-import { fallbackHint, hasFallback, isOwnFile, readText } from "../project.js";
-import { callersIn, mapStack } from "../stack.js";
+import { projectVariables } from "../build-events.js";
+import { fallbackHint, hasFallback } from "../project.js";
 
 /** @import { BuildEvent } from "../denials.js" */
 
@@ -10,21 +10,7 @@ import { callersIn, mapStack } from "../stack.js";
  * @returns {void}
  */
 export function warnAboutVariables(events, table) {
-  const words = new Set(
-    table.files
-      .filter(isOwnFile)
-      .flatMap((file) => readText(file).split(/\W+/)),
-  );
-  const warned = new Set();
-  for (const event of events) {
-    if (event.kind !== "variable") continue;
-    const { name, stack } = event;
-    const locations = callersIn(mapStack(stack, table));
-    const location = locations.find(isOwnFile);
-    if (location === undefined || warned.has(name)) continue;
-    // A library reads either a variable that the project names, or one of its own.
-    if (location !== locations[0] && name !== "*" && !words.has(name)) continue;
-    warned.add(name);
+  for (const [name, location] of projectVariables(events, table)) {
     console.warn(
       name === "*"
         ? `warning: ${location}: top-level code reads all of process.env during the build, without the step's variables. Read it inside the function; until then, a step that sets any variable fails.`

@@ -1,16 +1,16 @@
-/** Parses two formats that Node.js accepts and the engine does not, and reports top-level code that reads the clock. */
-import { isBuilding, reportToBuild } from "../denials.js";
+/** Parses two formats that Node.js accepts and the engine does not, and reports code that reads the clock during the build. */
+import { isTraced, reportToBuild } from "../denials.js";
 import { callersOf, isOwn } from "../origin.js";
 import { wrap, wrapConstructor } from "./wrap.js";
 
 const { now, parse } = Date;
 
 wrapConstructor("Date", (create, args) => {
-  if (isBuilding && args.length === 0) reportClockRead();
+  if (isTraced && args.length === 0) reportClockRead();
   return create(args.length === 1 ? [normalize(args[0])] : args);
 });
 Date.now = () => {
-  if (isBuilding) reportClockRead();
+  if (isTraced) reportClockRead();
   return now();
 };
 wrap(Date, "parse", (call, [text]) => call([normalize(text)]));

@@ -1,6 +1,7 @@
 import { rename } from "node:fs/promises";
 import { join } from "node:path";
 
+import { WARM_UP_FILE } from "../init/go-entry.js";
 import {
   type Candidate,
   ENTRY,
@@ -19,6 +20,8 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
   const name = await moduleName(folder);
   const hasEntry = await exists(join(folder, ENTRY));
   const found = hasEntry ? null : await findFunction(folder);
+  const settings = hasEntry ? [ENTRY] : [];
+  if (await exists(join(folder, WARM_UP_FILE))) settings.push(WARM_UP_FILE);
 
   async function run({ cache, env, output, workDir }: BuildJob): Promise<void> {
     const node = async (...args: string[]): Promise<void> => {
@@ -39,7 +42,7 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
     name,
     abi: 2,
     root: folder,
-    settings: hasEntry ? [ENTRY] : [],
+    settings,
     notes: found?.takesArguments ? missingArguments(found, folder) : [],
     run,
   };

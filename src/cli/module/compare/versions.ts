@@ -11,6 +11,7 @@ import type { FoundModule } from "../../common/find-module.js";
 import { envFields } from "../../common/env-option.js";
 import type { Pair } from "../../common/options.js";
 import { discardedWarmUpText } from "../../pipeline/save-request.js";
+import { readWarmUpMarker } from "../inspect/adapter-marker.js";
 import { literalVariables } from "../shared/switched-input.js";
 import type { FunctionServer } from "./server/function-server.js";
 import type { Both } from "./sides.js";
@@ -52,27 +53,37 @@ export async function compileVersions(
   await engine().snapshotsSettled();
 }
 
-/** Notes that the runtime will discard the warm-up request of a module that replaces a server. */
+/** Notes that the build or the runtime discards the warm-up request of a module that replaces a server. */
 export async function discardedWarmUp(
   { old, new: next }: Versions,
   env: readonly Pair[],
   { engine }: Runtime,
 ): Promise<string[]> {
   if (!isServer(old) || isServer(next)) return [];
+  if ((await warmUpOfBuild(next)) === "discarded")
+    return [
+      "the module's build discarded its warm-up request, and printed the reason (see docs/typescript.md#warm-up-request)",
+    ];
   const reason = await diagnose(next, env, engine(), (lease, stepEnv) =>
     engine().whyNoWarmUp(lease, stepEnv),
   );
   return reason === null ? [] : [discardedWarmUpText(reason)];
 }
 
-export function lacksWarmUp(
+export async function lacksWarmUp(
   module: FoundModule,
   env: readonly Pair[],
   { engine }: Runtime,
 ): Promise<boolean> {
-  return diagnose(module, env, engine(), (lease, stepEnv) =>
+  if ((await warmUpOfBuild(module)) === "none") return true;
+  return await diagnose(module, env, engine(), (lease, stepEnv) =>
     engine().lacksWarmUpRequest(lease, stepEnv),
   );
+}
+
+async function warmUpOfBuild({ found }: FoundModule): Promise<string | null> {
+  const { filePath } = await found.module.locate();
+  return await readWarmUpMarker(filePath);
 }
 
 async function diagnose<T>(

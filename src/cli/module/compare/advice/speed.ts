@@ -34,7 +34,7 @@ export function medianTimes({
   return `median time per call: ${times.join(", ")}`;
 }
 
-/** The command that saves the request of a compared XR alone as a Go module's warm-up request. */
+/** The command that saves the request of a compared XR alone as a module's warm-up request. */
 export function warmUpAdvice(
   file: string,
   { manifest }: FoundModule,
@@ -61,7 +61,7 @@ export function warmUpAdvice(
     ? " If it needs --required-resources, pass examples instead of an export."
     : "";
   return {
-    text: `a warm-up request can make this Go module faster${condition}.${examples} Save a request, read it, because it is published with the module, and build again:`,
+    text: `a warm-up request can make this module faster${condition}.${examples} Save a request, read it, because it is published with the module, and build again:`,
     lines: [words.join(" ")],
   };
 }

@@ -1,0 +1,59 @@
+/** Encodes requests and decodes responses for the build, with the project's SDK. */
+import { createRequire } from "node:module";
+import { compileFunction } from "node:vm";
+
+import * as esbuild from "esbuild";
+
+/**
+ * @typedef {object} Messages
+ * @property {(request: object) => Uint8Array} encode takes its JSON, and throws if that is not a request
+ * @property {(response: Uint8Array) => string | undefined} fatalMessage
+ */
+
+/** @returns {Promise<Messages>} */
+export async function loadMessages() {
+  const { RunFunctionRequest, RunFunctionResponse, Severity } = await loadSdk();
+  const fields = Object.keys(RunFunctionRequest.fromJSON({}));
+  return {
+    encode(request) {
+      // The SDK would ignore the fields of another file, such as an XR.
+      const unknown = Object.keys(request).find((key) => !fields.includes(key));
+      if (unknown !== undefined)
+        throw new Error(`a RunFunctionRequest has no field "${unknown}"`);
+      return RunFunctionRequest.encode(
+        RunFunctionRequest.fromJSON(request),
+      ).finish();
+    },
+    fatalMessage: (response) =>
+      RunFunctionResponse.decode(response).results.find(
+        ({ severity }) => severity === Severity.SEVERITY_FATAL,
+      )?.message,
+  };
+}
+
+/**
+ * The SDK may be in one of Yarn's archives, which only esbuild can read.
+ *
+ * @returns {Promise<typeof import("@crossplane-org/function-sdk-typescript")>}
+ */
+async function loadSdk() {
+  const { outputFiles } = await esbuild.build({
+    stdin: {
+      contents:
+        'export { RunFunctionRequest, RunFunctionResponse, Severity } from "@crossplane-org/function-sdk-typescript";',
+      resolveDir: process.cwd(),
+    },
+    bundle: true,
+    platform: "node",
+    write: false,
+    logLevel: "silent",
+  });
+  /** @type {{ exports?: any }} */
+  const module = {};
+  const load = compileFunction(outputFiles[0]?.text ?? "", [
+    "module",
+    "require",
+  ]);
+  load(module, createRequire(import.meta.url));
+  return module.exports;
+}

@@ -1,0 +1,136 @@
+/** Reads the warm-up request, and derives the other requests that check it. They are RunFunctionRequests in JSON. */
+import { readText } from "../project.js";
+
+/** @typedef {Record<string, any>} Request */
+/** @typedef {{ path: string[], value: string | number | boolean }} Scalar */
+
+export const WARM_UP_FILE = "warmup.json";
+const MAX_BYTES = 2 ** 20;
+/** Each takes two calls. */
+const MAX_SINGLE_CHANGES = 24;
+const COMPOSITE = ["observed", "composite", "resource"];
+
+/**
+ * @returns {Request} as the runtime sends it
+ * @throws {Error} if the file is not a JSON object of the permitted size
+ */
+export function readRequest() {
+  /** @param {string} found */
+  const invalid = (found) =>
+    new Error(
+      `${WARM_UP_FILE}: expected a RunFunctionRequest in JSON, of at most 1 MiB, got ${found}`,
+    );
+  let request;
+  try {
+    request = JSON.parse(readText(WARM_UP_FILE));
+  } catch {
+    // The parser's message quotes the file.
+    throw invalid("invalid JSON");
+  }
+  const compact = JSON.stringify(request);
+  if (!compact.startsWith("{")) throw invalid("no object");
+  const size = Buffer.byteLength(compact);
+  if (size > MAX_BYTES) throw invalid(`${size} bytes`);
+  // `input` is the step's config, or a whole Input.
+  const { input } = request;
+  const isWhole = String(input?.apiVersion).startsWith(
+    "wasm.fn.crossplane.io/",
+  );
+  const config = isWhole ? input.config : input;
+  return { ...request, input: config === undefined ? {} : { config } };
+}
+
+/**
+ * A function usually refuses a request in which everything differs, so most of these change one value.
+ *
+ * @param {Request} request
+ * @returns {[description: string, request: Request][]}
+ */
+export function probesFor(request) {
+  const groups = [
+    scalarsAt(request, ["input"]),
+    scalarsAt(request, [...COMPOSITE, "spec"]),
+    scalarsAt(request, [...COMPOSITE, "metadata"]),
+    otherScalars(request),
+  ];
+  // The groups take turns, so that a large one does not use up the limit.
+  const singles = Array.from({ length: MAX_SINGLE_CHANGES })
+    .flatMap((_, index) => groups.flatMap((group) => group[index] ?? []))
+    .slice(0, MAX_SINGLE_CHANGES);
+  /** @type {Map<string, Request>} */
+  const probes = new Map([["the same request", request]]);
+  for (const scalar of singles)
+    probes.set(
+      `a request with another ${scalar.path.join(".")}`,
+      changed(request, [scalar]),
+    );
+  probes.set("a request with other values", changed(request, groups.flat()));
+  probes.set("a request without a config", { ...request, input: {} });
+  return [...probes];
+}
+
+/**
+ * @param {Request} request
+ * @returns {Scalar[]} those of the XR's status, the context and the other resources
+ */
+function otherScalars(request) {
+  const isInComposite = (/** @type {string[]} */ path) =>
+    COMPOSITE.every((key, index) => path[index] === key);
+  return [
+    ...scalarsAt(request, [...COMPOSITE, "status"]),
+    ...scalarsAt(request, []).filter(
+      ({ path }) =>
+        path[0] === "context" ||
+        (path[0] !== "input" &&
+          path.includes("resource") &&
+          !isInComposite(path)),
+    ),
+  ];
+}
+
+/**
+ * @param {Request} request
+ * @param {string[]} path
+ * @returns {Scalar[]}
+ */
+function scalarsAt(request, path) {
+  const value = valueAt(request, path);
+  if (value === undefined || value === null) return [];
+  if (typeof value !== "object") return [{ path, value }];
+  return Object.keys(value).flatMap((key) =>
+    scalarsAt(request, [...path, key]),
+  );
+}
+
+/**
+ * @param {Request} request
+ * @param {Scalar[]} scalars
+ * @returns {Request} a copy
+ */
+function changed(request, scalars) {
+  const copy = structuredClone(request);
+  for (const { path, value } of scalars)
+    valueAt(copy, path.slice(0, -1))[path.at(-1) ?? ""] = similar(value);
+  return copy;
+}
+
+/**
+ * @param {Scalar["value"]} value
+ * @returns {Scalar["value"]} another value that is likely to be valid too
+ */
+function similar(value) {
+  if (typeof value === "boolean") return !value;
+  if (typeof value === "number") return value + 1;
+  if (/\d/.test(value))
+    return value.replace(/\d/, (digit) => (digit === "1" ? "2" : "1"));
+  return value.slice(0, -1) + (value.endsWith("a") ? "b" : "a");
+}
+
+/**
+ * @param {Request} request
+ * @param {string[]} path
+ * @returns {any}
+ */
+function valueAt(request, path) {
+  return path.reduce((parent, key) => parent?.[key], request);
+}
