@@ -137,6 +137,7 @@ describe("a TypeScript function with cdk8s, zod, Handlebars, pino and the AWS SD
     );
 
     expect(report).toContain("2 of 2 the same");
+    expect(report).toContain("--save-request warmup.json");
     expect(output).toContain(
       "name=shop vpc=AKIDEXAMPLE eu-west-1 no-token 1/3 ports=80,443",
     );

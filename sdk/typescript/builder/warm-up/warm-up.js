@@ -18,9 +18,9 @@ import { probesFor, readRequest, WARM_UP_FILE } from "./requests.js";
 
 /** Some libraries prepare a faster path in their second call. */
 const CALLS = 3;
-/** Both are fixed, so that the module is reproducible. Each of their fields differs. */
+/** Both are fixed, so that the module is reproducible. They differ in each field, and any real call is between them. */
 const WARM_UP_TIME = new Date("2001-02-03T04:05:06.007Z");
-const PROBE_TIME = new Date("2025-11-25T17:38:49.512Z");
+const PROBE_TIME = new Date("2099-11-25T17:38:49.512Z");
 /** Every run starts with this memory, which counts against its limit. */
 const MAX_GROWTH_MIB = 16;
 const MAX_REASON_LENGTH = 500;

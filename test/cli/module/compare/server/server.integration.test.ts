@@ -1,5 +1,6 @@
 import { randomBytes, randomUUID } from "node:crypto";
 import { once } from "node:events";
+import { readFileSync } from "node:fs";
 import type { AddressInfo } from "node:net";
 import { createServer as createTlsServer } from "node:tls";
 
@@ -7,6 +8,7 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
 
+import { customSection } from "../../../../../sdk/typescript/builder/sections.js";
 import {
   type RunFunctionRequest,
   Severity,
@@ -220,6 +222,30 @@ describe.skipIf(missingTool("go"))(
       );
       expect(await save("xr.yaml")).not.toContain("discard");
     });
+
+    it.each([
+      ["none", true, false],
+      ["used", false, false],
+      ["discarded", false, true],
+    ])(
+      "advises on a warm-up that the build has marked as %s",
+      async (state, hasAdvice, hasNote) => {
+        const { url } = await serve(buckets);
+        const marker = customSection("wasmfn.warm-up", state);
+        write(
+          "marked.wasm",
+          Buffer.concat([readFileSync(at("old.wasm")), marker]),
+        );
+        write("case.json", requestOf({ does: "" }));
+
+        const { stdout, stderr } = await run(
+          `module compare ${url} marked.wasm --requests case.json`,
+        );
+
+        expect(stderr.includes("--save-request")).toBe(hasAdvice);
+        expect((stdout + stderr).includes("build discarded")).toBe(hasNote);
+      },
+    );
 
     it("lists unstable fields in JSON and markdown, also for two servers", async () => {
       const { url } = await serve((request) =>
