@@ -181,7 +181,7 @@ describe("the warm-up of a TypeScript module", () => {
   });
 
   it("names the problem of an unusable or ignored file", async () => {
-    expect(await warmUpWith("{", 1)).toContain("got invalid JSON");
+    expect(await warmUpWith("{\n// a", 1)).toContain("invalid JSON in line 2");
     expect(await warmUpWith({ a: "a".repeat(MiB) }, 1)).toMatch(
       /1 MiB, got \d+ bytes/u,
     );

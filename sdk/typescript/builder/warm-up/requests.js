@@ -1,5 +1,5 @@
 /** Reads the warm-up request, and derives the other requests that check it. They are RunFunctionRequests in JSON. */
-import { readText } from "../project.js";
+import { lineAt, readText } from "../project.js";
 
 /** @typedef {Record<string, any>} Request */
 /** @typedef {{ path: string[], value: string | number | boolean }} Scalar */
@@ -20,12 +20,16 @@ export function readRequest() {
     new Error(
       `${WARM_UP_FILE}: expected a RunFunctionRequest in JSON, of at most 1 MiB, got ${found}`,
     );
+  const text = readText(WARM_UP_FILE);
+  if (text.trim() === "") throw invalid("an empty or unreadable file");
   let request;
   try {
-    request = JSON.parse(readText(WARM_UP_FILE));
-  } catch {
-    // The parser's message quotes the file.
-    throw invalid("invalid JSON");
+    request = JSON.parse(text);
+  } catch (error) {
+    // The parser's message may quote the file.
+    const position = / at position (\d+)/.exec(String(error))?.[1];
+    const line = position && ` in line ${lineAt(text, Number(position))}`;
+    throw invalid(`invalid JSON${line ?? ""}`);
   }
   const compact = JSON.stringify(request);
   if (!compact.startsWith("{")) throw invalid("no object");

@@ -75,7 +75,8 @@ export async function lacksWarmUp(
   env: readonly Pair[],
   { engine }: Runtime,
 ): Promise<boolean> {
-  if ((await warmUpOfBuild(module)) === "none") return true;
+  const warmUp = await warmUpOfBuild(module);
+  if (warmUp !== null) return warmUp === "none";
   return await diagnose(module, env, engine(), (lease, stepEnv) =>
     engine().lacksWarmUpRequest(lease, stepEnv),
   );
