@@ -81,7 +81,7 @@ function unedited(...steps: [string, string, object?][]) {
 describe.skipIf(missingTool("go"))(
   "cli/module/compare/server compare with a server",
   () => {
-    const { build, compare, record, run, write } = withBuckets(
+    const { at, build, compare, record, run, write } = withBuckets(
       useInProcessWorkspace(),
     );
     beforeAll(async () => {
