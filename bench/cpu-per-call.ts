@@ -43,6 +43,12 @@ export async function withSides<T>(
   }
 }
 
+/** The request's states, and the check of each round's last response. */
+export interface Workload {
+  readonly states: Pick<RequestParts, "observed" | "desired">;
+  readonly check: (response: Uint8Array, count: number) => void;
+}
+
 /** Consecutive calls never send the same bytes. */
 const MAP_ORDERS = 8;
 
@@ -54,9 +60,12 @@ export async function cpuPerCall(
   sides: readonly Side[],
   count: number,
   isQuick: boolean,
+  { states, check }: Workload = {
+    states: realisticStates(count),
+    check: requireWork,
+  },
 ): Promise<number[]> {
   const calls = Math.ceil((isQuick ? 2_000 : 4_000) / (count + 25));
-  const states = realisticStates(count);
   const series = sides.map((side) => {
     const request = runFunctionRequest({ ...side.step, ...states });
     const requests = Array.from({ length: Math.min(calls, MAP_ORDERS) }, () =>
@@ -73,7 +82,7 @@ export async function cpuPerCall(
         response = await side.client.call(request);
       }
       samples.push((cpuUs(side.pid) - before) / calls);
-      requireWork(response, count);
+      check(response, count);
     }
   }
   return series.map(({ samples }) =>

@@ -11,10 +11,12 @@ const TYPE = { apiVersion: "sql.cloud.example.org/v1beta1", kind: "Instance" };
  * it, and a desired one 0.7 KB. Decoding cost depends on the number of fields, most of which are in
  * `managedFields`.
  * @param connectionDetails of each observed resource
+ * @param xr a State with only the observed XR
  */
 export function realisticStates(
   count: number,
   connectionDetails: Readonly<Record<string, string>> = {},
+  xr = smallState(),
 ): {
   readonly observed: Uint8Array;
   readonly desired: Uint8Array;
@@ -25,7 +27,7 @@ export function realisticStates(
     );
   return {
     observed: Buffer.concat([
-      smallState(),
+      xr,
       ...entries(observedResource, connectionDetails),
     ]),
     desired: Buffer.concat(entries(desiredResource)),

@@ -24,9 +24,21 @@ export function templateDir(language: string): string {
 }
 
 /**
- * Builds a template, and returns its folder.
+ * Creates a project from a template.
  * @param overlay a folder of `bench/guests/` whose files replace the template's
  */
+export async function createProject(
+  dir: string,
+  language: string,
+  overlay?: string,
+): Promise<void> {
+  const init = ["module", "init", dir, `--lang=${language}`];
+  await promisify(execFile)(join(ROOT, "dist/main.js"), init);
+  if (overlay !== undefined)
+    await cp(join(ROOT, "bench/guests", overlay), dir, { recursive: true });
+}
+
+/** Builds a template with an optional overlay, and returns its folder. */
 export async function buildTemplate(
   language: string,
   overlay?: string,
@@ -34,10 +46,7 @@ export async function buildTemplate(
   const dir = join(ROOT, "build/bench", overlay ?? language, "greeter");
   if (!created.has(dir)) {
     await rm(dir, { recursive: true, force: true });
-    const init = ["module", "init", dir, `--lang=${language}`];
-    await promisify(execFile)(join(ROOT, "dist/main.js"), init);
-    if (overlay !== undefined)
-      await cp(join(ROOT, "bench/guests", overlay), dir, { recursive: true });
+    await createProject(dir, language, overlay);
     created.add(dir);
   }
   // An overlay may import packages that the template's go.mod lacks.

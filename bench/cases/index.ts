@@ -17,6 +17,7 @@ import { goSecret } from "./go-secret.js";
 import { burstMemory, hostMemory, returnedMemory } from "./host-memory.js";
 import { incremental } from "./incremental.js";
 import { languages } from "./languages.js";
+import { libraries } from "./libraries.js";
 import { responsePolicy } from "./response-policy.js";
 import { loader } from "./loader.js";
 import { memory } from "./memory.js";
@@ -45,6 +46,7 @@ import { warm } from "./warm.js";
 /** All cases, in the order of the report. */
 export const cases: readonly Case[] = [
   ...languages,
+  ...libraries,
   sparse,
   goCompile,
   goModels,
