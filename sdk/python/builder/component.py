@@ -25,6 +25,11 @@ from . import (
 from .errors import BuildError, run
 from .files import read_text
 
+_IGNORED_WARM_UP = (
+    "a Python build sends no warm-up request from warmup.json: call your libraries "
+    "in module.py instead (see docs/python.md#work-on-first-use)"
+)
+
 
 def build(venv: Path, output: Path, layout: sources.Layout) -> None:
     """Builds the project in the working directory."""
@@ -41,6 +46,8 @@ def build(venv: Path, output: Path, layout: sources.Layout) -> None:
         memory = (work / "memory").read_bytes()
     report["warnings"] += server_variables.warnings(variables, report["variables"])
     report["warnings"] += server_setup.warnings(server)
+    if Path("warmup.json").exists():
+        report["notes"].append(_IGNORED_WARM_UP)
     _print_report(installed, report)
     denials = [*report["denials"], *server_setup.denials(server)]
     fallbacks.enforce(denials, fallbacks.read())

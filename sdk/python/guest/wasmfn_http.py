@@ -144,12 +144,13 @@ def is_default_ca(path: object) -> bool:
 
 
 def _adapt_requests(requests: Any) -> None:
-    requests.adapters.HTTPAdapter.cert_verify = _check_tls_settings
+    adapter = requests.adapters.HTTPAdapter
+    wasmfn_patches.replace(adapter, "cert_verify", _check_tls_settings)
 
 
 def _adapt_urllib3(urllib3: Any) -> None:
     plain = urllib3.connection.HTTPConnection
-    plain.connect = _connect
+    wasmfn_patches.replace(plain, "connect", _connect)
 
     class HTTPSConnection(plain):  # type: ignore[misc, valid-type]
         default_port = 443
@@ -162,7 +163,8 @@ def _adapt_urllib3(urllib3: Any) -> None:
                 raise wasmfn_denials.refusal(_NO_TLS_SETTINGS)
             super().__init__(host, port, timeout=timeout)
 
-    urllib3.HTTPSConnectionPool.ConnectionCls = HTTPSConnection
+    pool = urllib3.HTTPSConnectionPool
+    wasmfn_patches.replace(pool, "ConnectionCls", HTTPSConnection)
 
 
 def _check_tls_settings(

@@ -56,8 +56,10 @@ def _adapt(httpx: Any) -> None:
         return _send(httpx, request, await request.aread())
 
     httpx.HTTPTransport.__init__ = httpx.AsyncHTTPTransport.__init__ = init
-    httpx.HTTPTransport.handle_request = handle
-    httpx.AsyncHTTPTransport.handle_async_request = handle_async
+    wasmfn_patches.replace(httpx.HTTPTransport, "handle_request", handle)
+    wasmfn_patches.replace(
+        httpx.AsyncHTTPTransport, "handle_async_request", handle_async
+    )
     # Without a pool there are no errors to convert, and this would import httpcore.
     httpx._transports.default.map_httpcore_exceptions = contextlib.nullcontext
 

@@ -25,6 +25,7 @@ import wasmfn_imports
 import wasmfn_lazy_imports
 import wasmfn_log
 import wasmfn_missing
+import wasmfn_patches
 import wasmfn_random
 import wasmfn_source_check
 import wasmfn_ssl
@@ -86,6 +87,7 @@ def _load() -> tuple[Any, ModuleType]:
         runner = getattr(module, "runner", None)
         unused = getattr(module, "UNUSED_EXTENSIONS", ())
         problems += _lazy_import_problems(runner, unused)
+    problems = [*wasmfn_patches.problems(), *problems]
     if problems:
         raise _LoadError("\n".join(problems))
     if not callable(getattr(runner, "RunFunction", None)):

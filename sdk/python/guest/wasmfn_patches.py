@@ -1,4 +1,7 @@
-"""Patches a library as soon as it is imported, because top-level code may use it."""
+"""Patches a library as soon as it is imported, because top-level code may use it.
+
+The patches provide denials, so one that was not applied fails the build.
+"""
 
 import sys
 from collections.abc import Callable
@@ -7,12 +10,20 @@ from types import ModuleType
 from typing import Any
 
 _patches: dict[str, Callable[[Any], None]] = {}
+_applied: set[str] = set()
+_failures: dict[str, str] = {}
 
 
 class _Loader(machinery.SourceFileLoader):
     def exec_module(self, module: ModuleType) -> None:
         super().exec_module(module)
-        _patches[self.name](module)
+        try:
+            _patches[self.name](module)
+        except AttributeError as error:
+            # The importing code may catch the error.
+            _failures[self.name] = f"{error}; use another version"
+            raise
+        _applied.add(self.name)
 
 
 class _Finder:
@@ -30,3 +41,23 @@ def after_import(package: str, patch: Callable[[Any], None]) -> None:
     if not _patches:
         sys.meta_path.insert(0, _Finder())
     _patches[package] = patch
+
+
+def replace(owner: object, name: str, value: object) -> None:
+    """Unlike an assignment, raises AttributeError if the library lacks the member."""
+    getattr(owner, name)
+    setattr(owner, name, value)
+
+
+def problems() -> list[str]:
+    """Returns an error message for each imported package that lacks its patch."""
+    bypassed = {
+        name: "a custom loader imported it; import it at the top of module.py"
+        for name in _patches
+        # A namespace package or a placeholder has no file, and no code to patch.
+        if getattr(sys.modules.get(name), "__file__", None) and name not in _applied
+    }
+    return [
+        f"cannot patch {name} for the sandbox: {reason}"
+        for name, reason in sorted((bypassed | _failures).items())
+    ]

@@ -175,13 +175,37 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
           "        self.sign()",
           "    def sign(self):",
           "        backends.default_backend()",
+          "from . import clients",
         ].join("\n"),
+        "function/clients.py": [
+          "import sys",
+          "from importlib import machinery, util",
+          "try:",
+          "    __import__('requests')",
+          "except Exception:",
+          "    pass",
+          "spec = machinery.PathFinder.find_spec('httpx')",
+          "sys.modules['httpx'] = util.module_from_spec(spec)",
+          "import urllib3",
+        ].join("\n"),
+        "requests.py":
+          "class adapters:\n    class HTTPAdapter:\n        pass\n",
+        "httpx.py": "",
+        // A folder with the name of a patched package needs no patch.
+        "urllib3/example.py": "",
         "function/helper.py": "import ssl\n",
         "function/native.py":
           "def late():\n    import re2\n    import cryptography.exceptions\n    import boto3\n    import pyperclip\n    import referencing\n",
       });
       first = await shell("./build", dir);
     }, TIMEOUT_MS);
+
+    it("fails if an HTTP client lacks a patched method, or bypasses its patch", () => {
+      expect(first.output.match(/^cannot patch .*/gmu), first.output).toEqual([
+        expect.stringMatching(/httpx .* a custom loader imported it/u),
+        expect.stringMatching(/requests .* no attribute 'cert_verify'/u),
+      ]);
+    });
 
     it("names every unsupported import", () => {
       const noSockets =
@@ -362,6 +386,7 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(log).toContain(
         "note: the module contains these data files: function/templates/bucket.yaml\n",
       );
+      expect(log).not.toContain("warmup.json");
       expect(log.match(/^warning: .*/gmu)).toEqual([
         expect.stringContaining("lazy runs without signing._rsa, a native"),
         expect.stringMatching(

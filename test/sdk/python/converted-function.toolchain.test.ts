@@ -68,6 +68,7 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     // Python treats this folder as a part of the SDK's namespace package.
     await mkdir(join(project, "crossplane"));
     await writeFile(join(project, "crossplane/secret.yaml"), "hunter2");
+    await writeFile(join(project, "warmup.json"), "{}");
     await succeed(`${CLI} module init . --lang python`);
     buildOutput = await succeed("./build", await onlyTheReleasePackage());
     engine = await startSharedEngine();
@@ -165,9 +166,13 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     return { result: context?.["result"], denials };
   }
 
+  it("points to module.py if the project has a warmup.json", () => {
+    expect(buildOutput).toMatch(/^note: .*warmup\.json.* in module\.py/mu);
+  });
+
   it("edits no file, and reports the protobuf version that it replaces", async () => {
     const { output } = await shell(
-      `diff -r -x __pycache__ -x .env -x crossplane "${SOURCE}" .`,
+      `diff -r -x __pycache__ -x .env -x crossplane -x warmup.json "${SOURCE}" .`,
       project,
       { LC_ALL: "C" },
     );

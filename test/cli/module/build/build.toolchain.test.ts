@@ -128,14 +128,17 @@ describe.skipIf(missingPythonTools())("module build: Python", () => {
         "crossplane-project.yaml": "kind: Project\n",
         "functions/kcl/main.k": "",
         "functions/compose-app/build/Makefile": "",
+        "functions/compose-app/warmup.json": "{}",
       },
       { ...SHARED_CACHE, FUNCTION_WASM_PYTHON_EXTENSIONS: PYTHON_EXTENSIONS },
     );
     cpSync(join(root, "test/guests/python-project"), dir, { recursive: true });
     await run("git init --quiet && git add --force .");
 
-    expect(await run(BUILD)).toContain("1 built, 1 skipped, 0 failed");
+    const output = await run(BUILD);
 
+    expect(output).toContain("1 built, 1 skipped, 0 failed");
+    expect(output).toMatch(/note: .*warmup\.json.* in module\.py/u);
     expect(await run(NEW_FILES)).toBe("functions/compose-app/out/\n");
     expect(
       await run(
