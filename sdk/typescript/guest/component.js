@@ -3,6 +3,7 @@ import { to } from "@crossplane-org/function-sdk-typescript";
 
 import { reportOutOfMemory } from "./caught.js";
 import { decodeRequest, encodeResponse } from "./codec.js";
+import { isTraced, reportToBuild } from "./denials.js";
 import { startRun } from "./globals.js";
 import { Logger } from "./logging/logger.js";
 import { failOnUncaughtError, toError } from "./uncaught.js";
@@ -27,6 +28,7 @@ export function component(fn, options = {}) {
       const request = decodeRequest(new Uint8Array(buffer, byteOffset, length));
       // The rest of the step's input is addressed to the runtime.
       request.input = request.input?.["config"];
+      if (isTraced) traceFields(request);
       const response = await failOnUncaughtError(
         respond(handler, request, logger).then(encodeResponse),
       );
@@ -80,4 +82,22 @@ function toHandler(fn) {
   throw new TypeError(
     `component(): expected a ComposeFunction or a FunctionHandler, got ${typeof fn}`,
   );
+}
+
+/**
+ * Lets the build see whether the function would keep a part of the warm-up request.
+ *
+ * @param {sdk.RunFunctionRequest} request
+ * @returns {void}
+ */
+function traceFields(request) {
+  const values = new Map(Object.entries(request));
+  for (const name of values.keys())
+    Object.defineProperty(request, name, {
+      get() {
+        reportToBuild({ kind: "field", name });
+        return values.get(name);
+      },
+      set: (value) => values.set(name, value),
+    });
 }

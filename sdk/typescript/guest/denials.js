@@ -9,11 +9,12 @@ import { callersOf, isOwn } from "./origin.js";
 /** @typedef {{ kind: "denial", feature: Feature, reason: string, location: string | undefined, isOwn: boolean }} DenialEvent */
 /** @typedef {{ kind: "variable", name: string, stack: string }} VariableEvent */
 /** @typedef {{ kind: "clock", location: string }} ClockEvent */
-/** @typedef {DenialEvent | VariableEvent | ClockEvent} BuildEvent something that code did during the build */
+/** @typedef {{ kind: "field", name: string }} FieldEvent a read of a field of the request */
+/** @typedef {DenialEvent | VariableEvent | ClockEvent | FieldEvent} BuildEvent something that code did during the build */
 
 /** Whether top-level code is running. It cannot call the runtime. */
 export let isBuilding = true;
-/** Whether the build is watching the reads of variables and the clock: in top-level code, and during the warm-up. */
+/** Whether the build is watching what the code reads: in top-level code, and during the warm-up. */
 export let isTraced = true;
 
 /** @type {Set<Feature>} */

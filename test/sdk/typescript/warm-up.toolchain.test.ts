@@ -37,6 +37,11 @@ const FUNCTION = `import * as sdk from "@crossplane-org/function-sdk-typescript"
     libraryVariable: () => library.readOnce(),
     storedTime: () => void (stored ??= Date.now()),
     age() { const now = Date.now(); return now - (stored ??= now); },
+    libraryDefault: () => library.keepFirst(),
+    defaults: ({ spec }) => Object.assign(byName, spec).size,
+    credentials: (_xr, _response, request) => request.credentials.api,
+    required: (_xr, _response, request) => (stored ??= request.requiredResources),
+    rejection: () => void Promise.reject(new Error("lost")),
     counter: () => ++calls,
     cache: ({ metadata, spec }) => (byName[metadata.name] ??= spec.size),
     http: () => fetch("http://127.0.0.1/").catch(() => ""),
@@ -48,12 +53,13 @@ const FUNCTION = `import * as sdk from "@crossplane-org/function-sdk-typescript"
   };
   export async function compose(request, response) {
     const xr = request.observed?.composite.resource;
-    sdk.normal(response, String(await behaviors[request.input.does](xr, response)));
+    sdk.normal(response, String(await behaviors[request.input.does](xr, response, request)));
     return response;
   }`;
 const LIBRARY = `let mode;
   export const read = () => process.env.LIBRARY_MODE;
-  export const readOnce = () => (mode ??= read() ?? "plain");`;
+  export const readOnce = () => (mode ??= read() ?? "plain");
+  export const keepFirst = (value = read()) => (mode ??= value ?? "plain");`;
 /** The last step of the build, for the module without a warm-up. */
 const WARM_UP_ONLY = `import { readFileSync } from "node:fs";
   import { applyWarmUp } from "./wasmfn/warm-up/warm-up.js";
@@ -148,14 +154,27 @@ describe("the warm-up of a TypeScript module", () => {
     expect(await call("password")).not.toBe(await call("password"));
   });
 
-  it("gives the same module again, also from a UTF-16 file with only the config", async () => {
+  it("still detects denials and unhandled rejections", async () => {
+    const denials = [];
+
+    await call("denial", { onDenials: (found) => denials.push(...found) });
+
+    expect(denials).toMatchObject([{ feature: "apis" }]);
+    await expect(call("rejection")).rejects.toThrow("rejection: lost");
+  });
+
+  it("gives the same module in another directory, also from a UTF-16 file with only the config", async () => {
     const saved = JSON.parse(await fn.run("cat fn/warmup.json"));
-    const request = { ...saved, input: saved.input.config };
+    const request = {
+      ...saved,
+      input: saved.input.config,
+      required_resources: {},
+    };
     fn.write({ "fn/warmup.json": utf16(JSON.stringify(request, null, 2)) });
 
-    await fn.run("TZ=Asia/Tokyo fn/build");
+    await fn.run("cp -a fn other && TZ=Asia/Tokyo other/build");
 
-    expect(await fn.run("cmp fn/warm.wasm fn/out/fn.wasm")).toBe("");
+    expect(await fn.run("cmp fn/warm.wasm other/out/fn.wasm")).toBe("");
   });
 
   it.each([
@@ -163,6 +182,10 @@ describe("the warm-up of a TypeScript module", () => {
     ["variable", "uses process.env.TIER (src/function.ts:15)"],
     ["assignment", "uses process.env.TIER"],
     ["libraryVariable", "reads process.env.LIBRARY_MODE only in its first"],
+    ["libraryDefault", "a step that sets LIBRARY_MODE"],
+    ["defaults", "without observed.composite.resource.spec.size"],
+    ["credentials", "reads the request's credentials"],
+    ["required", "reads request.requiredResources only in its first call"],
     ["storedTime", "reads the clock only in its first call"],
     ["age", "responds differently to the same request"],
     ["counter", "responds differently to the same request"],
@@ -186,6 +209,9 @@ describe("the warm-up of a TypeScript module", () => {
       /1 MiB, got \d+ bytes/u,
     );
     expect(await warmUpWith(XR)).toContain('has no field "apiVersion"');
+    expect(await warmUpWith({ credentials: { api: {} } })).toContain(
+      "it has credentials",
+    );
     fn.write({ ".gitignore": "warmup.json" });
     expect(await warmUpWith(requestFor("ordinary"))).toMatch(
       /discarded .* ignored by/u,

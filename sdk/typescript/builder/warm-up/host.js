@@ -27,6 +27,8 @@ export class Host {
   /** What the function has printed. */
   output = "";
   usedRandom = false;
+  /** @type {string[]} The names of the step's variables. */
+  variables = [];
   /** @type {Map<number, bigint>} The deadline of each pending timer, by its handle. */
   timers = new Map();
 
@@ -78,8 +80,12 @@ export class Host {
       this.#store(result, 0, ...this.allocate(bytes));
     },
     "get-environment": (result) => {
-      const pair = [...this.allocate(TRACE_VARIABLE), ...this.allocate("1")];
-      this.#store(result, this.#allocateWords(pair), 1);
+      const names = [TRACE_VARIABLE, ...this.variables];
+      const pairs = names.flatMap((name) => [
+        ...this.allocate(name),
+        ...this.allocate("true"),
+      ]);
+      this.#store(result, this.#allocateWords(pairs), names.length);
     },
     "get-random-bytes": (length, result) =>
       this.#store(result, ...this.allocate(this.#random(Number(length)))),

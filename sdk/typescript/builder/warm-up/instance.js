@@ -8,7 +8,7 @@ import { Host, Unavailable } from "./host.js";
  * @typedef {object} Outcome
  * @property {Buffer} [response]
  * @property {string} [failure] continues "the function …"
- * @property {import("../denials.js").BuildEvent[]} reads those of variables and the clock
+ * @property {import("../denials.js").BuildEvent[]} reads those of variables, the clock and the request's fields
  */
 
 /** The runtime's default limit. */
@@ -43,10 +43,12 @@ export function compile(engine) {
 /**
  * @param {Host} host it cannot be used after a failure
  * @param {Uint8Array} request
+ * @param {string[]} variables to set
  * @returns {Outcome}
  * @throws {Error} after a timeout
  */
-export function call(host, request) {
+export function call(host, request, variables = []) {
+  host.variables = variables;
   host.output = "";
   let result;
   try {

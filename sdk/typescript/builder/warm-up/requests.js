@@ -6,7 +6,7 @@ import { lineAt, readText } from "../project.js";
 
 export const WARM_UP_FILE = "warmup.json";
 const MAX_BYTES = 2 ** 20;
-/** Each takes two calls. */
+/** Each takes four calls. */
 const MAX_SINGLE_CHANGES = 24;
 const COMPOSITE = ["observed", "composite", "resource"];
 
@@ -41,7 +41,15 @@ export function readRequest() {
     "wasm.fn.crossplane.io/",
   );
   const config = isWhole ? input.config : input;
-  return { ...request, input: config === undefined ? {} : { config } };
+  // Protobuf's JSON accepts both forms of a name.
+  const fields = Object.entries(request).map(([name, value]) => [
+    name.replace(/_(\w)/g, (_, letter) => letter.toUpperCase()),
+    value,
+  ]);
+  return {
+    ...Object.fromEntries(fields),
+    input: config === undefined ? {} : { config },
+  };
 }
 
 /**
@@ -63,13 +71,23 @@ export function probesFor(request) {
     .slice(0, MAX_SINGLE_CHANGES);
   /** @type {Map<string, Request>} */
   const probes = new Map([["the same request", request]]);
-  for (const scalar of singles)
-    probes.set(
-      `a request with another ${scalar.path.join(".")}`,
-      changed(request, [scalar]),
-    );
+  for (const scalar of singles) {
+    const field = scalar.path.join(".");
+    probes.set(`a request with another ${field}`, changed(request, [scalar]));
+    // The function may have merged the value into its defaults.
+    probes.set(`a request without ${field}`, without(request, scalar.path));
+  }
   probes.set("a request with other values", changed(request, groups.flat()));
-  probes.set("a request without a config", { ...request, input: {} });
+  probes.set("a request with another config", {
+    ...request,
+    input: { config: { probe: "a value" } },
+  });
+  const minimal = structuredClone({
+    observed: { composite: request["observed"]?.composite },
+    input: request["input"],
+  });
+  Object.assign(valueAt(minimal, COMPOSITE) ?? {}, { spec: {} });
+  probes.set("an XR with an empty spec", minimal);
   return [...probes];
 }
 
@@ -115,6 +133,20 @@ function changed(request, scalars) {
   const copy = structuredClone(request);
   for (const { path, value } of scalars)
     valueAt(copy, path.slice(0, -1))[path.at(-1) ?? ""] = similar(value);
+  return copy;
+}
+
+/**
+ * @param {Request} request
+ * @param {string[]} path
+ * @returns {Request} a copy
+ */
+function without(request, path) {
+  const copy = structuredClone(request);
+  const parent = valueAt(copy, path.slice(0, -1));
+  const key = path.at(-1) ?? "";
+  if (Array.isArray(parent)) parent.splice(Number(key), 1);
+  else Reflect.deleteProperty(parent, key);
   return copy;
 }
 

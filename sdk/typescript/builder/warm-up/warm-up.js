@@ -64,15 +64,19 @@ export async function applyWarmUp(component, table) {
  * @throws {Error} with the reason to discard it
  */
 async function warmMemory(engine, request, table) {
+  if (Object.keys(request["credentials"] ?? {}).length > 0)
+    throw new Error("it has credentials, which must not be published");
   const { encode, fatalMessage } = await loadMessages();
   const start = compile(engine);
   const host = start(WARM_UP_TIME);
   const maxBytes = host.memory.length + MAX_GROWTH_MIB * 2 ** 20;
+  /** @type {Set<string>} Those of libraries. */
+  const variables = new Set();
   for (let count = 0; count < CALLS; count++) {
     const { response, failure, reads } = call(host, encode(request));
-    // No other request could show that a stored value came from a variable that is not set.
-    for (const [name, location] of projectVariables(reads, table))
-      discard(`uses process.env.${name} (${location}), which a step may set`);
+    refuseStepSettings(reads, table);
+    for (const read of reads)
+      if (read.kind === "variable") variables.add(read.name);
     if (response === undefined) discard(failure);
     const fatal = fatalMessage(response);
     if (fatal !== undefined) discard(`returns a fatal result: ${fatal}`);
@@ -85,12 +89,37 @@ async function warmMemory(engine, request, table) {
   }
 
   const { memory } = host;
-  for (const [description, probe] of probesFor(request)) {
-    const cold = call(start(PROBE_TIME), encode(probe));
-    const warm = call(start(PROBE_TIME, memory), encode(probe));
+  /** @type {(description: string, probe: Request, names?: string[]) => void} */
+  const check = (description, probe, names) => {
+    const cold = call(start(PROBE_TIME), encode(probe), names);
+    const warm = call(start(PROBE_TIME, memory), encode(probe), names);
     compare(cold, warm, description);
-  }
+  };
+  for (const [description, probe] of probesFor(request))
+    check(description, probe);
+  for (const name of variables)
+    check(`a step that sets ${name}`, request, [name]);
   return memory;
+}
+
+/**
+ * A server may rightly store what it derives from these, and a probe cannot guess the values that would reveal it.
+ *
+ * @param {Outcome["reads"]} reads
+ * @param {LineTable} table
+ * @returns {void}
+ */
+function refuseStepSettings(reads, table) {
+  for (const [name, location] of projectVariables(reads, table))
+    discard(
+      name === "*"
+        ? `or one of its libraries reads all of process.env (${location})`
+        : `uses process.env.${name} (${location}), which a step may set`,
+    );
+  if (
+    reads.some((read) => read.kind === "field" && read.name === "credentials")
+  )
+    discard("reads the request's credentials");
 }
 
 /**
@@ -111,6 +140,8 @@ function compare(
     discard(`reads process.env.${skipped.name} only in its first call`);
   if (skipped?.kind === "clock")
     discard(`reads the clock only in its first call (${skipped.location})`);
+  if (skipped?.kind === "field")
+    discard(`reads request.${skipped.name} only in its first call`);
   if (!isDeepStrictEqual(cold, warm))
     discard(`then responds differently to ${description}`);
 }
