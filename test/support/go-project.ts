@@ -66,6 +66,13 @@ export async function buildSandboxGuest(dir: string): Promise<string> {
   return join(dir, "out/sandbox.wasm");
 }
 
+/** A minimal client-go in `client/`, with the functions of package rest that the build hooks. */
+export const CLIENT_GO = {
+  "client/go.mod": "module k8s.io/client-go",
+  "client/rest/config.go": "package rest\nfunc InClusterConfig() {}",
+  "client/rest/transport.go": "package rest\nfunc HTTPClientFor() {}",
+};
+
 /** The lines of go.mod for a dependency in a local directory. */
 export const local = (name: string, path: string) =>
   `require ${name} v0.0.0\nreplace ${name} => ${path}\n`;

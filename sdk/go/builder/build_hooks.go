@@ -10,6 +10,7 @@ package main
 import (
 	"fmt"
 	"maps"
+	"path"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -80,7 +81,10 @@ var clientHooks = map[string][]hook{
 	clientGo + "/tools/clientcmd/loader.go":        {{"func LoadFromFile(", reportClient}},
 }
 
-func (b *builder) hookStandardLibrary(o overlay) error {
+func (b *builder) hookStandardLibrary(o overlay, packages []goPackage) error {
+	if err := requireHookedFiles(packages, standardHooks); err != nil {
+		return fmt.Errorf("%s: %w", unsupportedGo, err)
+	}
 	for _, name := range slices.Sorted(maps.Keys(standardHooks)) {
 		if err := b.addHooks(o, filepath.Join(b.goroot, "src", name), standardHooks[name]); err != nil {
 			return fmt.Errorf("%s: %w", unsupportedGo, err)
@@ -95,6 +99,10 @@ func (b *builder) hookStandardLibrary(o overlay) error {
 }
 
 func (b *builder) hookKubernetesClient(o overlay, packages []goPackage) error {
+	const unsupported = "this version of client-go is not supported"
+	if err := requireHookedFiles(packages, clientHooks); err != nil {
+		return fmt.Errorf("%s: %w", unsupported, err)
+	}
 	for _, pkg := range packages {
 		for _, name := range pkg.GoFiles {
 			hooks := clientHooks[pkg.ImportPath+"/"+name]
@@ -102,7 +110,19 @@ func (b *builder) hookKubernetesClient(o overlay, packages []goPackage) error {
 				continue
 			}
 			if err := b.addHooks(o, filepath.Join(pkg.Dir, name), hooks); err != nil {
-				return fmt.Errorf("this version of client-go is not supported: %w", err)
+				return fmt.Errorf("%s: %w", unsupported, err)
+			}
+		}
+	}
+	return nil
+}
+
+// requireHookedFiles fails if a package is compiled without a file that has hooks, because the module would lack a denial.
+func requireHookedFiles(packages []goPackage, hooksByFile map[string][]hook) error {
+	for _, file := range slices.Sorted(maps.Keys(hooksByFile)) {
+		for _, pkg := range packages {
+			if pkg.ImportPath == path.Dir(file) && !slices.Contains(pkg.GoFiles, path.Base(file)) {
+				return fmt.Errorf("expected %s among the compiled files of package %s", path.Base(file), pkg.ImportPath)
 			}
 		}
 	}

@@ -65,7 +65,7 @@ func (b *builder) requiredOverlay(packages []goPackage) (overlay, error) {
 	if err := b.finishStartup(combined, packages); err != nil {
 		return overlay{}, err
 	}
-	return combined, b.hookStandardLibrary(combined)
+	return combined, b.hookStandardLibrary(combined, packages)
 }
 
 // exitStatus matches the lines that follow the cause of a go command's failure.

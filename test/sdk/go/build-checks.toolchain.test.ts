@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
 
-import { goProject, local } from "../../support/go-project.js";
+import { CLIENT_GO, goProject, local } from "../../support/go-project.js";
 import { missingTool } from "../../support/tools.js";
 
 const MANIFEST = "abi: 1\nname: greeter\n";
@@ -26,8 +26,7 @@ import kube "k8s.io/client-go/rest"
 const Label = "team"
 type Reader struct{}
 func (*Reader) Connect() { kube.InClusterConfig() }`,
-        "client/go.mod": "module k8s.io/client-go",
-        "client/rest/config.go": "package rest\nfunc InClusterConfig() {}",
+        ...CLIENT_GO,
       },
       local("k8s.io/client-go", "./client"),
     );
@@ -49,7 +48,7 @@ func (*Reader) Connect() { kube.InClusterConfig() }`,
       {
         "main.go":
           'package main\nimport _ "k8s.io/client-go/rest"\nfunc main() {}',
-        "client/go.mod": "module k8s.io/client-go",
+        ...CLIENT_GO,
         "client/rest/transport.go":
           "package rest\n//go:noinline\nfunc HTTPClientFor() {}\nfunc init() { HTTPClientFor() }",
       },
@@ -57,6 +56,22 @@ func (*Reader) Connect() { kube.InClusterConfig() }`,
     );
 
     expect(await run("bash build")).toMatch(/^warning: .*Kubernetes client/u);
+  });
+
+  it("refuses a version of client-go in which a hooked file is renamed", async () => {
+    const { run } = goProject(
+      {
+        "main.go":
+          'package main\nimport _ "k8s.io/client-go/rest"\nfunc main() {}',
+        ...CLIENT_GO,
+      },
+      local("k8s.io/client-go", "./client"),
+    );
+    await run("mv client/rest/config.go client/rest/settings.go");
+
+    expect(await run("bash build", 1)).toMatch(
+      /client-go is not supported: expected config\.go/u,
+    );
   });
 
   it("notes the position of each file read and host query that has no fallback", async () => {
@@ -113,10 +128,10 @@ func unused() { os.Open("a") }`,
     expect(await run("bash build", 1)).toContain("secrets.go in the module");
   });
 
-  it("names a function of the standard library that it cannot hook", async () => {
+  it("names a function or file of the standard library that it cannot hook", async () => {
     const { run, write } = goProject({
-      "main.go": "package main\nfunc main() {}",
-      "changed.txt": "package os",
+      "main.go": 'package main\nimport _ "os"\nfunc main() {}',
+      "changed.txt": "//go:build wasm\n\npackage os",
     });
     const file = join(
       (await run("go env GOROOT")).trim(),
@@ -126,6 +141,11 @@ func unused() { os.Open("a") }`,
 
     expect(await run("GOFLAGS=-overlay=overlay.json bash build", 1)).toMatch(
       /Go version is not supported.*"func Pipe\(\)"/u,
+    );
+
+    write({ "changed.txt": "//go:build js\n\npackage os\nfunc Pipe() {}" });
+    expect(await run("GOFLAGS=-overlay=overlay.json bash build", 1)).toMatch(
+      /Go version is not supported.*expected pipe_wasm\.go/u,
     );
   });
 });

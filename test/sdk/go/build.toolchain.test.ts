@@ -4,6 +4,7 @@ import { describe, expect, it } from "vitest";
 
 import { textOf } from "../../support/committed-files.js";
 import {
+  CLIENT_GO,
   goProject,
   local,
   requireFromModuleCache,
@@ -279,7 +280,7 @@ func addKnownTypes(*runtime.Scheme) error { println("marker-batch"); return nil 
             'package cluster\nimport _ "k8s.io/client-go/kubernetes/typed/batch/v1"',
           "client/kubernetes/typed/batch/v1/job.go":
             'package v1\nimport (_ "k8s.io/api/batch/v1"; _ "k8s.io/client-go/kubernetes/scheme")',
-          "client/go.mod": "module k8s.io/client-go",
+          ...CLIENT_GO,
           "client/discovery/client.go":
             'package discovery\nimport _ "k8s.io/client-go/kubernetes/scheme"',
           "client/rest/rest.go":
