@@ -18,8 +18,8 @@ import { startNative, templateDir } from "../templates.js";
 const ROOT = join(import.meta.dirname, "../..");
 const BUILT_IN = { modulePath: "go-models.wasm" };
 const WITH_REQUEST = { modulePath: "go-models-warm.wasm" };
-const WITH_TYPES = { ...BUILT_IN, env: [{ name: "WARM_TYPES", value: "1" }] };
-const RESOURCES = 1;
+const RESOURCE_COUNTS = [0, 10];
+const WARM_UP_RESOURCES = 1;
 /** About the size of a provider's kind, such as a bucket or a database. */
 const NESTED_TYPES = 30;
 const FIELDS_PER_TYPE = 8;
@@ -38,7 +38,7 @@ export const goModels: Case = {
       const cacheDir = join(workDir, "go-models/cache");
       const server = await startFunction({ moduleDir, cacheDir });
       const wasm = sideOf(server, BUILT_IN);
-      const sides = [BUILT_IN, WITH_TYPES, WITH_REQUEST].map((step) => ({
+      const sides = [BUILT_IN, WITH_REQUEST].map((step) => ({
         ...wasm,
         step,
       }));
@@ -49,7 +49,12 @@ export const goModels: Case = {
           await client.call(runFunctionRequest(step));
           await delay(1_000);
         }
-      return rowsOf(await cpuPerCall([...sides, native], RESOURCES, quick));
+      const rows: Row[] = [];
+      for (const count of RESOURCE_COUNTS) {
+        const cpu = await cpuPerCall([...sides, native], count, quick);
+        rows.push(...rowsOf(count, cpu));
+      }
+      return rows;
     });
   },
 };
@@ -72,7 +77,7 @@ async function buildBoth(dir: string, moduleDir: string): Promise<void> {
 
   const bytes = runFunctionRequest({
     ...BUILT_IN,
-    ...realisticStates(RESOURCES),
+    ...realisticStates(WARM_UP_RESOURCES),
   });
   const request = fromBinary(RunFunctionRequestSchema, bytes);
   await writeFile(warmUpFile, toJsonString(RunFunctionRequestSchema, request));
@@ -102,12 +107,10 @@ function models(): string {
   ].join("\n");
 }
 
-function rowsOf([
-  builtIn = NaN,
-  withTypes = NaN,
-  withRequest = NaN,
-  native = NaN,
-]: readonly number[]): Row[] {
+function rowsOf(
+  count: number,
+  [builtIn = NaN, withRequest = NaN, native = NaN]: readonly number[],
+): Row[] {
   const row = (
     warmUp: string,
     values: [number, number],
@@ -115,7 +118,7 @@ function rowsOf([
     limit?: number,
   ): Row =>
     ratioRow(
-      `Go with models, ${warmUp}: CPU per call`,
+      `Go with models, ${count} resources, ${warmUp}: CPU per call`,
       values,
       formatUs,
       baseline,
@@ -123,12 +126,6 @@ function rowsOf([
     );
   return [
     row("built-in warm-up", [builtIn, withRequest], "warmup.json", 1.3),
-    row(
-      "built-in warm-up and its own types",
-      [withTypes, withRequest],
-      "warmup.json",
-      1.3,
-    ),
     row("built-in warm-up", [builtIn, native], "native"),
     row("warmup.json", [withRequest, native], "native"),
   ];

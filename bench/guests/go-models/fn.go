@@ -4,7 +4,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"os"
 
 	"github.com/crossplane/function-sdk-go/logging"
 	fnv1 "github.com/crossplane/function-sdk-go/proto/v1"
@@ -18,13 +17,6 @@ type Function struct {
 	fnv1.UnimplementedFunctionRunnerServiceServer
 
 	log logging.Logger
-}
-
-// WARM_TYPES separates the first-use work of the function's own types from that of the libraries.
-func init() {
-	if os.Getenv("WARM_TYPES") != "" {
-		_, _ = json.Marshal([]any{&XR{}, &Account{}})
-	}
 }
 
 // RunFunction panics on the built-in warm-up request, as real functions do that rely on their XRD's required fields.

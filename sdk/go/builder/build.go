@@ -199,6 +199,9 @@ func (b *builder) compile(packages []goPackage, output string) error {
 	if err := b.addSDKWarmUp(edits, packages); err != nil {
 		return err
 	}
+	if err := b.addTypeWarmUp(edits, packages); err != nil {
+		return err
+	}
 	if err := b.editProtobuf(edits, packages); err != nil {
 		return err
 	}

@@ -1,6 +1,6 @@
 //go:build ignore
 
-// The build adds the SDK's resource helpers to the built-in warm-up, but only if the function links them anyway.
+// The build adds the SDK's resource helpers and JSON library to the built-in warm-up, but only if the function links them anyway.
 
 package main
 
@@ -11,6 +11,7 @@ import (
 
 const (
 	resourcePackage = "github.com/crossplane/function-sdk-go/resource"
+	sdkJSONPackage  = "github.com/go-json-experiment/json"
 
 	sdkWarmUp = `package wasmfn
 
@@ -33,12 +34,28 @@ func init() {
 	}
 }
 `
+
+	sdkJSONWarmUp = `package wasmfn
+
+import "` + sdkJSONPackage + `"
+
+func init() {
+	unmarshalWithSDK = func(document []byte, target any) { _ = json.Unmarshal(document, target) }
+}
+`
 )
 
 func (b *builder) addSDKWarmUp(o overlay, packages []goPackage) error {
 	adapter := slices.IndexFunc(packages, goPackage.isAdapter)
-	if _, isLinked := packageNames(packages)[resourcePackage]; adapter < 0 || !isLinked {
+	names := packageNames(packages)
+	if adapter < 0 || names[resourcePackage] == "" {
 		return nil
+	}
+	// With -mod=mod, importing an indirect dependency would make Go rewrite go.mod.
+	if names[sdkJSONPackage] != "" && b.flags["mod"] != "mod" {
+		if err := b.replace(o, filepath.Join(packages[adapter].Dir, "warm_up_sdk_json.go"), []byte(sdkJSONWarmUp)); err != nil {
+			return err
+		}
 	}
 	return b.replace(o, filepath.Join(packages[adapter].Dir, "warm_up_sdk.go"), []byte(sdkWarmUp))
 }

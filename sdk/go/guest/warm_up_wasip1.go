@@ -53,4 +53,5 @@ func warmUpLibraries() {
 	// A log line has these types too.
 	_, _ = json.Marshal([]any{object, json.RawMessage(document), map[string]string{}, []string{}, int64(1), 1})
 	warmUpSDK(composite)
+	warmUpTypes()
 }
