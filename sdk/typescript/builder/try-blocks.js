@@ -2,50 +2,93 @@
  * Passes each exception that leaves a `try` block to caught.js, by nesting the block in another that rethrows.
  *
  * Reading the bundle's syntax tree would slow down every build, so this file relies on esbuild's layout: a block
- * starts at the end of a line, and ends at the start of one.
+ * starts at the end of a line, and ends at the start of one. Any other layout fails the build.
  */
 import { parseSync } from "oxc-parser";
 
-const START = /(?:^| )try \{$/;
-const END = /^ *\} (catch|finally)\b/;
-const MARKER = "wasmfn-line ";
+const BOUNDARY = /(?<=^| )try \{$|^ *\} (?:catch|finally)\b/gm;
+const TRY_IN_OTHER_LAYOUT = /\btry\b(?!(?<=^try| try) \{$)/gm;
+const MARKER = "wasmfn-offset ";
+/** Less than any indentation. */
+const OPEN_BLOCK = -1;
 
 /**
  * @param {string} code a bundle
  * @returns {string} with the same line numbers
+ * @throws {Error} unless every block was instrumented
  */
 export function instrumentTryBlocks(code) {
-  const lines = code.split("\n");
-  /** @type {number[]} The indentation of each open block. */
-  const open = [];
-  for (const index of boundaryLines(lines)) {
-    const line = lines[index] ?? "";
-    const indentation = line.search(/\S/);
-    const clause = END.exec(line)?.[1];
-    if (clause === undefined) {
-      open.push(indentation);
-      lines[index] = `${line} try {`;
-      continue;
+  const offsets = boundaryOffsets(code);
+  /** @type {number[]} For each `try` statement, OPEN_BLOCK or the indentation of its `catch` clause. */
+  const statements = [];
+  const instrumented = code.replace(BOUNDARY, (boundary, offset) => {
+    if (!offsets.has(offset)) return boundary;
+    if (boundary.startsWith("try")) {
+      statements.push(OPEN_BLOCK);
+      return `${boundary} try {`;
     }
-    // This `finally` follows a `catch` clause.
-    if (clause === "finally" && indentation !== open.at(-1)) continue;
-    open.pop();
-    lines[index] = `} catch (error) { throw wasmfnCaught(error); } ${line}`;
-  }
-  return lines.join("\n");
+    const indentation = boundary.indexOf("}");
+    // The nested statements have ended.
+    while ((statements.at(-1) ?? 0) > indentation) statements.pop();
+    const endsTryBlock = statements.pop() === OPEN_BLOCK;
+    if (boundary.endsWith("catch")) statements.push(indentation);
+    if (!endsTryBlock) return boundary;
+    return `} catch (error) { throw wasmfnCaught(error); } ${boundary}`;
+  });
+  if (statements.includes(OPEN_BLOCK))
+    throw instrumentationError("the end of a block has an unexpected layout");
+  return instrumented;
 }
 
 /**
- * Similar lines can be inside template literals and comments. A marker parses as a comment only outside them.
+ * Similar text can be inside literals and comments. A marker parses as a comment only outside them.
  *
- * @param {string[]} lines
- * @returns {number[]} the indexes of the lines that start a `try`, `catch` or `finally` block
+ * Every other `try` is misspelled for the parser, which is a syntax error only where the word starts a statement.
+ *
+ * @param {string} code
+ * @returns {Set<number>} the offsets of the matches of BOUNDARY that are code
  */
-function boundaryLines(lines) {
-  const marked = lines.map((line, index) =>
-    START.test(line) || END.test(line) ? `${line}//${MARKER}${index}` : line,
+function boundaryOffsets(code) {
+  const marked = code
+    .replace(TRY_IN_OTHER_LAYOUT, "TRY")
+    .replace(BOUNDARY, (text, offset) => `${text} //${MARKER}${offset}\n`);
+  const { comments, errors } = parse(marked);
+  if (errors.length > 0)
+    throw instrumentationError(
+      syntaxErrorIn(code) ?? "the start of a block has an unexpected layout",
+    );
+  return new Set(
+    comments
+      .filter(({ value }) => value.startsWith(MARKER))
+      .map(({ value }) => Number(value.slice(MARKER.length))),
   );
-  return parseSync("bundle.js", marked.join("\n"))
-    .comments.filter(({ value }) => value.startsWith(MARKER))
-    .map(({ value }) => Number(value.slice(MARKER.length)));
+}
+
+/**
+ * @param {string} code
+ * @returns {string | undefined}
+ */
+function syntaxErrorIn(code) {
+  const [error] = parse(code).errors;
+  if (error === undefined) return undefined;
+  const line = code.slice(0, error.labels[0]?.start).split("\n").length;
+  return `syntax error in line ${line} of the bundle: ${error.message}`;
+}
+
+/**
+ * @param {string} code
+ * @returns {import("oxc-parser").ParseResult}
+ */
+function parse(code) {
+  return parseSync("bundle.js", code, { sourceType: "module" });
+}
+
+/**
+ * @param {string} reason
+ * @returns {Error}
+ */
+function instrumentationError(reason) {
+  return new Error(
+    `cannot instrument the try blocks to detect caught sandbox denials: ${reason}`,
+  );
 }

@@ -1,4 +1,6 @@
-import { describe, expect, it } from "vitest";
+import { writeFileSync } from "node:fs";
+
+import { beforeAll, describe, expect, it } from "vitest";
 
 import { bundled, matching, tsconfig } from "./bundled.js";
 
@@ -259,5 +261,49 @@ describe("TypeScript bundle: the gRPC server's logger", () => {
         expect.stringMatching(`^warning: src/server.ts:2: .*"${name}"`),
       ),
     );
+  });
+});
+
+describe("try block instrumentation", () => {
+  let project: Awaited<ReturnType<typeof bundled>>;
+  const text = "try {\n} catch {\ntry { a } finally {}\n} catch";
+
+  beforeAll(async () => {
+    project = await bundled({
+      "fn/wasmfn/globals.js":
+        "globalThis.wasmfnCaught = (error) => (console.log(error), error);",
+      "fn/src/main.ts": `const fail = (name) => { throw name; };
+        try {} catch { var unused; } finally { console.log("empty"); }
+        label: try { if (process.env.UNSET) break label; fail("labelled"); } catch {}
+        try {
+          try { fail("inner"); } catch { fail("outer"); } finally { console.log("finally"); }
+        } catch {}
+        for (const line of \`a\nb\`.split(\`\n\`)) try { fail(line); } finally { continue; }
+        console.log(/ try {/.source, { try: "try {" });
+        console.log(\`${text}\`);`,
+    });
+  });
+
+  it("reports each exception, and changes no literal", async () => {
+    expect(await project.run("node fn/out/function.mjs")).toBe(
+      `empty\nlabelled\ninner\nfinally\nouter\na\nb\n try { { try: 'try {' }\n${text}\n`,
+    );
+  });
+
+  it.each([
+    ["/* try {\n} catch */ // try {} try {", 0, /^$/u],
+    ["try { a(); } catch {}", 1, /the start of a block/u],
+    ["try\n{\n} catch {\n}", 1, /the start of a block/u],
+    ["try { // try {\n} catch {\n}", 1, /the start of a block/u],
+    ["try {\n}\ncatch {\n}", 1, /the end of a block/u],
+    ["try {\n} catch {\n}\nconst = 1;", 1, /syntax error in line 4 /u],
+  ])("for %j exits with %i", async (code, exitCode, message) => {
+    writeFileSync(
+      `${project.dir}/instrument.mjs`,
+      `import { instrumentTryBlocks } from "./fn/wasmfn/try-blocks.js";
+      instrumentTryBlocks(${JSON.stringify(code)});`,
+    );
+
+    expect(await project.run("node instrument.mjs", exitCode)).toMatch(message);
   });
 });
