@@ -14,7 +14,7 @@ import {
   scopeOfKind,
 } from "../crossplane/kinds.js";
 import type { RequestFiles } from "./request-files.js";
-import { mapSchema } from "../crossplane/api-server/structural-schema.js";
+import { mapSchema, OPEN } from "../crossplane/api-server/structural-schema.js";
 import { builtInDefinition } from "../crossplane/api-server/built-in-kinds.js";
 
 export interface KindOptions {
@@ -104,8 +104,10 @@ function fromOpenApi(
 
 /** In a built-in kind, unlike in a CRD, an object without declared fields accepts any. */
 function openObject(schema: JsonObject): JsonObject {
+  const { additionalProperties, ...rest } = schema;
   const isFreeForm = schema["type"] === "object" && !("properties" in schema);
-  return isFreeForm ? { additionalProperties: true, ...schema } : schema;
+  const isOpen = (additionalProperties ?? isFreeForm) === true;
+  return isOpen ? { ...rest, ...OPEN } : schema;
 }
 
 function hasCelRules(schema: JsonValue | undefined): boolean {

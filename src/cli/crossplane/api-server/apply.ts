@@ -31,6 +31,7 @@ import {
   checkApplied,
   type Checked,
   mapSchema,
+  OPEN,
   withDefaults,
 } from "./structural-schema.js";
 import { pick } from "./value-validation.js";
@@ -161,13 +162,11 @@ function requestErrors({
   return errors;
 }
 
-const ANY_FIELDS = { additionalProperties: true };
-
 function checkSchema(
   object: JsonObject,
   { definition, existing }: Apply,
 ): Checked {
-  const schema = definition?.schema ?? ANY_FIELDS;
+  const schema = definition?.schema ?? OPEN;
   const body = definition?.hasStatusSubresource
     ? without(object, "status")
     : object;
@@ -197,7 +196,7 @@ const statusTypes = new WeakMap<JsonObject, JsonObject>();
 
 /** The schema of an object that has only a status, reduced to field names and types. */
 function statusTypesOf({ schema }: KindDefinition): JsonObject {
-  const status = valueAt(schema, ["properties", "status"]) ?? ANY_FIELDS;
+  const status = valueAt(schema, ["properties", "status"]) ?? OPEN;
   const types =
     statusTypes.get(schema) ??
     mapSchema({ ...schema, properties: { status } }, (part) =>

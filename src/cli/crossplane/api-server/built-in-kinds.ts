@@ -16,7 +16,7 @@ import {
   nonStringKeys,
   PATH_SEGMENT,
 } from "./metadata.js";
-import { fieldSchema } from "./structural-schema.js";
+import { fieldSchema, OPEN } from "./structural-schema.js";
 
 const MAX_DATA_BYTES = 1024 * 1024;
 const DATA_KEY = /^(?!\.$|\.\.)[\w.-]{1,253}$/u;
@@ -74,7 +74,7 @@ export function builtInDefinition({
   const properties: JsonObject = { immutable: { type: "boolean" } };
   if (kind === "Secret") properties["type"] = { type: "string" };
   for (const field of Object.keys(dataFields))
-    properties[field] = { type: "object", additionalProperties: true };
+    properties[field] = { type: "object", ...OPEN };
   return {
     schema: { properties },
     scope: "namespaced",

@@ -8,7 +8,7 @@ import {
   textOrEmpty,
 } from "../../files/objects/fields.js";
 import { isName, NAME_RULE } from "../xr/identity.js";
-import { check, withDefaults } from "./structural-schema.js";
+import { check, OPEN, withDefaults } from "./structural-schema.js";
 
 const LABEL = /^(?=.{1,63}$)[a-z0-9](?:[\w.-]*[a-z0-9])?$/iu;
 const LABEL_RULE =
@@ -20,7 +20,7 @@ const STANDARD_FINALIZERS = ["kubernetes", "orphan", "foregroundDeletion"];
 
 const STRING = { type: "string" };
 const IDENTIFIER = { type: "string", minLength: 1 };
-const STRING_MAP = { type: "object", additionalProperties: true };
+const STRING_MAP = { type: "object", ...OPEN };
 const OBJECT_META = {
   properties: {
     annotations: STRING_MAP,
@@ -35,7 +35,7 @@ const OBJECT_META = {
     generateName: STRING,
     generation: { type: "integer", minimum: 0 },
     labels: STRING_MAP,
-    managedFields: { additionalProperties: true },
+    managedFields: OPEN,
     name: STRING,
     namespace: STRING,
     ownerReferences: {

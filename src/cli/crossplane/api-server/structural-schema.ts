@@ -135,6 +135,8 @@ export function check(
     const isResource = isEmbedded || parent.at === "";
     const declaresFields =
       isResource || Object.keys(objectOrEmpty(schema["properties"])).length > 0;
+    const rejectsUnknown =
+      isClosed(schema) || (declaresFields && !parent.isBelowOpen);
     return Object.fromEntries(
       Object.entries(object).flatMap(([name, field]) => {
         if (isResource && RESOURCE_FIELDS.includes(name))
@@ -145,7 +147,7 @@ export function check(
         if (inner !== null)
           return [[name, visit(field, inner, { ...parent, at, accepted })]];
         if (keepsUnknownFields(schema)) return [[name, field]];
-        (declaresFields && !parent.isBelowOpen ? unknown : dropped).add(at);
+        (rejectsUnknown ? unknown : dropped).add(at);
         return [];
       }),
     );
@@ -171,6 +173,13 @@ export function uncheckedNote(
 }
 
 const PRESERVE = "x-kubernetes-preserve-unknown-fields";
+/** The schema of a value that may have any content. */
+export const OPEN = { [PRESERVE]: true };
+/**
+ * Stands for the missing schema of a value under `additionalProperties: true`. The value may have
+ * any type, but every object in it loses all its fields, even if the parent preserves unknown ones.
+ */
+const SCHEMALESS = { nullable: true };
 export const RESOURCE_FIELDS = ["apiVersion", "kind", "metadata"];
 
 /** Returns a function that finds an item's stored form. An atomic list is compared as a whole. */
@@ -263,16 +272,22 @@ export function fieldSchema(
   const properties = objectOrEmpty(schema["properties"]);
   if (Object.hasOwn(properties, name)) return objectOrEmpty(properties[name]);
   const others = schema["additionalProperties"];
+  if (others === true) return SCHEMALESS;
   return isJsonObject(others) ? others : null;
 }
 
 /** Returns the schema of a list's items, or null if the schema declares none. */
 export function itemSchema(schema: JsonObject): JsonObject | null {
+  if (schema === SCHEMALESS) return SCHEMALESS;
   const { items } = schema;
   if (!isJsonObject(items)) return null;
   return schema[PRESERVE] ? { ...items, [PRESERVE]: true } : items;
 }
 
 export function keepsUnknownFields(schema: JsonObject): boolean {
-  return schema[PRESERVE] === true || schema["additionalProperties"] === true;
+  return schema[PRESERVE] === true && !isClosed(schema);
+}
+
+function isClosed(schema: JsonObject): boolean {
+  return schema["additionalProperties"] === false;
 }

@@ -38,13 +38,13 @@ import {
   check,
   checkApplied,
   type Checked,
+  OPEN,
   uncheckedNote,
   withDefaults,
 } from "../api-server/structural-schema.js";
 
 /** Crossplane stores the XR's name in a label value, which has this length limit. */
 export const MAX_XR_NAME_CHARS = 63;
-const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
 const LEGACY_FIELDS = ["claimRef", "writeConnectionSecretToRef"];
 
 /**

@@ -17,6 +17,7 @@ const STRING = { type: "string" };
 const SHORT = { ...STRING, maxLength: 2 };
 const OPEN = { "x-kubernetes-preserve-unknown-fields": true };
 const MAP = { type: "object", additionalProperties: STRING };
+const UNTYPED_MAP = { type: "object", additionalProperties: true };
 const object = (properties, fields = {}) => ({
   type: "object",
   properties,
@@ -306,6 +307,31 @@ describe("cli/render predicts the API server's verdict", () => {
       listOf(object({ a: STRING }), OPEN),
       [{ b: 1 }],
       "accepted",
+    ],
+    [
+      "scalars in an untyped map",
+      UNTYPED_MAP,
+      { a: 1, b: null, c: [1, [null]] },
+      "accepted",
+    ],
+    ["an object in an untyped map", UNTYPED_MAP, { a: { b: 1 } }, "pruned"],
+    [
+      "an object in the lists of an untyped map",
+      UNTYPED_MAP,
+      { a: [[{ b: 1 }]] },
+      "pruned",
+    ],
+    [
+      "an object in an open list of untyped maps",
+      listOf(UNTYPED_MAP, OPEN),
+      [{ a: { b: 1 } }],
+      "pruned",
+    ],
+    [
+      "a field under additionalProperties: false",
+      { type: "object", additionalProperties: false, ...OPEN },
+      { a: 1 },
+      "rejected",
     ],
   ])("for %s", async (_name, schema, field, verdict) => {
     expect(verdictOf(await stderrOf({ ...TYPE, field }, [], schema))).toBe(
