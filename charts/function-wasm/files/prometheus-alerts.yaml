@@ -198,7 +198,7 @@ groups:
           severity: critical
         annotations:
           summary: "{{ $labels.job }} cannot read its operator policy"
-          description: The operator policy is invalid. Running pods keep the previous one, but new pods cannot start, so do not restart them. Check a fix with `function-wasm validate composition.yaml --sandbox-policy-file policy.cedar`.
+          description: The operator policy is invalid or empty. Running pods keep the previous one. Do not restart them, because new pods cannot start with an invalid policy. If the file is empty, restore it, or write `// No grants.` Check a fix with `function-wasm validate composition.yaml --sandbox-policy-file policy.cedar`.
           runbook: docs/metrics.md#functionwasmpolicynotreloaded
 
       - alert: FunctionWasmTrustNotReloaded
