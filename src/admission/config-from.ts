@@ -40,7 +40,7 @@ export function requireConfig(
   if (found === null) {
     throw new AdmissionError(
       "config-unset",
-      `${unreadable}: there is none, as in every Operation: write the configuration as config`,
+      `${unreadable}: an Operation has no XR; use config`,
     );
   }
   if (found.kind === "missing" || found.value === null) {

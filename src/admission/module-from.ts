@@ -61,7 +61,7 @@ function isEmpty(value: JsonValue): boolean {
 function noCompositeError({ pathText, type }: FromChoice): AdmissionError {
   return new AdmissionError(
     "from-unset",
-    `module.from: cannot read ${pathText} from the composite resource: there is none, as in every Operation: name the module with module.${FIELD_OF_TYPE[type]}`,
+    `module.from: cannot read ${pathText} from the composite resource: an Operation has no XR; use module.${FIELD_OF_TYPE[type]}`,
   );
 }
 

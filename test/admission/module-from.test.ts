@@ -288,7 +288,7 @@ describe("admission/module-from", () => {
 
         expect(refusalOf(choice, compositeFromJson(undefined))).toEqual({
           code: "from-unset",
-          message: `module.from: cannot read status.module from the composite resource: there is none, as in every Operation: name the module with ${field}`,
+          message: `module.from: cannot read status.module from the composite resource: an Operation has no XR; use ${field}`,
         });
       },
     );

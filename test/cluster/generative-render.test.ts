@@ -44,7 +44,7 @@ afterAll(async () => {
   await api?.close();
 });
 
-describe(`the commands predict what Crossplane does, and pass no deletion (seed ${seed})`, () => {
+describe(`the preview commands predict what Crossplane does, and never miss a deletion (seed ${seed})`, () => {
   for (const testCase of cases) {
     const { after, number, scope } = testCase;
     it.concurrent(
@@ -88,7 +88,7 @@ describe.skipIf(cases.length < 200)("the generated responses", () => {
     expect(differing.length / warned.length).toBeGreaterThan(0.7);
   });
 
-  it("include many with and without a deletion, and deletions with every damage", () => {
+  it("include many with and without a deletion, and a deletion for each kind of damaged export", () => {
     const xrs = results.filter(({ scope }) => scope !== "Operation");
     const deleting = xrs.filter(({ deleted }) => deleted.length > 0);
     const counts = Object.fromEntries(

@@ -84,7 +84,10 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
       expectAdmitted();
 
       replaceIn("xr.yaml", "costCenter", "team");
-      expectFailure(RENDER, "spec.costCenter: expected a string, got nothing");
+      expectFailure(
+        RENDER,
+        'step "label" returned a fatal result: …: spec.costCenter: expected a string, got nothing',
+      );
     },
     SLOW_MS,
   );
@@ -117,7 +120,7 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
       expectAdmitted();
       expectFailure(
         `${RENDER} --skip-function function-environment-configs`,
-        "environment.domain: expected a string, got nothing",
+        'step "settings" returned a fatal result: …: apiextensions.crossplane.io/environment.domain: expected a string, got nothing',
       );
       const { data } = parse(read("environment.yaml")) as { data: object };
 
@@ -139,7 +142,10 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
       const render = `${RENDER} --function-credentials secret.yaml --sandbox-policy-file policy.cedar`;
 
       replaceIn("policy.cedar", '"GET"', '"HEAD"');
-      expectFailure(render, 'requires egress GET to host "127.0.0.1"');
+      expectFailure(
+        render,
+        'step "lookup" returned a fatal result: module Path recipe.wasm requires egress GET to host "127.0.0.1" (requires.egress.http[0]), which the operator policy (--sandbox-policy-file) does not permit',
+      );
       replaceIn("policy.cedar", '"HEAD"', '"GET"');
 
       replaceIn("secret.yaml", "hunter2", "hunter2-expired");
@@ -156,6 +162,14 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
     async () => {
       expect(await follow("Ordered creation and deletion")).toEqual([0, 0]);
       expectAdmitted();
+      expect(run(`${RENDER} -o observed.yaml`).output).toContain(
+        [
+          'render: plan: create "database" (Instance team-a/shop-89721c9b4ad8)',
+          'render: plan: create "database-uses-subnets" (Usage team-a/shop-3d9ae1980d89)',
+          'render: plan: keep "subnets" (SubnetGroup team-a/shop-subnets)',
+        ].join("\n"),
+      );
+
       replaceIn("observed.yaml", '"True"', '"False"');
       write("database.yaml", observed("rds", "Instance", "database"));
 
@@ -200,7 +214,10 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
       expectAdmitted();
 
       replaceIn("xr.yaml", "team-a/app", "team-b/app");
-      expectFailure(RENDER, "does not permit (pullModule)");
+      expectFailure(
+        RENDER,
+        'step "app" returned a fatal result: cannot resolve module: module.from: spec.module of the composite resource names ref "…/acme/team-b/app", which the compositionPolicy does not permit (pullModule)',
+      );
     },
     SLOW_MS,
   );
@@ -299,7 +316,7 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
   function expectFailure(command: string, message: string): void {
     expect(run(command)).toEqual({
       status: 1,
-      output: expect.stringContaining(message),
+      output: expect.stringMatching(patternOf(message)),
     });
   }
 

@@ -40,6 +40,23 @@ case $1 in
 esac
 `;
 
+/** Output that the page omits or shortens. */
+const REFUSAL = `recorded.jsonl: XBucket/team-c/invoices: refused [operator-refused]: module OCI …/acme/buckets:v1@sha256:… requires a private /tmp …
+not checked: what each module returns (use render)
+2 admitted, 1 refused, 0 warnings`;
+const EXPLANATION = `request   XBucket/team-c/invoices, recorded at … as ok
+source    OCI …/acme/buckets:v1@sha256:…, named by the Input
+          module sha256:…
+fence     none: the Composition's author chose the module
+manifest  buckets 1.0.0 requires
+          a private /tmp (requires.filesystem.privateTmp)
+            operator policy: granted by rule tmp-for-all
+cache     hit: compiled code was on disk
+limits    timeout 30s memory 512Mi
+used      time … ms of 30000 ms, memory … MiB of 512 MiB
+time      input … ms, source … ms, resolve … ms, grant … ms, load … ms, run … ms, answer … ms
+outcome   ok`;
+
 describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
   "docs/rolling-out.md",
   () => {
@@ -103,13 +120,13 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         .replaceAll("ghcr.io", registry.authority)
         .replaceAll("\\\n", "");
       const codes: unknown[] = [];
-      let output = "";
+      const outputs: string[] = [];
       for (const [, language, text = ""] of page.matchAll(
         /```(\w+)\n(.*?)```/gsu,
       )) {
         if (language === "yaml" || language === "mermaid") continue;
         if (language !== "sh") {
-          expect(output).toMatch(patternOf(text));
+          expect(outputs.at(-1)).toMatch(patternOf(text));
           continue;
         }
         for (const line of text.trim().split("\n")) {
@@ -125,13 +142,15 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
           }
           const { code, stdout, stderr } = await sh(line);
           codes.push(code);
-          output = stdout + stderr;
+          outputs.push(stdout + stderr);
         }
       }
 
       expect(codes).toEqual([
         0, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0,
       ]);
+      expect(outputs.join("")).toMatch(patternOf(REFUSAL));
+      expect(outputs.join("")).toMatch(patternOf(EXPLANATION));
     }, 600_000);
   },
 );

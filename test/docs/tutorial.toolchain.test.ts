@@ -24,6 +24,21 @@ const PARTS =
 /** A listing that starts with a file name in a comment is that whole file. */
 const FILE_COMMENT = /^(?:\/\/|#) (\S+\.(?:ts|yaml))\n/u;
 
+/** The policy that `module step` prints, which the tutorial only describes. */
+const POLICY = `forbid (principal, action == Action::"usePrivateTmp", resource);
+forbid (principal, action == Action::"grantEgress", resource);
+forbid (principal, action == Action::"setEnv", resource);
+forbid (principal, action == Action::"spendCredential", resource)
+unless { context has repository };
+
+// Not restricted by this policy:
+// - composed resources (composeResource): the manifest lists none
+// - required resources (requireResource): the manifest lists none
+// - the namespaces and names of objects
+// - conditions (setCondition)
+// - the pipeline context (setContext)
+`;
+
 describe.skipIf(!haveDockerRegistry())("docs/tutorial", () => {
   let dir = "";
   let registry: DockerRegistry;
@@ -100,9 +115,12 @@ describe.skipIf(!haveDockerRegistry())("docs/tutorial", () => {
       "npm test: 1",
       "function-wasm module run out/greeter.wasm --config '{greeting: 7}': 1",
     ]);
-    expect(readFileSync(join(dir, "greeter/composition.yaml"), "utf8")).toMatch(
-      /greeter:v0\.2\.0@sha256:[0-9a-f]{64}/u,
+    const composition = readFileSync(
+      join(dir, "greeter/composition.yaml"),
+      "utf8",
     );
+    expect(unindented(composition)).toContain(unindented(POLICY));
+    expect(composition).toMatch(/greeter:v0\.2\.0@sha256:[0-9a-f]{64}/u);
   }, 900_000);
 });
 

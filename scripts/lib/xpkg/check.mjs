@@ -26,7 +26,7 @@ export function checkXpkg(place) {
     }
     // Check this before reading the files, because the user may have named any directory.
     if (!existsSync(path.join(place, "oci-layout"))) {
-      return ['is no OCI layout: there is no "oci-layout"'];
+      return ['is not an OCI layout: the file "oci-layout" is missing'];
     }
     return layoutProblems(layoutFiles(place, ""));
   } catch (thrown) {
@@ -52,15 +52,17 @@ function archiveProblems(files) {
   return [
     ...[...files.keys()]
       .filter((name) => !named.has(name))
-      .map((name) => `nothing names ${shown(name)} in the archive`),
+      .map((name) => `unreferenced file ${shown(name)} in the archive`),
     ...(configName === digestOf(config)
       ? []
-      : [`the configuration's digest is not its name, ${shown(configName)}`]),
+      : [
+          `the configuration's digest does not match its file name, ${shown(configName)}`,
+        ]),
     ...layers.flatMap((layer, index) => {
       const name = String(layerNames[index]);
       return digestOf(layer) === `sha256:${name.replace(/\.tar\.gz$/, "")}`
         ? []
-        : [`a layer's digest is not its name, ${shown(name)}`];
+        : [`a layer's digest does not match its file name, ${shown(name)}`];
     }),
     ...imageProblems({ config, layers, annotations: null }),
   ];
@@ -100,7 +102,7 @@ function layoutProblems(files) {
       : ["the layout's version is not 1.0.0"]),
     ...descriptors.flatMap((descriptor) => manifestProblems(descriptor, blobs)),
     ...(isIndex ? platformProblems(descriptors) : []),
-    ...[...unread].map((name) => `nothing names ${shown(name)}`),
+    ...[...unread].map((name) => `unreferenced file ${shown(name)}`),
   ];
 }
 
@@ -167,7 +169,9 @@ function readBlob(files, unread, descriptor) {
   const bytes = fileOf(files, blobPath(digest));
   unread.delete(blobPath(digest));
   if (digestOf(bytes) !== digest) {
-    throw new XpkgError(`a blob's digest is not its name, ${digest}`);
+    throw new XpkgError(
+      `a blob's digest does not match its file name, ${digest}`,
+    );
   }
   if (bytes.length !== size) {
     throw new XpkgError(

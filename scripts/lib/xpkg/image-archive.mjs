@@ -32,7 +32,7 @@ export function readImageArchive(archive) {
   ];
   if (hex !== undefined && digestOf(configBytes) !== `sha256:${hex}`) {
     throw new XpkgError(
-      `the archive's ${shown(configName)} is not what its name is`,
+      `the archive's ${shown(configName)} does not match the digest in its name`,
     );
   }
   const config = parseObject(configBytes, configName);
@@ -95,7 +95,7 @@ export function manifestIn(files) {
   const bytes = files.get("manifest.json");
   if (bytes === undefined) {
     throw new XpkgError(
-      "the archive has no manifest.json: expected one made by docker save, or its like",
+      "the archive has no manifest.json: expected one in the format of docker save",
     );
   }
   const manifests = parseJson(bytes, "manifest.json");
@@ -181,15 +181,15 @@ function layerFrom(bytes) {
 function checkConfig(config, layers) {
   for (const name of ["os", "architecture"]) {
     if (typeof config[name] !== "string" || config[name] === "") {
-      throw new XpkgError(`the image's configuration does not say its ${name}`);
+      throw new XpkgError(
+        `the image's configuration does not specify its ${name}`,
+      );
     }
   }
   const diffIds = objectOr(config["rootfs"])["diff_ids"];
   const found = layers.map(({ diffId }) => diffId);
   if (JSON.stringify(diffIds) !== JSON.stringify(found)) {
-    throw new XpkgError(
-      "the image's layers are not those of its configuration",
-    );
+    throw new XpkgError("the image's layers do not match its configuration");
   }
 }
 

@@ -44,7 +44,9 @@ export function imageProblems({ config: configBytes, layers, annotations }) {
         ]
       : []),
     ...(labelled !== undefined && archive === undefined
-      ? [`the label names ${shown(labelled)}, which is none of the layers`]
+      ? [
+          `the label names ${shown(labelled)}, which is not a layer of the image`,
+        ]
       : []),
     ...(annotations === null ? [] : annotationProblems(annotations, index)),
     ...(archive === undefined ? [] : packageLayerProblems(archive)),
@@ -77,7 +79,7 @@ export function packageLayerProblems(archive, maxBytes = MAX_PACKAGE_BYTES) {
   return [
     ...((entry.mode & 0o444) === 0o444
       ? []
-      : [`${PACKAGE_FILE} is not readable for all`]),
+      : [`${PACKAGE_FILE} is not world-readable`]),
     ...packageProblems(readDocuments(text, PACKAGE_FILE)),
   ];
 }
@@ -92,10 +94,10 @@ function configProblems(config, diffIds) {
   return [
     ...["os", "architecture"]
       .filter((name) => typeof config[name] !== "string" || config[name] === "")
-      .map((name) => `the configuration does not say its ${name}`),
+      .map((name) => `the configuration does not specify its ${name}`),
     ...(JSON.stringify(named) === JSON.stringify(diffIds)
       ? []
-      : ["the layers are not those of the configuration's diff_ids"]),
+      : ["the layers do not match the configuration's diff_ids"]),
   ];
 }
 

@@ -22,7 +22,7 @@ export const PACKAGE_FILE = "package.yaml";
  */
 export function addPackage(image, stream) {
   if (packageDigests(image.config).length > 0) {
-    throw new XpkgError("the image is a package already");
+    throw new XpkgError("the image is already a Crossplane package");
   }
   const layer = layerOf([
     { path: PACKAGE_FILE, mode: 0o644, bytes: Buffer.from(stream) },

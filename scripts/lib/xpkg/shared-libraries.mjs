@@ -15,7 +15,7 @@ export function sharedLibraries(file) {
     env: { LC_ALL: "C", PATH: process.env["PATH"] },
   });
   if (error !== undefined || status !== 0) {
-    throw new XpkgError(`ldd cannot say what ${file} is linked with`);
+    throw new XpkgError(`ldd cannot list the shared libraries of ${file}`);
   }
   return librariesIn(stdout);
 }

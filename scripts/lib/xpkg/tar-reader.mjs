@@ -37,7 +37,7 @@ export function readTar(archive) {
     const { path = "", mode = 0, size: sizeBytes = 0, type } = header;
     const start = offset + BLOCK;
     if (start + sizeBytes > archive.length) {
-      throw new XpkgError("the tar archive is cut off");
+      throw new XpkgError("the tar archive is truncated");
     }
     const bytes = archive.subarray(start, start + sizeBytes);
     offset = start + Math.ceil(sizeBytes / BLOCK) * BLOCK;
@@ -78,15 +78,19 @@ export function readTar(archive) {
  */
 function headerAt(archive, offset) {
   if (offset + BLOCK > archive.length) {
-    throw new XpkgError("the tar archive is cut off");
+    throw new XpkgError("the tar archive is truncated");
   }
   const header = new Header(archive, offset);
   if (header.nullBlock) return null;
   if (!header.cksumValid) {
-    throw new XpkgError("the tar archive is damaged: a header's sum is wrong");
+    throw new XpkgError(
+      "the tar archive is damaged: a header's checksum is wrong",
+    );
   }
   if (header.size === undefined) {
-    throw new XpkgError("the tar archive is damaged: a header's size is none");
+    throw new XpkgError(
+      "the tar archive is damaged: a header's size is invalid",
+    );
   }
   return header;
 }
@@ -112,7 +116,7 @@ function paxPath(records) {
 function checkGlobalHeader(records) {
   if (paxRecords(records).has("path")) {
     throw new XpkgError(
-      "the tar archive has a global pax header with path, which is not read here: write it without",
+      "the tar archive has a global pax header with path, which is not supported: create the archive without it",
     );
   }
 }
@@ -138,17 +142,21 @@ function paxRecords(records) {
       equals >= end ||
       records[end - 1] !== NEWLINE
     ) {
-      throw new XpkgError("the tar archive is damaged: a pax header is none");
+      throw new XpkgError(
+        "the tar archive is damaged: a pax header is malformed",
+      );
     }
     const key = records.toString("utf8", space + 1, equals);
     const textEnd = TEXT_KEY.test(key) ? end : equals;
     if (records.subarray(space, textEnd).includes(0)) {
-      throw new XpkgError("the tar archive is damaged: a pax header is none");
+      throw new XpkgError(
+        "the tar archive is damaged: a pax header is malformed",
+      );
     }
     const [unread] = UNSUPPORTED_KEY.exec(key) ?? [];
     if (unread !== undefined) {
       throw new XpkgError(
-        `the tar archive has a pax header with ${unread}, which is not read here: write it without`,
+        `the tar archive has a pax header with ${unread}, which is not supported: create the archive without it`,
       );
     }
     found.set(key, records.toString("utf8", equals + 1, end - 1));

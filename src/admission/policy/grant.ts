@@ -156,7 +156,7 @@ function refusePullCredential(
   const refuse = (what: string) =>
     new AdmissionError(
       "credential-refused",
-      `module ${module} requires ${what}, with which the module is pulled: a module never sees its pull credential`,
+      `module ${module} requires ${what}, with which the module is pulled: a module never sees its pull credential; use a separate credential`,
     );
   for (const { name, credential } of requires.env) {
     if (credential === pullCredential)

@@ -273,7 +273,9 @@ async function checkResponse(
       ? `it requires ${listed(unmet)}, which the recorded request does not have`
       : null;
   const why =
-    calls.length > 0 ? `it calls ${listed(calls)}` : (reason ?? unmetReason);
+    calls.length > 0
+      ? `it sends HTTP requests to ${listed(calls)}`
+      : (reason ?? unmetReason);
   if (why !== null)
     warnings.push({
       code: "not-run",

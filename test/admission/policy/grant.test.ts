@@ -292,7 +292,7 @@ describe("admission/policy/grant", () => {
 
     expect([error.code, error.message]).toEqual([
       "credential-refused",
-      `module ${MODULE} requires ${row.want}, with which the module is pulled: a module never sees its pull credential`,
+      `module ${MODULE} requires ${row.want}, with which the module is pulled: a module never sees its pull credential; use a separate credential`,
     ]);
   });
 

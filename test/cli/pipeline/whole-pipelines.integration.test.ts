@@ -1,7 +1,8 @@
 import { beforeAll, describe, expect, it, onTestFinished } from "vitest";
-import { parseAllDocuments } from "yaml";
+import { parse, parseAllDocuments } from "yaml";
 
 import { cannedModule, desiring } from "../../support/canned-module.js";
+import { textOf } from "../../support/committed-files.js";
 import { guest } from "../../support/guests.js";
 import { startScriptedRegistry } from "../../support/harness/registry/scripted-registry.js";
 import { serveFunction } from "../function-server.js";
@@ -38,7 +39,6 @@ describe("pipelines with other functions", () => {
         { when: AS_CONFIG, then: desiring({ by: "converted" }) },
       ),
     );
-    write("log/old.wasm", await guest("v1/log"));
     write("xr.yaml", xr("a/one"));
     write("ours.yaml", composition({ ours: {} }));
     const mixed = composition({ other: null, ours: {} });
@@ -230,14 +230,16 @@ describe("pipelines with other functions", () => {
   });
 
   it("render --quiet prints only YAML and errors, with xprin's command line", async () => {
-    const line =
-      "render --include-full-xr --module-dir=log xr.yaml ours.yaml functions.yaml";
+    const { subcommands } = parse(textOf("examples/xprin/xprin-config.yaml"));
+    const line = `${subcommands.render} xr.yaml ours.yaml functions.yaml`;
+    write("out/old.wasm", await guest("v1/log"));
 
-    const [loud, quiet] = [await run(line), await run(`${line} --quiet`)];
+    const quiet = await run(line);
+    const loud = await run(line.replace(" --quiet", ""));
 
     expect(loud.stderr).toContain("render: info: ");
     expect(quiet).toEqual({ code: 0, stdout: loud.stdout, stderr: "" });
-    expect(await run(`${line} --quiet --module-dir=other`)).toMatchObject({
+    expect(await run(`${line} --module-dir=other`)).toMatchObject({
       code: 1,
       stderr: expect.stringContaining("returned a fatal result"),
     });

@@ -208,7 +208,7 @@ describe("function/config", () => {
 
   it("refuses configFrom in an Operation", async () => {
     expect(await setUp().refusal(requestBytes({ input }))).toBe(
-      `${UNREADABLE} there is none, as in every Operation: write the configuration as config`,
+      `${UNREADABLE} an Operation has no XR; use config`,
     );
   });
 

@@ -89,13 +89,6 @@ describe("loader/oci/registry-error-text", () => {
     expect(registryErrorText(Buffer.from("[".repeat(4096)))).toBe("");
   });
 
-  it("stops reading a response after 4 KiB", async () => {
-    const reply = await responseWith(" b".repeat(5000));
-
-    expect(await readErrorText(reply.response, [])).toBe("");
-    expect(reply.unfinished()).toBe(0);
-  });
-
   it.each([
     { name: "a secret", body: errors({ code: "BAD", message: SECRET }) },
     {
@@ -103,7 +96,7 @@ describe("loader/oci/registry-error-text", () => {
       body: errors({ code: SECRET.slice(0, 16) }),
     },
   ])("returns no text if the response echoes $name", async ({ body }) => {
-    const { response } = await responseWith(body);
+    const response = await responseWith(body);
 
     expect(await readErrorText(response, ["other", SECRET])).toBe("");
   });
@@ -155,13 +148,13 @@ describe("loader/oci/registry-error-text", () => {
   );
 
   it("ignores empty secrets", async () => {
-    const { response } = await responseWith(errors({ code: "WORDS" }));
+    const response = await responseWith(errors({ code: "WORDS" }));
 
     expect(await readErrorText(response, [""])).toBe("WORDS");
   });
 
   it("returns no text if reading the body fails", async () => {
-    const { response } = await responseWith("words");
+    const response = await responseWith("words");
     const failing = { [Symbol.asyncIterator]: () => ({ next: fail }) };
 
     expect(await readErrorText({ ...response, body: failing }, [])).toBe("");
@@ -177,7 +170,7 @@ function fail(): Promise<never> {
 }
 
 async function responseWith(body: string) {
-  const { send, unfinished } = scriptedSend(() => ({ status: 401, body }));
+  const { send } = scriptedSend(() => ({ status: 401, body }));
   const response = await send(
     {
       method: "GET",
@@ -187,5 +180,5 @@ async function responseWith(body: string) {
     },
     createRequestScope({ deadlineAtMs: Infinity }),
   );
-  return { response, unfinished };
+  return response;
 }

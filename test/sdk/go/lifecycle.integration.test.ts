@@ -91,7 +91,7 @@ describe.skipIf(missingTool("go"))(
       expect(await ask("warm")).toBe("true");
     });
 
-    it("keeps the warm-up of a guest that words an error at random, and restores it without the pool", async () => {
+    it("keeps the warm-up when an error message varies between runs, and restores the snapshot without the pooling allocator", async () => {
       // No machine has the address space for this pool.
       const { ask, engine, misses } = await load("varies", true, {
         maxConcurrentRuns: 100_000,

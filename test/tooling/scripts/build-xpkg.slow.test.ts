@@ -190,7 +190,7 @@ describe("scripts/build-xpkg", () => {
       name: "an image that is already a package",
       args: () => ["--image", save("image.tar", smallPackage())],
       want: () =>
-        `--image ${scratch}/image.tar: the image is a package already\n`,
+        `--image ${scratch}/image.tar: the image is already a Crossplane package\n`,
     },
     {
       name: "a missing image file",
@@ -204,7 +204,8 @@ describe("scripts/build-xpkg", () => {
         truncateSync(file, 700);
         return ["--image", save("good.tar", smallImage()), "--image", file];
       },
-      want: () => `--image ${scratch}/image.tar: the tar archive is cut off\n`,
+      want: () =>
+        `--image ${scratch}/image.tar: the tar archive is truncated\n`,
     },
     {
       name: "no package directory",
@@ -371,7 +372,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
     {
       name: "an archive without manifest.json, such as a pure OCI archive",
       archive: () => tarOf([file("index.json", "{}")]),
-      want: "the archive has no manifest.json: expected one made by docker save, or its like",
+      want: "the archive has no manifest.json: expected one in the format of docker save",
     },
     {
       name: "an archive with two images",
@@ -397,7 +398,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
           ),
           file(`${"0".repeat(64)}.json`, "{}"),
         ]),
-      want: `the archive's "${"0".repeat(64)}.json" is not what its name is`,
+      want: `the archive's "${"0".repeat(64)}.json" does not match the digest in its name`,
     },
     {
       name: "a zstd layer",
@@ -410,12 +411,12 @@ describe("scripts/lib/xpkg/image-archive", () => {
     {
       name: "an empty file for a layer",
       archive: () => archiveOf(smallImage().config, [Buffer.alloc(0)], ""),
-      want: "the image's layers are not those of its configuration",
+      want: "the image's layers do not match its configuration",
     },
     {
       name: "a layer that does not match diff_ids",
       archive: () => archiveOf(smallImage().config, [tarOf([])], ""),
-      want: "the image's layers are not those of its configuration",
+      want: "the image's layers do not match its configuration",
     },
     {
       name: "an image without an architecture",
@@ -424,7 +425,7 @@ describe("scripts/lib/xpkg/image-archive", () => {
         const rest = { ...config, architecture: undefined };
         return imageArchive({ config: rest, layers });
       },
-      want: "the image's configuration does not say its architecture",
+      want: "the image's configuration does not specify its architecture",
     },
   ])("refuses $name", ({ archive, want }) => {
     expect(() => readImageArchive(archive())).toThrow(want);

@@ -55,7 +55,7 @@ describe("scripts/check-xpkg of an archive", () => {
         }),
       want: [
         expect.stringMatching(
-          /^a layer's digest is not its name, "[0-9a-f]{64}\.tar\.gz"$/,
+          /^a layer's digest does not match its file name, "[0-9a-f]{64}\.tar\.gz"$/,
         ),
       ],
     },
@@ -86,14 +86,16 @@ describe("scripts/check-xpkg of an archive", () => {
           }
         }),
       want: [
-        expect.stringMatching(/^the configuration's digest is not its name, /),
+        expect.stringMatching(
+          /^the configuration's digest does not match its file name, /,
+        ),
       ],
     },
     {
       name: "an unreferenced file",
       archive: () =>
         edited((files) => files.set("st\u202eray", Buffer.from(""))),
-      want: ['nothing names "st\\u202eray" in the archive'],
+      want: ['unreferenced file "st\\u202eray" in the archive'],
     },
     {
       name: "an image without a package label",
@@ -120,7 +122,7 @@ describe("scripts/check-xpkg of an archive", () => {
       },
       want: [
         expect.stringMatching(
-          /^the label names "sha256:[0-9a-f]{64}", which is none of the layers$/,
+          /^the label names "sha256:[0-9a-f]{64}", which is not a layer of the image$/,
         ),
       ],
     },
@@ -132,8 +134,8 @@ describe("scripts/check-xpkg of an archive", () => {
         return imageArchive({ config: rest, layers });
       },
       want: [
-        "the configuration does not say its os",
-        "the configuration does not say its architecture",
+        "the configuration does not specify its os",
+        "the configuration does not specify its architecture",
       ],
     },
     ...[undefined, null, [], [""], [1], "node"].map((entrypoint) => ({
@@ -173,7 +175,7 @@ describe("scripts/check-xpkg of an archive", () => {
         const { rootfs } = smallPackage("arm64").config;
         return imageArchive({ config: { ...config, rootfs }, layers });
       },
-      want: ["the layers are not those of the configuration's diff_ids"],
+      want: ["the layers do not match the configuration's diff_ids"],
     },
     {
       name: "a package of another kind",
@@ -196,7 +198,7 @@ describe("scripts/check-xpkg of an archive", () => {
     {
       name: "a file that is not an archive",
       archive: () => Buffer.from("PK"),
-      want: ["the tar archive is cut off"],
+      want: ["the tar archive is truncated"],
     },
   ])(
     "reports exactly the expected problems, if any, for $name",
@@ -230,7 +232,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
       },
       want: [
         expect.stringMatching(
-          /^a blob's digest is not its name, sha256:[0-9a-f]{64}$/,
+          /^a blob's digest does not match its file name, sha256:[0-9a-f]{64}$/,
         ),
       ],
     },
@@ -248,7 +250,7 @@ describe("scripts/check-xpkg of an OCI layout", () => {
     {
       name: "an unreferenced blob",
       edit: (files) => files.set("blobs/sha256/stray", Buffer.from("")),
-      want: ['nothing names "blobs/sha256/stray"'],
+      want: ['unreferenced file "blobs/sha256/stray"'],
     },
     {
       name: "a wrong size",
@@ -326,10 +328,10 @@ describe("scripts/check-xpkg of an OCI layout", () => {
         ),
       want: [
         "expected a manifest of type application/vnd.oci.image.manifest.v1+json, got nothing",
-        expect.stringContaining("nothing names"),
-        expect.stringContaining("nothing names"),
-        expect.stringContaining("nothing names"),
-        expect.stringContaining("nothing names"),
+        expect.stringContaining("unreferenced file"),
+        expect.stringContaining("unreferenced file"),
+        expect.stringContaining("unreferenced file"),
+        expect.stringContaining("unreferenced file"),
       ],
     },
   ])(
@@ -350,7 +352,7 @@ describe("scripts/check-xpkg of a directory", () => {
     symlinkSync("/nowhere", path.join(scratch, "dangling"));
 
     expect(checkXpkg(scratch)).toEqual([
-      'is no OCI layout: there is no "oci-layout"',
+      'is not an OCI layout: the file "oci-layout" is missing',
     ]);
   });
 
@@ -388,7 +390,7 @@ describe("scripts/lib/xpkg/image-rules", () => {
       packageLayerProblems(
         tarOf([{ path: "package.yaml", mode: 0o640, bytes }]),
       ),
-    ).toEqual(["package.yaml is not readable for all"]);
+    ).toEqual(["package.yaml is not world-readable"]);
   });
 });
 

@@ -1,5 +1,5 @@
 /** `--native` with a scripted gRPC server. The templates' tests run their real servers. */
-import { spawn } from "node:child_process";
+import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -53,8 +53,10 @@ function setUp(files: Record<string, unknown> = {}) {
   });
   const read = (file: string) => readFileSync(join(dir, file));
   const isServerRunning = () => {
-    const stat = `/proc/${read("pid")}/stat`;
-    return existsSync(stat) && !readFileSync(stat, "utf8").includes(") Z ");
+    const ps = spawnSync("ps", ["-o", "stat=", "-p", String(read("pid"))]);
+    if (ps.error) throw ps.error;
+    const state = String(ps.stdout).trim();
+    return state !== "" && !state.startsWith("Z");
   };
   return {
     dir,
@@ -185,6 +187,7 @@ describe("module run --native", () => {
     });
     const closed = once(child, "close");
     await expect.poll(() => existsSync(join(dir, "pid"))).toBe(true);
+    await expect.poll(isServerRunning).toBe(true);
 
     child.kill("SIGINT");
 

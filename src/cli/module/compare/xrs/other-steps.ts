@@ -93,7 +93,8 @@ export async function runAround(
         },
         runtime,
       );
-      if (calls.length > 0) throw new Error(`it calls ${listed(calls)}`);
+      if (calls.length > 0)
+        throw new Error(`it sends HTTP requests to ${listed(calls)}`);
       return response;
     },
     close: () => Promise.resolve(),

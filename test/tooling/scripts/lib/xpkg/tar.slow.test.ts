@@ -212,7 +212,7 @@ describe("scripts/lib/xpkg/tar", () => {
       "refuses a $scope pax header with $record, because other readers would see different content",
       ({ type, record, key }) => {
         expect(() => readTar(withPax(type, ["path=one", record]))).toThrow(
-          `the tar archive has a pax header with ${key}, which is not read here: write it without`,
+          `the tar archive has a pax header with ${key}, which is not supported: create the archive without it`,
         );
       },
     );
@@ -225,7 +225,7 @@ describe("scripts/lib/xpkg/tar", () => {
 
     it("refuses a global pax header with a path", () => {
       expect(() => readTar(withPax("g", ["path=other"]))).toThrow(
-        "the tar archive has a global pax header with path, which is not read here: write it without",
+        "the tar archive has a global pax header with path, which is not supported: create the archive without it",
       );
     });
 
@@ -246,7 +246,7 @@ describe("scripts/lib/xpkg/tar", () => {
       { name: "a NUL in a key", text: "13 com\0ment=\n" },
     ])("refuses a pax header with $name", ({ text }) => {
       expect(() => readTar(withPaxText("x", text))).toThrow(
-        "the tar archive is damaged: a pax header is none",
+        "the tar archive is damaged: a pax header is malformed",
       );
     });
   });
@@ -255,12 +255,12 @@ describe("scripts/lib/xpkg/tar", () => {
     {
       name: "that is truncated within a file",
       damage: (archive: Buffer) => archive.subarray(0, 2000),
-      want: "the tar archive is cut off",
+      want: "the tar archive is truncated",
     },
     {
       name: "without an end marker",
       damage: (archive: Buffer) => archive.subarray(0, -1024),
-      want: "the tar archive is cut off",
+      want: "the tar archive is truncated",
     },
     {
       name: "with a wrong header checksum",
@@ -268,7 +268,7 @@ describe("scripts/lib/xpkg/tar", () => {
         archive.write("x", 0);
         return archive;
       },
-      want: "the tar archive is damaged: a header's sum is wrong",
+      want: "the tar archive is damaged: a header's checksum is wrong",
     },
     {
       name: "with a non-numeric size",
