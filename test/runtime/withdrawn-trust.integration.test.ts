@@ -32,6 +32,7 @@ const ALERTING = { ...TRUSTING, alerts: 1 };
 const OUTCOMES = {
   Ends: { running: WITHDRAWN, started: WITHDRAWN },
   Restart: { running: ALERTING, started: WITHDRAWN },
+  Restore: { running: ALERTING, started: WITHDRAWN },
   Repair: { running: ALERTING, started: "does not start" },
 };
 

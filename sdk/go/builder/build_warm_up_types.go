@@ -54,7 +54,7 @@ func (b *builder) addTypeWarmUp(o overlay, packages []goPackage) error {
 	}
 	var listed []typeName
 	names := packageNames(packages)
-	// The main package comes first, because the warm-up limits the number of types.
+	// The main package comes first, because the warm-up limits its memory.
 	for _, pkg := range slices.Backward(functionPackages(packages)) {
 		for _, name := range pkg.GoFiles {
 			file, err := parser.ParseFile(token.NewFileSet(), name, b.given.read(filepath.Join(pkg.Dir, name)), parser.ParseComments)

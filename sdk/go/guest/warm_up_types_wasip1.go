@@ -3,11 +3,13 @@ package wasmfn
 import (
 	"encoding/json"
 	"reflect"
+	"runtime"
 )
 
-// These limits bound the time and the memory that the warm-up adds to a snapshot.
+// A module that fills more than 64 MiB has no snapshot, so the warm-up stops well below that.
 const (
-	maxWarmUpTypes     = 4_000
+	maxMemoryForWarmUp = 48 << 20
+	maxWarmUpBytes     = 16 << 20
 	maxWarmUpTypeBytes = 64 << 10
 )
 
@@ -19,28 +21,36 @@ var (
 
 // warmUpTypes builds the JSON codecs of the types that the function's source names, and of the types that they contain.
 func warmUpTypes() {
+	var memory runtime.MemStats
+	runtime.ReadMemStats(&memory)
+	maxAllocated := memory.TotalAlloc + maxWarmUpBytes
 	isVisited := map[reflect.Type]bool{}
-	var visit func(reflect.Type)
-	visit = func(t reflect.Type) {
-		if isVisited[t] || len(isVisited) >= maxWarmUpTypes {
+	// The order is breadth first, so that one large type does not use up the limit.
+	for queue := functionTypes(); len(queue) > 0; queue = queue[1:] {
+		if memory.Sys > maxMemoryForWarmUp || memory.TotalAlloc > maxAllocated {
 			return
 		}
-		isVisited[t] = true
-		warmUpCodecs(t)
-		switch t.Kind() {
-		case reflect.Array, reflect.Map, reflect.Pointer, reflect.Slice:
-			visit(t.Elem())
-		case reflect.Struct:
-			for index := range t.NumField() {
-				if field := t.Field(index); field.IsExported() || field.Anonymous {
-					visit(field.Type)
-				}
+		if t := queue[0]; !isVisited[t] {
+			isVisited[t] = true
+			warmUpCodecs(t)
+			queue = append(queue, containedTypes(t)...)
+			runtime.ReadMemStats(&memory)
+		}
+	}
+}
+
+func containedTypes(t reflect.Type) (types []reflect.Type) {
+	switch t.Kind() {
+	case reflect.Array, reflect.Map, reflect.Pointer, reflect.Slice:
+		types = append(types, t.Elem())
+	case reflect.Struct:
+		for index := range t.NumField() {
+			if field := t.Field(index); field.IsExported() || field.Anonymous {
+				types = append(types, field.Type)
 			}
 		}
 	}
-	for _, t := range functionTypes() {
-		visit(t)
-	}
+	return types
 }
 
 // warmUpCodecs encodes a nil pointer and decodes an empty document, so it calls no method of the type or of its fields.
@@ -53,6 +63,10 @@ func warmUpCodecs(t reflect.Type) {
 	}
 	// A decoder would follow a recursive pointer type forever.
 	if target.Kind() == reflect.Pointer || target.Size() > maxWarmUpTypeBytes {
+		return
+	}
+	// The SDK's decoder allocates an element even for an empty map.
+	if target.Kind() == reflect.Map && target.Elem().Size() > maxWarmUpTypeBytes {
 		return
 	}
 	pointer := reflect.PointerTo(target)

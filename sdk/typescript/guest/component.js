@@ -98,6 +98,8 @@ function traceFields(request) {
         reportToBuild({ kind: "field", name });
         return values.get(name);
       },
-      set: (value) => values.set(name, value),
+      set(value) {
+        values.set(name, value);
+      },
     });
 }

@@ -68,6 +68,10 @@ func init() {
 	api.Scheme = append(api.Scheme, local{}, tree{}, alias{})
 	wasmfn.WarmUp()
 	println("allocations:", allocationsToEncode(&api.Bucket{}))
+
+	api.Scheme = append(api.Scheme, make([]byte, 50<<20))
+	println("near the limit of a snapshot:")
+	wasmfn.WarmUp()
 }
 
 func main() {}

@@ -131,6 +131,13 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     });
   });
 
+  it("links the type warm-up with the SDK's JSON library", () => {
+    const module = readFileSync(at("out/function-greeter.wasm"));
+    const files = ["warm_up_lookup.go", "warm_up_sdk_json.go"];
+
+    expect(files.filter((file) => module.includes(file))).toEqual(files);
+  });
+
   it("omits the Kubernetes API types that only the SDK's dependencies register", () => {
     const module = readFileSync(at("out/function-greeter.wasm"));
 

@@ -31,6 +31,7 @@ describe.skipIf(missingTool("go"))("Go type warm-up", () => {
     );
     expect(output).not.toMatch(/Unnamed|huge/u);
     expect(output).toMatch(/^allocations: \d$/mu);
+    expect(output).toMatch(/near the limit of a snapshot:\n$/u);
     const module = readFileSync(join(dir, "out/greeter.wasm"));
     expect(module.includes("marker-dead")).toBe(false);
   });

@@ -31,7 +31,7 @@ ingress:
 `);
 
 export const compose: sdk.ComposeFunction = (request, response) => {
-  const xr = request.observed!.composite!.resource!;
+  const xr = request.observed?.composite?.resource ?? {};
   const forProvider = {
     values: YAML.parse(
       values({ name: xr.metadata.name, ...Spec.parse(xr.spec) }),
