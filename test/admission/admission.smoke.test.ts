@@ -245,7 +245,7 @@ describe("admission", () => {
     expect(ran.results.map(({ message }) => message)).toEqual(["hello world"]);
     expect(refused.results.map(({ message }) => message)).toEqual([
       expect.stringMatching(
-        /^module\.from: .*spec\.module .* every Operation: .* module\.path$/u,
+        /^module\.from: .*spec\.module .* Operation has no XR; use module\.path$/u,
       ),
     ]);
   });
