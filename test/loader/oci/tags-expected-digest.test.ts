@@ -136,7 +136,9 @@ describe("loader/oci/tags: expectedDigest", () => {
 
     expect([right.content, any.content]).toEqual(["one", "one"]);
     expect(wrong.code).toBe("expected-digest-mismatch");
-    expect(world.requests()).toHaveLength(2);
+    // Each caller reads its cache first, and one that misses the shared lookup sends a HEAD.
+    const pulls = world.requests().filter((line) => line.startsWith("GET"));
+    expect(pulls).toHaveLength(2);
   });
 
   it("refuses a multi-image index even when its digest is expected", async () => {
