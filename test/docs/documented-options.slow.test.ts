@@ -11,6 +11,8 @@ describe("docs/documented-options", () => {
     for (const file of committedFiles().filter((name) => name.endsWith(".md")))
       for (const [, command = "", rest = ""] of textOf(file)
         .replaceAll(/\\\n\s*/g, "")
+        // Its value is another program's command line.
+        .replaceAll(/--native '[^'\n]*'/g, "--native")
         .matchAll(
           /^[^`\n]*(?<!\b(?:of|install|uninstall|upgrade) )\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
         ))
