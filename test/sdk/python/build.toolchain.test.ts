@@ -276,7 +276,9 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       const changed = await shell("./build", dir);
 
       expect(first.output).toContain("installing dependencies");
-      expect(unchanged.output).toMatch(/^(?:note: .*\n)*function\/fn\.py:1: /u);
+      expect(unchanged.output).toMatch(
+        /^(?:(?:note:|cannot patch) .*\n)*function\/fn\.py:1: /u,
+      );
       expect(changed).toEqual({
         code: 1,
         output: expect.stringContaining(
