@@ -21,10 +21,10 @@ func init() {
 	os.Exit(0)
 }`;
 
-const TYPESCRIPT_DRIVER = `import { refuseLocalFiles } from "./checks/local-files.js";
+const TYPESCRIPT_DRIVER = `import { refuseLocalImports } from "./checks/local-files.js";
 import { hasFallback } from "./project.js";
 const imports = process.argv.slice(2).map((path) => ({ path }));
-refuseLocalFiles({ inputs: { "function.ts": { imports } } });
+refuseLocalImports({ inputs: { "function.ts": { imports } } });
 console.log(String(hasFallback("threads")));`;
 
 const python = (code: string) =>
