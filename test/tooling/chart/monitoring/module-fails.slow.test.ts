@@ -4,6 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
+import { parse } from "yaml";
 
 import { textOf } from "../../../support/committed-files.js";
 import { tempDir } from "../../../support/harness/workspace.js";
@@ -101,6 +102,18 @@ function seriesOf({
   }));
 }
 
+/** The chart's rules without the other alerts, whose evaluation would take most of the time. */
+function rulesForAlert() {
+  const { groups } = parse(
+    textOf("charts/function-wasm/files/prometheus-alerts.yaml"),
+  );
+  for (const group of groups)
+    group.rules = group.rules.filter(
+      ({ record, alert }) => record || alert === "FunctionWasmModuleFails",
+    );
+  return { groups };
+}
+
 /** Checks the alert's state at each of the given minutes. */
 function expectAlert(
   scenario: Scenario,
@@ -125,10 +138,7 @@ function expectAlert(
     tests: [test],
   };
   const cwd = tempDir();
-  writeFileSync(
-    join(cwd, "rules.yaml"),
-    textOf("charts/function-wasm/files/prometheus-alerts.yaml"),
-  );
+  writeFileSync(join(cwd, "rules.yaml"), JSON.stringify(rulesForAlert()));
   writeFileSync(join(cwd, "test.yaml"), JSON.stringify(suite));
 
   const result = spawnSync("promtool", ["test", "rules", "test.yaml"], { cwd });
