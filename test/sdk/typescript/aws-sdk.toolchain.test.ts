@@ -55,7 +55,60 @@ describe("an AWS client with an unknown layout", () => {
 
     const output = await run("node bundle.mjs", 1);
 
-    expect(output).toContain("@aws-sdk/client-new read the AWS_* variables");
+    expect(output).toContain(
+      "cannot patch this version of @aws-sdk/client-new",
+    );
     expect(output).toContain(problem);
+  });
+});
+
+describe("an AWS SDK release that renames a file whose patch provides a denial", () => {
+  it("fails the build for each credential provider", async () => {
+    const names = ["s", "-node", "-web-identity", "-http", "-ini", "-sso"].map(
+      (suffix) => `@aws-sdk/credential-provider${suffix}`,
+    );
+    const files = names.flatMap((name) => [
+      [`node_modules/${name}/package.json`, { module: "dist-es/renamed.js" }],
+      [`node_modules/${name}/dist-es/renamed.js`, "export const from = 1;"],
+    ]);
+    const run = await projectWith(
+      names.map((name) => `import "${name}";`).join(""),
+      Object.fromEntries(files),
+    );
+
+    const output = await run("node bundle.mjs", 1);
+
+    for (const name of names)
+      expect(output).toContain(`cannot patch this version of ${name} (`);
+  });
+
+  it("fails the build for a response body", async () => {
+    const core = "node_modules/@smithy/core/dist-es";
+    const run = await projectWith('import "@aws-sdk/client-new";', {
+      [`${CLIENT}/package.json`]: {
+        version: "3.400.0",
+        module: "dist-es/runtimeConfig.browser.js",
+      },
+      [`${CLIENT}/dist-es/runtimeConfig.browser.js`]: `export const getRuntimeConfig = () => ({ sdkStreamMixin });
+        import { sdkStreamMixin } from "@smithy/core/dist-es";`,
+      [`${CLIENT}/dist-es/runtimeConfig.js`]: `import { NODE_REGION } from "./region.js";
+        config?.region ?? loadNodeConfig(NODE_REGION);`,
+      [`${CLIENT}/dist-es/region.js`]: "export const NODE_REGION = {};",
+      [`${core}/index.js`]: `export * from "./service-error-classification.js";
+        export * from "./sdk-stream-mixin.browser.js";`,
+      [`${core}/service-error-classification.js`]:
+        "export const isTransientError = () => false;",
+      [`${core}/sdk-stream-mixin.browser.js`]:
+        "export const sdkStreamMixin = (stream) => stream;",
+    });
+    await run("node bundle.mjs");
+
+    await run(
+      `cd ${core} && mv sdk-stream-mixin.browser.js body.browser.js && sed -i.old s/sdk-stream-mixin/body/ index.js`,
+    );
+
+    expect(await run("node bundle.mjs", 1)).toContain(
+      "a file to patch was not found",
+    );
   });
 });

@@ -6,7 +6,14 @@ import path from "node:path";
 
 import * as esbuild from "esbuild";
 
-import { packageOf, readText, shortPath } from "../project.js";
+import {
+  findUnpatchedPackages,
+  namedFile,
+  readSource,
+  REQUIRED,
+  sdkFile,
+  unknownLayout,
+} from "./layout.js";
 
 /** @typedef {(file: string) => Promise<string>} Patch returns the file's new code */
 
@@ -20,42 +27,29 @@ const SETTING =
 /** The credential providers that need no file, process or metadata service. */
 const PORTABLE_PROVIDER =
   /^from(?:CognitoIdentity(?:Pool)?|Env|Http|NodeProviderChain|TemporaryCredentials|WebToken)$/;
-/** Clients read AWS_ENDPOINT_URL from this minor version on. */
-const ENDPOINT_URL_RELEASE = 451;
-
 const PATCHED_PACKAGE = /^@aws-sdk\/(client-|credential-provider)/;
-const CLIENT_CONFIG = namedFile("runtimeConfig.browser");
-const ENDPOINT = namedFile("getEndpointFromConfig.browser");
-const RETRY_RULES = sdkFile(
-  "(.*/)?service-error-classification(/dist-es/index)?",
-);
 
 /** @type {[RegExp, Patch | (() => string)][]} */
 const PATCHES = [
-  [CLIENT_CONFIG, patchClientConfig],
-  [ENDPOINT, useNodeVersion],
-  [namedFile("getEndpointUrlConfig"), removeProfileImport],
-  [namedFile("stsRegionDefaultResolver.browser"), replaceStsRegion],
-  [namedFile("getInstanceMetadataRegion"), replaceMetadataRegion],
-  [namedFile("clock-skew-defaults.browser"), useNodeVersion],
-  [namedFile("sdk-stream-mixin.browser"), patchBody],
-  [sdkFile("util-stream-browser/dist-es/sdk-stream-mixin"), patchBody],
-  [RETRY_RULES, patchRetryRules],
-  [namedFile("xml-parser.browser"), avoidDomParser],
-  [sdkFile("credential-provider-node/dist-es/index"), replaceDefaultChain],
+  [REQUIRED.clientConfig, patchClientConfig],
+  [REQUIRED.endpoint, useNodeVersion],
+  [REQUIRED.retryRules, patchRetryRules],
+  [REQUIRED.body, patchBody],
+  [REQUIRED.defaultChain, replaceDefaultChain],
+  [REQUIRED.webIdentity, denyTokenFile],
+  [REQUIRED.httpProvider, patchHttpProvider],
+  [REQUIRED.provider, denyUnlessPortable],
+  // Only some releases load these files.
   [
     sdkFile("credential-providers/dist-es/index.(browser|web)"),
     exportAllProviders,
   ],
-  [sdkFile("credential-provider-web-identity/dist-es/index"), denyTokenFile],
+  [namedFile("getEndpointUrlConfig"), removeProfileImport],
+  [namedFile("stsRegionDefaultResolver.browser"), replaceStsRegion],
+  [namedFile("getInstanceMetadataRegion"), replaceMetadataRegion],
+  [namedFile("clock-skew-defaults.browser"), useNodeVersion],
+  [namedFile("xml-parser.browser"), avoidDomParser],
   [namedFile("fromTemporaryCredentials.browser"), patchAssumeRole],
-  [namedFile("fromHttp.browser"), patchHttpProvider],
-  [
-    sdkFile(
-      "credential-provider(s|-ini|-login|-process|-sso)/dist-es/from\\w+",
-    ),
-    denyUnlessPortable,
-  ],
 ];
 
 /** @type {esbuild.Plugin} */
@@ -82,27 +76,10 @@ export const awsSdk = {
         }
       });
     build.onEnd(async ({ metafile }) => ({
-      errors: await findUnpatchedClients(Object.keys(metafile?.inputs ?? {})),
+      errors: await findUnpatchedPackages(metafile?.inputs ?? {}),
     }));
   },
 };
-
-/**
- * @param {string} pattern for a path below the scope, without the extension
- * @returns {RegExp}
- */
-function sdkFile(pattern) {
-  const source = `/@(aws-sdk|smithy)/${pattern}\\.js$`;
-  return new RegExp(source.replaceAll("/", "[\\\\/]"));
-}
-
-/**
- * @param {string} name of a file that has moved between the SDK's packages
- * @returns {RegExp}
- */
-function namedFile(name) {
-  return sdkFile(`.*/dist-es/(.*/)?${name}`);
-}
 
 /** @type {Patch} */
 async function patchClientConfig(file) {
@@ -292,62 +269,9 @@ function replace(code, pattern, replacement) {
 }
 
 /**
- * @param {string[]} files those of the bundle
- * @returns {Promise<esbuild.PartialMessage[]>}
- */
-async function findUnpatchedClients(files) {
-  const errors = [];
-  for (const file of files) {
-    // A project may import only a client's enums or types from their own files.
-    const entry = /^(.*\/@aws-sdk\/client-[^/]+\/)(?:[^/]+\/)?index\.\w+$/;
-    const folder = entry.exec(file)?.[1];
-    if (folder === undefined) continue;
-    const { version } = JSON.parse(await readSource(`${folder}package.json`));
-    const readsUrl = Number(version.split(".")[1]) >= ENDPOINT_URL_RELEASE;
-    const shared = readsUrl ? [RETRY_RULES, ENDPOINT] : [RETRY_RULES];
-    const own = files.filter((each) => each.startsWith(folder));
-    const isPatched =
-      own.some((each) => CLIENT_CONFIG.test(each)) &&
-      shared.every((pattern) => files.some((each) => pattern.test(each)));
-    if (!isPatched)
-      errors.push(unknownLayout(file, "a file to patch was not found"));
-  }
-  return errors;
-}
-
-/**
- * @param {string} file
- * @param {string} problem
- * @returns {esbuild.PartialMessage}
- */
-function unknownLayout(file, problem) {
-  return {
-    text: `cannot make this version of ${packageOf(file)} read the AWS_* variables (${shortPath(file)}: ${problem}): upgrade function-wasm, or use another version of the AWS SDK`,
-  };
-}
-
-/**
  * @param {string} file a browser version
  * @returns {Promise<string>}
  */
 function readNodeVersion(file) {
   return readSource(file.replace(/\.\w+\.js$/, ".js"));
-}
-
-/**
- * @param {string} file it may be in one of Yarn's archives, which only esbuild can read
- * @returns {Promise<string>}
- */
-async function readSource(file) {
-  const text = readText(file);
-  if (text !== "") return text;
-  const { outputFiles } = await esbuild.build({
-    entryPoints: [path.resolve(file)],
-    loader: { [path.extname(file)]: "copy" },
-    platform: "node",
-    outdir: "out",
-    write: false,
-    logLevel: "silent",
-  });
-  return outputFiles[0]?.text ?? "";
 }

@@ -1,0 +1,136 @@
+/** Finds the files of the AWS SDK that plugin.js patches, and refuses a release that has renamed one that is required. */
+import path from "node:path";
+
+import * as esbuild from "esbuild";
+
+import { packageOf, readText, shortPath } from "../project.js";
+
+/** Clients read AWS_ENDPOINT_URL from this minor version on. */
+const ENDPOINT_URL_RELEASE = 451;
+/** A project may import only a client's enums or types from their own files, so only this import needs the patches. */
+const ENTRY_POINT =
+  /^@aws-sdk\/(?:client-|credential-provider)[^/]+(?:\/dist-\w+(?:\/index(?:\.js)?)?)?$/;
+
+export const REQUIRED = {
+  clientConfig: namedFile("runtimeConfig.browser"),
+  endpoint: namedFile("getEndpointFromConfig.browser"),
+  retryRules: sdkFile("(.*/)?service-error-classification(/dist-es/index)?"),
+  body: sdkFile(
+    "(.*/dist-es/(.*/)?sdk-stream-mixin.browser|util-stream-browser/dist-es/sdk-stream-mixin)",
+  ),
+  defaultChain: sdkFile("credential-provider-node/dist-es/index"),
+  webIdentity: sdkFile("credential-provider-web-identity/dist-es/index"),
+  httpProvider: namedFile("fromHttp.browser"),
+  provider: sdkFile(
+    "credential-provider(s|-ini|-login|-process|-sso)/dist-es/from\\w+",
+  ),
+};
+
+/** @type {[name: RegExp, file: RegExp][]} The files that each package must have itself. */
+const FILES_BY_PACKAGE = [
+  [/\/client-/, REQUIRED.clientConfig],
+  [/-provider-node$/, REQUIRED.defaultChain],
+  [/-provider-web-identity$/, REQUIRED.webIdentity],
+  [/-provider-http$/, REQUIRED.httpProvider],
+  [/-provider(?:s|-ini|-login|-process|-sso)$/, REQUIRED.provider],
+];
+
+/**
+ * @param {string} pattern for a path below the scope, without the extension
+ * @returns {RegExp}
+ */
+export function sdkFile(pattern) {
+  const source = `/@(aws-sdk|smithy)/${pattern}\\.js$`;
+  return new RegExp(source.replaceAll("/", "[\\\\/]"));
+}
+
+/**
+ * @param {string} name of a file that has moved between the SDK's packages
+ * @returns {RegExp}
+ */
+export function namedFile(name) {
+  return sdkFile(`.*/dist-es/(.*/)?${name}`);
+}
+
+/**
+ * @param {esbuild.Metafile["inputs"]} inputs
+ * @returns {Promise<esbuild.PartialMessage[]>}
+ */
+export async function findUnpatchedPackages(inputs) {
+  const entryPoints = Object.values(inputs)
+    .flatMap(({ imports }) => imports)
+    .filter(({ original = "" }) => ENTRY_POINT.test(original))
+    .map(({ path: file }) => file)
+    // A dependency's `browser` field may have replaced or disabled the package.
+    .filter((file) => /^(?!\(disabled\):).*\/@aws-sdk\//.test(file));
+  const errors = [];
+  for (const file of new Set(entryPoints))
+    if (!(await isPatched(file, Object.keys(inputs))))
+      errors.push(unknownLayout(file, "a file to patch was not found"));
+  return errors;
+}
+
+/**
+ * @param {string} entryPoint of a package
+ * @param {string[]} files those of the bundle
+ * @returns {Promise<boolean>}
+ */
+async function isPatched(entryPoint, files) {
+  const [folder = "", name = ""] =
+    /^.*\/(@aws-sdk\/[^/]+)\//.exec(entryPoint) ?? [];
+  const own = files.filter((file) => file.startsWith(folder));
+  for (const [packages, pattern] of FILES_BY_PACKAGE)
+    if (packages.test(name) && !own.some((file) => pattern.test(file)))
+      return false;
+  if (!name.includes("/client-")) return true;
+  const shared = await sharedFilesOf(folder, own);
+  return shared.every((pattern) => files.some((file) => pattern.test(file)));
+}
+
+/**
+ * @param {string} folder of a client
+ * @param {string[]} files its own
+ * @returns {Promise<RegExp[]>} the files that it needs from other packages
+ */
+async function sharedFilesOf(folder, files) {
+  const { version } = JSON.parse(await readSource(`${folder}package.json`));
+  const configs = await Promise.all(
+    files.filter((file) => file.includes("/runtimeConfig")).map(readSource),
+  );
+  const shared = [REQUIRED.retryRules];
+  if (Number(version.split(".")[1]) >= ENDPOINT_URL_RELEASE)
+    shared.push(REQUIRED.endpoint);
+  // Only a client with streamed responses has this option.
+  if (configs.some((code) => code.includes("sdkStreamMixin")))
+    shared.push(REQUIRED.body);
+  return shared;
+}
+
+/**
+ * @param {string} file
+ * @param {string} problem
+ * @returns {esbuild.PartialMessage}
+ */
+export function unknownLayout(file, problem) {
+  return {
+    text: `cannot patch this version of ${packageOf(file)} (${shortPath(file)}: ${problem}): upgrade function-wasm, or use another version of the AWS SDK`,
+  };
+}
+
+/**
+ * @param {string} file it may be in one of Yarn's archives, which only esbuild can read
+ * @returns {Promise<string>}
+ */
+export async function readSource(file) {
+  const text = readText(file);
+  if (text !== "") return text;
+  const { outputFiles } = await esbuild.build({
+    entryPoints: [path.resolve(file)],
+    loader: { [path.extname(file)]: "copy" },
+    platform: "node",
+    outdir: "out",
+    write: false,
+    logLevel: "silent",
+  });
+  return outputFiles[0]?.text ?? "";
+}
