@@ -25,14 +25,14 @@ import { appendLineTable } from "./line-table.js";
 import { packagePatches } from "./package-patches.js";
 import { pinoForNode, withPinoIfNeeded } from "./pino.js";
 import { isOwnFile, readCode, shortPath } from "./project.js";
+import { resolveChain, SDK } from "./resolve.js";
 import { instrumentTryBlocks } from "./try-blocks.js";
 import { addUnicodeProperties } from "./unicode-properties.js";
 
 /** @import * as esbuild from "esbuild" */
 
 const FILE_LABEL = /(?<=^\/\/ ).+|(?<=^ {2}(?:async )?").+(?="\()/gm;
-const SDK = "@crossplane-org/function-sdk-typescript";
-/** The adapter uses these dependencies of the SDK. With pnpm and Yarn, only the SDK can resolve them. */
+/** The adapter uses these dependencies of the SDK. */
 const SDK_DEPENDENCY = /^(@bufbuild\/protobuf|ts-deepmerge)(\/|$)/;
 const SDK_FILE = /[\\/]function-sdk-typescript[\\/]dist[\\/]/;
 /** What the SDK imports for its gRPC server, which a module never starts. */
@@ -171,7 +171,6 @@ function optionsFor(source, outfile, provided) {
  * @returns {void}
  */
 function setup(build) {
-  const kind = "import-statement";
   const require = createRequire(import.meta.url);
   // The project may have no copy of the adapter.
   build.onResolve({ filter: /^\.\/wasmfn\/component\.js$/ }, () => ({
@@ -185,11 +184,8 @@ function setup(build) {
     if (name === "process" || name === "node:process")
       return { path: "process", namespace: "wasmfn" };
     const isOwn = importer.startsWith(own(path.sep));
-    if (isOwn && (name === SDK || SDK_DEPENDENCY.test(name))) {
-      const sdk = await build.resolve(SDK, { kind, resolveDir: process.cwd() });
-      if (name === SDK || sdk.errors.length > 0) return sdk;
-      return build.resolve(name, { kind, resolveDir: path.dirname(sdk.path) });
-    }
+    if (isOwn && (name === SDK || SDK_DEPENDENCY.test(name)))
+      return await resolveChain(build, [SDK, name]);
     // The project's Yarn manifest would refuse the adapter's own dependencies.
     if (isOwn && !isBuiltin(name))
       return { path: createRequire(importer).resolve(name) };

@@ -2,11 +2,11 @@
 import path from "node:path";
 
 import { codeOfFiles, packageOf, readText, shortPath } from "./project.js";
+import { resolveChain, SDK } from "./resolve.js";
 
 /** @import * as esbuild from "esbuild" */
 
 const LOGGING = path.join(import.meta.dirname, "logging");
-const SDK = "@crossplane-org/function-sdk-typescript";
 const BROWSER_VERSION = /node_modules[\\/]pino[\\/]browser\.js$/;
 const EXPECTED_ENTRY = /node_modules\/pino\/(?:browser|pino)\.js$/;
 const namespace = "wasmfn";
@@ -66,31 +66,10 @@ function setup(build) {
     { filter: /^(?:pino|quick-format)/ },
     ({ path: name, importer }) =>
       path.dirname(importer) === LOGGING
-        ? resolveChain(build, new Set([SDK, "pino", name]))
+        ? resolveChain(build, [SDK, "pino", name])
         : undefined,
   );
   build.onEnd(({ metafile }) => ({ errors: unexpectedEntries(metafile) }));
-}
-
-/**
- * With pnpm and Yarn, only a package itself can resolve its dependencies.
- *
- * @param {esbuild.PluginBuild} build
- * @param {Iterable<string>} names each is a dependency of the one before
- * @returns {Promise<esbuild.ResolveResult | undefined>} for the last one
- */
-async function resolveChain(build, names) {
-  let resolveDir = process.cwd();
-  let result;
-  for (const name of names) {
-    result = await build.resolve(name, {
-      kind: "import-statement",
-      resolveDir,
-    });
-    if (result.errors.length > 0) break;
-    resolveDir = path.dirname(result.path);
-  }
-  return result;
 }
 
 /**

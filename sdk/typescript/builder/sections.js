@@ -14,7 +14,7 @@ const DATA_COUNT = 12;
 const STATE = new Set([MEMORY, GLOBAL, DATA, DATA_COUNT]);
 const I32_CONST = 0x41;
 const END = 0x0b;
-const PAGE_BYTES = 65_536;
+export const PAGE_BYTES = 65_536;
 /** Wizer's limit too. */
 const MAX_SEGMENTS = 10_000;
 const MIN_GAP_BYTES = 16;

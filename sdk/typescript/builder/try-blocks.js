@@ -6,6 +6,8 @@
  */
 import { parseSync } from "oxc-parser";
 
+import { lineAt } from "./project.js";
+
 const BOUNDARY = /(?<=^| )try \{$|^ *\} (?:catch|finally)\b/gm;
 const TRY_IN_OTHER_LAYOUT = /\btry\b(?!(?<=^try| try) \{$)/gm;
 const MARKER = "wasmfn-offset ";
@@ -71,7 +73,7 @@ function boundaryOffsets(code) {
 function syntaxErrorIn(code) {
   const [error] = parse(code).errors;
   if (error === undefined) return undefined;
-  const line = code.slice(0, error.labels[0]?.start).split("\n").length;
+  const line = lineAt(code, error.labels[0]?.start ?? code.length);
   return `syntax error in line ${line} of the bundle: ${error.message}`;
 }
 

@@ -9,7 +9,7 @@
  * @property {boolean} [isProbed] whether libraries try it to detect their platform, and work equally without it
  */
 
-const SUPPORTED_APIS = "use only the APIs in the TypeScript guide";
+export const SUPPORTED_APIS = "use only the APIs in the TypeScript guide";
 
 /** @type {MissingApi[]} */
 export const MISSING_APIS = [

@@ -239,12 +239,17 @@ describe("TypeScript bundle: the gRPC server's logger", () => {
       "warns about its filters, although the function's constructor gets it",
       `import { logger } from "./log.js";
       export const options = {};
-      export default component(new F(1, { logger }), options);`,
+      export const run = component(new F(1, { logger }), options);`,
       ["redact", "formatters"],
     ],
     [
       "is accepted as an option of component",
-      "component(new F(), { logger: pino({}) });",
+      "export const run = component(new F(')'), { logger: pino({}) });",
+      [],
+    ],
+    [
+      "is accepted through variables",
+      'const own = { "logger": log }; const run = component(f, own); export { run };',
       [],
     ],
     ["is accepted in the options", "export const options = { logger };", []],

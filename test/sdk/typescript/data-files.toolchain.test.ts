@@ -105,6 +105,30 @@ describe("TypeScript data files", () => {
     ).toHaveLength(5);
   });
 
+  it("includes nothing through a symbolic link to the project or to a folder above it", async () => {
+    const { run, messages } = await bundled(
+      {
+        ...withOwnName(["observed.yaml"]),
+        "fn/src/main.ts": `${IMPORTS}
+          const name = process.env.NAME;
+          fs.readFileSync(join(__dirname, "root", name + ".yaml"));
+          fs.readFileSync(join(__dirname, "chained", "obs" + name));
+          fs.readFileSync(join(__dirname, "absolute", name));
+          fs.readFileSync(join(__dirname, "above", name, "observed.yaml"));
+          fs.readFileSync(join(__dirname, "above/fn", name + ".yaml"));`,
+      },
+      {
+        before:
+          'ln -s .. src/root && ln -s root src/chained && ln -s "$PWD" src/absolute && ln -s ../.. src/above',
+      },
+    );
+
+    expect(messages).toEqual(
+      matching(Array(5).fill(/cannot tell which files/u)),
+    );
+    expect(await run("cat fn/out/function.mjs")).not.toContain('"text of ');
+  });
+
   it("refuses local settings, also in a folder, behind a link, or named by generated code", async () => {
     const local = [
       ".env",

@@ -1,6 +1,7 @@
 /** Finds what only the function's gRPC server does. The module does not run the file that starts it. */
 import * as esbuild from "esbuild";
 
+import { readEntryExports } from "../entry-exports.js";
 import {
   codeOfFiles,
   filesIn,
@@ -82,10 +83,7 @@ export async function checkServer(entry, moduleCode, bundled) {
  * @returns {void}
  */
 function warnAboutLogFilters(files, entry, bundled) {
-  if (
-    /(?:^|,)\s*["']?logger["']?\s*(?:[:,]|$)/.test(optionsIn(readCode(entry)))
-  )
-    return;
+  if (hasLoggerOption(entry)) return;
   const serverOnly = files.filter((file) => !bundled.includes(file));
   const serverCode = serverOnly.map(readCode).join("\n");
   if (!PASSES_LOGGER.test(serverCode)) return;
@@ -94,40 +92,18 @@ function warnAboutLogFilters(files, entry, bundled) {
   const candidates = isSelfContained ? serverOnly : files;
   for (const [option, location] of locate(candidates, LOG_FILTERS, () => true))
     console.warn(
-      `warning: ${location}: if the gRPC server's logger has this option "${option}", the module logs what it hides, because the function receives another logger. Pass the same one in the options of ${entry}, as { logger }.`,
+      `warning: ${location}: if the gRPC server's logger has this option "${option}", the module logs what it redacts, because the function receives another logger. Pass the same one in the options of ${entry}, as { logger }.`,
     );
 }
 
 /**
- * @param {string} code of the entry point, which exports its options or passes them to `component`
- * @returns {string} the properties of the options, without nested values
+ * @param {string} entry
+ * @returns {boolean}
  */
-function optionsIn(code) {
-  const call = code.split(/\bcomponent\(/)[1] ?? "";
-  const argument = /,\s*(\{|\w+)/.exec(outerLevel(call));
-  if (argument?.[1] === "{")
-    return outerLevel(call.slice(argument.index + argument[0].length));
-  const exported =
-    /\bexport\s+(?:\w+\s+|\{[^}]*?(?:(\w+) as )?)\b(options)\b/.exec(code);
-  const name = argument?.[1] ?? exported?.[1] ?? exported?.[2];
-  if (name === undefined) return "";
-  return outerLevel(code.split(new RegExp(`\\b${name}\\s*=\\s*\\{`))[1] ?? "");
-}
-
-/**
- * @param {string} code that follows an opening bracket
- * @returns {string} the code up to the closing bracket, with spaces for the content of nested brackets
- */
-function outerLevel(code) {
-  let text = "";
-  let depth = 0;
-  for (const character of code.split("")) {
-    if (")]}".includes(character)) depth -= 1;
-    if (depth < 0) break;
-    text += depth === 0 ? character : " ";
-    if ("([{".includes(character)) depth += 1;
-  }
-  return text;
+function hasLoggerOption(entry) {
+  /** @type {{ key?: { name?: string, value?: unknown } }[]} */
+  const properties = readEntryExports(entry).options?.["properties"] ?? [];
+  return properties.some(({ key }) => (key?.name ?? key?.value) === "logger");
 }
 
 /**

@@ -1,19 +1,13 @@
 /** Adds the data files to a bundle, for node/fs.js. They keep their positions relative to the source files. */
 import { isUtf8 } from "node:buffer";
-import {
-  lstatSync,
-  readdirSync,
-  readFileSync,
-  realpathSync,
-  statSync,
-} from "node:fs";
+import { lstatSync, readdirSync, readFileSync, statSync } from "node:fs";
 import path from "node:path";
 
 import { moduleOf } from "../built-ins/plugin.js";
 import { refuseLocalDataFiles } from "../checks/local-files.js";
 import { isOwnFile, shortPath } from "../project.js";
 import { withLocations } from "./locations.js";
-import { contains, isLeftover, selectDataFiles } from "./select.js";
+import { containsProject, isLeftover, selectDataFiles } from "./select.js";
 
 /** @import { Reference } from "./references.js" */
 /** @typedef {{ source: string, file: string, names?: string[] }} Entry a file, or a folder with the names in it */
@@ -106,7 +100,7 @@ function inspect(file) {
   const stats = statSync(file);
   if (stats.isFile()) return { size: stats.size };
   if (!stats.isDirectory()) throw new Error("expected a file or a folder");
-  if (contains(realpathSync(file), "."))
+  if (containsProject(file))
     throw new Error(
       "it has the whole project, which may have exports and secrets. Name only the files and subfolders that the function reads.",
     );

@@ -2,15 +2,8 @@
 import { existsSync, realpathSync } from "node:fs";
 import path from "node:path";
 
-import { parseSync } from "oxc-parser";
-
-import {
-  filesIn,
-  isOwnFile,
-  packageOf,
-  readText,
-  shortPath,
-} from "../project.js";
+import { readEntryExports } from "../entry-exports.js";
+import { filesIn, isOwnFile, packageOf, shortPath } from "../project.js";
 import { findReferences } from "./references.js";
 
 /** @import { Reference } from "./references.js" */
@@ -36,7 +29,7 @@ export function selectDataFiles(entry, sections) {
       ({ source, target }) =>
         existsSync(target) &&
         !contains(target, source) &&
-        !contains(target, "."),
+        !containsProject(target),
     ),
   ];
 
@@ -84,11 +77,19 @@ export function isLeftover(file) {
 }
 
 /**
+ * @param {string} folder it exists, and may be a symbolic link
+ * @returns {boolean}
+ */
+export function containsProject(folder) {
+  return contains(realpathSync(folder), ".");
+}
+
+/**
  * @param {string} folder
  * @param {string} file
  * @returns {boolean} also true for the folder itself
  */
-export function contains(folder, file) {
+function contains(folder, file) {
   return path.relative(folder, file).split(path.sep)[0] !== "..";
 }
 
@@ -97,20 +98,12 @@ export function contains(folder, file) {
  * @returns {string[] | undefined} its `files` export
  */
 function listedPaths(entry) {
-  const { module, program } = parseSync(entry, readText(entry));
-  const exported = module.staticExports
-    .flatMap(({ entries }) => entries)
-    .find(({ exportName }) => exportName.name === "files");
-  if (exported === undefined) return undefined;
-  const { init } =
-    program.body
-      .flatMap(
-        (/** @type {any} */ node) =>
-          (node.declaration ?? node).declarations ?? [],
-      )
-      .find(({ id }) => id.name === exported.localName.name) ?? {};
+  const { files } = readEntryExports(entry);
+  if (files === undefined) return undefined;
   /** @type {unknown[] | undefined} */
-  const paths = init?.elements?.map((/** @type {any} */ each) => each?.value);
+  const paths = files["elements"]?.map(
+    (/** @type {any} */ each) => each?.value,
+  );
   if (paths?.every((each) => typeof each === "string")) return paths;
   throw new Error(
     `${entry}: files: expected a list of literal strings, as in: ${EXAMPLE}`,

@@ -2,6 +2,7 @@
 import { runInNewContext } from "node:vm";
 
 import { takeEvents } from "../build-events.js";
+import { PAGE_BYTES } from "../sections.js";
 import { Host, Unavailable } from "./host.js";
 
 /**
@@ -13,7 +14,6 @@ import { Host, Unavailable } from "./host.js";
 
 /** The runtime's default limit. */
 const TIMEOUT_SECONDS = 30;
-const PAGE_BYTES = 65_536;
 /** A result has its case in the first byte, and its value in the next word. */
 const RESULT_VALUE_OFFSET = 4;
 

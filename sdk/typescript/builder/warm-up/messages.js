@@ -4,6 +4,8 @@ import { compileFunction } from "node:vm";
 
 import * as esbuild from "esbuild";
 
+import { SDK } from "../resolve.js";
+
 /**
  * @typedef {object} Messages
  * @property {(request: object) => Uint8Array} encode takes its JSON, and throws if that is not a request
@@ -39,8 +41,7 @@ export async function loadMessages() {
 async function loadSdk() {
   const { outputFiles } = await esbuild.build({
     stdin: {
-      contents:
-        'export { RunFunctionRequest, RunFunctionResponse, Severity } from "@crossplane-org/function-sdk-typescript";',
+      contents: `export { RunFunctionRequest, RunFunctionResponse, Severity } from "${SDK}";`,
       resolveDir: process.cwd(),
     },
     bundle: true,

@@ -91,8 +91,9 @@ async function warmMemory(engine, request, table) {
   const { memory } = host;
   /** @type {(description: string, probe: Request, names?: string[]) => void} */
   const check = (description, probe, names) => {
-    const cold = call(start(PROBE_TIME), encode(probe), names);
-    const warm = call(start(PROBE_TIME, memory), encode(probe), names);
+    const encoded = encode(probe);
+    const cold = call(start(PROBE_TIME), encoded, names);
+    const warm = call(start(PROBE_TIME, memory), encoded, names);
     compare(cold, warm, description);
   };
   for (const [description, probe] of probesFor(request))

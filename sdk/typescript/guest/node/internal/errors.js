@@ -1,15 +1,13 @@
 /** Errors of the built-in modules. An argument error has the class and `code` of Node.js, but its own message. */
 import { denialError } from "../../denials.js";
+import { SUPPORTED_APIS } from "../../missing-apis.js";
 
 /**
  * @param {string} api
  * @param {string} [remedy]
  * @returns {Error} a denial, already reported
  */
-export function unsupported(
-  api,
-  remedy = "use only the APIs in the TypeScript guide",
-) {
+export function unsupported(api, remedy = SUPPORTED_APIS) {
   return denialError("apis", `a module does not support ${api}: ${remedy}`);
 }
 
