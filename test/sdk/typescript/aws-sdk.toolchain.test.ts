@@ -36,6 +36,19 @@ describe("an AWS SDK release that parses XML with the DOM", () => {
   });
 });
 
+describe("an AWS client that is older than the patches", () => {
+  it("still builds, with a warning", async () => {
+    const run = await projectWith('import "@aws-sdk/client-new";', {
+      [`${CLIENT}/package.json`]: { module: "dist/es/index.js" },
+      [`${CLIENT}/dist/es/index.js`]: "",
+    });
+
+    expect(await run("node bundle.mjs")).toMatch(
+      /^warning: .*client-new ignores the AWS_\* variables.*3\.245/u,
+    );
+  });
+});
+
 describe("an AWS client with an unknown layout", () => {
   it.each([
     ["settings", "a file to patch was not found"],

@@ -105,6 +105,27 @@ describe("TypeScript data files", () => {
     ).toHaveLength(5);
   });
 
+  it("notes a pattern that matches nothing, or whose folder links to another", async () => {
+    const { messages } = await bundled(
+      {
+        ...withOwnName(["typo/a.yaml", "envs/dev/a.yaml", "shared/a.yaml"]),
+        "fn/src/main.ts": `${IMPORTS}
+          const name = process.env.NAME;
+          fs.readFileSync(join(__dirname, "../typo", name + ".yml"));
+          fs.readFileSync(join(__dirname, "../envs", name, "a.yaml"));`,
+      },
+      { before: "ln -s ../shared envs/prod" },
+    );
+
+    expect(messages).toEqual(
+      matching([
+        /cannot tell .* in typo\//u,
+        /cannot tell .* in envs\//u,
+        /data files: envs\/dev\/a\.yaml$/u,
+      ]),
+    );
+  });
+
   it("includes nothing through a symbolic link to the project or to a folder above it", async () => {
     const { run, messages } = await bundled(
       {

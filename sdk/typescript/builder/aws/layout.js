@@ -11,6 +11,9 @@ const ENDPOINT_URL_RELEASE = 451;
 const ENTRY_POINT =
   /^@aws-sdk\/(?:client-|credential-provider)[^/]+(?:\/dist-\w+(?:\/index(?:\.js)?)?)?$/;
 
+/** No patch applies to the releases that have this folder. Projects with them must still build. */
+const LEGACY_FOLDER = "/dist/es/";
+
 export const REQUIRED = {
   clientConfig: namedFile("runtimeConfig.browser"),
   endpoint: namedFile("getEndpointFromConfig.browser"),
@@ -54,7 +57,7 @@ export function namedFile(name) {
 
 /**
  * @param {esbuild.Metafile["inputs"]} inputs
- * @returns {Promise<esbuild.PartialMessage[]>}
+ * @returns {Promise<esbuild.OnEndResult>}
  */
 export async function findUnpatchedPackages(inputs) {
   const entryPoints = Object.values(inputs)
@@ -64,10 +67,15 @@ export async function findUnpatchedPackages(inputs) {
     // A dependency's `browser` field may have replaced or disabled the package.
     .filter((file) => /^(?!\(disabled\):).*\/@aws-sdk\//.test(file));
   const errors = [];
+  const warnings = [];
   for (const file of new Set(entryPoints))
-    if (!(await isPatched(file, Object.keys(inputs))))
+    if (file.includes(LEGACY_FOLDER))
+      warnings.push({
+        text: `this version of ${packageOf(file)} ignores the AWS_* variables in a module: upgrade it to 3.245 or newer`,
+      });
+    else if (!(await isPatched(file, Object.keys(inputs))))
       errors.push(unknownLayout(file, "a file to patch was not found"));
-  return errors;
+  return { errors, warnings };
 }
 
 /**
@@ -112,8 +120,11 @@ async function sharedFilesOf(folder, files) {
  * @returns {esbuild.PartialMessage}
  */
 export function unknownLayout(file, problem) {
+  const remedy = file.includes("/dist-cjs/")
+    ? "import the package by its name"
+    : "upgrade function-wasm, or use another version of the AWS SDK";
   return {
-    text: `cannot patch this version of ${packageOf(file)} (${shortPath(file)}: ${problem}): upgrade function-wasm, or use another version of the AWS SDK`,
+    text: `cannot patch this version of ${packageOf(file)} (${shortPath(file)}: ${problem}): ${remedy}`,
   };
 }
 

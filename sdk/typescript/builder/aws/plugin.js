@@ -75,9 +75,9 @@ export const awsSdk = {
           return { errors: [unknownLayout(file, Object(error).message)] };
         }
       });
-    build.onEnd(async ({ metafile }) => ({
-      errors: await findUnpatchedPackages(metafile?.inputs ?? {}),
-    }));
+    build.onEnd(({ metafile }) =>
+      findUnpatchedPackages(metafile?.inputs ?? {}),
+    );
   },
 };
 

@@ -33,9 +33,11 @@ export function selectDataFiles(entry, sections) {
     ),
   ];
 
+  const selections = selected.map(matchingFiles);
+  const complete = selected.filter((_, index) => selections[index]?.isComplete);
   const notes = new Set();
   for (const { source, target } of references) {
-    if (selected.some((each) => contains(each.target, target))) continue;
+    if (complete.some((each) => contains(each.target, target))) continue;
     const relative = path.relative("", target) || ".";
     if (!existsSync(target))
       notes.add(
@@ -47,12 +49,12 @@ export function selectDataFiles(entry, sections) {
       );
   }
   for (const note of notes) console.warn(`note: ${note}`);
-  return selected.flatMap(matchingFiles);
+  return selections.flatMap(({ included }) => included);
 }
 
 /**
  * @param {Reference} reference
- * @returns {Reference[]} only the files that it can mean, if its folder has others too
+ * @returns {{ included: Reference[], isComplete: boolean }} only the files that it can mean, if its folder has others too
  */
 function matchingFiles({ source, target, prefix = "", suffix = "" }) {
   const files =
@@ -64,8 +66,14 @@ function matchingFiles({ source, target, prefix = "", suffix = "" }) {
     // The suffix may be the name of a folder.
     return name.startsWith(prefix) && `${name}/`.includes(`${suffix}/`);
   });
-  const targets = matches.length === files.length ? [target] : matches;
-  return targets.map((each) => ({ source, target: each }));
+  if (matches.length === files.length)
+    return { included: [{ source, target }], isComplete: true };
+  // The search does not follow symbolic links.
+  const hasLinkedFolder = files.some((file) => existsSync(`${file}/.`));
+  return {
+    included: matches.map((file) => ({ source, target: file })),
+    isComplete: matches.length > 0 && !hasLinkedFolder,
+  };
 }
 
 /**
