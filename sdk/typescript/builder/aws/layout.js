@@ -66,6 +66,7 @@ export async function findUnpatchedPackages(inputs) {
     .map(({ path: file }) => file)
     // A dependency's `browser` field may have replaced or disabled the package.
     .filter((file) => /^(?!\(disabled\):).*\/@aws-sdk\//.test(file));
+  const files = Object.keys(inputs);
   const errors = [];
   const warnings = [];
   for (const file of new Set(entryPoints))
@@ -73,7 +74,7 @@ export async function findUnpatchedPackages(inputs) {
       warnings.push({
         text: `this version of ${packageOf(file)} ignores the AWS_* variables in a module: upgrade it to 3.245 or newer`,
       });
-    else if (!(await isPatched(file, Object.keys(inputs))))
+    else if (!(await isPatched(file, files)))
       errors.push(unknownLayout(file, "a file to patch was not found"));
   return { errors, warnings };
 }

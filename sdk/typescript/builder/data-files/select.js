@@ -31,10 +31,9 @@ export function selectDataFiles(entry, sections) {
         !contains(target, source) &&
         !containsProject(target),
     ),
-  ];
+  ].map((each) => ({ target: each.target, ...matchingFiles(each) }));
 
-  const selections = selected.map(matchingFiles);
-  const complete = selected.filter((_, index) => selections[index]?.isComplete);
+  const complete = selected.filter(({ isComplete }) => isComplete);
   const notes = new Set();
   for (const { source, target } of references) {
     if (complete.some((each) => contains(each.target, target))) continue;
@@ -49,12 +48,14 @@ export function selectDataFiles(entry, sections) {
       );
   }
   for (const note of notes) console.warn(`note: ${note}`);
-  return selections.flatMap(({ included }) => included);
+  return selected.flatMap(({ included }) => included);
 }
 
 /**
+ * Includes only the files that a reference can mean, if its folder has others too.
+ *
  * @param {Reference} reference
- * @returns {{ included: Reference[], isComplete: boolean }} only the files that it can mean, if its folder has others too
+ * @returns {{ included: Reference[], isComplete: boolean }} incomplete if the pattern may have missed a file
  */
 function matchingFiles({ source, target, prefix = "", suffix = "" }) {
   const files =
