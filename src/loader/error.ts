@@ -77,7 +77,7 @@ export type LoaderErrorCode =
   | "cache-full"
   /** The tenant has too many queued downloads. */
   | "download-queue-full"
-  /** The process that decompresses zstd layers could not start, crashed or was killed. */
+  /** A cached layer could not be read, or the process that decompresses zstd layers failed. */
   | "load-failed";
 
 /**

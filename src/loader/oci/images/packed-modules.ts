@@ -1,9 +1,10 @@
 import { createReadStream } from "node:fs";
 import { LRUCache } from "lru-cache";
+import { errnoOf } from "../../../common/errors.js";
 import type { Clock, Digest, RequestScope } from "../../../common/ports.js";
 import type { BlobOrigin, Blobs } from "../../cache/blobs.js";
 import type { Downloads, WithinQuota } from "../../cache/downloads.js";
-import { isUnwritable } from "../../error.js";
+import { isUnwritable, refuse, withDetail } from "../../error.js";
 import { createSingleFlight, FAILURE_TTL_MS } from "../../single-flight.js";
 import type { BlobStore, StoredBlob } from "../../store/blob-store.js";
 import type { FileInLayer } from "./image-files.js";
@@ -79,7 +80,7 @@ export function createPackedModules(
     options: Parameters<typeof moduleInLayer>[1],
   ): Promise<StoredBlob> {
     const write = (): Promise<StoredBlob> => {
-      const chunks = createReadStream(filePath);
+      const chunks = readLayer(filePath);
       return store.write(null, withinQuota(moduleInLayer(chunks, options)));
     };
     try {
@@ -106,6 +107,21 @@ export function createPackedModules(
         ([key, { digest }]) => digest === module && key.startsWith(layer),
       ),
   };
+}
+
+/**
+ * Opens the file on the first read. A stream without a reader would leak its file descriptor, and
+ * its error would crash the process.
+ */
+async function* readLayer(filePath: string): AsyncGenerator<Uint8Array> {
+  try {
+    yield* createReadStream(filePath);
+  } catch (thrown) {
+    throw withDetail(
+      refuse("load-failed", "the cached layer cannot be read", thrown),
+      errnoOf(thrown),
+    );
+  }
 }
 
 function keyOf({ layer, path }: FileInLayer<Digest>): string {
