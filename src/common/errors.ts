@@ -49,6 +49,11 @@ export function errnoOf(error: unknown): string {
   return typeof code === "string" ? code : "unknown error";
 }
 
+/** Whether no file descriptor was free. Such an error says nothing about the file or the disk. */
+export function isOutOfFileDescriptors(error: unknown): boolean {
+  return ["EMFILE", "ENFILE"].includes(errnoOf(error));
+}
+
 /**
  * Escapes untrusted text for use in a message, and truncates it to `maxChars` UTF-16 code units
  * (default 120). Control, format and line-separator characters, unusual whitespace, quotes and

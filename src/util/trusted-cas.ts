@@ -3,6 +3,7 @@ import { existsSync, readdirSync } from "node:fs";
 import path from "node:path";
 import tls, { type SecureContext } from "node:tls";
 
+import { isOutOfFileDescriptors } from "../common/errors.js";
 import type { Clock } from "../common/ports.js";
 import { readBoundedFileSync } from "./bounded-file.js";
 import { certificatesIn, readPem } from "./formats/pem.js";
@@ -27,6 +28,7 @@ const { getCACertificates } = tls as { getCACertificates?: () => string[] };
 /**
  * A TLS client context that trusts Node's CAs, the system's, and those in `pem`. As in Go and curl,
  * each certificate is a trust anchor, even if it is not self-signed. Takes tens of milliseconds.
+ * @throws Error if no file descriptor is free, so that no caller keeps an incomplete set of CAs
  */
 export function createTrustContext(
   pem: string,
@@ -109,7 +111,8 @@ function readSystemBundles(env: Environment): string[] {
 function filesIn(directory: string): string[] {
   try {
     return readdirSync(directory).map((name) => path.join(directory, name));
-  } catch {
+  } catch (thrown) {
+    if (isOutOfFileDescriptors(thrown)) throw thrown;
     return [];
   }
 }
@@ -117,7 +120,8 @@ function filesIn(directory: string): string[] {
 function readOrEmpty(file: string): string {
   try {
     return readBoundedFileSync(file, MAX_BUNDLE_BYTES).toString();
-  } catch {
+  } catch (thrown) {
+    if (isOutOfFileDescriptors(thrown)) throw thrown;
     return "";
   }
 }

@@ -57,6 +57,7 @@ export interface RigOptions extends Partial<
   Pick<
     EgressOptions,
     | "clock"
+    | "env"
     | "maxCallMs"
     | "maxRequests"
     | "proxy"

@@ -1,7 +1,7 @@
 import path from "node:path";
 import { createHash } from "node:crypto";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
-import { errnoOf } from "../../common/errors.js";
+import { errnoOf, isOutOfFileDescriptors } from "../../common/errors.js";
 import { type LoaderError, refuse, withDetail } from "../error.js";
 import {
   createTemporaryFile,
@@ -57,8 +57,6 @@ export interface BlobStoreOptions {
 }
 
 const MAX_FALLBACK_BYTES = 96 * 1024 * 1024;
-/** Running out of file descriptors does not indicate a disk problem. */
-const OUT_OF_HANDLES: ReadonlySet<string> = new Set(["EMFILE", "ENFILE"]);
 
 /**
  * Opens `<cacheDir>/blobs` and removes leftover temporary files.
@@ -98,7 +96,7 @@ export function createBlobStore(
         };
       } catch (cause) {
         reason = errnoOf(cause);
-        if (OUT_OF_HANDLES.has(reason)) throw unwritable(reason, cause);
+        if (isOutOfFileDescriptors(cause)) throw unwritable(reason, cause);
         fallback.recordFailure(reason);
       }
     }

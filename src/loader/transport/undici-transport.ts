@@ -91,9 +91,13 @@ export function createTransport(
   function trustFor(url: URL): Trust {
     if (url.protocol !== "https:") return { hasCustomCa: false };
     const pem = settingFor(url, registryCas) ?? "";
-    const context = contexts.get(pem) ?? createTrustContext(pem, env, clock);
-    contexts.set(pem, context);
-    return { context, hasCustomCa: pem !== "" };
+    try {
+      const context = contexts.get(pem) ?? createTrustContext(pem, env, clock);
+      contexts.set(pem, context);
+      return { context, hasCustomCa: pem !== "" };
+    } catch (thrown) {
+      throw toLoaderError(thrown, hostOf(url), "headers");
+    }
   }
 
   async function sendBy(
