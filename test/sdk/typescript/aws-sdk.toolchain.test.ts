@@ -73,6 +73,17 @@ describe("an AWS client with an unknown layout", () => {
     );
     expect(output).toContain(problem);
   });
+
+  it("advises importing the package by name instead of its dist-cjs folder", async () => {
+    const run = await projectWith('require("@aws-sdk/client-new/dist-cjs");', {
+      [`${CLIENT}/package.json`]: { version: "3.400.0" },
+      [`${CLIENT}/dist-cjs/index.js`]: "exports.region = 1;",
+    });
+
+    expect(await run("node bundle.mjs", 1)).toContain(
+      "import the package by its name",
+    );
+  });
 });
 
 describe("an AWS SDK release that renames a file whose patch provides a denial", () => {
