@@ -126,5 +126,10 @@ async function sendFile(
     return;
   }
   response.setHeader("content-length", file.sizeBytes);
-  await pipeline(file.stream, response);
+  try {
+    await pipeline(file.stream, response);
+  } finally {
+    // If the response is already closed, Node.js 24 leaves the source open.
+    file.stream.destroy();
+  }
 }
