@@ -239,9 +239,9 @@ it("repairs a Composition that was applied with its resourceVersion", () => {
   expect(applyOriginal).toThrow("metadata.resourceVersion: Invalid value");
 
   const repair = codeBlock(
-    "docs/upgrading.md",
+    "docs/publishing.md",
     "sh",
-    "last-applied-configuration",
+    "kubectl annotate composition/xapp",
   );
   sh(repair.replace("xapp", "movedapp"));
   applyOriginal();

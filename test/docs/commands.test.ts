@@ -55,10 +55,10 @@ describe("docs/commands", () => {
   });
 
   it("the README has the migration guide's commands, which other tests run", () => {
-    const { build, compare, push, apply } = migrationCommands({
+    const { build, compare, push } = migrationCommands({
       " --env WORKSPACE=payments": "",
     });
 
-    expect(textOf("README.md")).toContain(build + compare + push + apply);
+    expect(textOf("README.md")).toContain(`${build}${compare}${push}\`\`\``);
   });
 });
