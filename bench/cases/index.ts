@@ -6,6 +6,7 @@ import type { Case } from "../bench.js";
 import { admission } from "./admission.js";
 import { besideSpinners } from "./beside-spinners.js";
 import { cedarTiering } from "./cedar-tiering.js";
+import { compareFleet } from "./compare-fleet.js";
 import { deadline } from "./deadline.js";
 import { editLoop } from "./edit-loop.js";
 import { egress } from "./egress.js";
@@ -58,6 +59,7 @@ export const cases: readonly Case[] = [
   ...editLoop,
   ...rebuild,
   exportsCase,
+  compareFleet,
   start,
   warm,
   metrics,

@@ -18,6 +18,7 @@ kind: Secret
 metadata:
   name: orders-rds
   namespace: team-a
+type: connection.crossplane.io/v1alpha1
 data:
   host: b3JkZXJzLnJkcy5leGFtcGxlLm9yZw==
   port: NTQzMg==
@@ -32,6 +33,7 @@ metadata:
   annotations:
     crossplane.io/composition-resource-name: connection
   labels: { crossplane.io/composite: orders }
+type: connection.crossplane.io/v1alpha1
 data:
   host: b3JkZXJzLnJkcy5leGFtcGxlLm9yZw==
   port: NTQzMg==

@@ -1,10 +1,11 @@
 /** The procedure of docs/rolling-out.md with 300 XRs. The tests run in order and share the XRs. */
 import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
 
 import { afterAll, beforeAll, describe, expect, it, vi } from "vitest";
 
-import { root, textOf } from "../support/committed-files.js";
-import { codeBlock, codeBlocks } from "../support/code-blocks.js";
+import { root } from "../support/committed-files.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { run } from "./command.js";
 import { API_VERSION, compositionManifest, define } from "./definitions.js";
 import {
@@ -106,11 +107,14 @@ function changedInCluster(): string[] {
 }
 
 /**
- * Runs steps 1 and 2 of docs/rolling-out.md: fetches the recorded requests and compares the two
- * modules.
+ * Runs the page's export, fetches the recorded requests, and compares the two modules.
  */
-function fetchAndCompare() {
-  const [fetch] = codeBlocks(textOf("docs/rolling-out.md"), "sh");
+function fetchAndCompare(
+  inputs = "--requests recorded.jsonl --live-xrs xrs.yaml",
+) {
+  const fetch = ["> xrs.yaml", "module recorded"]
+    .map((text) => codeBlock("docs/rolling-out.md", "sh", text))
+    .join("");
   run("sh", ["-ec", fetch], { cwd: inWorkspace(), env: kubectlEnv() });
   const { stdout, stderr } = spawnSync(
     process.execPath,
@@ -120,10 +124,7 @@ function fetchAndCompare() {
       "compare",
       "sizes-v1/sizes.wasm",
       "sizes-v2/sizes.wasm",
-      "--requests",
-      "recorded.jsonl",
-      "--live-xrs",
-      "xrs.yaml",
+      ...inputs.split(" "),
       "--output",
       "json",
     ],
@@ -207,6 +208,22 @@ describe("a rollout", () => {
       ...DELETED,
     ]);
     expect(predicted).toHaveLength(94);
+  });
+
+  it("has the same changes predicted from the page's export", () => {
+    writeFileSync(
+      inWorkspace("composition.json"),
+      JSON.stringify(compositionManifest("xbucket")),
+    );
+
+    const { requests, summary } = fetchAndCompare(
+      "--xrs xrs.yaml --composition composition.json -o observed.json -o secrets.json",
+    );
+
+    expect(summary).toMatchObject({ unknown: 0, effects: { update: 94 } });
+    expect(
+      requests.filter(({ verdict }) => verdict === "changed").map(nameOf),
+    ).toEqual(predicted);
   });
 
   it("changes only the predicted canary XRs before it is promoted", async () => {

@@ -35,7 +35,14 @@ const XRS = [
 const KUBECTL = `#!/bin/sh
 case $1 in
   exec) shift 7; exec function-wasm "$1" "$2" "pod$3" ;;
-  get) if [ "$2" = pods ]; then echo pod/one; else cat pod/xrs.yaml; fi ;;
+  get) case "$2 $5" in
+    pods*) echo pod/one ;;
+    "xbuckets yaml") cat pod/xrs.yaml ;;
+    "xbuckets jsonpath"*) printf '%s\\n' 'Secret v1' 'Bucket s3.example.org/v1' 'Secret v1' ;;
+    xbuckets* | compositionrevisions*) ;;
+    secrets* | "Bucket.v1.s3.example.org,Secret "*) echo '{"apiVersion": "v1", "kind": "List", "items": []}' ;;
+    *) exit 1 ;;
+  esac ;;
   logs) cat pod/log ;;
 esac
 `;
@@ -129,7 +136,11 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
           expect(outputs.at(-1)).toMatch(patternOf(text));
           continue;
         }
-        for (const line of text.trim().split("\n")) {
+        // The export's commands share a variable.
+        const isExport = text.includes("kinds=");
+        for (const line of isExport
+          ? [`set -e; ${text}`]
+          : text.trim().split("\n")) {
           // The cluster test runs these, with the edits that they commit.
           if (line.startsWith("git ")) continue;
           const [, key, value] =
@@ -147,7 +158,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
       }
 
       expect(codes).toEqual([
-        0, 0, 1, 1, 1, 0, 1, 0, 0, 0, 0, 0, 0, 1, 0, 0, 0,
+        0, 1, 1, 0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 1, 0, 0, 0,
       ]);
       expect(outputs.join("")).toMatch(patternOf(REFUSAL));
       expect(outputs.join("")).toMatch(patternOf(EXPLANATION));

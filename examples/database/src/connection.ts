@@ -5,6 +5,9 @@ import { getDatabase, getObserved } from "./helpers.ts";
 import type { Secret } from "./models.ts";
 import { DATABASE_NAME } from "./resources.ts";
 
+/** With this type, previews and recordings keep public values, such as the host or a database's name. */
+const SECRET_TYPE = "connection.crossplane.io/v1alpha1";
+
 /**
  * Returns undefined until the provider has published the connection details, so that no pod starts with
  * an empty Secret. If the details go missing later, the Secret keeps its data.
@@ -19,6 +22,8 @@ export function connectionSecret(
     apiVersion: "v1",
     kind: "Secret",
     metadata: { name: `${getDatabase(request).metadata.name}-connection` },
+    // A Secret's type is immutable, so an existing Secret keeps its own.
+    type: existing === undefined ? SECRET_TYPE : (existing.type ?? "Opaque"),
     data: data ?? existing?.data ?? {},
   };
 }

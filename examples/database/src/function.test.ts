@@ -168,6 +168,20 @@ test("keeps the Secret when the connection details go missing", async () => {
   assert.equal(resources["connection"]?.ready, Ready.READY_TRUE);
 });
 
+test("sets the type of a new Secret, and never changes that of an existing one", async () => {
+  const typeWith = async (observed: Parameters<typeof desiredFor>[0]) => {
+    const { resources } = await desiredFor({
+      instance: AVAILABLE,
+      ...observed,
+    });
+    return resources["connection"]?.resource?.["type"];
+  };
+  const connection = { resource: { type: "Opaque" } };
+
+  assert.equal(await typeWith({}), "connection.crossplane.io/v1alpha1");
+  assert.equal(await typeWith({ connection }), "Opaque");
+});
+
 test("reports the host, the version and the Secret in the status", async () => {
   const connection = { resource: { metadata: { name: "orders-connection" } } };
 

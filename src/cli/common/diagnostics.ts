@@ -41,6 +41,8 @@ export interface Warning<Code extends string = WarningCode> {
   readonly code: Code;
   /** One line, escaped. */
   readonly message: string;
+  /** Whether it certainly keeps the XR from being synced, although its code does not imply that. */
+  readonly isFailure?: boolean;
 }
 
 /** Prints each distinct line once. */

@@ -30,6 +30,7 @@ export function sentResources(
   for (const name of Object.keys(resources).toSorted(compare)) {
     const returned = resources[name]?.resource ?? {};
     try {
+      requireFinite(returned);
       sent.set(name, prepare(name, returned, reconcile));
     } catch (thrown) {
       if (!(thrown instanceof RenderError) || !onInvalid) throw thrown;
@@ -38,6 +39,19 @@ export function sentResources(
     }
   }
   return sent;
+}
+
+/** @throws RenderError desired-invalid */
+export function requireFinite(value: JsonValue): void {
+  if (typeof value === "number" && !Number.isFinite(value)) {
+    throw new RenderError(
+      "desired-invalid",
+      `the pipeline returned the number ${value}, which JSON cannot hold`,
+    );
+  }
+  if (typeof value === "object" && value !== null) {
+    Object.values(value).forEach(requireFinite);
+  }
 }
 
 /** Crossplane applies an Operation's resource unchanged, and generates no name. */

@@ -104,11 +104,16 @@ export function storedUid({ metadata }: JsonObject): string {
 }
 
 /** For example `ConfigMap team-a/settings`, escaped. */
-export function describeResource({ kind, metadata }: JsonObject): string {
+export function describeResource(resource: JsonObject): string {
+  const name = objectName(resource);
+  return escaped(textOrEmpty(resource["kind"]) + (name && ` ${name}`), 600);
+}
+
+/** For example `team-a/settings`. Empty if the object has no name. */
+export function objectName({ metadata }: JsonObject): string {
   const { name, namespace } = objectOrEmpty(metadata);
   const path = [namespace, name].map(textOrEmpty).filter(Boolean).join("/");
-  const label = textOrEmpty(name) === "" ? "" : ` ${path}`;
-  return escaped(textOrEmpty(kind) + label, 600);
+  return textOrEmpty(name) && path;
 }
 
 /** As `describeResource`, for an owner reference or a resource reference. */

@@ -4,18 +4,27 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { listed, quoted } from "../../common/errors.js";
 import { compare } from "../common/compare-strings.js";
 import type { Warning } from "../common/diagnostics.js";
-import { objectOrEmpty } from "../files/objects/fields.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import { controllerOf } from "../files/objects/kubernetes-object.js";
+import { fieldsOfOthers } from "./api-server/field-ownership.js";
 import {
   describeReference,
   describeResource,
+  isBuiltInGroup,
   isSameKind,
   storedUid,
 } from "./kinds.js";
+import { valueAt } from "./overrides.js";
 import type { Reconcile, ResourcesByName } from "./reconcile.js";
 import { OWN_FIELDS, ownFieldsOf } from "./xr/own-fields.js";
 
 export const ACTIONS = ["create", "keep", "leave behind", "delete"] as const;
+
+const EXTERNAL_NAME = [
+  "metadata",
+  "annotations",
+  "crossplane.io/external-name",
+];
 
 export interface PlanEntry {
   readonly action: (typeof ACTIONS)[number];
@@ -23,26 +32,30 @@ export interface PlanEntry {
   readonly name: string;
   /** The desired resource for `create`, and otherwise the observed one. */
   readonly resource: JsonObject;
+  /** Why the resource is left behind, or what else the action affects. */
+  readonly detail: string | null;
 }
 
-/** Returns one entry for each affected object, with the deletions last. */
+const OTHER_KIND = "the desired resource is of another kind";
+
+/**
+ * Returns one entry for each affected object, with the deletions last.
+ * @param previous the resources that the pipeline desired before, if they are known
+ */
 export function planOf(
   observed: ResourcesByName,
   desired: ResourcesByName,
+  previous?: ResourcesByName,
 ): PlanEntry[] {
   const entries: PlanEntry[] = [];
   for (const [name, resource] of observed) {
-    const wanted = desired.get(name);
-    if (wanted === undefined)
-      entries.push({ action: "delete", name, resource });
-    else if (isSameKind(wanted, resource))
-      entries.push({ action: "keep", name, resource });
-    else entries.push({ action: "leave behind", name, resource });
+    const action = actionOn(resource, desired.get(name), previous?.get(name));
+    entries.push({ name, resource, ...action });
   }
   for (const [name, resource] of desired) {
     const existing = observed.get(name);
     if (existing === undefined || !isSameKind(existing, resource))
-      entries.push({ action: "create", name, resource });
+      entries.push({ action: "create", name, resource, detail: null });
   }
   return entries.sort(
     (a, b) =>
@@ -51,17 +64,63 @@ export function planOf(
   );
 }
 
+export function observedResources({ observed }: Reconcile): ResourcesByName {
+  return new Map([...observed].map(([name, { object }]) => [name, object]));
+}
+
+function actionOn(
+  existing: JsonObject,
+  wanted: JsonObject | undefined,
+  previous: JsonObject | undefined,
+): Pick<PlanEntry, "action" | "detail"> {
+  if (wanted === undefined)
+    return { action: "delete", detail: deletedWith(existing) };
+  if (!isSameKind(wanted, existing))
+    return { action: "leave behind", detail: OTHER_KIND };
+  const renaming = externalRenaming(existing, wanted, previous);
+  if (renaming !== null) return { action: "leave behind", detail: renaming };
+  const nested = "it is a nested XR, whose own pipeline was not run";
+  return { action: "keep", detail: isNested(existing) ? nested : null };
+}
+
+/** Describes a change that makes the provider manage another external resource, or returns null. */
+function externalRenaming(
+  existing: JsonObject,
+  wanted: JsonObject,
+  previous: JsonObject | undefined,
+): string | null {
+  if (isBuiltInGroup(textOrEmpty(existing["apiVersion"]))) return null;
+  let [from, to] = [externalNameOf(existing), externalNameOf(wanted)];
+  // If only one version sets the annotation, the other gets the provider's default. An annotation
+  // that the provider has set stays when Crossplane no longer applies it.
+  if (previous && (externalNameOf(previous) === "") !== (to === "")) {
+    const byDefault = textOrEmpty(valueAt(existing, ["metadata", "name"]));
+    from ||= byDefault;
+    to ||= externalNameOf(fieldsOfOthers(existing) ?? {}) || byDefault;
+  }
+  return from === "" || to === "" || from === to
+    ? null
+    : `its external name changes from ${quoted(from, 2_000)} to ${quoted(to, 2_000)}, so the provider stops managing the old external resource`;
+}
+
+function externalNameOf(resource: JsonObject): string {
+  return textOrEmpty(valueAt(resource, EXTERNAL_NAME));
+}
+
 /** Warns about entries whose effect is probably not the intended one. */
 export function planWarnings(
   plan: readonly PlanEntry[],
   { observed }: Reconcile,
 ): Warning[] {
   return plan.flatMap((entry): Warning[] => {
-    const { action, name, resource } = entry;
+    const { action, detail, name, resource } = entry;
     const subject = describeEntry(entry);
     const { deletionTimestamp } = objectOrEmpty(resource["metadata"]);
     if (action === "leave behind") {
-      const message = `${subject} is left behind without a reference, because the desired resource is of another kind: give that one a new name in the pipeline, so that Crossplane deletes this one`;
+      const message =
+        detail === OTHER_KIND
+          ? `${subject} is left behind without a reference, because ${detail}: give that one a new name in the pipeline, so that Crossplane deletes this one`
+          : `${subject} leaves its external resource behind: ${detail ?? ""}`;
       return [{ code: "resource-left-behind", message }];
     }
     if (action === "keep" && typeof deletionTimestamp === "string") {
@@ -89,9 +148,17 @@ export function isNested(resource: JsonObject): boolean {
   return OWN_FIELDS.some((name) => name in own);
 }
 
-/** Says what else is deleted with a nested XR or claim. Null for any other resource. */
-export function nestedDeletion(resource: JsonObject): string | null {
-  if (!isNested(resource)) return null;
+/** Says what else is deleted with a resource. Null if it is neither managed nor nested. */
+function deletedWith(resource: JsonObject): string | null {
+  if (isNested(resource)) return nestedDeletion(resource);
+  if (keepsExternalResource(resource))
+    return "its policy keeps the external resource";
+  return valueAt(resource, ["spec", "forProvider"]) === undefined
+    ? null
+    : "its external resource is deleted with it";
+}
+
+function nestedDeletion(resource: JsonObject): string {
   const { resourceRef, resourceRefs } = ownFieldsOf(resource);
   if (resourceRef !== undefined && resourceRefs === undefined)
     return `it is a claim, so ${describeReference(objectOrEmpty(resourceRef))} and its resources are deleted with it`;
@@ -101,7 +168,7 @@ export function nestedDeletion(resource: JsonObject): string | null {
 }
 
 /** Whether a managed resource's policies keep the provider from deleting the external resource. */
-export function keepsExternalResource({ spec }: JsonObject): boolean {
+function keepsExternalResource({ spec }: JsonObject): boolean {
   const { deletionPolicy, managementPolicies } = objectOrEmpty(spec);
   const policies = Array.isArray(managementPolicies)
     ? managementPolicies

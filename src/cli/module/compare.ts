@@ -15,6 +15,7 @@ import {
   type VerdictOptions,
 } from "./compare/compare-sample.js";
 import { type Finding, notCompared } from "./compare/finding.js";
+import { rollbackNotes } from "./compare/advice/rollback.js";
 import { checkFailures } from "./compare/blind-spots.js";
 import {
   trackReplacedPaths,
@@ -57,6 +58,7 @@ import {
 import { createDiagnostics } from "../common/diagnostics.js";
 import { withProgress } from "../common/guest-log.js";
 import { findFunctionModules } from "../pipeline/function-modules.js";
+import { readKinds } from "../pipeline/known-kinds.js";
 import {
   readRequestFiles,
   type RequestFiles,
@@ -71,7 +73,7 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
   command
     .summary("show what a new module version would change")
     .description(
-      "Run two versions of a module, or a module and the function's own server, on requests or exported XRs, and report the differences for each XR.",
+      "Run two versions of a module, or a module and the function's own server, on requests or exported XRs, and report what fails, is deleted or changes.",
     );
   addCompareOptions(command);
   const replacedPaths = trackReplacedPaths(command);
@@ -110,7 +112,7 @@ Examples:
     --observed-resources observed.yaml
 
 Exit codes:
-  0  no differences
+  0  no differences; with --allow-changes, none that fail an XR or lose a resource
   1  differences found
   2  inconclusive, or an error`;
 
@@ -200,6 +202,8 @@ async function compare(
       versions: { old, new: next },
       parts,
       pool,
+      kinds: await readKinds(options, files),
+      allowsChanges: options.allowChanges ?? false,
       allowsEgress,
       isLive: allowsEgress || servers.length > 0,
       hasOperatorPolicy: settings.sandboxPolicyFile !== null,
@@ -236,6 +240,7 @@ async function compare(
           ...withheldCredentials(compareContext.versions, samples),
           ...(await discardedWarmUp(compareContext.versions, env, parts)),
           ...policyNotes(compareContext),
+          ...rollbackNotes(findings),
         ],
         isInFull: options.only !== undefined,
       }),
@@ -249,7 +254,7 @@ async function compare(
       for (const advice of adviceFor(compareContext.needs, manifest, options))
         printAdvice(advice, print);
     }
-    return code;
+    return exitCodeOf(findings, options.allowChanges);
   } finally {
     for (const server of servers) await server.close();
     await parts.close();

@@ -14,8 +14,7 @@ import {
   ACTIONS,
   describeEntry,
   isNested,
-  keepsExternalResource,
-  nestedDeletion,
+  observedResources,
   type PlanEntry,
   planOf,
   planWarnings,
@@ -99,13 +98,9 @@ export function reportPreview(
       `the XR is being deleted with deletionPolicy: Pipeline, and remains until the pipeline stops returning ${listed([...sent.keys()].map((name) => quoted(name)))}`,
     );
 
-  const { observed } = reconcile;
-  const existing = new Map(
-    [...observed].map(([name, { object }]) => [name, object]),
-  );
-  const plan = planOf(existing, sent);
+  const plan = planOf(observedResources(reconcile), sent);
   planWarnings(plan, reconcile).forEach(diagnostics.warn);
-  if (observed.size > 0 || hasObserved(options))
+  if (reconcile.observed.size > 0 || hasObserved(options))
     printPlan(plan, preview.whyDeleted, print);
   if (options.failOnDelete)
     enforceFailOnDelete(
@@ -180,7 +175,8 @@ function printPlan(
   print: Print,
 ): void {
   for (const entry of plan) {
-    const detail = detailsOf(entry, whyDeleted).join("; ");
+    const cause = entry.action === "delete" ? whyDeleted(entry.name) : null;
+    const detail = [cause, entry.detail].filter(Boolean).join("; ");
     print(
       `plan: ${entry.action} ${describeEntry(entry)}${detail && `: ${detail}`}`,
     );
@@ -195,29 +191,6 @@ function printPlan(
   print(
     `plan: Crossplane would ${counts.join(", ") || "compose nothing"}${deletesNested ? ", and also delete the resources of nested XRs" : ""}`,
   );
-}
-
-function detailsOf(
-  { action, name, resource }: PlanEntry,
-  whyDeleted: Preview["whyDeleted"],
-): string[] {
-  switch (action) {
-    case "create":
-      return [];
-    case "keep":
-      return isNested(resource)
-        ? ["it is a nested XR, whose own pipeline was not run"]
-        : [];
-    case "leave behind":
-      return ["the desired resource is of another kind"];
-    case "delete": {
-      const nested = nestedDeletion(resource);
-      if (nested !== null) return [whyDeleted(name), nested];
-      return keepsExternalResource(resource)
-        ? [whyDeleted(name), "its policy keeps the external resource"]
-        : [whyDeleted(name)];
-    }
-  }
 }
 
 function appendWarningCode(

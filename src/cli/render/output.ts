@@ -1,9 +1,9 @@
-import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+import type { JsonObject } from "@bufbuild/protobuf";
 
 import { Severity } from "../../gen/run_function_pb.js";
 import { objectOrEmpty, without } from "../files/objects/fields.js";
 import { compositeResource } from "./composite-resource.js";
-import { RenderError } from "../crossplane/error.js";
+import { requireFinite } from "../crossplane/composed-resource.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { RENDER_API } from "../crossplane/ownership.js";
 import { completedOperation } from "./operation.js";
@@ -97,16 +97,4 @@ export function formatStream(documents: readonly JsonObject[]): string {
       return `---\n${writeYaml(document)}`;
     })
     .join("");
-}
-
-function requireFinite(value: JsonValue): void {
-  if (typeof value === "number" && !Number.isFinite(value)) {
-    throw new RenderError(
-      "desired-invalid",
-      `the pipeline returned the number ${value}, which JSON cannot hold`,
-    );
-  }
-  if (typeof value === "object" && value !== null) {
-    Object.values(value).forEach(requireFinite);
-  }
 }

@@ -249,6 +249,6 @@ describe("module compare", () => {
   it("notes that a change of kind leaves the resource behind", async () => {
     expect(
       await compare(composing({ ...CONFIG_MAP, kind: "Secret" }), 1),
-    ).toContain("leaves ConfigMap team-a/shop-login behind");
+    ).toContain("login (ConfigMap)    left behind (team-a/shop-login)");
   });
 });

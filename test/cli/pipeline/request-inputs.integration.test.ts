@@ -362,7 +362,7 @@ describe("render, module run and module compare", () => {
       ]);
       expect(
         (await compare("--xrs many.yaml --output markdown")).stdout,
-      ).toContain("- not reached by the rollout: `XBucket/a/held` `paused`");
+      ).toContain("\n  - `XBucket/a/held` `paused`");
       expect(
         (await compare("--xrs many.yaml --only XBucket/a/held")).code,
       ).toBe(1);

@@ -254,7 +254,14 @@ function actionsOf(before: State, after: State) {
     [...composed.values()].some((one) => one.metadata.uid === metadata.uid);
   const fateOf = (object) => {
     if (!isLive(withUidOf(object, after))) return "delete";
-    return isIn(current, object) ? "keep" : "leave behind";
+    const names = [object, withUidOf(object, after)].map(
+      (one) => one.metadata.annotations?.["crossplane.io/external-name"],
+    );
+    const isRenamed =
+      object.apiVersion !== "v1" &&
+      names.every(Boolean) &&
+      names[0] !== names[1];
+    return isIn(current, object) && !isRenamed ? "keep" : "leave behind";
   };
   const entry = (action: string, name: string, object) => ({
     action,

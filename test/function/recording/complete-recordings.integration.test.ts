@@ -135,7 +135,7 @@ describe("server recordings, read by module recorded and module compare", () => 
         "XBucket/a/orders | changes 1 of 1 resource",
         "main (ConfigMap) | data.class: small → large",
         "XBucket/a/team-a-logs | the same",
-        "1 of 2 the same, 1 changed",
+        "1 of 2 the same, 1 changed. Resources: update 1",
       ],
     });
   });

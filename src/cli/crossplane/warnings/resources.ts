@@ -83,7 +83,7 @@ export function warnAboutResources(
     const warnings = [
       ...withCode("field-ignored", ignoredFieldWarnings(subject, reconcile)),
       ...(isOperation ? [] : composedWarnings(subject, existing, reconcile)),
-      ...withCode("scope-mismatch", scopeWarnings(subject, reconcile)),
+      ...scopeWarnings(subject, reconcile),
       ...withCode("owner-unknown", ownerWarnings(subject, uids)),
     ];
     const first = firstNames.get(identity);
@@ -238,23 +238,25 @@ function connectionSecretWarnings({ name, sent }: Subject): string[] {
 function scopeWarnings(
   { definition, name, sent }: Subject,
   { definition: xrd, isOperation, xr }: Reconcile,
-): string[] {
+): Warning[] {
+  const code = "scope-mismatch";
   const kind = textOrEmpty(sent["kind"]);
   const scope = scopeOfKind(textOrEmpty(sent["apiVersion"]), kind, definition);
   const namespace = textOrEmpty(valueAt(sent, ["metadata", "namespace"]));
   const subject = `the resource ${quoted(name)}`;
   if (scope === "namespaced" && namespace === "") {
     const isGuess = xrd === null && !isOperation;
-    return [
-      `${subject} is a ${escaped(kind)} without metadata.namespace, so Crossplane cannot apply it: set the namespace${isGuess ? ", or pass --xrd if the XR is namespaced" : ""}`,
-    ];
+    const message = `${subject} is a ${escaped(kind)} without metadata.namespace, so Crossplane cannot apply it: set the namespace${isGuess ? ", or pass --xrd if the XR is namespaced" : ""}`;
+    // Only a handwritten XR may omit its namespace.
+    const isFailure = !isGuess || storedUid(xr.object) !== "";
+    return [{ code, message, isFailure }];
   }
   if (scope !== "cluster" || namespace === "") return [];
-  return [
-    xr.namespace === "" || isOperation
-      ? `${subject} is a cluster-scoped ${escaped(kind)}, so the API server ignores its metadata.namespace`
-      : `${subject} is a cluster-scoped ${escaped(kind)}, which a namespaced XR cannot compose`,
-  ];
+  const isFailure = xr.namespace !== "" && !isOperation;
+  const message = isFailure
+    ? `${subject} is a cluster-scoped ${escaped(kind)}, which a namespaced XR cannot compose`
+    : `${subject} is a cluster-scoped ${escaped(kind)}, so the API server ignores its metadata.namespace`;
+  return [{ code, message, isFailure }];
 }
 
 /** @param uids those of all objects in the files */

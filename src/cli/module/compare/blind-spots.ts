@@ -48,19 +48,16 @@ export function checkDenials(
     }));
     return [...denied, ...failed];
   });
-  if (!isUnchanged(finding))
-    return withNotes(
-      finding,
-      problems.map(({ text }) => `likely cause: ${text}`),
-    );
+  const prefix = isUnchanged(finding) ? "" : "likely cause: ";
+  const noted = withNotes(
+    finding,
+    problems.map(({ text }) => prefix + text),
+  );
   const blind = problems.find(({ dependsOnPod }) => isLive && dependsOnPod);
   return blind === undefined
-    ? withNotes(
-        finding,
-        problems.map(({ text }) => text),
-      )
+    ? noted
     : unproven(
-        finding,
+        noted,
         `${blind.text}, and outside its pod, the other version may fail in the same way`,
       );
 }
@@ -69,14 +66,14 @@ export function checkDenials(
 export async function checkExistingResources(
   finding: Finding,
   round: Round,
-  { checkLaterSteps, heldReason }: Sample,
+  { heldReason, laterSteps }: Sample,
 ): Promise<Finding> {
   const omitted = omittedResources(round);
   if (omitted.length === 0) return finding;
   const { absent, reason, unknown } =
-    checkLaterSteps === undefined
+    laterSteps === undefined
       ? { absent: [], reason: "", unknown: omitted }
-      : await checkLaterSteps(omitted, round.old.response);
+      : await laterSteps.check(omitted, round.old.response);
   const describe = (names: readonly string[]) =>
     `neither version returns the existing ${names.length === 1 ? "resource" : "resources"} ${listed(names.map((name) => quoted(name)))}`;
   const notes =
@@ -87,9 +84,7 @@ export async function checkExistingResources(
   const problem = `${describe(absent)}, and ${reason}`;
   if (heldReason !== undefined)
     return withNotes(finding, [heldNote(heldReason, problem), ...notes]);
-  return isUnchanged(finding)
-    ? withNotes(unproven(finding, problem), notes)
-    : withNotes(finding, [problem, ...notes]);
+  return withNotes(unproven(withNotes(finding, [problem]), problem), notes);
 }
 
 function omittedResources(round: Round): string[] {

@@ -5,6 +5,7 @@ import { FileError } from "../../files/error.js";
 import { pathsText } from "../../files/requests/recorded-requests.js";
 import { checkDenials, checkExistingResources } from "./blind-spots.js";
 import { withheldNotes } from "./credentials.js";
+import { withEffects } from "./effects.js";
 import {
   acceptGenerated,
   type Finding,
@@ -12,6 +13,7 @@ import {
   inconclusiveReason,
   isUnchanged,
   notCompared,
+  requireProof,
   unlessInconclusive,
   withNotes,
 } from "./finding.js";
@@ -81,6 +83,7 @@ export function createComparer(
     let finding = isBlocked
       ? withoutGrant(sample, first)
       : await compare(sample, first, runRound);
+    finding = withEffects(finding, first, sample, compareContext.kinds);
     if (!isUnchanged(finding))
       finding = withNotes(finding, withheldNotes(versions, sample));
     finding = checkDenials(finding, first, isLive);
@@ -90,7 +93,8 @@ export function createComparer(
       options.allowRedacted ?? false,
     );
     finding = await checkExistingResources(finding, first, sample);
-    return options.allowGenerated ? acceptGenerated(finding) : finding;
+    if (options.allowGenerated) finding = acceptGenerated(finding);
+    return compareContext.allowsChanges ? requireProof(finding) : finding;
   }
 
   return async (sample) => {

@@ -12,7 +12,10 @@ import { SIDES } from "./sides.js";
 
 /** The result of comparing both modules for one XR. */
 export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
-  /** `fails`: only the new module returns a fatal result. `recovers`: only the old module does. */
+  /**
+   * `fails`: only the new module returns a fatal result, or a response that Crossplane rejects.
+   * `recovers`: only the old module returns a fatal result.
+   */
   readonly verdict: "same" | "changed" | "fails" | "recovers" | "unknown";
   /** The failing module's fatal message, or why the comparison was inconclusive. */
   readonly reason: string | null;
@@ -20,6 +23,10 @@ export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
   readonly resources: number;
   /** For an `unknown` verdict, only the differences that occurred in every round. */
   readonly differences: readonly Difference[];
+  /** What Crossplane would do to the resources because of the differences. */
+  readonly effects?: readonly Effect[];
+  /** Why the cluster may have more differences than were found. */
+  readonly doubt?: string | undefined;
   /** An `unknown` verdict with unstable fields has no other cause. */
   readonly unstable?: readonly UnstableField[];
   /** The fields that `--allow-generated` accepted. */
@@ -27,6 +34,31 @@ export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
   /** The fatal message, if a version failed. */
   readonly failure?: string | null;
   readonly notes: readonly string[];
+}
+
+/** The effect of the new version on one composed resource. */
+export interface Effect {
+  readonly action: "create" | "update" | "leave behind" | "delete";
+  /** The resource's name in the pipeline. */
+  readonly name: string;
+  readonly kind: string;
+  /** The object's `namespace/name` or name; empty if it is unknown. */
+  readonly object: string;
+  readonly detail: string;
+}
+
+export function isDestructive({ action }: Effect): boolean {
+  return action === "delete" || action === "leave behind";
+}
+
+/** Whether the XR fails, and did not before, or did for another reason. */
+export function isFailing({ reason, verdict }: Finding): boolean {
+  return verdict === "fails" || (verdict === "changed" && reason !== null);
+}
+
+/** Whether the finding fails `--allow-changes`. */
+export function isHarmful(finding: Finding): boolean {
+  return isFailing(finding) || (finding.effects ?? []).some(isDestructive);
 }
 
 /** The finding for a request that could not be compared. */
@@ -50,29 +82,42 @@ export function isUnchanged(finding: Finding): boolean {
   return finding.verdict === "same" || isOnlyUnstable(finding);
 }
 
-/** The finding for equal responses that do not predict the behaviour in the cluster. */
-export function unproven({ name }: Finding, reason: string): Finding {
-  return notCompared(name, `no change was found, but ${reason}`);
+/** The finding for responses that do not predict the behaviour in the cluster. */
+export function unproven(finding: Finding, reason: string): Finding {
+  if (isUnchanged(finding))
+    return notCompared(finding.name, `no change was found, but ${reason}`);
+  return {
+    doubt: finding.verdict === "unknown" ? undefined : reason,
+    ...finding,
+  };
+}
+
+/** Applies `--allow-changes`, with which a change passes only if nothing else can have changed. */
+export function requireProof(finding: Finding): Finding {
+  const reason = finding.doubt ?? (finding.unstable && "a field is unstable");
+  return reason === undefined || isUnchanged(finding) || isHarmful(finding)
+    ? finding
+    : { ...finding, verdict: "unknown", reason };
 }
 
 export function withNotes(finding: Finding, notes: readonly string[]): Finding {
   return { ...finding, notes: [...new Set([...finding.notes, ...notes])] };
 }
 
-/** Turns a `same` verdict into `unknown` if the request lacks data that the modules may read. */
+/** Applies {@link unproven} if the request lacks data that the modules may read. */
 export function unlessInconclusive(
   finding: Finding,
   { heldReason, isSynced, leftOut, missing }: Sample,
   allowRedacted: boolean,
 ): Finding {
-  if (!isUnchanged(finding)) return finding;
   const redacted = allowRedacted ? [] : redactedSettings(leftOut);
   const reason =
     redacted.length > 0
       ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
       : missing[0];
   if (reason !== undefined) return unproven(finding, reason);
-  if (!isSynced || typeof finding.failure !== "string") return finding;
+  if (!isSynced || !isUnchanged(finding) || typeof finding.failure !== "string")
+    return finding;
   if (heldReason !== undefined)
     return withNotes(finding, [
       heldNote(heldReason, "both versions fail for it"),
@@ -138,8 +183,13 @@ export function callsText(hosts: readonly string[]): string {
   return `calls ${listed(hosts)}: --allow-egress sends such requests`;
 }
 
+export const COMPARE_EXPORTS =
+  "compare exports instead, with --xrs and --observed-resources";
+
 export function needsText(paths: readonly string[]): string {
-  return `needs ${pathsText(paths)}, which is redacted or missing`;
+  const isCredential = (path: string) => /^credentials\b/u.test(path);
+  const advice = paths.every(isCredential) ? "" : `: ${COMPARE_EXPORTS}`;
+  return `needs ${pathsText(paths)}, which is redacted or missing${advice}`;
 }
 
 export function hasFailure(round: Round): boolean {
@@ -184,8 +234,8 @@ export function findingOf(
   let { differences } = round;
   const required = differences.filter(({ part }) => part === "requirements");
   const unmet = [...old.unmet, ...next.unmet];
+  const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
   if (unmet.length > 0) {
-    const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
     if (differences.length === 0 && !isSingleCall)
       return notCompared(name, lack);
     notes.push(lack);
@@ -204,5 +254,6 @@ export function findingOf(
     ...finding,
     verdict: differences.length === 0 ? "same" : "changed",
     differences,
+    ...(unmet.length > 0 && !isSingleCall && { doubt: lack }),
   };
 }

@@ -26,6 +26,7 @@ export interface Options
     Partial<CompositionOptions & RecordingOptions> {
   readonly native?: string;
   readonly env?: readonly Pair[];
+  readonly allowChanges?: true;
   readonly allowEgress?: true;
   readonly allowUnmatched?: true;
   readonly replacedPaths: readonly Unusable[];
@@ -55,6 +56,10 @@ export function addCompareOptions(command: Command): void {
         command,
         "variable for the modules and --native, as in the container; replaces the step's env",
       ),
+    )
+    .option(
+      "--allow-changes",
+      "exit with 1 only if an XR fails, or a resource is deleted or left behind",
     )
     .addOption(
       outputOption(

@@ -104,7 +104,15 @@ function redactMatch(
 }
 
 export function redactFinding(finding: Finding, redact: Redact): Finding {
-  const { differences, failure, generated, notes, reason, unstable } = finding;
+  const {
+    differences,
+    effects = [],
+    failure,
+    generated,
+    notes,
+    reason,
+    unstable,
+  } = finding;
   const hasSecret = (value: unknown): boolean =>
     typeof value === "string"
       ? redact(value) !== value
@@ -125,7 +133,15 @@ export function redactFinding(finding: Finding, redact: Redact): Finding {
     differences: differences.map((one) => ({
       ...redactLocation(one),
       ...(one.reason !== undefined && { reason: redact(one.reason) }),
+      ...(one.reorderedList && { reorderedList: redact(one.reorderedList) }),
       isSecret: one.isSecret || hasSecret(one.old) || hasSecret(one.new),
+    })),
+    effects: effects.map(({ action, detail, kind, name, object }) => ({
+      action,
+      name: redact(name),
+      kind: redact(kind),
+      object: redact(object),
+      detail: redact(detail),
     })),
     ...(unstable && { unstable: unstable.map(redactLocation) }),
     ...(generated && { generated: generated.map(redactLocation) }),

@@ -11,6 +11,7 @@ import {
   ResponseMetaSchema,
   Severity,
 } from "../../../gen/run_function_pb.js";
+import type { Kinds } from "../../crossplane/kinds.js";
 import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Runtime } from "../../../runtime/create.js";
 import { callUntilStable, type Pool } from "../../pipeline/requirements.js";
@@ -51,6 +52,9 @@ export interface CompareContext {
   readonly parts: Runtime;
   /** The resources that modules can require; null = the cluster's resources are unknown. */
   readonly pool: Pool | null;
+  readonly kinds: Kinds;
+  /** Whether `--allow-changes` is given. */
+  readonly allowsChanges: boolean;
   /** Whether calls reach outside this process, so that they get the real clock and random numbers. */
   readonly isLive: boolean;
   readonly allowsEgress: boolean;
@@ -223,7 +227,7 @@ export function compareRound(round: Round, { style }: Sample): ComparedRound {
   );
   return {
     ...round,
-    ...effectiveChanges(differences, observed, next.response, style),
+    ...effectiveChanges(differences, observed, style),
   };
 }
 

@@ -3,6 +3,7 @@ import { listed } from "../../../common/errors.js";
 import { type Difference, except, fieldLabel } from "./diff/differences.js";
 import {
   callsText,
+  COMPARE_EXPORTS,
   type Finding,
   findingOf,
   hasFailure,
@@ -102,7 +103,7 @@ export function createSeededComparer(
     const overwritten = first.differences.filter(involvesPlaceholder);
     if (overwritten.length > 0)
       return inconclusive(
-        `the value of ${fieldsText(overwritten)} was redacted`,
+        `the value of ${fieldsText(overwritten)} was redacted: ${COMPARE_EXPORTS}`,
         [varied],
       );
 

@@ -37,7 +37,7 @@ import {
   type KnownKinds,
   readKinds,
 } from "../../pipeline/known-kinds.js";
-import { reconcileOf } from "./reconcile.js";
+import { reconcileOf } from "../../pipeline/request-reconcile.js";
 
 /** The options that describe the module's request. */
 export interface RunRequestOptions extends RequestOptions, KindOptions {

@@ -51,7 +51,9 @@ const WITH_SETTINGS = {
 const REGION =
   "bucket (Bucket) | spec.forProvider.region: eu-west-1 → eu-central-1";
 const NEEDS_PASSWORD =
-  "could not be compared: needs observed.resources.db.connectionDetails, which is redacted or missing";
+  "could not be compared: needs observed.resources.db.connectionDetails, which is redacted or missing: compare exports instead, with --xrs and --observed-resources";
+const ROLLBACK_NOTE = expect.stringContaining("note: a rollback deletes");
+const UNSET_NOTE = expect.stringContaining("note: a provider usually keeps");
 
 describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
   const {
@@ -97,13 +99,14 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       code: 1,
       want: [
         "changes 4 of 6 resources, results, conditions, context",
+        "v1 (Topic) | removed",
+        "v2 (Topic) | added (team-a/logs-059d27ebf983)",
         REGION,
         "login (Secret) | stringData.password: (secret) → (secret)",
-        "v1 (Topic) | removed",
-        "v2 (Topic) | added",
         "results | [0]: warning: version 1 → warning: version 2",
         "conditions | Sized.reason: V1 → V2",
         'context | version: "1" → "2"',
+        ROLLBACK_NOTE,
       ],
     },
     {
@@ -114,6 +117,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
         "changes 1 of 3 resources",
         `bucket (Bucket) | spec.forProvider.v1: ${TIME} → (none)`,
         `bucket (Bucket) | spec.forProvider.v2: (none) → ${TIME}`,
+        UNSET_NOTE,
       ],
     },
     {
@@ -280,7 +284,11 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       name: "a failure that the new module fixes",
       recorded: { spec: { does: "fail-old" }, outcome: "fatal" },
       code: 1,
-      want: ["runs, and failed before: no way"],
+      want: [
+        "runs, and failed before: no way",
+        ...Array(3).fill(expect.stringContaining("| added")),
+        ROLLBACK_NOTE,
+      ],
     },
     {
       name: "a failure that did not occur in the cluster as inconclusive",
@@ -495,7 +503,7 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
         "XBucket/a/one | the same",
         "XBucket/b/two | changes 1 of 3 resources",
         REGION,
-        "1 of 2 the same, 1 changed",
+        "1 of 2 the same, 1 changed. Resources: update 1",
       ]);
     });
 
@@ -507,10 +515,10 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       ).toMatchObject({
         code: 2,
         lines: [
-          "XBucket/c/other | the same",
           expect.stringContaining(
             "cut.jsonl, line 1 | could not be compared: expected JSON",
           ),
+          "XBucket/c/other | the same",
           "1 of 2 the same, 1 could not be compared",
         ],
       });
@@ -532,6 +540,8 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
           fails: 0,
           recovers: 0,
           unknown: 0,
+          effects: { create: 0, update: 1, "leave behind": 0, delete: 0 },
+          deletedKinds: {},
         },
         notes: [],
         requests: [
@@ -540,6 +550,15 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
             verdict: "changed",
             reason: null,
             notes: [],
+            effects: [
+              {
+                action: "update",
+                name: "bucket",
+                kind: "Bucket",
+                object: "",
+                detail: "",
+              },
+            ],
             differences: [
               {
                 part: "resource",
@@ -663,7 +682,8 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
           'the step "foreign" uses another function and was not run',
         ),
         expect.stringMatching(/skipped.*select another: XBucket\/a\/else$/u),
-        "0 of 1 the same, 1 changed",
+        UNSET_NOTE,
+        "0 of 1 the same, 1 changed. Resources: update 1",
       ]);
     });
 

@@ -34,6 +34,8 @@ export interface Difference {
   readonly isSecret: boolean;
   /** How a varying field differs. Its values are undefined if they are random. */
   readonly reason?: string;
+  /** The list that contains the field, if both versions have its items in different orders. */
+  readonly reorderedList?: string;
   /** What could still show that the difference is due to chance. */
   readonly needs?: "calls" | "restarts" | undefined;
 }

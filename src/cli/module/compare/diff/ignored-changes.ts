@@ -1,24 +1,16 @@
 /** Separates the differences between two responses that have no effect in a cluster. */
 import { isDeepStrictEqual } from "node:util";
 
-import { listed, quoted } from "../../../../common/errors.js";
+import { listed } from "../../../../common/errors.js";
 import type { RunFunctionRequest } from "../../../../gen/run_function_pb.js";
-import { describeResource } from "../../../crossplane/kinds.js";
 import {
   crossplaneOverrides,
   pathText,
   serverOverrides,
 } from "../../../crossplane/overrides.js";
-import {
-  describeEntry,
-  nestedDeletion,
-  planOf,
-} from "../../../crossplane/plan.js";
-import type { ResourcesByName } from "../../../crossplane/reconcile.js";
 import type { XrStyle } from "../../../crossplane/xr/own-fields.js";
 import { SYSTEM_CONDITIONS } from "../../../crossplane/xr/conditions.js";
 import {
-  type ComparedResponse,
   CONNECTION_DETAILS,
   type Difference,
   type FieldLocation,
@@ -30,19 +22,17 @@ type Observed = RunFunctionRequest["observed"];
 
 export interface EffectiveChanges {
   readonly differences: readonly Difference[];
-  /** About the differences that were removed, and about effects on objects that the response does not name. */
+  /** About the differences that were removed. */
   readonly notes: readonly string[];
 }
 
 /**
  * Removes the differences that Crossplane or the API server ignores. A later step may still read
  * those fields, so they become a note.
- * @param next the new module's response
  */
 export function effectiveChanges(
   all: readonly Difference[],
   observed: Observed,
-  next: ComparedResponse,
   style: XrStyle,
 ): EffectiveChanges {
   const differences: Difference[] = [];
@@ -51,10 +41,8 @@ export function effectiveChanges(
     if (isIgnored(one, observed, style)) ignored.push(fieldLabel(one));
     else if (!isEmptyMetadata(one)) differences.push(one);
   }
-  const notes = planNotes(differences, observed, next);
-  if (ignored.length > 0)
-    notes.push(`Crossplane ignores the change of ${listed(ignored, 5)}`);
-  return { differences, notes };
+  const note = `Crossplane ignores the change of ${listed(ignored, 5)}`;
+  return { differences, notes: ignored.length > 0 ? [note] : [] };
 }
 
 /** Whether Crossplane or the API server ignores a field of a response. */
@@ -96,33 +84,5 @@ function isEmptyMetadata({ field, new: next, old, part }: Difference): boolean {
     part === "resource" &&
     ["metadata", "metadata.labels", "metadata.annotations"].includes(field) &&
     isDeepStrictEqual(old ?? {}, next ?? {})
-  );
-}
-
-function planNotes(
-  differences: readonly Difference[],
-  observed: Observed,
-  { desired }: ComparedResponse,
-): string[] {
-  const names = new Set(differences.flatMap(({ name }) => name ?? []));
-  return planOf(resourcesOf(observed), resourcesOf(desired))
-    .filter(({ name }) => names.has(name))
-    .flatMap((entry) => {
-      const { action, name, resource } = entry;
-      if (action === "leave behind")
-        return `${quoted(name)} changes its kind, so Crossplane leaves ${describeResource(resource)} behind without a reference`;
-      const nested = action === "delete" ? nestedDeletion(resource) : null;
-      return nested === null
-        ? []
-        : `Crossplane deletes ${describeEntry(entry)}: ${nested}`;
-    });
-}
-
-function resourcesOf(state: Observed): ResourcesByName {
-  return new Map(
-    Object.entries(state?.resources ?? {}).map(([name, { resource = {} }]) => [
-      name,
-      resource,
-    ]),
   );
 }

@@ -1,25 +1,26 @@
-import type { JsonValue } from "@bufbuild/protobuf";
-
-import { listed, printable } from "../../../../common/errors.js";
-import { jsonLine } from "../../../common/json-line.js";
+import { printable } from "../../../../common/errors.js";
+import { noteText } from "../../../common/diagnostics.js";
 import type { ExitCode } from "../../../common/exit-code.js";
+import { groupBy } from "../../../common/group-by.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
-import {
-  type Difference,
-  subjectLabel,
-  type UnstableField,
-} from "../diff/differences.js";
-import { type Finding, isOnlyUnstable } from "../finding.js";
-import type { Unaffected } from "../xrs/unaffected.js";
+import { jsonLine } from "../../../common/json-line.js";
+import type { UnstableField } from "../diff/differences.js";
+import { type Finding, isHarmful, isOnlyUnstable } from "../finding.js";
 import {
   isServer,
   serverOf,
   type Version,
   type Versions,
 } from "../versions.js";
-import { isFatalResult } from "../diff/responses.js";
-import { valueLines } from "./value-lines.js";
-import { noteText } from "../../../common/diagnostics.js";
+import type { Unaffected } from "../xrs/unaffected.js";
+import {
+  type Entry,
+  fleetEntries,
+  listEntries,
+  NOT_REACHED,
+} from "./entries.js";
+import { withoutSimilar } from "./groups.js";
+import { withoutSecrets } from "./lines.js";
 
 interface Comparison {
   readonly versions: Versions;
@@ -38,56 +39,77 @@ export const REPORTS = {
 };
 
 /**
- * Returns 1 if any XR is known to change, 0 if at least one XR was compared and no result is
- * inconclusive, and 2 otherwise.
+ * Returns 1 if any XR is known to change, or with `allowsChanges`, to fail or lose a resource.
+ * Otherwise returns 0 if at least one XR was compared and no result is inconclusive, and else 2.
  */
-export function exitCodeOf(findings: readonly Finding[]): ExitCode {
-  const { same, total, unknown } = countOf(findings);
-  if (same + unknown < total) return 1;
-  return unknown > 0 || total === 0 ? 2 : 0;
+export function exitCodeOf(
+  findings: readonly Finding[],
+  allowsChanges = false,
+): ExitCode {
+  const known = findings.filter(({ verdict }) => verdict !== "unknown");
+  if (
+    known.some((one) =>
+      allowsChanges ? isHarmful(one) : one.verdict !== "same",
+    )
+  )
+    return 1;
+  return known.length < findings.length || findings.length === 0 ? 2 : 0;
 }
 
-const MAX_DIFFERENCES = 20;
+/** One screen, apart from the summary, the headings and the line that reports a cut. */
+const MAX_LINES = 45;
+/** Up to this many XRs are listed by name if they fit, and three even if they do not. */
+const MAX_LISTED_XRS = 10;
 /** Longer names do not widen the column. */
 const MAX_COLUMN_CHARS = 60;
 /** GitHub limits a pull request comment to 65,536 characters. */
 const MAX_COMMENT_CHARS = 60_000;
-const HIDDEN = "(secret)";
-const NOT_REACHED = "not reached by the rollout";
 const ACCEPTED = "accepted as generated";
 
-type Row = readonly [left: string, right: string];
+/** The entries and notes of the human-readable reports. */
+function bodyOf(comparison: Comparison): [Entry[], string[]] {
+  const { findings, isInFull, unaffected = [] } = comparison;
+  const notes = notesOf(comparison);
+  const section = (subject: string, details: readonly Entry[]): Entry[] =>
+    details.length === 0 ? [] : [{ subject: `${subject}:`, text: "", details }];
+  const lineCount = (entries: readonly Entry[]) =>
+    entries.flatMap((one) => [one, ...(one.details ?? [])]).length;
+  const generated = section(ACCEPTED, generatedEntries(findings));
+  const room = MAX_LINES - notes.length - lineCount(generated);
+  const { size } = new Set(
+    [...findings, ...unaffected].map(({ name }) => name),
+  );
+  if (isInFull || size <= MAX_LISTED_XRS) {
+    const unreached = unaffected.map(({ name, reason }) => ({
+      subject: name,
+      text: reason,
+    }));
+    const list = [
+      ...listEntries(findings, isInFull),
+      ...section(NOT_REACHED, unreached),
+    ];
+    if (isInFull || size <= 3 || lineCount(list) <= room)
+      return [[...list, ...generated], notes];
+  }
+  return [[...fleetEntries(findings, unaffected, room), ...generated], notes];
+}
 
 function textReport(comparison: Comparison): string {
-  const { findings, isInFull, unaffected = [] } = comparison;
-  const rows = findings.flatMap((finding): Row[] => [
-    [labelOf(finding), verdictText(finding)],
-    ...detailsOf(finding, isInFull).map(([left, right]): Row => [
-      `  ${left}`,
-      right,
-    ]),
+  const [entries, notes] = bodyOf(comparison);
+  const rows = entries.flatMap(({ details = [], label, subject, text }) => [
+    { left: subject, right: [label, text].filter(Boolean).join(": ") },
+    ...details.map((one) => ({ left: `  ${one.subject}`, right: one.text })),
   ]);
-  const unreached = unaffected.map(({ name, reason }): Row => [
-    `  ${name}`,
-    reason,
-  ]);
-  const generated = generatedRows(findings).map(([left, right]): Row => [
-    `  ${left}`,
-    right,
-  ]);
-  const width = [...rows, ...unreached, ...generated].reduce(
-    (most, [{ length }]) =>
+  const width = rows.reduce(
+    (most, { left: { length } }) =>
       length > MAX_COLUMN_CHARS ? most : Math.max(most, length),
     0,
   );
-  const lineOf = ([left, right]: Row) => `${left.padEnd(width)}    ${right}`;
   return [
-    ...rows.map(lineOf),
-    ...(unreached.length === 0 ? [] : [`${NOT_REACHED}:`]),
-    ...unreached.map(lineOf),
-    ...(generated.length === 0 ? [] : [`${ACCEPTED}:`]),
-    ...generated.map(lineOf),
-    ...notesOf(comparison).map(noteText),
+    ...rows.map(({ left, right }) =>
+      right ? `${left.padEnd(width)}    ${right}` : left,
+    ),
+    ...notes.map(noteText),
     summaryOf(comparison),
   ]
     .map((line) => `${escapeForTerminal(line)}\n`)
@@ -114,12 +136,14 @@ function jsonReport({
     new: about(versions.new),
     summary: {
       ...countOf(findings),
+      ...effectCounts(findings),
       ...(mayVary && { unstable: findings.filter(isOnlyUnstable).length }),
     },
     notes,
     requests: findings.map(
       ({
         differences,
+        effects = [],
         isCreation,
         name,
         reason,
@@ -135,6 +159,7 @@ function jsonReport({
         reason,
         notes,
         differences: differences.map(withoutSecrets),
+        effects,
         ...(mayVary && { unstable: unstable.map(unstableJson) }),
       }),
     ),
@@ -182,61 +207,36 @@ function generatedFields(findings: readonly Finding[]) {
   );
 }
 
-function generatedRows(findings: readonly Finding[]): Row[] {
-  return generatedFields(findings).map(({ field, kind, part, requests }) => [
-    printable(kind ?? part, 300),
-    `${printable(field, 1_000) || "its name in the pipeline"} (${requests} of ${findings.length})`,
-  ]);
+function generatedEntries(findings: readonly Finding[]): Entry[] {
+  return generatedFields(findings).map(({ field, kind, part, requests }) => ({
+    subject: printable(kind ?? part, 300),
+    text: `${printable(field, 1_000) || "its name in the pipeline"} (${requests} of ${findings.length})`,
+  }));
 }
 
-/** The notes of the human-readable reports. */
-function notesOf({ findings, notes }: Comparison): readonly string[] {
+function notesOf({ findings, notes }: Comparison): string[] {
   const hasGenerated = findings.some(({ unstable = [] }) =>
     unstable.some(({ cause }) => cause === "generated"),
   );
-  return hasGenerated
-    ? [
-        ...notes,
-        "--allow-generated accepts the values that both versions generate",
-      ]
-    : notes;
-}
-
-/** Verdicts in report order, most urgent first. */
-const URGENCY = ["fails", "unknown", "changed", "recovers", "unstable", "same"];
-
-function urgencyOf(finding: Finding): number {
-  return URGENCY.indexOf(
-    isOnlyUnstable(finding) ? "unstable" : finding.verdict,
-  );
+  const advice =
+    "--allow-generated accepts the values that both versions generate";
+  return [...withoutSimilar(notes), ...(hasGenerated ? [advice] : [])];
 }
 
 function markdownReport(comparison: Comparison): string {
-  const { findings, isInFull, unaffected = [], versions } = comparison;
-  const reported = findings
-    .filter(
-      (one) =>
-        one.verdict !== "same" || one.reason !== null || one.notes.length > 0,
-    )
-    .sort((a, b) => urgencyOf(a) - urgencyOf(b));
-  const items = [
-    ...notesOf(comparison).map((note) => `- ${noteText(code(note))}\n`),
-    ...generatedRows(findings).map(
-      ([left, right]) => `- ${ACCEPTED}: ${code(left)} ${code(right)}\n`,
-    ),
-    ...reported.map((finding) =>
-      [
-        `- **${code(labelOf(finding))}** ${verdictText(finding, code)}\n`,
-        ...detailsOf(finding, isInFull).map(
-          ([left, right]) => `  - ${code(left)} ${code(right)}\n`,
-        ),
-      ].join(""),
-    ),
-    ...unaffected.map(
-      ({ name, reason }) => `- ${NOT_REACHED}: ${code(name)} ${code(reason)}\n`,
-    ),
-  ];
-  let text = `### ${summaryOf(comparison)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
+  const { versions } = comparison;
+  const [entries, notes] = bodyOf(comparison);
+  const items = entries
+    .filter(({ details, label }) => label !== "the same" || details?.length)
+    .map(({ details = [], label, subject, text }) => {
+      const right = [label, text && code(text)].filter(Boolean).join(": ");
+      const below = details.map(
+        (one) => `  - ${code(one.subject)} ${code(one.text)}\n`,
+      );
+      return `- **${code(subject)}**${right && ` ${right}`}\n${below.join("")}`;
+    })
+    .concat(notes.map((note) => `- ${noteText(code(note))}\n`));
+  let text = `### ${summaryOf(comparison, code)}\n\n${code(versions.old.name)} → ${code(versions.new.name)}\n${items.length > 0 ? "\n" : ""}`;
   for (const [at, item] of items.entries()) {
     const room = MAX_COMMENT_CHARS - text.length;
     if (item.length > room) {
@@ -274,18 +274,27 @@ function countOf(findings: readonly Finding[]) {
   return count;
 }
 
-function labelOf({ isCreation, name, step }: Finding): string {
-  const label =
-    step === undefined ? name : `${name} (step ${printable(step, 40)})`;
-  return isCreation ? `${label} (creation)` : label;
+/** Counts the resources by effect, and the deleted ones by kind. */
+function effectCounts(findings: readonly Finding[]) {
+  const all = findings.flatMap((one) => one.effects ?? []);
+  const effects = { create: 0, update: 0, "leave behind": 0, delete: 0 };
+  for (const { action } of all) effects[action] += 1;
+  const deleted = all.filter(({ action }) => action === "delete");
+  const kinds = [...groupBy(deleted, ({ kind }) => kind)];
+  const counts = kinds.map(([kind, { length }]) => [kind, length] as const);
+  return { effects, deletedKinds: Object.fromEntries(counts) };
 }
 
-function summaryOf({ findings, unaffected = [] }: Comparison): string {
+/** @param quote applied to text that comes from a module or tenant */
+function summaryOf(
+  { findings, unaffected = [] }: Comparison,
+  quote = (text: string) => text,
+): string {
   const { changed, fails, recovers, same, total, unknown } = countOf(findings);
   const unstable = findings.filter(isOnlyUnstable).length;
   const some = (count: number, one: string, many = one) =>
     count === 0 ? [] : [`${count} ${count === 1 ? one : many}`];
-  return [
+  const verdicts = [
     `${same} of ${total} the same`,
     ...some(
       findings.filter((one) => one.verdict === "same" && one.reason !== null)
@@ -300,87 +309,14 @@ function summaryOf({ findings, unaffected = [] }: Comparison): string {
     ...some(unknown - unstable, "could not be compared"),
     ...some(unaffected.length, NOT_REACHED),
   ].join(", ");
-}
-
-/** @param quote applied to text that comes from a module or tenant */
-function verdictText(finding: Finding, quote = (text: string) => text): string {
-  const { differences, reason, resources, verdict } = finding;
-  const why = quote(printable(reason ?? "", 1_000));
-  switch (verdict) {
-    case "same":
-      return reason === null ? "the same" : `the same, both fail: ${why}`;
-    case "fails":
-      return `fails: ${why}`;
-    case "recovers":
-      return `runs, and failed before: ${why}`;
-    case "unknown":
-      return `${isOnlyUnstable(finding) ? "inconclusive" : "could not be compared"}: ${why}`;
-    case "changed": {
-      if (differences.some(isFatalResult))
-        return "fails for another reason than before";
-      const { size } = new Set(differences.flatMap(({ name }) => name ?? []));
-      const composed = `${size} of ${resources} ${resources === 1 ? "resource" : "resources"}`;
-      const labels = new Map([
-        ["resource", composed],
-        ["unknown", "unknown fields"],
-      ]);
-      const changes = `changes ${listed(differences.map(({ part }) => labels.get(part) ?? part))}`;
-      return reason === null ? changes : `${changes}, both fail: ${why}`;
-    }
-  }
-}
-
-function detailsOf(
-  { differences, notes, unstable = [] }: Finding,
-  isInFull: boolean,
-): Row[] {
-  // Never omit a resource deletion when truncating the list.
-  const reported = differences.filter(
-    ({ change, field }, at) =>
-      isInFull || at < MAX_DIFFERENCES || (field === "" && change !== "added"),
+  const { deletedKinds, effects } = effectCounts(findings);
+  const actions = Object.entries(effects)
+    .filter(([, count]) => count > 0)
+    .map(([action, count]) => `${action} ${count}`);
+  if (actions.length === 0) return verdicts;
+  const kinds = Object.entries(deletedKinds).map(
+    ([kind, count]) => `${count} ${quote(printable(kind, 100))}`,
   );
-  const varying = unstable.filter(
-    ({ field }, at) => isInFull || at < MAX_DIFFERENCES || field === "",
-  );
-  const more =
-    differences.length - reported.length + unstable.length - varying.length;
-  return [
-    ...reported.flatMap((one) =>
-      changeLines(one, isInFull).map((line): Row => [
-        printable(subjectLabel(one), 300),
-        line,
-      ]),
-    ),
-    ...varying.map((one): Row => [
-      printable(subjectLabel(one), 300),
-      unstableText(one),
-    ]),
-    ...[
-      ...(more === 0 ? [] : [`${more} more: --only shows all`]),
-      ...notes,
-    ].map((note): Row => ["note", note]),
-  ];
-}
-
-/** Shows no values, because they are often generated passwords. */
-function unstableText({ cause, field, sides, varies }: UnstableField): string {
-  const subject = field === "" ? "" : `${printable(field, 1_000)}: `;
-  const when = cause === "startup" ? "between starts of" : "in";
-  return `${subject}unstable, its ${varies} varies ${when} ${sides.join(" and ")}`;
-}
-
-function withoutSecrets({ isSecret, ...one }: Difference) {
-  const hide = (value: JsonValue | undefined) =>
-    isSecret && value !== undefined ? HIDDEN : value;
-  return { ...one, needs: undefined, old: hide(one.old), new: hide(one.new) };
-}
-
-function changeLines(difference: Difference, isInFull: boolean): string[] {
-  const { change, field, old, new: next, reason } = withoutSecrets(difference);
-  if (field === "") return [reason ?? change];
-  if (reason !== undefined && old === undefined) return [`${field}: ${reason}`];
-  const label = reason === undefined ? field : `${field}: ${reason}`;
-  return valueLines({ old, new: next }, isInFull).map(
-    (line) => `${label}: ${line}`,
-  );
+  const deleted = kinds.length === 0 ? "" : ` (${kinds.join(", ")})`;
+  return `${verdicts}. Resources: ${actions.join(", ")}${deleted}`;
 }

@@ -1,6 +1,7 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import type { RunFunctionRequest } from "../../../../gen/run_function_pb.js";
+import type { Reconcile } from "../../../crossplane/reconcile.js";
 import type { XrStyle } from "../../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../../files/requests/recorded-requests.js";
 import type { SwitchedStep } from "../../shared/switch-warnings.js";
@@ -34,7 +35,9 @@ export interface Sample {
   /** Why the XR may run another revision. Its state in the cluster then shows nothing about this one. */
   readonly heldReason?: string | undefined;
   /** Undefined if the pipeline is unknown, or if an earlier step lacked data. */
-  readonly checkLaterSteps?: CheckLaterSteps | undefined;
+  readonly laterSteps?: LaterSteps | undefined;
+  /** Undefined if only the request is known. */
+  readonly reconcile?: Reconcile;
   readonly style: XrStyle;
   readonly atUnixMs: number;
   /** Paths in `request` whose values are redacted or missing. */
@@ -50,8 +53,15 @@ export interface Sample {
   readonly isSingleCall?: true;
 }
 
-/** Finds out which of the named resources the steps after the compared one compose. */
-export type CheckLaterSteps = (
+/** The steps after the compared one. */
+export interface LaterSteps {
+  readonly check: CheckLaterSteps;
+  /** Whether any of them may change a resource that the compared step returns. */
+  readonly mayChange: (resourceName: string) => boolean;
+}
+
+/** Finds out which of the named resources the later steps compose. */
+type CheckLaterSteps = (
   names: readonly string[],
   response: ComparedResponse,
 ) => Promise<{

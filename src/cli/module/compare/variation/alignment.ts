@@ -58,6 +58,17 @@ export function hasVaryingOrder(orders: readonly Order[]): boolean {
   return distinct(orders) > distinct(orders.map((one) => one.toSorted()));
 }
 
+/** A text that is equal for two values if they differ only in the order of their lists. */
+export function unorderedText(value: unknown): string {
+  if (typeof value !== "object" || value === null) return JSON.stringify(value);
+  if (Array.isArray(value))
+    return `[${value.map(unorderedText).sort().join()}]`;
+  const members = Object.entries(value).map(
+    ([name, member]) => `${JSON.stringify(name)}:${unorderedText(member)}`,
+  );
+  return `{${members.sort().join()}}`;
+}
+
 /** Whether an item always precedes another on one side, and always follows it on the other. */
 export function hasSwappedPair(orders: Both<readonly Order[]>): boolean {
   const keys = [...commonItems([...orders.old, ...orders.new])];

@@ -16,6 +16,7 @@ import {
   inconclusiveReason,
   needsText,
   notCompared,
+  unproven,
 } from "../finding.js";
 import { effectiveChanges, isIgnored } from "../diff/ignored-changes.js";
 import { narrowDown, replacePlaceholders } from "../samples/placeholders.js";
@@ -45,7 +46,7 @@ export type Comparer = (
 const TICK_MS = 1_011;
 
 export function createSamplingComparer(
-  { isLive, parts: { clock }, versions }: CompareContext,
+  { allowsChanges, isLive, parts: { clock }, versions }: CompareContext,
   minRounds: number,
 ): Comparer {
   const sampleVersions = createSampler();
@@ -134,13 +135,12 @@ export function createSamplingComparer(
     const { leftOut, name } = sample;
     const matters = (paths: readonly string[]) =>
       dependsOn(paths, sample, first, runRound);
-    if (
-      finding.verdict === "same" &&
-      leftOut.length > 0 &&
-      (await matters(leftOut))
-    )
-      return notCompared(name, needsText(await narrowDown(leftOut, matters)));
-    return withUnstable(finding, unstable);
+    const isSame = finding.verdict === "same";
+    const mayPass = isSame || allowsChanges;
+    if (!mayPass || leftOut.length === 0 || !(await matters(leftOut)))
+      return withUnstable(finding, unstable);
+    const reason = needsText(await narrowDown(leftOut, matters));
+    return isSame ? notCompared(name, reason) : unproven(finding, reason);
   };
 }
 
@@ -195,7 +195,7 @@ function hasComparableResponses(round: Round): boolean {
 
 function withoutIgnored(
   { differences, unstable }: Found,
-  { new: next, observed }: Round,
+  { observed }: Round,
   { style }: Sample,
 ) {
   // An ignored field gets no further calls, so chance may explain how its variation differs.
@@ -203,7 +203,7 @@ function withoutIgnored(
     (one) => one.needs !== "calls" || !isIgnored(one, observed, style),
   );
   return {
-    ...effectiveChanges(reliable, observed, next.response, style),
+    ...effectiveChanges(reliable, observed, style),
     unstable: unstable.filter((one) => !isIgnored(one, observed, style)),
   };
 }

@@ -16,6 +16,7 @@ import {
   itemsOf,
   type Member,
   membersOf,
+  unorderedText,
 } from "./alignment.js";
 import { countDeviating, isSignificant } from "./evidence.js";
 import { compareGenerated } from "./generated.js";
@@ -137,7 +138,9 @@ function compareLists(
     const needs = hasVaryingOrder(allValues(calls))
       ? "restarts"
       : location.needs;
-    compareItems(lists, { ...location, needs }, found);
+    const isReordered = areEqual(allValues(callsOf(lists)).map(unorderedText));
+    const reorderedList = isReordered && { reorderedList: location.field };
+    compareItems(lists, { ...location, needs, ...reorderedList }, found);
     return;
   }
   const [first, second] = shuffling(calls);

@@ -1,4 +1,6 @@
 /** Decides whether the steps after the compared one account for resources that it does not return. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
 import { objectOrEmpty, textOrEmpty } from "../../../files/objects/fields.js";
 import type { Step } from "../../../pipeline/composition.js";
 import {
@@ -6,7 +8,7 @@ import {
   type FunctionsFile,
 } from "../../../pipeline/functions.js";
 import type { RenderInputs } from "../../../pipeline/inputs.js";
-import type { CheckLaterSteps } from "../samples/samples.js";
+import type { LaterSteps } from "../samples/samples.js";
 import { canRun, type Routing, runAround } from "./other-steps.js";
 
 /** Well-known functions that add no resource, as a name, a package or an input's API group. */
@@ -18,15 +20,15 @@ const NOT_COMPOSED =
   "no later step does, so Crossplane would delete it: check that both versions get the pod's input, variables and files";
 
 /** Takes the compared step, followed by the later ones. */
-export function createLaterStepsCheck(
+export function laterStepsOf(
   inputs: RenderInputs,
   [step, ...later]: readonly [Step, ...Step[]],
   functions: FunctionsFile | null,
   routing: Routing,
-): CheckLaterSteps {
+): LaterSteps {
   const runnable = later.filter((one) => canRun(one, routing));
   const others = later.filter((one) => !runnable.includes(one));
-  return async (names, response) => {
+  const check: LaterSteps["check"] = async (names, response) => {
     const { desired, failure, redact } = await runAround(
       { ...inputs, steps: [step, ...runnable] },
       step,
@@ -48,6 +50,25 @@ export function createLaterStepsCheck(
           : `the later steps fail here: ${redact(failure.message)}`,
     };
   };
+  const mayChange = (name: string): boolean =>
+    later.some(
+      (one) =>
+        patchedResource(one, name) !== undefined ||
+        mayCompose(one, name, inputs, functions),
+    );
+  return { check, mayChange };
+}
+
+/** The entry for a resource in the input of function-patch-and-transform. */
+function patchedResource(
+  { input }: Step,
+  name: string,
+): JsonObject | undefined {
+  const { apiVersion, resources } = input ?? {};
+  return textOrEmpty(apiVersion).startsWith(PATCH_AND_TRANSFORM) &&
+    Array.isArray(resources)
+    ? resources.map(objectOrEmpty).find((one) => one["name"] === name)
+    : undefined;
 }
 
 function mayCompose(
@@ -56,17 +77,12 @@ function mayCompose(
   { isLegacy, xr }: RenderInputs,
   functions: FunctionsFile | null,
 ): boolean {
-  const { apiVersion, enableDeletionSequencing, resources } = step.input ?? {};
+  const { apiVersion, enableDeletionSequencing } = step.input ?? {};
   if (textOrEmpty(apiVersion).startsWith(PATCH_AND_TRANSFORM)) {
     // Only a legacy XR has connection details. For any other, the function puts them in a Secret.
     if (!isLegacy && resourceName === `${xr.name}-connection-secret`)
       return true;
-    return (
-      Array.isArray(resources) &&
-      resources
-        .map((one) => objectOrEmpty(one))
-        .some(({ base, name }) => name === resourceName && base !== undefined)
-    );
+    return patchedResource(step, resourceName)?.["base"] !== undefined;
   }
   const packages = findFunctions(
     functions?.manifests ?? [],

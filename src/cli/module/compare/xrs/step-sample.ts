@@ -15,7 +15,7 @@ import { redactSelector, suppliedPart } from "../redaction.js";
 import type { Sample } from "../samples/samples.js";
 import { creationInputsOf } from "./creation.js";
 import { editedRequest } from "./edited-step.js";
-import { createLaterStepsCheck } from "./later-steps.js";
+import { laterStepsOf } from "./later-steps.js";
 import { canRun, type Routing, runAround } from "./other-steps.js";
 
 /** An XR with its pipeline. */
@@ -118,10 +118,12 @@ export async function sampleOf(
     absent: inputs.pool.absent,
     stepKey: `${stepKeyOf(composition, step)}${isCreation ? " creation" : ""}`,
     isSynced: files.observed !== null && hasTrueCondition(inputs.xr, "Synced"),
-    checkLaterSteps:
+    // An index of the whole export for each XR would take quadratic time.
+    reconcile: { ...inputs, objects: [] },
+    laterSteps:
       missing.length > 0
         ? undefined
-        : createLaterStepsCheck(inputs, [step, ...later], functions, routed),
+        : laterStepsOf(inputs, [step, ...later], functions, routed),
     style: found,
     atUnixMs,
     leftOut: unknown.map((one) => appendFieldPath("credentials", one.name)),

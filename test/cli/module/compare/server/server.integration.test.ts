@@ -522,8 +522,8 @@ describe.skipIf(missingTool("go"))(
         `${server.url} old.wasm --requests recorded.jsonl`,
       );
 
-      expect(lines[0]).toBe("XBucket/a/plain | the same");
-      expect(lines[1]).toContain(
+      expect(lines[1]).toBe("XBucket/a/plain | the same");
+      expect(lines[0]).toContain(
         "needs observed.resources.db.connectionDetails",
       );
       expect(server.requests[0]?.input).toEqual(OWN_INPUT);
@@ -549,11 +549,11 @@ describe.skipIf(missingTool("go"))(
       );
 
       expect(lines).toEqual([
-        "plain/own.json | the same",
         expect.stringMatching(/^plain\/redacted.json .* --allow-redacted$/u),
-        "plain/warmup.json | the same",
         expect.stringMatching(/^plain\/truncated.json .* expected JSON/u),
         expect.stringMatching(/^plain\/xr.json .* of kind "XBucket"$/u),
+        "plain/own.json | the same",
+        "plain/warmup.json | the same",
         "2 of 5 the same, 3 could not be compared",
       ]);
       expect(code).toBe(2);

@@ -1,15 +1,15 @@
-/** Recovers Crossplane's state from the request that `module run --request` replays. */
+/** Recovers Crossplane's state from a request that a command replays. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
-import { requestGaps } from "../../crossplane/observed.js";
-import type { Reconcile } from "../../crossplane/reconcile.js";
-import { styleOf } from "../../crossplane/xr/own-fields.js";
-import { observedXr } from "../../crossplane/xr/stored-xr.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
-import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
-import type { GivenRequest } from "../../files/requests/request-file.js";
-import type { RequestFiles } from "../../pipeline/request-files.js";
+import type { RunFunctionRequest } from "../../gen/run_function_pb.js";
+import { requestGaps } from "../crossplane/observed.js";
+import type { Reconcile } from "../crossplane/reconcile.js";
+import { styleOf } from "../crossplane/xr/own-fields.js";
+import { observedXr } from "../crossplane/xr/stored-xr.js";
+import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
+import type { GivenRequest } from "../files/requests/request-file.js";
+import type { RequestFiles } from "./request-files.js";
 
 /** Warns if the request's observed resources are incomplete. */
 export function reconcileOf(
@@ -17,6 +17,18 @@ export function reconcileOf(
   files: RequestFiles,
 ): Reconcile {
   const { diagnostics, resources } = files.pool;
+  const reconcile = requestReconcile(request);
+  // A reference in Crossplane's own request has no resource only if the object does not exist.
+  const gaps = [
+    ...files.gaps,
+    ...(isFromCluster ? [] : requestGaps(reconcile, reconcile.observed)),
+  ];
+  gaps.forEach(diagnostics.warn);
+  return { ...reconcile, gaps, objects: [...reconcile.objects, ...resources] };
+}
+
+/** The state that a request alone shows. */
+export function requestReconcile(request: RunFunctionRequest): Reconcile {
   const composite = request.observed?.composite?.resource;
   const xr = objectOf(composite);
   const found = { xr, ...styleOf(xr.object) };
@@ -25,20 +37,14 @@ export function reconcileOf(
       ([name, { resource }]) => [name, objectOf(resource)],
     ),
   );
-  // A reference in Crossplane's own request has no resource only if the object does not exist.
-  const gaps = [
-    ...files.gaps,
-    ...(isFromCluster ? [] : requestGaps(found, observed)),
-  ];
-  gaps.forEach(diagnostics.warn);
   return {
     ...found,
     observed,
-    gaps,
+    gaps: [],
     isOperation: composite === undefined && observed.size === 0,
     observedXr: observedXr({ ...found, composition: null, observed }),
     definition: null,
-    objects: [...requiredObjects(request), ...resources],
+    objects: requiredObjects(request),
   };
 }
 
