@@ -303,13 +303,13 @@ describe("server recordings, read by module recorded and module compare", () => 
     expect(await compare("--live-xrs live.yaml")).toMatchObject({
       code: 2,
       lines: [
-        "XBucket/a/current | the same",
         expect.stringMatching(
           /^XBucket\/a\/edited .* recorded at generation 1, and the XR is at 2/u,
         ),
         expect.stringMatching(
           /^XBucket\/a\/missing .* no pod has a current request/u,
         ),
+        "XBucket/a/current | the same",
         "not reached by the rollout:",
         "XBucket/a/deleted | no longer exists: it is not in --live-xrs",
         "XBucket/a/manual | stays on revision c-1 (compositionUpdatePolicy: Manual)",

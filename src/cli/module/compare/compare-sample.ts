@@ -25,7 +25,6 @@ import {
   compareRound,
   createRoundRunner,
   type Round,
-  type Run,
 } from "./rounds.js";
 import type { Sample } from "./samples/samples.js";
 import { createSeededComparer } from "./seeded-comparer.js";
@@ -51,10 +50,10 @@ export function createComparer(
   const compare = create(compareContext, roundsPerRequest(requests));
   let hasLackedGrant = false;
 
-  /** @param firstRuns receives the runs of the first round */
+  /** @param rounds receives the first round */
   async function compareSample(
     sample: Sample,
-    firstRuns: Run[],
+    rounds: Round[],
   ): Promise<Finding> {
     const credentials = isLive ? missingCredentials(versions, sample) : [];
     if (credentials.length > 0) {
@@ -73,7 +72,7 @@ export function createComparer(
       0,
       isLive ? { atUnixMs: parts.clock.nowMs() } : {},
     );
-    firstRuns.push(first.old, first.new);
+    rounds.push(first);
     const isBlocked =
       isLive && (await lacksGrant(sample, first, compareContext));
     hasLackedGrant ||= isBlocked;
@@ -98,14 +97,16 @@ export function createComparer(
   }
 
   return async (sample) => {
-    const runs: Run[] = [];
-    const finding = await compareSample(sample, runs).catch(
+    const rounds: Round[] = [];
+    const finding = await compareSample(sample, rounds).catch(
       (thrown: unknown) => {
         if (!affectsOneRequest(thrown)) throw thrown;
         return notCompared(sample.name, thrown.message);
       },
     );
-    const redact = sampleRedactor(sample, runs, compareContext);
+    const runs = rounds.flatMap((one) => [one.old, one.new]);
+    const encoded = rounds[0]?.requests;
+    const redact = sampleRedactor(sample, runs, compareContext, encoded);
     const unmatched = runs.flatMap((run) => run.unmatched);
     needs.push({
       required: unmatched.map((one) => redactSelector(one, redact)),

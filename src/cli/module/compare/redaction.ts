@@ -12,7 +12,7 @@ import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Selector } from "../../pipeline/composition.js";
 import type { FieldLocation } from "./diff/differences.js";
 import type { Finding } from "./finding.js";
-import type { CompareContext, Run } from "./rounds.js";
+import type { CompareContext, Round, Run } from "./rounds.js";
 import type { Sample } from "./samples/samples.js";
 
 export type Redact = (text: string) => string;
@@ -29,13 +29,17 @@ export function suppliedPart(request: RunFunctionRequest): RunFunctionRequest {
 
 /** The requests are encoded on first use, because most findings have no text. */
 export function requestRedactor(
-  getRequests: () => readonly RunFunctionRequest[],
+  getRequests: () => readonly (RunFunctionRequest | Uint8Array)[],
   { secretEnv }: Pick<CompareContext, "secretEnv">,
 ): Redact {
   let redactors: Redact[] | undefined;
   return (text) => {
     redactors ??= [...getRequests(), asCredential(secretEnv)].map((one) =>
-      secretRedactor(toBinary(RunFunctionRequestSchema, one)),
+      secretRedactor(
+        one instanceof Uint8Array
+          ? one
+          : toBinary(RunFunctionRequestSchema, one),
+      ),
     );
     return redactors.reduce((rest, redact) => redact(rest), text);
   };
@@ -64,11 +68,12 @@ export function sampleRedactor(
   { newRequest, request, suppliedEarlier = [], where }: Sample,
   runs: readonly Pick<Run, "lastRequest">[],
   compareContext: CompareContext,
+  encoded?: Round["requests"],
 ): Redact {
   return requestRedactor(
     () => [
-      ...parsed(request, where),
-      ...parsed(newRequest, where),
+      ...(encoded ??
+        [request, newRequest].flatMap((one) => parsed(one, where))),
       ...suppliedEarlier,
       ...runs.map(({ lastRequest }) => suppliedPart(lastRequest)),
     ],

@@ -98,6 +98,8 @@ export interface Round extends Both<Run> {
   /** The desired state and context that the request already contained. */
   readonly given: ComparedResponse;
   readonly observed: RunFunctionRequest["observed"];
+  /** The distinct requests of both sides, because encoding them again takes as long as a run. */
+  readonly requests: ReadonlySet<Uint8Array>;
 }
 
 /**
@@ -178,7 +180,8 @@ export function createRoundRunner(
         ? await Promise.all([runOf("old"), runOf("new")])
         : [await runOf("old"), await runOf("new")];
     const { context, desired, observed } = encoded.old.request;
-    return { old, new: next, given: { context, desired }, observed };
+    const requests = new Set([encoded.old.bytes, encoded.new.bytes]);
+    return { old, new: next, given: { context, desired }, observed, requests };
   };
 }
 
