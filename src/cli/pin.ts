@@ -4,7 +4,6 @@ import { addFlags, type Environment } from "../config/config.js";
 import { commandFlags } from "../config/flag-groups.js";
 import { createSourceParsers } from "../loader/index.js";
 import type { Clock } from "../common/ports.js";
-import { createRequestScope } from "../common/request-scope.js";
 import type { ExitCode } from "./common/exit-code.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
@@ -123,8 +122,7 @@ async function pin(
       throw noInputError(found);
     const publisher = openPublisher(settings, host, printError);
     const refs = found.modules.map(({ ref }) => ref).filter(hasTag);
-    const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const resolutions = await resolveTags(refs, publisher, scope).finally(() =>
+    const resolutions = await resolveTags(refs, publisher).finally(() =>
       publisher.close(),
     );
     if (printFailures(found.modules, resolutions) > 0) return 2;

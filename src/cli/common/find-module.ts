@@ -19,7 +19,6 @@ import type {
   OciReference,
   SignatureRequirement,
 } from "../../common/ports.js";
-import { createRequestScope } from "../../common/request-scope.js";
 import { readFileText } from "../files/text.js";
 import type { Runtime } from "../../runtime/create.js";
 import { warningText } from "./error-text.js";
@@ -27,6 +26,7 @@ import type { Settings } from "../../runtime/settings.js";
 import { exists, MANIFEST_NAME } from "../module/shared/project-files.js";
 import { findManifestMismatch } from "../module/shared/stale-manifest.js";
 import { isFile, pinnedText, readReferenceArgument } from "./references.js";
+import { unboundedScope } from "./scope.js";
 
 /** A module that the command line names. */
 export interface FoundModule {
@@ -54,7 +54,7 @@ interface ModuleArgument {
   };
 }
 
-const scope = createRequestScope({ deadlineAtMs: Infinity });
+const scope = unboundedScope();
 
 /**
  * Finds the module that an argument names, and its manifest, once for all requests.

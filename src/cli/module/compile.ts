@@ -3,7 +3,6 @@ import type { Command } from "commander";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import type { OciReference } from "../../common/ports.js";
-import { createRequestScope } from "../../common/request-scope.js";
 import type { CpuTarget } from "../../engine/index.js";
 import {
   type CodeKey,
@@ -40,6 +39,7 @@ import {
   exitCodeOf,
   type Print,
 } from "../common/exit-code.js";
+import { unboundedScope } from "../common/scope.js";
 import { excludeOption } from "../files/directories/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 
@@ -203,7 +203,7 @@ async function subjectWithoutPull(
   const { digest, layers, mediaType, sizeBytes } = await publisher.inspect(
     ref,
     config.maxModuleBytes,
-    unbounded(),
+    unboundedScope(),
   );
   const module = layers.find(({ role }) => role === "module")?.digest;
   return module === undefined ? null : { digest, mediaType, sizeBytes, module };
@@ -219,7 +219,7 @@ async function check(
     subject,
     cpus,
     keys,
-    unbounded(),
+    unboundedScope(),
   );
   const names = missing.map(({ cpu }) => cpu).join(", ");
   if (missing.length > 0)
@@ -241,7 +241,6 @@ async function compileFetched(
     file.digest,
     publisher,
     config.maxModuleBytes,
-    unbounded(),
   );
   const { missing, ...result } = await check(ref, subject, job);
   if (missing.length === 0 || precompiler === null) return result;
@@ -253,9 +252,7 @@ async function compileFetched(
       directory,
       maySnapshot,
     );
-    await precompiler.publish(ref, subject, compiled, unbounded());
+    await precompiler.publish(ref, subject, compiled);
   });
   return { status: "published", exitCode: 0 };
 }
-
-const unbounded = () => createRequestScope({ deadlineAtMs: Infinity });

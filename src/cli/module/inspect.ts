@@ -7,7 +7,6 @@ import { cpuTargets } from "../../engine/index.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
-import { createRequestScope } from "../../common/request-scope.js";
 import { failureText } from "../common/error-text.js";
 import { readSettings, type Settings } from "../../runtime/settings.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
@@ -25,6 +24,7 @@ import { openPublisher } from "../common/open-publisher.js";
 import { withExitCode, type Print } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
 import { isFile, readReferenceArgument } from "../common/references.js";
+import { unboundedScope } from "../common/scope.js";
 
 /** Adds `module inspect`, which describes a module without running it. */
 export function addInspectCommand(group: Command, host: ModuleHost): void {
@@ -89,15 +89,7 @@ async function inspect(
   const { compile, manifest, output, schema } = options;
   const config = readSettings(command, host.env);
   if (await isFile(subject)) {
-    const scope = createRequestScope({ deadlineAtMs: Infinity });
-    const subjectParts = [
-      subject,
-      manifest,
-      config,
-      host,
-      print,
-      scope,
-    ] as const;
+    const subjectParts = [subject, manifest, config, host, print] as const;
     const local = compile
       ? await compileModule(...subjectParts)
       : await checkModule(...subjectParts);
@@ -154,19 +146,17 @@ async function inspectReference(
 ): Promise<void> {
   const publisher = openPublisher(config, host, print);
   try {
-    const scope = createRequestScope({ deadlineAtMs: Infinity });
     const { artifact, configSchema, manifest } = await readArtifact(
       ref,
       publisher,
       config.maxModuleBytes,
-      scope,
     );
     if (schema) {
       process.stdout.write(schemaText(configSchema, output, print));
       return;
     }
     const code = await publisher
-      .listCode(ref, artifact.digest, [], scope)
+      .listCode(ref, artifact.digest, [], unboundedScope())
       .catch((thrown: unknown) => {
         // The module's own metadata is complete, so report the failure and continue.
         if (!(thrown instanceof LoaderError)) throw thrown;

@@ -10,7 +10,6 @@ import {
   type SchemeOptions,
 } from "../../loader/index.js";
 import type { Digest, OciReference, Parsed } from "../../common/ports.js";
-import { createRequestScope } from "../../common/request-scope.js";
 import {
   inputCeilings,
   readSettings,
@@ -62,6 +61,7 @@ import { FileError } from "../files/error.js";
 import { excludeOption } from "../files/directories/input-files.js";
 import { withTemporaryDir } from "../files/temporary-dir.js";
 import { warningText } from "../common/diagnostics.js";
+import { unboundedScope } from "../common/scope.js";
 
 /** Adds `module push`, which validates a module and publishes it. */
 export function addPushCommand(group: Command, host: ModuleHost): void {
@@ -182,7 +182,6 @@ async function push(
     const locations = await pinPublished(pin, ref, digest, parsers, exclude);
     for (const location of locations) print(`${location}: pinned to ${digest}`);
   }
-  const scope = createRequestScope({ deadlineAtMs: Infinity });
   const { compiledCodeKey: keyFile, cpu } = options;
   if (keyFile === undefined && cpu !== undefined)
     throw new ConfigError("flag-invalid", "--cpu requires --compiled-code-key");
@@ -202,7 +201,6 @@ async function push(
         config,
         host,
         print,
-        scope,
         precompiler &&
           (async (file, maySnapshot) => {
             compiled.push(
@@ -240,7 +238,7 @@ async function push(
         onProgress: (event: PushProgress) => print(progressText(event)),
       };
       const digest = await withShortRegistryErrors(ref, () =>
-        publisher.push(publication, scope),
+        publisher.push(publication, unboundedScope()),
       );
       // Print the reference now: the module is published even if pushing its precompiled code
       // fails.
@@ -255,7 +253,6 @@ async function push(
           publisher,
           config.maxModuleBytes,
           print,
-          scope,
         );
       if (replacement !== null) {
         await writeReplacement(replacement, manifest, digest, print);

@@ -4,7 +4,6 @@ import { parseFieldPath } from "../../admission/index.js";
 import { outputOption } from "../common/options.js";
 import { addFlags } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
-import { createRequestScope } from "../../common/request-scope.js";
 import { jsonLine } from "../common/json-line.js";
 import { readSettings, schemeOptions } from "../../runtime/settings.js";
 import { parseGoDuration } from "../../util/formats/duration.js";
@@ -106,15 +105,9 @@ async function step(
 ): Promise<void> {
   const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
-  const scope = createRequestScope({ deadlineAtMs: Infinity });
   const publisher = openPublisher(config, host, print);
   try {
-    const found = await readArtifact(
-      ref,
-      publisher,
-      config.maxModuleBytes,
-      scope,
-    );
+    const found = await readArtifact(ref, publisher, config.maxModuleBytes);
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
     const moduleStep = stepFor(ref, found, functionName, responseCache, from);

@@ -1,8 +1,9 @@
 import pLimit from "p-limit";
 
 import type { Publisher, TaggedReference } from "../../loader/index.js";
-import type { Digest, RequestScope } from "../../common/ports.js";
+import type { Digest } from "../../common/ports.js";
 import { withShortRegistryErrors } from "../common/registry-errors.js";
+import { unboundedScope } from "../common/scope.js";
 
 /** High enough for a directory of Compositions, and low enough to avoid registry rate limits. */
 const MAX_CONCURRENT_LOOKUPS = 4;
@@ -19,7 +20,6 @@ export type TagResolution =
 export async function resolveTags(
   refs: readonly TaggedReference[],
   publisher: Pick<Publisher, "digestOf">,
-  scope: RequestScope,
 ): Promise<ReadonlyMap<string, TagResolution>> {
   const byText = new Map(refs.map((ref) => [tagText(ref), ref]));
   const limit = pLimit(MAX_CONCURRENT_LOOKUPS);
@@ -27,7 +27,7 @@ export async function resolveTags(
     limit(async (): Promise<[string, TagResolution]> => {
       try {
         const digest = await withShortRegistryErrors({ ...ref, text }, () =>
-          publisher.digestOf(ref, scope),
+          publisher.digestOf(ref, unboundedScope()),
         );
         return [text, { kind: "digest", digest }];
       } catch (thrown) {

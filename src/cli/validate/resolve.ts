@@ -25,7 +25,6 @@ import {
   type ResolvedModule,
 } from "../../loader/index.js";
 import type { Digest, ModuleSource } from "../../common/ports.js";
-import { createRequestScope } from "../../common/request-scope.js";
 import type { Runtime } from "../../runtime/create.js";
 import {
   type Recording,
@@ -34,6 +33,7 @@ import {
 import { reasonText, warningText } from "../common/error-text.js";
 import type { Print } from "../common/exit-code.js";
 import { withProgress } from "../common/guest-log.js";
+import { unboundedScope } from "../common/scope.js";
 import { replay } from "../../runtime/replay.js";
 import { unmetRequirements } from "../pipeline/requirements.js";
 import type { Findings } from "./finding.js";
@@ -46,7 +46,7 @@ export interface ResolveParts {
   readonly print: Print;
 }
 
-const scope = createRequestScope({ deadlineAtMs: Infinity });
+const scope = unboundedScope();
 
 /** A step whose module source is known. */
 export interface ChosenStep {

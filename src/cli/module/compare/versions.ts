@@ -4,12 +4,12 @@ import {
   requirementsOf,
 } from "../../../admission/index.js";
 import type { EnvVariable } from "../../../common/ports.js";
-import { createRequestScope } from "../../../common/request-scope.js";
 import type { Engine, ModuleLease } from "../../../engine/index.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { FoundModule } from "../../common/find-module.js";
 import { envFields } from "../../common/env-option.js";
 import type { Pair } from "../../common/options.js";
+import { unboundedScope } from "../../common/scope.js";
 import { discardedWarmUpText } from "../../pipeline/save-request.js";
 import { readWarmUpMarker } from "../inspect/adapter-marker.js";
 import { literalVariables } from "../shared/switched-input.js";
@@ -37,7 +37,7 @@ export function serverOf(versions: Versions): FunctionServer | undefined {
   return [versions.old, versions.new].find(isServer);
 }
 
-const scope = createRequestScope({ deadlineAtMs: Infinity });
+const scope = unboundedScope();
 
 /**
  * Loads the modules, and waits for their snapshots.

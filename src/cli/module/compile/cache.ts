@@ -5,9 +5,9 @@ import { join } from "node:path";
 import type { PrecompiledVariant, CpuTarget } from "../../../engine/index.js";
 import { findModuleFile } from "../../../loader/index.js";
 import type { Clock, Digest } from "../../../common/ports.js";
-import { createRequestScope } from "../../../common/request-scope.js";
 import type { UserCache } from "../../../runtime/user-cache.js";
 import { writeFileAtomic } from "../../../util/atomic-file.js";
+import { unboundedScope } from "../../common/scope.js";
 
 /**
  * Caches precompiled (AOT) code in the user's cache, so that publishing a module again, or to
@@ -116,6 +116,5 @@ interface CachedFile {
 }
 
 async function digestOf(file: string): Promise<Digest> {
-  const scope = createRequestScope({ deadlineAtMs: Infinity });
-  return (await findModuleFile(file, Infinity, scope)).digest;
+  return (await findModuleFile(file, Infinity, unboundedScope())).digest;
 }

@@ -22,7 +22,6 @@ import type {
   Digest,
   ModuleFile,
   OciReference,
-  RequestScope,
 } from "../../../common/ports.js";
 import { append } from "../../common/options.js";
 import { engineOptions, type Settings } from "../../../runtime/settings.js";
@@ -32,6 +31,7 @@ import { withProgress } from "../../common/guest-log.js";
 import type { ModuleHost } from "../../common/host.js";
 import { openPrecompiledCache } from "./cache.js";
 import type { Print } from "../../common/exit-code.js";
+import { unboundedScope } from "../../common/scope.js";
 import { progressText } from "../shared/progress-text.js";
 
 /** The options of commands that publish precompiled code. */
@@ -82,13 +82,11 @@ export interface Precompiler {
   missing(
     ref: OciReference,
     subject: CodeSubject,
-    scope: RequestScope,
   ): Promise<readonly CpuTarget[]>;
   publish(
     ref: OciReference,
     subject: CodeSubject,
     files: readonly PrecompiledVariant[],
-    scope: RequestScope,
   ): Promise<Digest>;
   close(): Promise<void>;
 }
@@ -141,9 +139,9 @@ export async function openPrecompiler(
       }
       return compiled;
     },
-    missing: (ref, subject, scope) =>
-      publisher.missingCode(ref, subject, cpus, [key], scope),
-    publish: (ref, subject, files, scope) =>
+    missing: (ref, subject) =>
+      publisher.missingCode(ref, subject, cpus, [key], unboundedScope()),
+    publish: (ref, subject, files) =>
       publisher.pushCode(
         {
           ref,
@@ -154,7 +152,7 @@ export async function openPrecompiler(
             print(progressText(event));
           },
         },
-        scope,
+        unboundedScope(),
       ),
     async close() {
       maker.close();
@@ -187,16 +185,9 @@ export async function publishCode(
   publisher: Publisher,
   maxModuleBytes: number,
   print: Print,
-  scope: RequestScope,
 ): Promise<void> {
-  const subject = await subjectAt(
-    ref,
-    module,
-    publisher,
-    maxModuleBytes,
-    scope,
-  );
-  const missing = await precompiler.missing(ref, subject, scope);
+  const subject = await subjectAt(ref, module, publisher, maxModuleBytes);
+  const missing = await precompiler.missing(ref, subject);
   const files = compiled.filter(({ cpu }) =>
     missing.some((wanted) => wanted.cpu === cpu),
   );
@@ -204,7 +195,7 @@ export async function publishCode(
     print("precompiled code already exists");
     return;
   }
-  await precompiler.publish(ref, subject, files, scope);
+  await precompiler.publish(ref, subject, files);
 }
 
 /** The OCI subject that a module's precompiled code refers to. */
@@ -213,9 +204,8 @@ export async function subjectAt(
   module: Digest,
   publisher: Publisher,
   maxModuleBytes: number,
-  scope: RequestScope,
 ): Promise<CodeSubject> {
-  const found = await publisher.inspect(ref, maxModuleBytes, scope);
+  const found = await publisher.inspect(ref, maxModuleBytes, unboundedScope());
   const { digest, mediaType, sizeBytes } = found;
   return { digest, mediaType, sizeBytes, module };
 }

@@ -1,9 +1,9 @@
 /** Reports what a run costs, and what would make it slower in a server. */
 import type { EnvVariable, RunUsage } from "../../../common/ports.js";
-import { createRequestScope } from "../../../common/request-scope.js";
 import type { Engine, ModuleLease } from "../../../engine/index.js";
 import type { Print } from "../../common/exit-code.js";
 import { escapeForTerminal } from "../../common/guest-log.js";
+import { unboundedScope } from "../../common/scope.js";
 import { usageText } from "../shared/usage-text.js";
 
 export interface NotingEngine extends Pick<Engine, "load" | "run"> {
@@ -18,12 +18,7 @@ export function withRunNotes(engine: Engine, print: Print): NotingEngine {
   let stepEnv: readonly EnvVariable[] = [];
   return {
     load(module, scope, maySnapshot) {
-      loadAgain = () =>
-        engine.load(
-          module,
-          createRequestScope({ deadlineAtMs: Infinity }),
-          maySnapshot,
-        );
+      loadAgain = () => engine.load(module, unboundedScope(), maySnapshot);
       return engine.load(module, scope, maySnapshot);
     },
     async run(lease, request, scope) {

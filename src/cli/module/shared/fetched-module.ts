@@ -9,7 +9,6 @@ import type {
   ModuleFile,
   OciReference,
 } from "../../../common/ports.js";
-import { createRequestScope } from "../../../common/request-scope.js";
 import type { Runtime } from "../../../runtime/create.js";
 import type { Settings } from "../../../runtime/settings.js";
 import { openRuntime } from "../../common/open-runtime.js";
@@ -18,6 +17,7 @@ import type { ModuleHost } from "../../common/host.js";
 import type { Print } from "../../common/exit-code.js";
 import { pinnedText } from "../../common/references.js";
 import { warningLogger } from "../../common/loggers.js";
+import { unboundedScope } from "../../common/scope.js";
 
 /** A downloaded module and its manifest. */
 export interface FetchedModule {
@@ -64,7 +64,7 @@ async function pull(
   { loader }: Runtime,
   print: Print,
 ): Promise<FetchedModule> {
-  const scope = createRequestScope({ deadlineAtMs: Infinity });
+  const scope = unboundedScope();
   const found = await loader().resolve(
     { type: "OCI", ref, expectedDigest: null, credentials: null },
     { credentialOf: () => null, redirectPolicy: null },

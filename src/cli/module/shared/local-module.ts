@@ -9,7 +9,7 @@ import {
   statModuleFile,
   type PublishedModule,
 } from "../../../loader/index.js";
-import type { ModuleFile, RequestScope } from "../../../common/ports.js";
+import type { ModuleFile } from "../../../common/ports.js";
 import { FileError } from "../../files/error.js";
 import { engineOptions, type Settings } from "../../../runtime/settings.js";
 import { noMetrics, silentLogger } from "../../../runtime/noop.js";
@@ -20,6 +20,7 @@ import type { ModuleHost } from "../../common/host.js";
 import { type ManifestOption, readManifestFile } from "./manifest-file.js";
 import type { Print } from "../../common/exit-code.js";
 import { openRuntime } from "../../common/open-runtime.js";
+import { unboundedScope } from "../../common/scope.js";
 
 /** A module file that a runtime with the same flags would accept. */
 export interface LocalModule extends CheckResult {
@@ -48,10 +49,13 @@ export async function checkModule(
   config: Settings,
   host: ModuleHost,
   print: Print,
-  scope: RequestScope,
 ): Promise<LocalModule> {
   await requireFilePath(wasmFile);
-  const file = await findModuleFile(wasmFile, config.maxModuleBytes, scope);
+  const file = await findModuleFile(
+    wasmFile,
+    config.maxModuleBytes,
+    unboundedScope(),
+  );
   const { description } = file;
   const manifest = await readManifestFile(
     manifestOption,
@@ -82,7 +86,6 @@ export async function compileModule(
   config: Settings,
   host: ModuleHost,
   print: Print,
-  scope: RequestScope,
   compileForOthers: CompileForOthers | null = null,
 ): Promise<LocalModule> {
   // The engine does not check a cached module, which may have been compiled with other limits.
@@ -92,7 +95,6 @@ export async function compileModule(
     config,
     host,
     print,
-    scope,
   );
   const { file, manifest } = local;
   print(
@@ -101,7 +103,7 @@ export async function compileModule(
   const maySnapshot = manifest?.manifest.snapshot ?? true;
   const precompiled =
     compileForOthers && (await compileForOthers(file, maySnapshot));
-  await requireLoadable(file, precompiled, config, host, print, scope);
+  await requireLoadable(file, precompiled, config, host, print);
   return local;
 }
 
@@ -167,7 +169,6 @@ async function requireLoadable(
   config: Settings,
   host: ModuleHost,
   print: Print,
-  scope: RequestScope,
 ): Promise<void> {
   const runtime = await openRuntime(config, host, {
     // Precompiled code is only validated here, so it is not added to the user's cache.
@@ -185,7 +186,7 @@ async function requireLoadable(
     };
     const lease = await withProgress(
       print,
-      engine.load(found, scope),
+      engine.load(found, unboundedScope()),
       () => `compiling ${file.description}`,
     ).catch((thrown: unknown) => {
       throw withModuleName(thrown, file.description);

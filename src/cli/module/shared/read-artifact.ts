@@ -6,8 +6,9 @@ import {
   readManifest,
 } from "../../../admission/index.js";
 import type { InspectedArtifact, Publisher } from "../../../loader/index.js";
-import type { OciReference, RequestScope } from "../../../common/ports.js";
+import type { OciReference } from "../../../common/ports.js";
 import { withShortRegistryErrors } from "../../common/registry-errors.js";
+import { unboundedScope } from "../../common/scope.js";
 
 /** The metadata of a module in a registry. */
 export interface ModuleArtifact {
@@ -26,10 +27,9 @@ export async function readArtifact(
   ref: OciReference,
   publisher: Publisher,
   maxModuleBytes: number,
-  scope: RequestScope,
 ): Promise<ModuleArtifact> {
   const artifact = await withShortRegistryErrors(ref, () =>
-    publisher.inspect(ref, maxModuleBytes, scope),
+    publisher.inspect(ref, maxModuleBytes, unboundedScope()),
   );
   const { moduleManifest: found } = artifact;
   if (found === null) return { artifact, manifest: null, configSchema: null };
