@@ -178,12 +178,8 @@ async function compileTarget(
     const result = subject && (await check(ref, subject, job));
     if (result && (result.exitCode === 0 || job.precompiler === null))
       return result;
-    return await withFetchedModule(
-      ref,
-      job.config,
-      job.host,
-      job.print,
-      (module) => compileFetched(ref, module, job),
+    return await withFetchedModule(ref, job, (module) =>
+      compileFetched(ref, module, job),
     );
   } catch (thrown) {
     job.print(`${usedAt === null ? "" : `${usedAt}: `}${failureText(thrown)}`);

@@ -2,13 +2,11 @@ import { type Command } from "commander";
 
 import { outputOption } from "../common/options.js";
 import { configSchemaOf, type JsonValue } from "../../admission/index.js";
-import { addFlags, ConfigError } from "../../config/config.js";
+import { ConfigError } from "../../config/config.js";
 import { cpuTargets } from "../../engine/index.js";
-import { commandFlags } from "../../config/flag-groups.js";
 import { LoaderError } from "../../loader/index.js";
 import type { OciReference } from "../../common/ports.js";
 import { failureText } from "../common/error-text.js";
-import { readSettings, type Settings } from "../../runtime/settings.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
 import { readAdapterMarker } from "./inspect/adapter-marker.js";
@@ -21,8 +19,9 @@ import {
 import { checkModule, compileModule } from "./shared/local-module.js";
 import type { ManifestOption } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";
-import { withExitCode, type Print } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
+import { addAction, type CommandContext } from "./shared/action.js";
 import { isFile, readReferenceArgument } from "../common/references.js";
 import { unboundedScope } from "../common/scope.js";
 
@@ -51,15 +50,10 @@ export function addInspectCommand(group: Command, host: ModuleHost): void {
       "--compile",
       "also compile a module file, to find errors that only the compiler detects",
     )
-    .addOption(outputOption("output format; json prints one object"));
+    .addOption(outputOption("output format; json prints one object"))
+    .addHelpText("after", HELP);
   refuseOptionWithNegation(command, "manifest");
-  addFlags(command, commandFlags["module inspect"])
-    .addHelpText("after", HELP)
-    .action(async (subject: string, options: Options) => {
-      process.exitCode = await withExitCode("module inspect", (print) =>
-        inspect(subject, options, command, host, print),
-      );
-    });
+  addAction(command, "module inspect", host, inspect);
 }
 
 const HELP = `
@@ -80,19 +74,16 @@ interface Options {
 }
 
 async function inspect(
+  context: CommandContext,
   subject: string,
   options: Options,
-  command: Command,
-  host: ModuleHost,
-  print: Print,
 ): Promise<void> {
   const { compile, manifest, output, schema } = options;
-  const config = readSettings(command, host.env);
+  const { config, print } = context;
   if (await isFile(subject)) {
-    const subjectParts = [subject, manifest, config, host, print] as const;
     const local = compile
-      ? await compileModule(...subjectParts)
-      : await checkModule(...subjectParts);
+      ? await compileModule(subject, manifest, context)
+      : await checkModule(subject, manifest, context);
     const layer = local.manifest?.layerBytes;
     process.stdout.write(
       schema
@@ -120,7 +111,7 @@ async function inspect(
       "--compile applies only to a file: download the module with `module pull` first",
     );
   const ref = readReferenceArgument(subject, config);
-  await inspectReference(ref, config, options, host, print);
+  await inspectReference(ref, options, context);
 }
 
 /**
@@ -139,10 +130,8 @@ function schemaText(
 
 async function inspectReference(
   ref: OciReference,
-  config: Settings,
   { output, schema }: Options,
-  host: ModuleHost,
-  print: Print,
+  { config, host, print }: CommandContext,
 ): Promise<void> {
   const publisher = openPublisher(config, host, print);
   try {

@@ -6,13 +6,12 @@ import type { JsonObject } from "@bufbuild/protobuf";
 import { type Command } from "commander";
 
 import { outputOption } from "../common/options.js";
-import { addFlags, ConfigError } from "../../config/config.js";
-import { commandFlags } from "../../config/flag-groups.js";
+import { ConfigError } from "../../config/config.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { ModuleFile, OciReference } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { writeYaml } from "../files/yaml/write-yaml.js";
-import { readSettings, schemeOptions } from "../../runtime/settings.js";
+import { schemeOptions } from "../../runtime/settings.js";
 import {
   moduleBlock,
   moduleObject,
@@ -28,7 +27,8 @@ import type { ModuleHost } from "../common/host.js";
 import { jsonLine } from "../common/json-line.js";
 import { type ManifestOption } from "./shared/manifest-file.js";
 import { MANIFEST_NAME } from "./shared/project-files.js";
-import { withExitCode, type Print } from "../common/exit-code.js";
+import { addAction, type CommandContext } from "./shared/action.js";
+import type { Print } from "../common/exit-code.js";
 import {
   isSameOutputFile,
   type OutputContent,
@@ -58,15 +58,10 @@ export function addPullCommand(group: Command, host: ModuleHost): void {
     )
     .option("--no-manifest-file", "do not write the manifest")
     .option("--force", "overwrite existing files")
-    .addOption(outputOption("output format; json prints one object"));
+    .addOption(outputOption("output format; json prints one object"))
+    .addHelpText("after", HELP);
   refuseOptionWithNegation(command, "manifest-file");
-  addFlags(command, commandFlags["module pull"])
-    .addHelpText("after", HELP)
-    .action(async (refText: string, options: Options) => {
-      process.exitCode = await withExitCode("module pull", (print) =>
-        pull(refText, options, command, host, print),
-      );
-    });
+  addAction(command, "module pull", host, pull);
 }
 
 const HELP = `
@@ -97,13 +92,11 @@ interface Destination {
 }
 
 async function pull(
+  context: CommandContext,
   refText: string,
   options: Options,
-  command: Command,
-  host: ModuleHost,
-  print: Print,
 ): Promise<void> {
-  const config = readSettings(command, host.env);
+  const { config, print } = context;
   const ref = readFullReference(refText, schemeOptions(config));
   const to = destination(ref, options);
   await requireDistinctFiles(to, options);
@@ -112,7 +105,7 @@ async function pull(
   // specified it.
   if (options.manifestFile !== undefined && to.manifest !== null)
     await requireWritable(to.manifest);
-  await withFetchedModule(ref, config, host, print, async (pulled) => {
+  await withFetchedModule(ref, context, async (pulled) => {
     await writeFiles(pulled, to, print);
     process.stdout.write(report(pulled, to, options.output));
   });

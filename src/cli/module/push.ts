@@ -1,8 +1,7 @@
 import { type Command } from "commander";
 
 import { admitInput, type ModuleManifest } from "../../admission/index.js";
-import { addFlags, ConfigError } from "../../config/config.js";
-import { commandFlags } from "../../config/flag-groups.js";
+import { ConfigError } from "../../config/config.js";
 import { quoted } from "../../common/errors.js";
 import {
   createSourceParsers,
@@ -10,11 +9,7 @@ import {
   type SchemeOptions,
 } from "../../loader/index.js";
 import type { Digest, OciReference, Parsed } from "../../common/ports.js";
-import {
-  inputCeilings,
-  readSettings,
-  schemeOptions,
-} from "../../runtime/settings.js";
+import { inputCeilings, schemeOptions } from "../../runtime/settings.js";
 import { readAdapterMarker } from "./inspect/adapter-marker.js";
 import { annotationsOf, parseAnnotations } from "./push/annotations.js";
 import { warnIfTooLarge } from "./push/size-warning.js";
@@ -42,7 +37,7 @@ import {
 import { pinPublished, requirePinnable } from "../pin/published.js";
 import { openPublisher } from "../common/open-publisher.js";
 import { append, outputOption, type Pair } from "../common/options.js";
-import { withExitCode, type Print } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { withShortRegistryErrors } from "../common/registry-errors.js";
 import { pinnedText, readReference } from "../common/references.js";
 import { progressText } from "./shared/progress-text.js";
@@ -50,6 +45,7 @@ import { findManifestMismatch } from "./shared/stale-manifest.js";
 import { envOption } from "../common/env-option.js";
 import { functionNameOption } from "./shared/function-name.js";
 import { operatorPolicyFor } from "./shared/grant-rules.js";
+import { addAction, type CommandContext } from "./shared/action.js";
 import {
   checkReplacement,
   findReplacement,
@@ -111,16 +107,11 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
       ),
     )
     .addOption(excludeOption())
-    .addOption(outputOption("output format; json prints one object"));
+    .addOption(outputOption("output format; json prints one object"))
+    .addHelpText("after", HELP);
   refuseOptionWithNegation(command, "manifest");
   addCodeOptions(command);
-  addFlags(command, commandFlags["module push"])
-    .addHelpText("after", HELP)
-    .action(async (wasmFile: string, refText: string, options: Options) => {
-      process.exitCode = await withExitCode("module push", (print) =>
-        push(wasmFile, refText, options, command, host, print),
-      );
-    });
+  addAction(command, "module push", host, push);
 }
 
 const HELP = `
@@ -158,19 +149,17 @@ interface Options extends CodeOptions {
 }
 
 async function push(
+  context: CommandContext,
   wasmFile: string,
   refText: string,
   options: Options,
   command: Command,
-  host: ModuleHost,
-  print: Print,
 ): Promise<void> {
-  const { env } = host;
-  const config = readSettings(command, env);
+  const { config, host, print } = context;
   const scheme = schemeOptions(config);
   const ref = readTarget(refText, scheme);
   const given = required(parseAnnotations(options.annotation ?? []));
-  const created = required(createdDate(env));
+  const created = required(createdDate(host.env));
   const parsers = createSourceParsers(scheme, TARGET_FORM);
   const { exclude } = options;
   const replacement = await replacementOf(ref, options, command, print);
@@ -191,16 +180,14 @@ async function push(
   const precompiler =
     keyFile === undefined
       ? null
-      : await openPrecompiler(keyFile, cpu, { config, host, publisher, print });
+      : await openPrecompiler(keyFile, cpu, { ...context, publisher });
   try {
     await withTemporaryDir(async (directory) => {
       const compiled: PrecompiledVariant[] = [];
       const local = await compileModule(
         wasmFile,
         options.manifest,
-        config,
-        host,
-        print,
+        context,
         precompiler &&
           (async (file, maySnapshot) => {
             compiled.push(

@@ -2,15 +2,13 @@ import { type Command, InvalidArgumentError } from "commander";
 
 import { parseFieldPath } from "../../admission/index.js";
 import { outputOption } from "../common/options.js";
-import { addFlags } from "../../config/config.js";
-import { commandFlags } from "../../config/flag-groups.js";
 import { jsonLine } from "../common/json-line.js";
-import { readSettings, schemeOptions } from "../../runtime/settings.js";
+import { schemeOptions } from "../../runtime/settings.js";
 import { parseGoDuration } from "../../util/formats/duration.js";
 import type { ModuleHost } from "../common/host.js";
 import { requireRuntime } from "./shared/manifest-file.js";
 import { openPublisher } from "../common/open-publisher.js";
-import { withExitCode, type Print } from "../common/exit-code.js";
+import type { Print } from "../common/exit-code.js";
 import { readArtifact } from "./shared/read-artifact.js";
 import { readFullReference } from "../common/references.js";
 import { warningText } from "../common/diagnostics.js";
@@ -22,6 +20,7 @@ import {
   stepObject,
 } from "./step/module-step.js";
 import { functionNameOption } from "./shared/function-name.js";
+import { addAction, type CommandContext } from "./shared/action.js";
 import { stepText } from "./step/step-text.js";
 
 /** Adds `module step`, which prints a Composition pipeline step for a published module. */
@@ -51,14 +50,9 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
       outputOption(
         "output format; text prints pipeline YAML, json prints one object",
       ),
-    );
-  addFlags(command, commandFlags["module step"])
-    .addHelpText("after", HELP)
-    .action(async (refText: string, options: Options) => {
-      process.exitCode = await withExitCode("module step", (print) =>
-        step(refText, options, command, host, print),
-      );
-    });
+    )
+    .addHelpText("after", HELP);
+  addAction(command, "module step", host, step);
 }
 
 const HELP = `
@@ -97,13 +91,10 @@ function readMaxAge(text: string): string {
 }
 
 async function step(
+  { config, host, print }: CommandContext,
   refText: string,
   { from, functionName, output, responseCache }: Options,
-  command: Command,
-  host: ModuleHost,
-  print: Print,
 ): Promise<void> {
-  const config = readSettings(command, host.env);
   const ref = readFullReference(refText, schemeOptions(config));
   const publisher = openPublisher(config, host, print);
   try {

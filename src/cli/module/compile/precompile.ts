@@ -28,11 +28,11 @@ import { engineOptions, type Settings } from "../../../runtime/settings.js";
 import { noMetrics, silentLogger } from "../../../runtime/noop.js";
 import { type CacheUse, openUserCache } from "../../../runtime/user-cache.js";
 import { withProgress } from "../../common/guest-log.js";
-import type { ModuleHost } from "../../common/host.js";
 import { openPrecompiledCache } from "./cache.js";
 import type { Print } from "../../common/exit-code.js";
 import { unboundedScope } from "../../common/scope.js";
 import { progressText } from "../shared/progress-text.js";
+import type { CommandContext } from "../shared/action.js";
 
 /** The options of commands that publish precompiled code. */
 export interface CodeOptions {
@@ -54,10 +54,7 @@ export function addCodeOptions(command: Command): Command {
     );
 }
 
-export interface CodeParts {
-  readonly host: ModuleHost;
-  readonly config: Settings;
-  readonly print: Print;
+export interface CodeParts extends CommandContext {
   readonly publisher: Publisher;
 }
 

@@ -10,14 +10,13 @@ import type {
   OciReference,
 } from "../../../common/ports.js";
 import type { Runtime } from "../../../runtime/create.js";
-import type { Settings } from "../../../runtime/settings.js";
 import { openRuntime } from "../../common/open-runtime.js";
 import { withShortRegistryErrors } from "../../common/registry-errors.js";
-import type { ModuleHost } from "../../common/host.js";
 import type { Print } from "../../common/exit-code.js";
 import { pinnedText } from "../../common/references.js";
 import { warningLogger } from "../../common/loggers.js";
 import { unboundedScope } from "../../common/scope.js";
+import type { CommandContext } from "./action.js";
 
 /** A downloaded module and its manifest. */
 export interface FetchedModule {
@@ -39,9 +38,7 @@ interface FetchedManifest {
  */
 export async function withFetchedModule<T>(
   ref: OciReference,
-  config: Settings,
-  host: ModuleHost,
-  print: Print,
+  { config, host, print }: CommandContext,
   use: (module: FetchedModule) => Promise<T>,
 ): Promise<T> {
   const runtime = await openRuntime(config, host, {

@@ -11,14 +11,13 @@ import {
 } from "../../../loader/index.js";
 import type { ModuleFile } from "../../../common/ports.js";
 import { FileError } from "../../files/error.js";
-import { engineOptions, type Settings } from "../../../runtime/settings.js";
+import { engineOptions } from "../../../runtime/settings.js";
 import { noMetrics, silentLogger } from "../../../runtime/noop.js";
 import { withProgress } from "../../common/guest-log.js";
 import { LOCAL_CODE_KEY, localCodeSearch } from "../compile/precompile.js";
 import { readComponentNames } from "./component-names.js";
-import type { ModuleHost } from "../../common/host.js";
 import { type ManifestOption, readManifestFile } from "./manifest-file.js";
-import type { Print } from "../../common/exit-code.js";
+import type { CommandContext } from "./action.js";
 import { openRuntime } from "../../common/open-runtime.js";
 import { unboundedScope } from "../../common/scope.js";
 
@@ -46,9 +45,7 @@ export type CompileForOthers = (
 export async function checkModule(
   wasmFile: string,
   manifestOption: ManifestOption,
-  config: Settings,
-  host: ModuleHost,
-  print: Print,
+  { config, host, print }: CommandContext,
 ): Promise<LocalModule> {
   await requireFilePath(wasmFile);
   const file = await findModuleFile(
@@ -83,27 +80,19 @@ export async function checkModule(
 export async function compileModule(
   wasmFile: string,
   manifestOption: ManifestOption,
-  config: Settings,
-  host: ModuleHost,
-  print: Print,
+  context: CommandContext,
   compileForOthers: CompileForOthers | null = null,
 ): Promise<LocalModule> {
   // The engine does not check a cached module, which may have been compiled with other limits.
-  const local = await checkModule(
-    wasmFile,
-    manifestOption,
-    config,
-    host,
-    print,
-  );
+  const local = await checkModule(wasmFile, manifestOption, context);
   const { file, manifest } = local;
-  print(
+  context.print(
     `compiling ${file.description} (${file.sizeBytes} bytes), unless it is cached`,
   );
   const maySnapshot = manifest?.manifest.snapshot ?? true;
   const precompiled =
     compileForOthers && (await compileForOthers(file, maySnapshot));
-  await requireLoadable(file, precompiled, config, host, print);
+  await requireLoadable(file, precompiled, context);
   return local;
 }
 
@@ -166,9 +155,7 @@ export async function describeForPublication({
 async function requireLoadable(
   file: ModuleFile,
   precompiled: readonly PrecompiledVariant[] | null,
-  config: Settings,
-  host: ModuleHost,
-  print: Print,
+  { config, host, print }: CommandContext,
 ): Promise<void> {
   const runtime = await openRuntime(config, host, {
     // Precompiled code is only validated here, so it is not added to the user's cache.
