@@ -229,14 +229,13 @@ async function compileFetched(
   { file, imageDigest: digest, manifest }: FetchedModule,
   job: Job,
 ): Promise<Result> {
-  const { precompiler, config, publisher } = job;
+  const { precompiler } = job;
   // Look up the module by digest, because the tag may resolve differently in the registry and its
   // mirror, or may have moved since the pull.
   const subject = await subjectAt(
     { ...ref, tag: null, digest },
     file.digest,
-    publisher,
-    config.maxModuleBytes,
+    job,
   );
   const { missing, ...result } = await check(ref, subject, job);
   if (missing.length === 0 || precompiler === null) return result;

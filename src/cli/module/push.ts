@@ -1,6 +1,6 @@
 import { type Command } from "commander";
 
-import { admitInput, type ModuleManifest } from "../../admission/index.js";
+import { admitInput } from "../../admission/index.js";
 import { ConfigError } from "../../config/config.js";
 import { quoted } from "../../common/errors.js";
 import {
@@ -24,7 +24,6 @@ import {
   addCodeOptions,
   type CodeOptions,
   openPrecompiler,
-  publishCode,
 } from "./compile/precompile.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import type { ModuleHost } from "../common/host.js";
@@ -183,20 +182,18 @@ async function push(
       : await openPrecompiler(keyFile, cpu, { ...context, publisher });
   try {
     await withTemporaryDir(async (directory) => {
-      const compiled: PrecompiledVariant[] = [];
+      let compiled: readonly PrecompiledVariant[] = [];
       const local = await compileModule(
         wasmFile,
         options.manifest,
         context,
         precompiler &&
           (async (file, maySnapshot) => {
-            compiled.push(
-              ...(await precompiler.compile(
-                file,
-                precompiler.cpus,
-                directory,
-                maySnapshot,
-              )),
+            compiled = await precompiler.compile(
+              file,
+              precompiler.cpus,
+              directory,
+              maySnapshot,
             );
             return compiled;
           }),
@@ -231,16 +228,11 @@ async function push(
       // fails.
       process.stdout.write(report(ref, digest, local, options));
       if (replacement === null) await pinSteps(digest);
-      if (precompiler !== null)
-        await publishCode(
-          { ...ref, tag: null, digest },
-          local.file.digest,
-          compiled,
-          precompiler,
-          publisher,
-          config.maxModuleBytes,
-          print,
-        );
+      await precompiler?.publishMissing(
+        { ...ref, tag: null, digest },
+        local.file.digest,
+        compiled,
+      );
       if (replacement !== null) {
         await writeReplacement(replacement, manifest, digest, print);
         await pinSteps(digest);
@@ -305,7 +297,7 @@ function report(
   { output, replace }: Options,
 ): string {
   const pinned = pinnedText(ref, digest);
-  const requires = requiresOf(manifest?.manifest ?? null);
+  const requires = manifest && requiresObject(manifest.manifest);
   const operatorPolicy = operatorPolicyFor(manifest?.manifest ?? null);
   switch (output) {
     case "text":
@@ -330,10 +322,6 @@ function report(
 function operatorText(policy: string | null): string {
   if (policy === null) return "";
   return `\n// Add these rules to the operator's policy before you apply the Compositions.\n${policy}`;
-}
-
-function requiresOf(manifest: ModuleManifest | null) {
-  return manifest === null ? null : requiresObject(manifest);
 }
 
 /** @throws FileError */

@@ -15,6 +15,7 @@ import {
   codeKeyOf,
   type CodeSubject,
   type Publisher,
+  type PushProgress,
   readSigningKey,
 } from "../../../loader/index.js";
 import type {
@@ -29,7 +30,6 @@ import { noMetrics, silentLogger } from "../../../runtime/noop.js";
 import { type CacheUse, openUserCache } from "../../../runtime/user-cache.js";
 import { withProgress } from "../../common/guest-log.js";
 import { openPrecompiledCache } from "./cache.js";
-import type { Print } from "../../common/exit-code.js";
 import { unboundedScope } from "../../common/scope.js";
 import { progressText } from "../shared/progress-text.js";
 import type { CommandContext } from "../shared/action.js";
@@ -75,16 +75,21 @@ export interface Precompiler {
     directory: string,
     maySnapshot: boolean,
   ): Promise<readonly PrecompiledVariant[]>;
-  /** The target CPUs for which no code signed with this key is published. */
-  missing(
-    ref: OciReference,
-    subject: CodeSubject,
-  ): Promise<readonly CpuTarget[]>;
   publish(
     ref: OciReference,
     subject: CodeSubject,
     files: readonly PrecompiledVariant[],
   ): Promise<Digest>;
+  /**
+   * Publishes the code as an OCI referrer of a module, for the CPUs that have no published code yet.
+   * @param ref a reference with a digest
+   * @param module the digest of the module's bytes
+   */
+  publishMissing(
+    ref: OciReference,
+    module: Digest,
+    compiled: readonly PrecompiledVariant[],
+  ): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -112,6 +117,12 @@ export async function openPrecompiler(
   const cache = await openUserCache(host.env, host.clock, host.warn);
   const codeCache = openPrecompiledCache(cache, host.clock);
   const key = codeKeyOf(signingKey);
+  const onProgress = (event: PushProgress) => print(progressText(event));
+  const publish: Precompiler["publish"] = (ref, subject, files) =>
+    publisher.pushCode(
+      { ref, subject, files, signingKey, onProgress },
+      unboundedScope(),
+    );
   return {
     cpus,
     key,
@@ -136,21 +147,22 @@ export async function openPrecompiler(
       }
       return compiled;
     },
-    missing: (ref, subject) =>
-      publisher.missingCode(ref, subject, cpus, [key], unboundedScope()),
-    publish: (ref, subject, files) =>
-      publisher.pushCode(
-        {
-          ref,
-          subject,
-          files,
-          signingKey,
-          onProgress: (event) => {
-            print(progressText(event));
-          },
-        },
+    publish,
+    async publishMissing(ref, module, compiled) {
+      const subject = await subjectAt(ref, module, { config, publisher });
+      const missing = await publisher.missingCode(
+        ref,
+        subject,
+        cpus,
+        [key],
         unboundedScope(),
-      ),
+      );
+      const files = compiled.filter(({ cpu }) =>
+        missing.some((wanted) => wanted.cpu === cpu),
+      );
+      if (files.length === 0) print("precompiled code already exists");
+      else await publish(ref, subject, files);
+    },
     async close() {
       maker.close();
       await cache.close(NO_CACHE_USE);
@@ -168,41 +180,17 @@ const NO_CACHE_USE: CacheUse = {
   usesSince: () => [],
 };
 
-/**
- * Publishes precompiled code as an OCI referrer of a module, for the CPUs that have no published
- * code yet.
- * @param ref a reference with a digest
- * @param module the digest of the module's bytes
- */
-export async function publishCode(
-  ref: OciReference,
-  module: Digest,
-  compiled: readonly PrecompiledVariant[],
-  precompiler: Precompiler,
-  publisher: Publisher,
-  maxModuleBytes: number,
-  print: Print,
-): Promise<void> {
-  const subject = await subjectAt(ref, module, publisher, maxModuleBytes);
-  const missing = await precompiler.missing(ref, subject);
-  const files = compiled.filter(({ cpu }) =>
-    missing.some((wanted) => wanted.cpu === cpu),
-  );
-  if (files.length === 0) {
-    print("precompiled code already exists");
-    return;
-  }
-  await precompiler.publish(ref, subject, files);
-}
-
 /** The OCI subject that a module's precompiled code refers to. */
 export async function subjectAt(
   ref: OciReference,
   module: Digest,
-  publisher: Publisher,
-  maxModuleBytes: number,
+  { config, publisher }: Pick<CodeParts, "config" | "publisher">,
 ): Promise<CodeSubject> {
-  const found = await publisher.inspect(ref, maxModuleBytes, unboundedScope());
+  const found = await publisher.inspect(
+    ref,
+    config.maxModuleBytes,
+    unboundedScope(),
+  );
   const { digest, mediaType, sizeBytes } = found;
   return { digest, mediaType, sizeBytes, module };
 }
