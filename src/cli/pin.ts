@@ -4,7 +4,7 @@ import { addFlags, type Environment } from "../config/config.js";
 import { commandFlags } from "../config/flag-groups.js";
 import { createSourceParsers } from "../loader/index.js";
 import type { Clock } from "../common/ports.js";
-import type { ExitCode } from "./common/exit-code.js";
+import { type ExitCode, runCommandWithExitCode } from "./common/exit-code.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
 import { excludeOption } from "./files/directories/input-files.js";
@@ -55,7 +55,9 @@ export function addPinCommand(program: Command, host: PinHost): void {
   addFlags(command, commandFlags.pin)
     .addHelpText("after", HELP)
     .action(async (locations: string[], options: Options) => {
-      process.exitCode = await pin(locations, options, command, host);
+      process.exitCode = await runCommandWithExitCode("pin", () =>
+        pin(locations, options, command, host),
+      );
     });
 }
 
@@ -90,69 +92,65 @@ interface Options {
   readonly output: "text" | "json";
 }
 
-/** Does not throw. */
 async function pin(
   locations: readonly string[],
   options: Options,
   command: Command,
   host: PinHost,
 ): Promise<ExitCode> {
-  try {
-    const { check: isCheck = false, exclude = [], inRef = false } = options;
-    refuseSecondStdin(locations);
-    if (locations.includes("-") && !isCheck)
-      throw new FileError(
-        "file-invalid",
-        "stdin (-) cannot be rewritten: add --check, or name a file",
-      );
-    const settings = readSettings(command, host.env);
-    const parsers = createSourceParsers(
-      schemeOptions(settings),
-      "registry/repository:tag",
+  const { check: isCheck = false, exclude = [], inRef = false } = options;
+  refuseSecondStdin(locations);
+  if (locations.includes("-") && !isCheck)
+    throw new FileError(
+      "file-invalid",
+      "stdin (-) cannot be rewritten: add --check, or name a file",
     );
-    const found = await readCompositions(
-      locations,
+  const settings = readSettings(command, host.env);
+  const parsers = createSourceParsers(
+    schemeOptions(settings),
+    "registry/repository:tag",
+  );
+  const found = await readCompositions(
+    locations,
+    parsers,
+    exclude,
+    printWarning,
+  );
+  printSkipped(found);
+  for (const problem of found.problems) printError(failureText(problem));
+  if (found.problems.length > 0) return 2;
+  if (found.modules.length + found.others.length === 0)
+    throw noInputError(found);
+  const publisher = openPublisher(settings, host, printError);
+  const refs = found.modules.map(({ ref }) => ref).filter(hasTag);
+  const resolutions = await resolveTags(refs, publisher).finally(() =>
+    publisher.close(),
+  );
+  if (printFailures(found.modules, resolutions) > 0) return 2;
+  const pins = pinsOf(found.modules, resolutions);
+  const findings = await findConflicts(found, locations, {
+    exclude,
+    inRef,
+    digestOf: (module) => pins.get(module)?.newDigest ?? module.ref.digest,
+  });
+  const { conflicts, warnings } = messagesOf(findings);
+  for (const warning of warnings) printWarning(warning);
+  for (const conflict of conflicts) printError(conflict);
+  if (conflicts.length > 0 && !isCheck) return 2;
+  if (!isCheck)
+    await writeDigests(
+      found,
+      (module) => pins.get(module)?.newDigest ?? null,
       parsers,
-      exclude,
-      printWarning,
-    );
-    printSkipped(found);
-    if (found.problems.length > 0) return fail(...found.problems);
-    if (found.modules.length + found.others.length === 0)
-      throw noInputError(found);
-    const publisher = openPublisher(settings, host, printError);
-    const refs = found.modules.map(({ ref }) => ref).filter(hasTag);
-    const resolutions = await resolveTags(refs, publisher).finally(() =>
-      publisher.close(),
-    );
-    if (printFailures(found.modules, resolutions) > 0) return 2;
-    const pins = pinsOf(found.modules, resolutions);
-    const findings = await findConflicts(found, locations, {
-      exclude,
+      "composition",
       inRef,
-      digestOf: (module) => pins.get(module)?.newDigest ?? module.ref.digest,
-    });
-    const { conflicts, warnings } = messagesOf(findings);
-    for (const warning of warnings) printWarning(warning);
-    for (const conflict of conflicts) printError(conflict);
-    if (conflicts.length > 0 && !isCheck) return 2;
-    if (!isCheck)
-      await writeDigests(
-        found,
-        (module) => pins.get(module)?.newDigest ?? null,
-        parsers,
-        "composition",
-        inRef,
-      );
-    for (const each of pins.values())
-      process.stdout.write(reportLine(each, options.output, isCheck));
-    const isPinned = [...pins.values()].every(
-      ({ newDigest, oldDigest }) => newDigest === oldDigest,
     );
-    return isCheck && (!isPinned || conflicts.length > 0) ? 1 : 0;
-  } catch (thrown) {
-    return fail(thrown);
-  }
+  for (const each of pins.values())
+    process.stdout.write(reportLine(each, options.output, isCheck));
+  const isPinned = [...pins.values()].every(
+    ({ newDigest, oldDigest }) => newDigest === oldDigest,
+  );
+  return isCheck && (!isPinned || conflicts.length > 0) ? 1 : 0;
 }
 
 /**
@@ -196,9 +194,4 @@ function noInputError({ skipped }: Compositions): FileError {
     "file-invalid",
     `nothing to pin: found no pipeline step with an Input of wasm.fn.crossplane.io, and no Input${others}`,
   );
-}
-
-function fail(...thrown: readonly unknown[]): 2 {
-  for (const each of thrown) printError(failureText(each));
-  return 2;
 }

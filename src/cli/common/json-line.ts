@@ -16,7 +16,8 @@ export function jsonLines(value: JsonValue): string {
 /** Excludes newlines: `JSON.stringify` has already escaped those inside strings. */
 const INVISIBLE = /(?!\n)[\p{Cc}\p{Cf}\p{Zl}\p{Zp}]/gu;
 
-function escapeUnits(character: string): string {
+/** Escapes each UTF-16 code unit as in JSON. */
+export function escapeUnits(character: string): string {
   return character
     .split("")
     .map((unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`)

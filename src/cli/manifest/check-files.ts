@@ -3,9 +3,7 @@ import { errorText, escaped, WasmFunctionError } from "../../common/errors.js";
 import { nameOfFile, refuseSecondStdin } from "../files/stdin.js";
 import { readBytes } from "./files.js";
 import { type FileVerdict, type Format, verdictLine } from "./report.js";
-
-/** 0 = success, 1 = a manifest is refused, 2 = any other error. */
-export type ExitCode = 0 | 1 | 2;
+import type { ExitCode } from "../common/exit-code.js";
 
 /** The result for a file that is not refused. */
 export type CheckResult = Omit<FileVerdict, "code" | "file" | "message">;

@@ -12,6 +12,7 @@ import {
 import { createSkipCounter } from "../files/directories/skipped.js";
 import { selectByInput, type StepSelector } from "../files/objects/steps.js";
 import { INPUTS } from "../files/directories/wanted.js";
+import { realPathOf } from "../files/directories/list-files.js";
 import { fileLabel, STDIN } from "../files/stdin.js";
 import { applyEdits } from "../files/yaml/text-edits.js";
 import { applyWarnings } from "./apply-warnings.js";
@@ -36,7 +37,6 @@ import {
 import {
   readStdin,
   readTextFile,
-  realPathOf,
   replaceTexts,
   type TextFile,
 } from "./text-file.js";

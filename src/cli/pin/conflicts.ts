@@ -1,11 +1,13 @@
 /** Checks pins against the Kustomize overlays of a repository, which can change `module.oci.ref`. */
 import { excluder } from "../files/directories/input-files.js";
-import type { IsExcluded } from "../files/directories/list-files.js";
+import {
+  type IsExcluded,
+  realPathOf,
+} from "../files/directories/list-files.js";
 import type { Compositions } from "./compositions.js";
 import type { Finding } from "./findings.js";
 import { type Build, findBuilds, searchRootOf } from "./kustomizations.js";
 import { checkOverlays, type PinOptions } from "./overlay-conflicts.js";
-import { realPathOf } from "./text-file.js";
 
 interface Options extends PinOptions {
   readonly exclude: readonly string[];

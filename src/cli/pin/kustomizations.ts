@@ -10,7 +10,7 @@ import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml/yaml.js";
 import { readGitOpsOverlays } from "./gitops-overlays.js";
-import { realPathOf } from "./text-file.js";
+import { realPathOf } from "../files/directories/list-files.js";
 
 interface EditSource {
   /** The absolute path of the file that contains the edit. */

@@ -4,7 +4,7 @@ import {
   ftruncateSync,
   writeFileSync,
 } from "node:fs";
-import { open, realpath, stat } from "node:fs/promises";
+import { open, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 import { quoted } from "../../common/errors.js";
@@ -24,6 +24,7 @@ import {
 } from "../files/output-file.js";
 import { nameOfFile, STDIN } from "../files/stdin.js";
 import { PATCHES_SUFFIX } from "./exports.js";
+import { realPathOf } from "../files/directories/list-files.js";
 
 /** A text file that `pin` may rewrite. */
 export interface TextFile {
@@ -50,11 +51,6 @@ export async function readStdin(): Promise<TextFile> {
   const name = nameOfFile(STDIN);
   const text = await readFileText(STDIN);
   return { name, path: STDIN, bytes: Buffer.from(text), text, isStdin: true };
-}
-
-/** Resolves symlinks. Returns the name unchanged if it has no real path, as for a pipe. */
-export async function realPathOf(name: string): Promise<string> {
-  return await realpath(name).catch(() => name);
 }
 
 /**

@@ -1,5 +1,4 @@
 /** `--save-request` writes a request that `module run --request` replays. */
-import { realpath } from "node:fs/promises";
 
 import {
   type JsonObject,
@@ -28,6 +27,7 @@ import {
 } from "../files/output-file.js";
 import { requestOf } from "../files/requests/recorded-requests.js";
 import type { StepRequest } from "./pipeline.js";
+import { realPathOf } from "../files/directories/list-files.js";
 
 const FLAG = "--save-request";
 const KEPT_INPUT_FIELDS = new Set([
@@ -54,7 +54,7 @@ export async function requestOutput(
   const file = { path, flag: FLAG, replaces: true, advice: "" };
   await requireWritable(file);
   for (const input of inputs.filter((one) => one !== undefined))
-    if (await isSameOutputFile(path, await realpath(input).catch(() => input)))
+    if (await isSameOutputFile(path, await realPathOf(input)))
       throw new FileError(
         "file-invalid",
         `${FLAG}: expected a file that this command does not read, got ${quoted(path, 1_000)}`,

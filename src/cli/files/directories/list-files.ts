@@ -1,4 +1,4 @@
-import { readdir, stat } from "node:fs/promises";
+import { readdir, realpath, stat } from "node:fs/promises";
 import { extname, join } from "node:path";
 
 import { STDIN } from "../stdin.js";
@@ -42,4 +42,9 @@ export async function listFiles(
 
 export function isIgnoredName(name: string): boolean {
   return name.startsWith(".") || name === "node_modules";
+}
+
+/** Resolves symlinks. Returns the name unchanged if it has no real path, as for a pipe. */
+export async function realPathOf(name: string): Promise<string> {
+  return await realpath(name).catch(() => name);
 }

@@ -1,8 +1,8 @@
 /** Finds the files of an input directory that a command skips, although they look like input. */
-import { readdir, realpath, stat } from "node:fs/promises";
+import { readdir, stat } from "node:fs/promises";
 import { join } from "node:path";
 
-import { type IsExcluded, isIgnoredName } from "./list-files.js";
+import { type IsExcluded, isIgnoredName, realPathOf } from "./list-files.js";
 
 const DATA_FILE =
   /\.(?:ya?ml|json|jsonl|ndjson|pb|binpb|txtpb|textproto)(?:\.(?:gz|txt))?$/iu;
@@ -22,10 +22,10 @@ export async function findUnreadFiles(
     if (!listed.has(file)) others.push(file);
   if (others.length === 0) return [];
 
-  const realPaths = new Set(await Promise.all(read.map(resolveLinks)));
+  const realPaths = new Set(await Promise.all(read.map(realPathOf)));
   const unread: string[] = [];
   for (const file of others)
-    if (!realPaths.has(await resolveLinks(file))) unread.push(file);
+    if (!realPaths.has(await realPathOf(file))) unread.push(file);
   return unread.sort();
 }
 
@@ -36,7 +36,7 @@ async function* dataFilesBelow(
   isExcluded: IsExcluded,
 ): AsyncGenerator<string> {
   const stats = await stat(directory).catch(() => null);
-  const realPath = await resolveLinks(directory);
+  const realPath = await realPathOf(directory);
   if (!stats?.isDirectory() || visited.has(realPath)) return;
   visited.add(realPath);
   const entries = await readdir(directory, { withFileTypes: true }).catch(
@@ -52,9 +52,4 @@ async function* dataFilesBelow(
     if (!entry.isDirectory() && DATA_FILE.test(name)) yield path;
     else if (!entry.isFile()) yield* dataFilesBelow(path, visited, isExcluded);
   }
-}
-
-/** A pipe has no real path. */
-function resolveLinks(path: string): Promise<string> {
-  return realpath(path).catch(() => path);
 }

@@ -8,6 +8,7 @@ import {
   optionalObject,
   optionalText,
   path,
+  textOrEmpty,
 } from "./fields.js";
 import type { TypeMeta } from "./kubernetes-object.js";
 import { unpackLists } from "./lists.js";
@@ -228,8 +229,4 @@ function typeOf({ value }: Field): TypeMeta {
 function nameOf({ value }: Field): string {
   const metadata = objectOrEmpty(objectOrEmpty(value)["metadata"]);
   return textOrEmpty(metadata["name"]);
-}
-
-function textOrEmpty(value: JsonValue | undefined): string {
-  return typeof value === "string" ? value : "";
 }

@@ -18,6 +18,7 @@ import {
 } from "../../files/yaml/text-edits.js";
 import { writeYaml } from "../../files/yaml/write-yaml.js";
 import type { ObjectSource } from "../../files/yaml/yaml.js";
+import { escapeUnits } from "../../common/json-line.js";
 
 /** How the file writes the fields of a step. */
 interface Style {
@@ -164,9 +165,5 @@ function fieldsText(
     .map(([name, value]) => `"${name}": ${JSON.stringify(value, null, level)}`)
     .join(",\n")
     .replaceAll("\n", newLine)
-    .replaceAll(
-      UNSAFE_IN_YAML,
-      (character) =>
-        `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`,
-    );
+    .replaceAll(UNSAFE_IN_YAML, escapeUnits);
 }

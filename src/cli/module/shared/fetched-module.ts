@@ -1,11 +1,6 @@
-import {
-  AdmissionError,
-  type ModuleManifest,
-  readManifest,
-} from "../../../admission/index.js";
+import type { ModuleManifest } from "../../../admission/index.js";
 import type {
   Digest,
-  ModuleManifestBytes,
   ModuleFile,
   OciReference,
 } from "../../../common/ports.js";
@@ -58,7 +53,7 @@ export async function withFetchedModule<T>(
 
 async function pull(
   ref: OciReference,
-  { loader }: Runtime,
+  { admission, loader }: Runtime,
   print: Print,
 ): Promise<FetchedModule> {
   const scope = unboundedScope();
@@ -69,7 +64,10 @@ async function pull(
   );
   const { imageDigest, module } = found;
   const delivered = await found.readModuleManifest(scope);
-  const manifest = delivered && readFetched(delivered, module.description);
+  const manifest = delivered && {
+    bytes: delivered.bytes,
+    manifest: admission.readModuleManifest(delivered, module.description),
+  };
   print(`pulling ${module.description}`);
   return {
     file: await module.locate(),
@@ -77,16 +75,4 @@ async function pull(
     ref: imageDigest === null ? ref.text : pinnedText(ref, imageDigest),
     imageDigest,
   };
-}
-
-function readFetched(
-  { bytes, form }: ModuleManifestBytes,
-  description: string,
-): FetchedManifest {
-  const read = readManifest(form, bytes);
-  if (read.kind === "ok") return { bytes, manifest: read.value };
-  throw new AdmissionError(
-    "manifest-invalid",
-    `module ${description}: its manifest is invalid: ${read.message}`,
-  );
 }
