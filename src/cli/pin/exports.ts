@@ -73,10 +73,10 @@ export function readExportedObjects(
   text: string,
 ): ExportedObject[] {
   const rounded = new Map<string, bigint>();
-  const roots = readYaml(text, file, undefined, (where, exact) =>
+  const documents = readYaml(text, file, undefined, (where, exact) =>
     rounded.set(where, exact),
-  ).flatMap((document) => [...unpackLists(document)]);
-  return roots.map((root) => {
+  );
+  return unpackLists(documents).map((root) => {
     const parsed = objectOrEmpty(root.value);
     const object = withExactIntegers({ object: parsed, root, rounded });
     const apiVersion = textOrEmpty(object["apiVersion"]);
@@ -108,8 +108,7 @@ export function withoutServerFields(name: string, text: string): string {
   const documents = readYaml(text, name, (object, source) =>
     sources.set(object, source),
   );
-  const exported = documents
-    .flatMap((document) => [...unpackLists(document)])
+  const exported = unpackLists(documents)
     .map(({ value }) => objectOrEmpty(objectOrEmpty(value)["metadata"]))
     .filter(isExported);
   if (exported.length === 0) return text;

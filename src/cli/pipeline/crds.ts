@@ -130,8 +130,7 @@ function mentionsOf(objectText: string, fileText: string): Mentions {
 }
 
 function definitionsIn(documents: readonly YamlDocument[]): KubernetesObject[] {
-  return documents
-    .flatMap((document) => [...unpackLists(document)])
+  return unpackLists(documents)
     .filter(({ value }) => isDefinition(objectOrEmpty(value)))
     .map((root) => parseManifest(root));
 }

@@ -21,12 +21,10 @@ import type { FoundInput } from "../files/objects/steps.js";
 import type { Warning } from "./warning.js";
 
 export function findDefinitions(documents: readonly Field[]): Field[] {
-  return documents
-    .flatMap((document) => [...unpackLists(document)])
-    .filter(
-      ({ value }) =>
-        objectOrEmpty(value)["kind"] === "CompositeResourceDefinition",
-    );
+  return unpackLists(documents).filter(
+    ({ value }) =>
+      objectOrEmpty(value)["kind"] === "CompositeResourceDefinition",
+  );
 }
 
 /**

@@ -76,8 +76,7 @@ export function parseObjects(
   kind?: string,
 ): KubernetesObject[] {
   const { documents, rounded } = openExport(yaml, nameOfFile(file)).read();
-  return documents
-    .flatMap((document) => [...unpackLists(document)])
+  return unpackLists(documents)
     .filter((root) => kind === undefined || mayBeOfKind(root, kind))
     .map((root) => parseManifest(root, rounded));
 }

@@ -89,7 +89,7 @@ export function findContainers(
   skipped: SkipCounter,
 ): InputContainer[] {
   return documents.flatMap((root, document) =>
-    [...unpackLists(root)].flatMap((object): InputContainer[] => {
+    unpackLists([root]).flatMap((object): InputContainer[] => {
       const type = typeOf(object);
       const pipeline = findPipeline(object, type);
       if (pipeline !== null || isWasmInput(object.value))
