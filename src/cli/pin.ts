@@ -24,8 +24,7 @@ import {
 import { hasTag, type NamedModule, locationText } from "./pin/named-modules.js";
 import { findConflicts } from "./pin/conflicts.js";
 import { messagesOf, printError, printWarning } from "./pin/findings.js";
-import { pinsOf } from "./pin/pins.js";
-import { reportLine } from "./pin/report.js";
+import { pinsOf, reportLine } from "./pin/pins.js";
 import { failureText } from "./common/error-text.js";
 import { readSettings, schemeOptions } from "../runtime/settings.js";
 

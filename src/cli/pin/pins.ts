@@ -1,10 +1,13 @@
 import type { Digest } from "../../common/ports.js";
+import { escaped } from "../../common/errors.js";
 import { type TagResolution, tagText } from "./resolve-tags.js";
 import {
   hasTag,
+  locationText,
   type NamedModule,
   type StepLocation,
 } from "./named-modules.js";
+import { jsonLine } from "../common/json-line.js";
 
 /** A step with a tag, and the digest that the tag resolves to. */
 export interface Pin {
@@ -33,4 +36,28 @@ export function pinsOf(
     pins.set(module, { location, ref: tagText(ref), oldDigest, newDigest });
   }
   return pins;
+}
+
+/** Formats one report line as text or JSON. */
+export function reportLine(
+  pin: Pin,
+  format: "text" | "json",
+  isCheck: boolean,
+): string {
+  const { newDigest, oldDigest, location, ref } = pin;
+  if (format === "json") {
+    const { file, line, step } = location;
+    return jsonLine({ file, line, step, ref, oldDigest, newDigest });
+  }
+  return `${locationText(location)}: ${ref} ${outcome(pin, isCheck)}\n`;
+}
+
+function outcome({ newDigest, oldDigest }: Pin, isCheck: boolean): string {
+  if (oldDigest === newDigest) return `is pinned to ${newDigest}`;
+  const old = oldDigest === null ? null : escaped(oldDigest);
+  if (!isCheck)
+    return `pinned to ${newDigest}${old === null ? "" : `, was ${old}`}`;
+  return old === null
+    ? `has no digest, resolves to ${newDigest}`
+    : `resolves to ${newDigest}, is pinned to ${old}`;
 }

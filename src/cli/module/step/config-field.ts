@@ -1,17 +1,22 @@
 import type { JsonObject, JsonValue } from "../../../admission/index.js";
+import { printable } from "../../../common/errors.js";
 import {
   createFlattener,
   type FlatSchema,
+  type Flatten,
+  hasFields,
+  listIn,
   propertiesOf,
   requiredOf,
 } from "./flat-schema.js";
-import { noteOn } from "./schema-note.js";
 import { sampleOf } from "./schema-sample.js";
 
 /** Fields with longer names are omitted, because they would not fit on a line as YAML keys. */
 const MAX_NAME_CHARS = 256;
 /** Fields nested deeper than this are omitted. */
 const MAX_LEVELS = 5;
+const MAX_NOTE_CHARS = 300;
+const MAX_CHOICES = 8;
 
 /** A field of a module's config, as its schema describes it. */
 export interface ConfigField {
@@ -58,4 +63,53 @@ export function requiredValues(fields: readonly ConfigField[]): JsonObject {
       .filter(({ isRequired }) => isRequired)
       .map(({ name, value }) => [name, value]),
   );
+}
+
+/** Summarizes a field's schema on one line, such as `string, required: whom it greets`. */
+function noteOn(
+  schema: FlatSchema,
+  isRequired: boolean,
+  flatten: Flatten,
+): string {
+  const { default: preset, description, title } = schema;
+  const facts = [
+    typeText(schema, flatten),
+    ...(isRequired ? ["required"] : []),
+    ...(preset === undefined ? [] : [`default ${JSON.stringify(preset)}`]),
+  ];
+  const summary = [description, title].find((text) => typeof text === "string");
+  const suffix = summary === undefined ? "" : `: ${summary}`;
+  // Collapse whitespace, because a line break in a description would end the YAML comment.
+  return printable(
+    (facts.join(", ") + suffix).replace(/\s+/gu, " "),
+    MAX_NOTE_CHARS,
+  );
+}
+
+function typeText(schema: FlatSchema, flatten: Flatten): string {
+  const { anyOf, const: only, items, oneOf, type } = schema;
+  const choices = listIn(schema["enum"]);
+  if (only !== undefined) return `always ${JSON.stringify(only)}`;
+  if (choices !== undefined) return choicesText(choices);
+  if (type === "array") {
+    const item =
+      items === undefined ? ANYTHING : typeText(flatten(items), flatten);
+    return item === ANYTHING ? type : `${type} of ${item}`;
+  }
+  if (typeof type === "string") return type;
+  const either = listIn(type) ?? listIn(anyOf) ?? listIn(oneOf);
+  if (either === undefined) return hasFields(schema) ? "object" : ANYTHING;
+  const names = either.map((each) =>
+    typeof each === "string" ? each : typeText(flatten(each), flatten),
+  );
+  return [...new Set(names)].join(" or ");
+}
+
+const ANYTHING = "anything";
+
+function choicesText(choices: readonly JsonValue[]): string {
+  const shown = choices
+    .slice(0, MAX_CHOICES)
+    .map((each) => JSON.stringify(each));
+  return `one of ${shown.join(", ")}${choices.length > MAX_CHOICES ? ", …" : ""}`;
 }
