@@ -14,7 +14,6 @@ import {
   artifactReport,
   fileReport,
   precompiledCodeOf,
-  schemaReport,
 } from "./inspect/report.js";
 import { checkModule, compileModule } from "./shared/local-module.js";
 import type { ManifestOption } from "./shared/manifest-file.js";
@@ -24,6 +23,7 @@ import { readArtifact } from "./shared/read-artifact.js";
 import { addAction, type CommandContext } from "./shared/action.js";
 import { isFile, readReferenceArgument } from "../common/references.js";
 import { unboundedScope } from "../common/scope.js";
+import { jsonLine, jsonLines } from "../common/json-line.js";
 
 /** Adds `module inspect`, which describes a module without running it. */
 export function addInspectCommand(group: Command, host: ModuleHost): void {
@@ -115,8 +115,8 @@ async function inspect(
 }
 
 /**
- * Formats the config schema. A module without a schema accepts any config, so it gets the empty
- * schema.
+ * Formats the config schema as JSON, regardless of the output format. A module without a schema
+ * accepts any config, so it gets the empty schema.
  */
 function schemaText(
   schema: JsonValue | null,
@@ -125,7 +125,7 @@ function schemaText(
 ): string {
   if (schema === null)
     print("the module has no config schema, so it accepts any object");
-  return schemaReport(schema ?? {}, output);
+  return output === "json" ? jsonLine(schema ?? {}) : jsonLines(schema ?? {});
 }
 
 async function inspectReference(

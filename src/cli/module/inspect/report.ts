@@ -1,14 +1,14 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import type { JsonValue, ModuleManifest } from "../../../admission/index.js";
+import type { ModuleManifest } from "../../../admission/index.js";
 import type { CpuTarget } from "../../../engine/index.js";
 import { escaped, quoted } from "../../../common/errors.js";
 import type { InspectedArtifact, ListedCode } from "../../../loader/index.js";
 import type { OciReference } from "../../../common/ports.js";
 import { requiresBlock, requiresObject } from "../shared/yaml-snippets.js";
-import { declaredLines, declaredFields } from "../shared/declarations.js";
-import { jsonLine, jsonLines } from "../../common/json-line.js";
+import { jsonLine } from "../../common/json-line.js";
 import type { LocalModule } from "../shared/local-module.js";
+import { compositionPolicyFor } from "../shared/composition-policy.js";
 import { pinnedText } from "../../common/references.js";
 import { adapters, parseMarker } from "../init/adapter.js";
 import { ADAPTER_ANNOTATION } from "./adapter-marker.js";
@@ -49,11 +49,6 @@ export function fileReport(
     `abi: ${abi}`,
     ...manifestLines(read),
   ]);
-}
-
-/** Formats a module's config schema as JSON, regardless of the output format. */
-export function schemaReport(schema: JsonValue, format: Format): string {
-  return format === "json" ? jsonLine(schema) : jsonLines(schema);
 }
 
 /** Formats the report for an OCI artifact. Its strings are untrusted, and must be escaped. */
@@ -220,6 +215,51 @@ function manifestLines(manifest: ModuleManifest | null): readonly string[] {
     requiresBlock(requiresObject(manifest)).trimEnd(),
     ...declaredLines(manifest),
   ];
+}
+
+/**
+ * The resources that a manifest declares as composed or required, with a policy that permits them.
+ */
+function declaredFields(manifest: ModuleManifest): JsonObject {
+  const { declares } = manifest;
+  return {
+    composes: declares.composes.map(({ kind, changes }) => ({
+      kind,
+      changes: [...changes],
+    })),
+    resources: declares.resources.map(({ kind, by }) => ({
+      kind,
+      by: [...by],
+    })),
+    compositionPolicy: policySkeleton(manifest),
+  };
+}
+
+/**
+ * Formats the declared resources as text, with a policy to paste into an Input. Empty if there are
+ * none.
+ */
+function declaredLines(manifest: ModuleManifest): readonly string[] {
+  const policy = policySkeleton(manifest);
+  if (policy === null) return [];
+  const { composes, resources } = manifest.declares;
+  return [
+    ...composes.map(
+      ({ kind, changes }) => `composes: ${kind} (${changes.join(", ")})`,
+    ),
+    ...resources.map(
+      ({ kind, by }) => `required resource: ${kind} (by ${by.join(" or ")})`,
+    ),
+    `compositionPolicy: |\n${policy.replace(/^(?=.)/gmu, "  ").trimEnd()}`,
+  ];
+}
+
+/** Null when the manifest lists no resources. */
+function policySkeleton(manifest: ModuleManifest): string | null {
+  const { composes, resources } = manifest.declares;
+  return composes.length + resources.length === 0
+    ? null
+    : compositionPolicyFor(manifest);
 }
 
 function line(label: string, value: string | null): readonly string[] {
