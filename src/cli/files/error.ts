@@ -11,3 +11,13 @@ export type FileErrorCode =
 export class FileError extends WasmFunctionError<FileErrorCode> {
   override readonly name = "FileError";
 }
+
+/** Returns the result of `read`, or null if it throws a FileError. */
+export function unlessInvalid<T>(read: () => T): T | null {
+  try {
+    return read();
+  } catch (thrown) {
+    if (thrown instanceof FileError) return null;
+    throw thrown;
+  }
+}

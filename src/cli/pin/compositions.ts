@@ -3,7 +3,7 @@ import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 
 import type { Digest, SourceParsers } from "../../common/ports.js";
-import { FileError } from "../files/error.js";
+import { FileError, unlessInvalid } from "../files/error.js";
 import {
   inputFilesAt,
   readUnlessUnrelated,
@@ -229,11 +229,15 @@ export function withDigests(
   const result = applyEdits(text, edits);
   // Parse the result again: with aliases and merge keys, an edit can affect other modules or miss
   // the intended module.
-  const written = reparse(name, result, selector, parsers);
+  const written = unlessInvalid(() => {
+    const skipped = createSkipCounter();
+    const read = readCompositionText(name, result, skipped);
+    return findModules(read, selector, skipped, parsers).modules;
+  });
   for (const [i, module] of modules.entries()) {
     const digest = digests[i] ?? null;
     const wanted = new Set(digest === null ? module.digests : [digest]);
-    const got = new Set(written[i]?.digests);
+    const got = new Set(written?.[i]?.digests);
     if (got.size === wanted.size && [...got].every((each) => wanted.has(each)))
       continue;
     throw new FileError(
@@ -242,20 +246,4 @@ export function withDigests(
     );
   }
   return result;
-}
-
-function reparse(
-  name: string,
-  text: string,
-  selector: StepSelector,
-  parsers: Parsers,
-): readonly NamedModule[] {
-  const skipped = createSkipCounter();
-  try {
-    const read = readCompositionText(name, text, skipped);
-    return findModules(read, selector, skipped, parsers).modules;
-  } catch (thrown) {
-    if (thrown instanceof FileError) return [];
-    throw thrown;
-  }
 }

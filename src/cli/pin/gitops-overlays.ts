@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { FileError } from "../files/error.js";
+import { FileError, unlessInvalid } from "../files/error.js";
 import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
 import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml/yaml.js";
@@ -101,12 +101,7 @@ function overlayOf(
 }
 
 function parseOrEmpty(text: string): JsonValue[] {
-  try {
-    return readYaml(text.replace(WILDCARD_LINE, ""), "").map(
-      ({ value }) => value,
-    );
-  } catch (thrown) {
-    if (thrown instanceof FileError) return [];
-    throw thrown;
-  }
+  const yaml = text.replace(WILDCARD_LINE, "");
+  const documents = unlessInvalid(() => readYaml(yaml, "")) ?? [];
+  return documents.map(({ value }) => value);
 }

@@ -4,7 +4,7 @@ import {
   referenceableVersion,
   storedSchema,
 } from "../crossplane/xr/definition.js";
-import { FileError } from "../files/error.js";
+import { unlessInvalid } from "../files/error.js";
 import {
   type Field,
   objectOrEmpty,
@@ -42,15 +42,10 @@ export function definitionWarnings(
   const schema = given && storedSchema(type, given);
   if (schema !== null) return xrPathWarnings(input, [schema]);
 
-  const schemas = found.map((root) => {
-    try {
-      return storedSchema(type, parseManifest(root));
-    } catch (thrown) {
-      // An incomplete XRD, such as a Kustomize patch, is not what `validate` checks.
-      if (thrown instanceof FileError) return null;
-      throw thrown;
-    }
-  });
+  // An incomplete XRD, such as a Kustomize patch, is not what `validate` checks.
+  const schemas = found.map((root) =>
+    unlessInvalid(() => storedSchema(type, parseManifest(root))),
+  );
   return xrPathWarnings(
     input,
     schemas.filter((one) => one !== null),

@@ -2,7 +2,7 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { FileError } from "../error.js";
+import { unlessInvalid } from "../error.js";
 import { readYaml } from "./yaml.js";
 
 /**
@@ -19,14 +19,8 @@ export function hasOnlyChanges(
     documents,
     (_, value: unknown) => changes.get(value) ?? value,
   );
-  return isDeepStrictEqual(JSON.parse(expected), JSON.parse(jsonOf(edited)));
-}
-
-function jsonOf(text: string): string {
-  try {
-    return JSON.stringify(readYaml(text, "").map(({ value }) => value));
-  } catch (thrown) {
-    if (thrown instanceof FileError) return "null";
-    throw thrown;
-  }
+  const actual = JSON.stringify(
+    unlessInvalid(() => readYaml(edited, "").map(({ value }) => value)),
+  );
+  return isDeepStrictEqual(JSON.parse(expected), JSON.parse(actual));
 }
