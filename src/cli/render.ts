@@ -48,7 +48,7 @@ import {
 import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
 import { idleXr } from "./crossplane/xr/stored-xr.js";
 import { declare } from "./outline.js";
-import type { Print } from "./common/exit-code.js";
+import { type Print, stderrPrinter } from "./common/exit-code.js";
 import { append, appendPair, type Pair } from "./common/options.js";
 
 /** The process dependencies of `render`. */
@@ -188,9 +188,7 @@ Exit codes:
   2  invalid file or flag, a function is unreachable or returned an invalid response, or
      --fail-on-delete cannot tell`;
 
-function printError(line: string): void {
-  process.stderr.write(`render: ${line}\n`);
-}
+const printError = stderrPrinter("render");
 
 interface RenderContext {
   readonly options: Options;

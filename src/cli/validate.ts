@@ -22,17 +22,14 @@ import {
   requireModuleDir,
 } from "../runtime/settings.js";
 import { createDiagnostics } from "./common/diagnostics.js";
+import { type ExitCode, stderrPrinter } from "./common/exit-code.js";
 import { readXr } from "./pipeline/read-xr.js";
 import { readDefinition } from "./pipeline/request-files.js";
 import { addXrOptions, type XrOptions } from "./pipeline/request-options.js";
 import { observedXr } from "./crossplane/xr/stored-xr.js";
 import { requireDefinition } from "./crossplane/xr/definition.js";
 import { githubReport } from "./validate/github.js";
-import {
-  type ExitCode,
-  fail,
-  validateFiles,
-} from "./validate/validate-files.js";
+import { fail, validateFiles } from "./validate/validate-files.js";
 import type { ObservedXr } from "./validate/check.js";
 import { jsonReport, type Report, textReport } from "./validate/report.js";
 import {
@@ -256,6 +253,4 @@ function reportFor({ output }: Options, { env }: RuntimeHost): Report {
   }
 }
 
-function printToStderr(line: string): void {
-  process.stderr.write(`validate: ${line}\n`);
-}
+const printToStderr = stderrPrinter("validate");

@@ -8,6 +8,13 @@ export type ExitCode = 0 | 1 | 2;
 /** Prints one line of progress or diagnostics to stderr. */
 export type Print = (line: string) => void;
 
+/** @param command the prefix of each line, such as `module push` */
+export function stderrPrinter(command: string): Print {
+  return (line) => {
+    process.stderr.write(`${command}: ${line}\n`);
+  };
+}
+
 /**
  * Runs a command's work and prints any error as one line on stderr. Never throws.
  * @param command the prefix of each line, such as `module push`
@@ -16,9 +23,7 @@ export async function withExitCode(
   command: string,
   work: (print: Print) => Promise<void>,
 ): Promise<ExitCode> {
-  const print: Print = (line) => {
-    process.stderr.write(`${command}: ${line}\n`);
-  };
+  const print = stderrPrinter(command);
   try {
     await work(print);
     return 0;

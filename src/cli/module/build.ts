@@ -6,7 +6,7 @@ import { type Command, Option } from "commander";
 import type { Clock } from "../../common/ports.js";
 import type { Environment } from "../../config/config.js";
 import { failureText } from "../common/error-text.js";
-import type { ExitCode, Print } from "../common/exit-code.js";
+import { type ExitCode, stderrPrinter } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
 import { createAdapterCache } from "./build/adapter-cache.js";
 import { buildFunction, type BuildSession } from "./build/build-function.js";
@@ -109,9 +109,7 @@ Exit codes:
   1  a build failed
   2  any other error, such as a missing toolchain`;
 
-const print: Print = (line) => {
-  process.stderr.write(`module build: ${line}\n`);
-};
+const print = stderrPrinter("module build");
 
 /** Builds one function at a time, because a compiler uses every core. A failure does not stop the others. */
 async function buildAll(

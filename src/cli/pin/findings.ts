@@ -4,6 +4,7 @@ import { relative } from "node:path";
 import { escaped } from "../../common/errors.js";
 import type { NamedModule } from "./named-modules.js";
 import { warningText } from "../common/diagnostics.js";
+import { stderrPrinter } from "../common/exit-code.js";
 
 export interface Finding {
   readonly module: NamedModule;
@@ -39,9 +40,7 @@ export function messagesOf(findings: readonly Finding[]): {
   return { conflicts: [...conflicts], warnings: [...warnings] };
 }
 
-export function printError(line: string): void {
-  process.stderr.write(`pin: ${line}\n`);
-}
+export const printError = stderrPrinter("pin");
 
 export function printWarning(text: string): void {
   printError(warningText(text));

@@ -18,6 +18,7 @@ import { readFileText } from "../files/text.js";
 import { createLineIndex } from "../files/objects/line-index.js";
 import { readYaml } from "../files/yaml/yaml.js";
 import { failureText } from "../common/error-text.js";
+import type { ExitCode } from "../common/exit-code.js";
 import { type CheckParts, checkInput } from "./check.js";
 import {
   createSkipCounter,
@@ -54,16 +55,16 @@ export interface ValidateFilesOptions {
   readonly search: Search;
 }
 
-/** 0 = all Inputs are admitted, 1 = an Input is refused, 2 = any other error. */
-export type ExitCode = 0 | 1 | 2;
-
 const NOT_RECORDED: Warning = {
   code: "not-recorded",
   message:
     "checked without a recorded request: none in --requests is for this step",
 };
 
-/** Validates all Inputs in the given files and directories, and prints the report. */
+/**
+ * Validates all Inputs in the given files and directories, and prints the report.
+ * @returns 0 if all Inputs are admitted, 1 if one is refused, 2 for any other error
+ */
 export async function validateFiles(
   locations: readonly string[],
   options: ValidateFilesOptions,
