@@ -87,7 +87,7 @@ export async function findModule(
     ref === null ? UNCHECKED : await admitReference(ref, settings, runtime);
   const found = await (ref === null
     ? findFile(text, option?.file, settings)
-    : resolve(ref, signature, loader()));
+    : resolveReference(ref, signature, loader()));
   const delivered = await found.readModuleManifest(scope);
   const usesDefaultManifest = ref === null && option?.file === undefined;
   const mismatch = usesDefaultManifest
@@ -122,13 +122,14 @@ async function pinIfRequired(
   { loader }: Runtime,
 ): Promise<OciReference> {
   if (ref.digest !== null || settings.allowUnpinnedTags) return ref;
-  const { imageDigest } = await resolve(ref, null, loader());
+  const { imageDigest } = await resolveReference(ref, null, loader());
   return imageDigest === null
     ? ref
     : readReferenceArgument(pinnedText(ref, imageDigest), settings);
 }
 
-function resolve(
+/** Resolves a reference without step credentials. */
+export function resolveReference(
   ref: OciReference,
   signature: SignatureRequirement | null,
   loader: Loader,

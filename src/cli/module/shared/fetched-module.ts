@@ -11,6 +11,7 @@ import type { Print } from "../../common/exit-code.js";
 import { pinnedText } from "../../common/references.js";
 import { warningLogger } from "../../common/loggers.js";
 import { unboundedScope } from "../../common/scope.js";
+import { resolveReference } from "../../common/find-module.js";
 import type { CommandContext } from "./action.js";
 
 /** A downloaded module and its manifest. */
@@ -56,14 +57,9 @@ async function pull(
   { admission, loader }: Runtime,
   print: Print,
 ): Promise<FetchedModule> {
-  const scope = unboundedScope();
-  const found = await loader().resolve(
-    { type: "OCI", ref, expectedDigest: null, credentials: null },
-    { credentialOf: () => null, redirectPolicy: null },
-    scope,
-  );
+  const found = await resolveReference(ref, null, loader());
   const { imageDigest, module } = found;
-  const delivered = await found.readModuleManifest(scope);
+  const delivered = await found.readModuleManifest(unboundedScope());
   const manifest = delivered && {
     bytes: delivered.bytes,
     manifest: admission.readModuleManifest(delivered, module.description),
