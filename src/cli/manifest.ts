@@ -13,7 +13,6 @@ import {
 } from "../admission/signed-manifests/index.js";
 import { outputOption } from "./common/options.js";
 import { FileError } from "./files/error.js";
-import { readBytes } from "./manifest/files.js";
 import { GROUP_HELP, HELP, helpFooter } from "./manifest/help.js";
 import {
   addAdmit,
@@ -21,7 +20,12 @@ import {
   addVerify,
   type HostCommandsHost,
 } from "./manifest/host-commands.js";
-import { fail, checkFiles, emptyFields } from "./manifest/check-files.js";
+import {
+  checkFiles,
+  emptyFields,
+  readBytes,
+  runCommand,
+} from "./manifest/check-files.js";
 import type { Format } from "./manifest/report.js";
 import { declare } from "./outline.js";
 
@@ -58,11 +62,9 @@ export function addManifestCommand(
       "validate standalone frontend files instead of manifests",
     )
     .action(async (locations: string[], options: ValidateOptions) => {
-      process.exitCode = await checkFiles(
-        "validate",
-        locations,
-        options.output,
-        options.frontend === true ? validateFrontend : validateManifest,
+      const check = options.frontend ? validateFrontend : validateManifest;
+      await runCommand("validate", () =>
+        checkFiles("validate", locations, options.output, check),
       );
     });
   add("canonical")
@@ -133,13 +135,11 @@ async function printDerived(
   location: string,
   make: (manifest: SignedManifest) => Promise<Uint8Array> | Uint8Array,
 ): Promise<void> {
-  try {
+  await runCommand(command, async () => {
     const manifest = readSignedManifest(await readBytes(location));
     process.stdout.write(await make(manifest));
-    process.exitCode = 0;
-  } catch (thrown) {
-    process.exitCode = fail(command, thrown);
-  }
+    return 0;
+  });
 }
 
 async function readPrivateKey(location: string): Promise<KeyObject> {

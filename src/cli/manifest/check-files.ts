@@ -1,7 +1,8 @@
 import { PresenceError } from "../../admission/signed-manifests/index.js";
 import { errorText, escaped, WasmFunctionError } from "../../common/errors.js";
-import { nameOfFile, refuseSecondStdin } from "../files/stdin.js";
-import { readBytes } from "./files.js";
+import { asUtf8 } from "../../util/formats/utf8.js";
+import { nameOfFile, openInput, refuseSecondStdin } from "../files/stdin.js";
+import { readStreamBytes } from "../files/text.js";
 import { type FileVerdict, type Format, verdictLine } from "./report.js";
 import type { ExitCode } from "../common/exit-code.js";
 
@@ -18,8 +19,8 @@ export const emptyFields = {
 
 /**
  * Checks files in order and prints a result for each. An unreadable file does not stop the others.
- * Never rejects.
  * @param command the prefix of error lines, such as `verify`
+ * @throws FileError file-invalid if stdin is named twice
  */
 export async function checkFiles(
   command: string,
@@ -27,11 +28,7 @@ export async function checkFiles(
   format: Format,
   check: (bytes: Uint8Array) => CheckResult | Promise<CheckResult>,
 ): Promise<ExitCode> {
-  try {
-    refuseSecondStdin(locations);
-  } catch (thrown) {
-    return fail(command, thrown);
-  }
+  refuseSecondStdin(locations);
   let worst: ExitCode = 0;
   for (const location of locations) {
     const file = nameOfFile(location);
@@ -53,8 +50,32 @@ export async function checkFiles(
   return worst;
 }
 
+/** Maximum size of a signed manifest file. */
+const maxBytes = 3 * 1024 * 1024;
+
+/**
+ * Reads a file, or stdin for `-`, as UTF-8 bytes.
+ * @throws FileError file-unreadable
+ */
+export async function readBytes(location: string): Promise<Buffer> {
+  const stream = openInput(location);
+  const bytes = await readStreamBytes(stream, maxBytes, nameOfFile(location));
+  // Do not convert truncated input: it could fail with an encoding error instead of the size error.
+  return bytes.length > maxBytes ? bytes : asUtf8(bytes);
+}
+
+/** Runs a command's work, prints any error, and sets `process.exitCode`. */
+export async function runCommand(
+  command: string,
+  work: () => Promise<ExitCode>,
+): Promise<void> {
+  process.exitCode = await work().catch((thrown: unknown) =>
+    fail(command, thrown),
+  );
+}
+
 /** Prints an error as one line on stderr and returns its exit code. */
-export function fail(command: string, thrown: unknown): ExitCode {
+function fail(command: string, thrown: unknown): ExitCode {
   const isEscaped = thrown instanceof WasmFunctionError;
   const text = isEscaped ? errorText(thrown) : escaped(errorText(thrown), 1000);
   process.stderr.write(`manifest ${command}: ${text}\n`);

@@ -23,7 +23,7 @@ import { escaped } from "../../common/errors.js";
 import { createSourceParsers } from "../../loader/reference/index.js";
 import { warningText } from "../common/diagnostics.js";
 import { jsonLine } from "../common/json-line.js";
-import { fail, checkFiles } from "./check-files.js";
+import { checkFiles, runCommand } from "./check-files.js";
 import type { Format } from "./report.js";
 
 /** The process dependencies of the `manifest` commands. */
@@ -39,24 +39,16 @@ interface Options {
 export function addVerify(command: Command, { env }: HostCommandsHost) {
   const names = ["signed-manifest-keys"] as const;
   addFlags(command, { names }).action(
-    async (locations: string[], { output }: Options) => {
-      try {
+    (locations: string[], { output }: Options) =>
+      runCommand("verify", async () => {
         const config = configFrom(command, env);
         const keys = await readKeysFile(keysFileOf(config), printWarnings);
-        process.exitCode = await checkFiles(
-          "verify",
-          locations,
-          output,
-          (bytes) => {
-            const { digest, keyId, manifest } = verifyCarrier(bytes, keys);
-            const { binding, generation } = manifest;
-            return { verdict: "valid", binding, generation, digest, keyId };
-          },
-        );
-      } catch (thrown) {
-        process.exitCode = fail("verify", thrown);
-      }
-    },
+        return await checkFiles("verify", locations, output, (bytes) => {
+          const { digest, keyId, manifest } = verifyCarrier(bytes, keys);
+          const { binding, generation } = manifest;
+          return { verdict: "valid", binding, generation, digest, keyId };
+        });
+      }),
   );
 }
 
@@ -72,8 +64,8 @@ export function addAdmit(command: Command, { env }: HostCommandsHost) {
     "signed-manifest-state-dir",
   ] as const;
   addFlags(command, { names }).action(
-    async (locations: string[], { output }: Options) => {
-      try {
+    (locations: string[], { output }: Options) =>
+      runCommand("admit", async () => {
         const config = configFrom(command, env);
         const { reservedAliases, signedManifestStateDir: dir } = config;
         const coordinate = required(config.hostCoordinate, "host-coordinate");
@@ -86,30 +78,22 @@ export function addAdmit(command: Command, { env }: HostCommandsHost) {
           writes: true,
         });
         await applied.refresh(keys);
-        process.exitCode = await checkFiles(
-          "admit",
-          locations,
-          output,
-          async (bytes) => {
-            const candidate = verifyCarrier(bytes, keys);
-            const { digest, keyId, manifest } = candidate;
-            const verdict = await applied.apply(candidate, bytes);
-            const { binding, generation } = manifest;
-            return { verdict, binding, generation, digest, keyId };
-          },
-        );
-      } catch (thrown) {
-        process.exitCode = fail("admit", thrown);
-      }
-    },
+        return await checkFiles("admit", locations, output, async (bytes) => {
+          const candidate = verifyCarrier(bytes, keys);
+          const { digest, keyId, manifest } = candidate;
+          const verdict = await applied.apply(candidate, bytes);
+          const { binding, generation } = manifest;
+          return { verdict, binding, generation, digest, keyId };
+        });
+      }),
   );
 }
 
 /** Adds `show`, which lists the applied manifests. Sets `process.exitCode`. */
 export function addShow(command: Command, { env }: HostCommandsHost) {
   const names = ["signed-manifest-keys", "signed-manifest-state-dir"] as const;
-  addFlags(command, { names }).action(async ({ output }: Options) => {
-    try {
+  addFlags(command, { names }).action(({ output }: Options) =>
+    runCommand("show", async () => {
       const config = configFrom(command, env);
       const dir = required(
         config.signedManifestStateDir,
@@ -134,11 +118,9 @@ export function addShow(command: Command, { env }: HostCommandsHost) {
       );
       for (const binding of bindings)
         process.stdout.write(bindingLines(binding, locations, output));
-      process.exitCode = 0;
-    } catch (thrown) {
-      process.exitCode = fail("show", thrown);
-    }
-  });
+      return 0;
+    }),
+  );
 }
 
 function bindingLines(
