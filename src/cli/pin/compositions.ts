@@ -2,7 +2,7 @@ import { createReadStream } from "node:fs";
 import { resolve } from "node:path";
 import { createInterface } from "node:readline";
 
-import type { Digest, SourceParsers } from "../../common/ports.js";
+import type { Digest } from "../../common/ports.js";
 import { FileError, unlessInvalid } from "../files/error.js";
 import {
   inputFilesAt,
@@ -29,10 +29,11 @@ import { excludeFlag, printError, printWarning } from "./findings.js";
 import {
   findModules,
   type FoundModules,
-  type NamedModule,
   locationText,
-  readCompositionText,
+  type NamedModule,
   type ParsedFile,
+  type Parsers,
+  readCompositionText,
 } from "./named-modules.js";
 import {
   readStdin,
@@ -40,8 +41,6 @@ import {
   replaceTexts,
   type TextFile,
 } from "./text-file.js";
-
-type Parsers = Pick<SourceParsers, "parseReference">;
 
 /** A line that has the API version of an Input outside a comment. */
 const INPUT_API_VERSION = /^[^#]*wasm\.fn\.crossplane\.io\\?\/v\d/u;

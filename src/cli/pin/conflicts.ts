@@ -4,6 +4,7 @@ import {
   type IsExcluded,
   realPathOf,
 } from "../files/directories/list-files.js";
+import { STDIN } from "../files/stdin.js";
 import type { Compositions } from "./compositions.js";
 import type { Finding } from "./findings.js";
 import { type Build, findBuilds, searchRootOf } from "./kustomizations.js";
@@ -20,7 +21,7 @@ export async function findConflicts(
   options: Options,
 ): Promise<Finding[]> {
   const files = compositions.files.filter(
-    ({ file, modules }) => !file.isStdin && modules.length > 0,
+    ({ file, modules }) => file.path !== STDIN && modules.length > 0,
   );
   if (files.length === 0) return [];
   const paths = files.map(({ file }) => file.path);
@@ -49,7 +50,7 @@ export async function findOverlays(
     ...paths.flatMap(searchRootOf),
   ]);
   const dirs = [...roots].filter(
-    (root) => root !== "-" && !paths.includes(root),
+    (root) => root !== STDIN && !paths.includes(root),
   );
   const excluders = dirs.map((dir) => excluder(dir, exclude));
   const isExcluded: IsExcluded = (path) =>

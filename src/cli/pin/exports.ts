@@ -5,14 +5,11 @@ import { basename, dirname } from "node:path";
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { FileError } from "../files/error.js";
-import {
-  objectOrEmpty,
-  textOrEmpty,
-  without,
-} from "../files/objects/fields.js";
+import { objectOrEmpty, without } from "../files/objects/fields.js";
 import { unpackLists } from "../files/objects/lists.js";
 import { findPipeline } from "../files/objects/pipeline.js";
 import { withExactIntegers } from "../files/objects/rounded.js";
+import { nameOf, typeOf } from "../files/objects/steps.js";
 import { fileLabel } from "../files/stdin.js";
 import { hasOnlyChanges } from "../files/yaml/check-edits.js";
 import { applyEdits, removalEdits } from "../files/yaml/text-edits.js";
@@ -79,18 +76,14 @@ export function readExportedObjects(
   return unpackLists(documents).map((root) => {
     const parsed = objectOrEmpty(root.value);
     const object = withExactIntegers({ object: parsed, root, rounded });
-    const apiVersion = textOrEmpty(object["apiVersion"]);
-    const kind = textOrEmpty(object["kind"]);
-    const found = findPipeline(
-      { ...root, value: object },
-      { apiVersion, kind },
-    );
+    const type = typeOf(root);
+    const found = findPipeline({ ...root, value: object }, type);
     const { pipeline } = objectOrEmpty(found?.spec.value);
-    const isImmutable = kind === "CompositionRevision";
+    const isImmutable = type.kind === "CompositionRevision";
     return {
-      group: apiVersion.split("/")[0] ?? "",
-      kind,
-      name: textOrEmpty(objectOrEmpty(object["metadata"])["name"]),
+      group: type.apiVersion.split("/")[0] ?? "",
+      kind: type.kind,
+      name: nameOf(root),
       object,
       pipelinePointer: found?.pointer ?? "",
       steps: Array.isArray(pipeline) && !isImmutable ? pipeline : [],

@@ -15,6 +15,8 @@ import {
   type FoundInput,
 } from "../files/objects/steps.js";
 
+export type Parsers = Pick<SourceParsers, "parseReference">;
+
 const TEMPLATE_ADVICE =
   "is a template: write tag@digest in its values, without expectedDigest, pipe the rendered output to this command, and skip the template with --exclude";
 
@@ -96,7 +98,7 @@ export function findModules(
   parsedFile: ParsedFile,
   selector: StepSelector,
   skipped: SkipCounter,
-  parsers: Pick<SourceParsers, "parseReference">,
+  parsers: Parsers,
 ): FoundModules {
   const modules: NamedModule[] = [];
   const others: { location: StepLocation; reason: string }[] = [];
@@ -155,7 +157,7 @@ function skipReason(
 function readOci(
   { ref: text, expectedDigest }: JsonObject,
   location: StepLocation,
-  parsers: Pick<SourceParsers, "parseReference">,
+  parsers: Parsers,
 ): Pick<NamedModule, "digests" | "hasExpectedDigest" | "ref"> {
   const refuse = (problem: string) =>
     new FileError("file-invalid", `${locationText(location)}: ${problem}`);

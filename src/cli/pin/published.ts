@@ -1,9 +1,5 @@
 import { quoted } from "../../common/errors.js";
-import type {
-  Digest,
-  OciReference,
-  SourceParsers,
-} from "../../common/ports.js";
+import type { Digest, OciReference } from "../../common/ports.js";
 import { FileError } from "../files/error.js";
 import { refuseStdin } from "../files/stdin.js";
 import {
@@ -13,10 +9,12 @@ import {
 } from "./compositions.js";
 import { findConflicts } from "./conflicts.js";
 import { messagesOf, printWarning } from "./findings.js";
-import { type NamedModule, locationText } from "./named-modules.js";
+import {
+  locationText,
+  type NamedModule,
+  type Parsers,
+} from "./named-modules.js";
 import { requireReplaceable } from "./text-file.js";
-
-type Parsers = Pick<SourceParsers, "parseReference">;
 
 const FLAG = "--pin";
 

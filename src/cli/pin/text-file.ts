@@ -30,12 +30,10 @@ import { realPathOf } from "../files/directories/list-files.js";
 export interface TextFile {
   /** The path as given on the command line. */
   readonly name: string;
-  /** The real path. Writing there keeps a symlink to the file intact. */
+  /** The real path, or `-` for stdin, which cannot be rewritten. Writing there keeps a symlink intact. */
   readonly path: string;
   readonly bytes: Buffer;
   readonly text: string;
-  /** Stdin cannot be rewritten. */
-  readonly isStdin: boolean;
 }
 
 /** @throws FileError file-unreadable, file-invalid */
@@ -43,14 +41,14 @@ export async function readTextFile(name: string): Promise<TextFile> {
   const bytes = await readBytes(name);
   // `readBytes` reads past the size limit, so this call detects an oversized file.
   const text = await readStreamText([bytes], name);
-  return { name, path: await realPathOf(name), bytes, text, isStdin: false };
+  return { name, path: await realPathOf(name), bytes, text };
 }
 
 /** @throws FileError file-unreadable, file-invalid */
 export async function readStdin(): Promise<TextFile> {
   const name = nameOfFile(STDIN);
   const text = await readFileText(STDIN);
-  return { name, path: STDIN, bytes: Buffer.from(text), text, isStdin: true };
+  return { name, path: STDIN, bytes: Buffer.from(text), text };
 }
 
 /**

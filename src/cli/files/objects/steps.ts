@@ -221,12 +221,12 @@ export function credentialsOf(step: Field): Set<string> {
 }
 
 /** Returns an object's apiVersion and kind. Each is "" unless it is a string. */
-function typeOf({ value }: Field): TypeMeta {
+export function typeOf({ value }: Field): TypeMeta {
   const { apiVersion, kind } = objectOrEmpty(value);
   return { apiVersion: textOrEmpty(apiVersion), kind: textOrEmpty(kind) };
 }
 
-function nameOf({ value }: Field): string {
+export function nameOf({ value }: Field): string {
   const metadata = objectOrEmpty(objectOrEmpty(value)["metadata"]);
   return textOrEmpty(metadata["name"]);
 }

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 
-import type { OciReference, SourceParsers } from "../../../common/ports.js";
+import type { OciReference } from "../../../common/ports.js";
 import { createSourceParsers } from "../../../loader/index.js";
 import { schemeOptions, type Settings } from "../../../runtime/settings.js";
 import { failureText } from "../../common/error-text.js";
@@ -9,9 +9,11 @@ import { pinnedText, readFullReference } from "../../common/references.js";
 import { FileError } from "../../files/error.js";
 import { refuseSecondStdin } from "../../files/stdin.js";
 import { readCompositions } from "../../pin/compositions.js";
-import { type NamedModule, locationText } from "../../pin/named-modules.js";
-
-type Parsers = Pick<SourceParsers, "parseReference">;
+import {
+  locationText,
+  type NamedModule,
+  type Parsers,
+} from "../../pin/named-modules.js";
 
 /** A module to precompile. */
 export interface Target {
