@@ -3,8 +3,6 @@ import { relative } from "node:path";
 
 import { type Command, Option } from "commander";
 
-import type { Clock } from "../../common/ports.js";
-import type { Environment } from "../../config/config.js";
 import { failureText } from "../common/error-text.js";
 import { type ExitCode, stderrPrinter } from "../common/exit-code.js";
 import { FileError } from "../files/error.js";
@@ -19,10 +17,7 @@ import LANGUAGES from "./init/languages.json" with { type: "json" };
 import { shownPath } from "./shared/project-files.js";
 import { shellWord } from "./shared/shell-word.js";
 
-interface BuildHost {
-  readonly env: Environment;
-  readonly clock: Clock;
-}
+type BuildHost = Pick<BuildSession, "clock" | "env">;
 
 interface BuildOptions {
   readonly lang?: string;

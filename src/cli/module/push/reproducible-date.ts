@@ -1,5 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import type { Parsed } from "../../../common/ports.js";
+import type { Environment } from "../../../config/config.js";
 
 const VARIABLE = "SOURCE_DATE_EPOCH";
 /** The last second of the year 9999, because RFC 3339 years have four digits. */
@@ -10,9 +11,7 @@ const MAX_SECONDS = 253_402_300_799;
  * (https://reproducible-builds.org/specs/source-date-epoch/), or else the Unix epoch as in ko and
  * Bazel, so that builds are reproducible. An empty variable is treated as unset.
  */
-export function createdDate(
-  env: Readonly<Record<string, string | undefined>>,
-): Parsed<Date> {
+export function createdDate(env: Environment): Parsed<Date> {
   const text = env[VARIABLE] ?? "";
   if (text === "") return { kind: "ok", value: new Date(0) };
   const seconds = /^[0-9]{1,12}$/u.test(text) ? Number(text) : NaN;
