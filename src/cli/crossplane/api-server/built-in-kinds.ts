@@ -136,9 +136,10 @@ export function builtInErrors(
   return errors;
 }
 
-/** The API server defaults these empty strings before it compares them with the stored object. */
+/** The API server defaults these empty fields before it compares them with the stored object. */
 function withImmutableDefaults(resource: JsonObject): JsonObject {
-  if (resource["type"] === "") return { ...resource, type: "Opaque" };
+  if (resource["kind"] === "Secret" && !resource["type"])
+    return { ...resource, type: "Opaque" };
   const roleRef = objectOrEmpty(resource["roleRef"]);
   if (roleRef["apiGroup"] !== "") return resource;
   return {

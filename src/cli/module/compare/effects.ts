@@ -48,7 +48,9 @@ export function withEffects(
   const final = { ...desired.new, resources };
   const certain = rejectionsOf(reconcile, final, kinds, desired.old);
   const reason = certain[0]?.message;
-  if (reason === undefined) return withNotes(planned, [note]);
+  // A later step may well add a missing field, but rarely corrects a value.
+  const open = any.isBeforeApply ? planned : unproven(planned, note);
+  if (reason === undefined) return withNotes(open, [note]);
   const isApplied = certain.every(({ isBeforeApply }) => !isBeforeApply);
   return { ...(isApplied ? planned : finding), verdict: "fails", reason };
 }

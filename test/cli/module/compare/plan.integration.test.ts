@@ -262,6 +262,37 @@ describe("module compare --allow-changes", () => {
       want: { code: 1, verdict: "fails" },
     })),
     {
+      name: "an invalid label before a step that may change it",
+      old: {},
+      next: { owner: withMetadata(SETTINGS, { labels: { a: "1.0+build" } }) },
+      later: [patching("owner")],
+      want: { code: 2, verdict: "unknown" },
+    },
+    {
+      name: "a Secret's type that is no longer set",
+      old: {
+        login: { apiVersion: "v1", kind: "Secret", type: "example.org/a" },
+      },
+      next: { login: { apiVersion: "v1", kind: "Secret" } },
+      observed: {
+        login: {
+          apiVersion: "v1",
+          kind: "Secret",
+          type: "example.org/a",
+          metadata: {
+            managedFields: [
+              {
+                manager: "apiextensions.crossplane.io/composed/1",
+                apiVersion: "v1",
+                fieldsV1: { "f:type": {} },
+              },
+            ],
+          },
+        },
+      },
+      want: { code: 1, verdict: "fails" },
+    },
+    {
       name: "a fatal result",
       old: {},
       next: FAILURE,

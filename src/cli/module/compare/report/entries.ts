@@ -20,6 +20,8 @@ export interface Entry extends Pick<Line, "subject" | "text"> {
 }
 
 const MAX_DIFFERENCES = 20;
+/** Similar failures and losses are merged to leave this room for the other changes. */
+const MIN_CHANGE_LINES = 9;
 
 /** Returns an entry for each XR, with the failures first, and then the losses. */
 export function listEntries(
@@ -61,14 +63,20 @@ export function fleetEntries(
     xr: name,
     label: name,
   }));
-  const all = groupLines([...compared, ...others]);
-  const kept = all.filter(
-    ({ rank }, at) => at < maxLines || rank <= RANKS.loss,
+  const lines = [...compared, ...others];
+  const isUrgent = ({ rank }: Line) => rank <= RANKS.loss;
+  const urgent = groupLines(
+    lines.filter(isUrgent),
+    maxLines - MIN_CHANGE_LINES,
   );
-  const text = `${all.length - kept.length} more lines, the commonest, were cut: --only shows one XR, and --output json shows all`;
-  return kept.length === all.length
-    ? kept
-    : [...kept, { subject: "note", text }];
+  const room = Math.max(maxLines - urgent.length, 0);
+  const rest = groupLines(
+    lines.filter((one) => !isUrgent(one)),
+    room,
+  );
+  const text = `${rest.length - room} more lines, the commonest, were cut: --only shows one XR, and --output json shows all`;
+  const cut = rest.length > room ? [{ subject: "note", text }] : [];
+  return [...urgent, ...rest.slice(0, room), ...cut];
 }
 
 function rankOf(finding: Finding): number {

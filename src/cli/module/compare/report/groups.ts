@@ -1,7 +1,7 @@
 /** Groups the lines of many XRs, so that a shared change appears once and a rare one stays visible. */
 import { listed } from "../../../../common/errors.js";
 import { groupBy } from "../../../common/group-by.js";
-import { type Line, RANKS } from "./lines.js";
+import type { Line } from "./lines.js";
 
 interface XrLine extends Line {
   /** The XR, as `kind/namespace/name`. */
@@ -10,22 +10,38 @@ interface XrLine extends Line {
   readonly label: string;
 }
 
-/** More versions of one kind of line than this are values, not cases that a reader can tell apart. */
+/** More variants of one kind of line than this are values, not cases that a reader can tell apart. */
 const MAX_VARIANTS = 10;
-/** An ordinary change needs less room than a failure or a loss. */
-const MAX_CHANGE_VARIANTS = 3;
+/** The limits to try, until the lines fit. */
+const LIMITS = [MAX_VARIANTS, 7, 4, 1];
 /** A variant is rare if another has this many times its XRs. */
 const RARITY = 10;
+/** What tells the lines of one kind apart, starting with the most important. */
+const KEYS: readonly KeyOf[] = [
+  ({ subject, topic }) => `${subject} ${topic}`,
+  ({ outcome = "" }) => outcome,
+  ({ text }) => text,
+];
 
-/** Returns the merged lines in the order of their ranks, and then from the rarest to the commonest. */
-export function groupLines(lines: readonly XrLine[]): Line[] {
+type KeyOf = (line: Line) => string;
+
+/**
+ * Returns the merged lines in the order of their ranks, and then from the rarest to the commonest.
+ * @param maxLines lines of different kinds, and rare ones, are not merged to meet this
+ */
+export function groupLines(lines: readonly XrLine[], maxLines: number): Line[] {
   const messageOf = (one: XrLine) => withoutXr(one.message ?? "", one);
-  const patternOf = createPatterns(lines.map(messageOf));
-  const kinds = groupBy(lines, (one) => {
-    const topic = withoutXr(one.topic, one).replace(/\[\d+\]/gu, "[]");
-    return `${one.rank} ${topic} ${patternOf(messageOf(one))}`;
-  });
-  return bySize([...kinds.values()].flatMap(splitKind))
+  let groups: XrLine[][] = [];
+  for (const limit of LIMITS) {
+    const patternOf = createPatterns(lines.map(messageOf), limit);
+    const kinds = groupBy(lines, (one) => {
+      const topic = withoutXr(one.topic, one).replace(/\[\d+\]/gu, "[]");
+      return `${one.rank} ${topic} ${patternOf(messageOf(one))}`;
+    });
+    groups = [...kinds.values()].flatMap((kind) => split(kind, KEYS, limit));
+    if (groups.length <= maxLines) break;
+  }
+  return bySize(groups)
     .flatMap(merge)
     .sort((a, b) => a.rank - b.rank);
 }
@@ -59,61 +75,58 @@ function merge(group: readonly XrLine[]): Line[] {
 }
 
 /**
- * Returns a function that replaces the values in one of these messages with `*`. A word is a value
- * if few of the messages have it, and many differ only in such words.
+ * Returns a function that replaces the values in one of these messages with `*`. A message's rarest
+ * words are values if more than `limit` messages differ only in those.
  */
 function createPatterns(
   messages: readonly string[],
+  limit = MAX_VARIANTS,
 ): (message: string) => string {
   const distinct = [...new Set(messages)];
-  const wordsOf = (text: string): string[] => text.match(/"[^"]*"|\S+/gu) ?? [];
-  const uses = groupBy(
-    distinct.flatMap((text) => [...new Set(wordsOf(text))]),
-    (word) => word,
-  );
-  const mask = (word: string) =>
-    (uses.get(word)?.length ?? 0) > MAX_VARIANTS ? word : "*";
+  const words = distinct.flatMap((text) => [...new Set(text.split(" "))]);
+  const uses = groupBy(words, (word) => word);
+  const usesOf = (word: string) => uses.get(word)?.length ?? 0;
+  const similar = groupBy(distinct, (text) => {
+    const own = text.split(" ");
+    const fewest = own.reduce(
+      (least, one) => Math.min(least, usesOf(one)),
+      Infinity,
+    );
+    // As a last resort, a message may also have values of a second, commoner sort.
+    const most = limit === 1 ? Math.max(fewest, MAX_VARIANTS) : fewest;
+    return own.map((word) => (usesOf(word) > most ? word : "*")).join(" ");
+  });
   const patterns = new Map<string, string>();
-  const similar = groupBy(distinct, (one) => wordsOf(one).map(mask).join(" "));
   for (const [pattern, texts] of similar)
-    if (texts.length > MAX_VARIANTS && /\w/u.test(pattern))
+    if (texts.length > limit && /\w/u.test(pattern))
       for (const text of texts) patterns.set(text, pattern);
   return (message) => patterns.get(message) ?? message;
 }
 
-/** Splits the lines of one kind into its common variants, and its rare ones. */
-function splitKind(lines: XrLine[]): XrLine[][] {
-  const variants = bySize(variantsOf(lines));
+/** Splits lines by each key in turn. Variants that are too many stay together, except the rarest. */
+function split(
+  lines: XrLine[],
+  [keyOf, ...rest]: readonly KeyOf[],
+  limit: number,
+): XrLine[][] {
+  if (keyOf === undefined) return [lines];
+  const exact = groupBy(lines, keyOf);
+  const derived = groupBy(lines, (one) => withoutXr(keyOf(one), one));
+  const variants = bySize([
+    ...(derived.size < exact.size ? derived : exact).values(),
+  ]);
   const largest = xrCount(variants.at(-1) ?? []);
   const rare = variants.filter((one) => xrCount(one) * RARITY <= largest);
   const common = variants.slice(rare.length);
-  const isChange = lines[0]?.rank === RANKS.change;
-  const maxCommon = isChange ? MAX_CHANGE_VARIANTS : MAX_VARIANTS;
-  // Of too many rare variants, only the rarest get their own lines.
-  const excess = rare[MAX_VARIANTS];
-  const rarest = rare.filter(
-    (one) => !excess || xrCount(one) < xrCount(excess),
-  );
+  const excess = xrCount(rare[MAX_VARIANTS] ?? lines);
+  const rarest = rare.filter((one) => xrCount(one) < excess);
+  // Several lines of one XR are separate changes, so they stay apart while there is room.
+  const linesPerXr = limit === MAX_VARIANTS ? lines.length / xrCount(lines) : 1;
   return [
     ...rarest,
-    ...(excess ? [rare.slice(rarest.length).flat()] : []),
-    ...(common.length > maxCommon ? [common.flat()] : common),
-  ];
-}
-
-/** Groups by the most exact property that most XRs share with another. */
-function variantsOf(lines: readonly XrLine[]): XrLine[][] {
-  const by = (keyOf: (line: XrLine) => string) => [
-    ...groupBy(lines, keyOf).values(),
-  ];
-  const exact = by(({ subject, text }) => `${subject} ${text}`);
-  if (lines.length <= MAX_CHANGE_VARIANTS) return exact;
-  const derived = by((one) => withoutXr(`${one.subject} ${one.text}`, one));
-  const variants = derived.length < exact.length ? derived : exact;
-  const unique = variants.filter((one) => xrCount(one) === 1).flat();
-  return unique.length * 2 <= lines.length
-    ? variants
-    : by((one) => withoutXr(one.outcome ?? "", one));
+    ...(rarest.length < rare.length ? [rare.slice(rarest.length).flat()] : []),
+    ...(common.length > limit * linesPerXr ? [common.flat()] : common),
+  ].flatMap((group) => split(group, rest, limit));
 }
 
 /** Replaces the XR's name and namespace, from which many values are derived. */

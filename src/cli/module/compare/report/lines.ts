@@ -27,7 +27,7 @@ export interface Line {
   /** Lines are of one kind if they have the same topic, and the same message apart from its values. */
   readonly topic: string;
   readonly message?: string;
-  /** The part of the line that XRs may share although the rest differs, such as a field's new value. */
+  /** A field's new value, which XRs may share although their old values differ. */
   readonly outcome?: string;
 }
 
@@ -96,7 +96,6 @@ function effectLine(effect: Effect): Line {
     text: `${VERBS[action]}${object && ` (${printable(object, 600)})`}${detail && `: ${detail}`}`,
     topic: `${action} ${kind}`,
     message: detail,
-    outcome: subject,
   };
 }
 

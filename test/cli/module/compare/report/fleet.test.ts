@@ -159,6 +159,45 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     },
   );
 
+  it.each([
+    [
+      "old values that vary",
+      (at) => [{ v: at % 40 }, { v: at === ODD ? "odd" : "b" }],
+    ],
+    [
+      "old values of which many are rare",
+      (at) => [{ v: at < 20 ? at : "a" }, { v: at === ODD ? "odd" : "b" }],
+    ],
+    [
+      "another item for every XR",
+      (at) => [{ v: [0, 0] }, { v: [hashOf(at), at === ODD ? "odd" : "b"] }],
+    ],
+  ])("shows the value of one XR beside %s", (_name, versionsOf) => {
+    const [first] = report((at) => changes(...versionsOf(at)));
+
+    expect(first).toMatch(/→ odd +in Store\/team-9\/store-287/u);
+  });
+
+  it("keeps the different changes of every XR apart while there is room", () => {
+    const adding = (length) => () =>
+      changes({ v: [] }, { v: Array.from({ length }, (_, at) => hashOf(at)) });
+
+    expect(report(adding(12))).toHaveLength(12);
+    expect(report(adding(60))).toEqual(containing("and 59 similar"));
+  });
+
+  it("merges the values of failures that would not fit", () => {
+    const causes = ["quota", "denied", "taken", "unknown", "full", "slow"];
+
+    const lines = report((at) =>
+      fails(`${causes[at % 6]} in region-${Math.floor(at / 30)}`),
+    );
+
+    expect(lines.map((line) => /(\w+) in region/u.exec(line)[1])).toEqual(
+      expect.arrayContaining(causes),
+    );
+  });
+
   it("cuts the commonest changes, and no failure or deletion", () => {
     const fields = (length) =>
       Object.fromEntries(Array.from({ length }, (_, at) => [`field${at}`, 1]));
