@@ -125,6 +125,7 @@ async function runOnce(
       egress,
       privateTmp: false,
       hasSecrets: () => false,
+      redact: (text) => text,
       source: { type: "Path", path: "guest.wasm", manifestPath: null },
       stepKey: "bench",
       logger: quiet,

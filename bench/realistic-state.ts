@@ -1,6 +1,7 @@
 import { type Json, smallState, stateEntry } from "./request.js";
 
 type JsonObject = Readonly<Record<string, Json>>;
+type DetailsOf = (index: number) => Readonly<Record<string, string>>;
 
 const TIME = "2026-01-05T10:11:12Z";
 const XR_UID = "0fcde164-eaed-483f-8010-81ea6b6dc699";
@@ -10,26 +11,26 @@ const TYPE = { apiVersion: "sql.cloud.example.org/v1beta1", kind: "Instance" };
  * The states of an XR with `count` managed resources. An observed one has 4 KB as the API server returns
  * it, and a desired one 0.7 KB. Decoding cost depends on the number of fields, most of which are in
  * `managedFields`.
- * @param connectionDetails of each observed resource
+ * @param detailsOf returns the connection details of an observed resource
  * @param xr a State with only the observed XR
  */
 export function realisticStates(
   count: number,
-  connectionDetails: Readonly<Record<string, string>> = {},
+  detailsOf: DetailsOf = () => ({}),
   xr = smallState(),
 ): {
   readonly observed: Uint8Array;
   readonly desired: Uint8Array;
 } {
-  const entries = (make: (index: number) => Json, details = {}): Uint8Array[] =>
+  const entries = (
+    make: (index: number) => Json,
+    details?: DetailsOf,
+  ): Uint8Array[] =>
     Array.from({ length: count }, (_, index) =>
-      stateEntry(`database-${index}`, make(index), details),
+      stateEntry(`database-${index}`, make(index), details?.(index)),
     );
   return {
-    observed: Buffer.concat([
-      xr,
-      ...entries(observedResource, connectionDetails),
-    ]),
+    observed: Buffer.concat([xr, ...entries(observedResource, detailsOf)]),
     desired: Buffer.concat(entries(desiredResource)),
   };
 }

@@ -33,6 +33,7 @@ import { perMegabyte } from "./per-megabyte.js";
 import { platform } from "./platform.js";
 import { presence } from "./presence.js";
 import { recording } from "./recording.js";
+import { redaction } from "./redaction.js";
 import { requestHash } from "./request-hash.js";
 import { rebuild } from "./rebuild.js";
 import { restarts } from "./restarts.js";
@@ -52,6 +53,7 @@ export const cases: readonly Case[] = [
   goCompile,
   goModels,
   goSecret,
+  redaction,
   platform,
   ...restarts,
   requestHash,

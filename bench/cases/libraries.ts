@@ -140,7 +140,7 @@ async function warmJit({ client, step }: Side): Promise<void> {
 
 /** Every side must return the native server's response. */
 async function workloadOf(native: Side, count: number): Promise<Workload> {
-  const states = realisticStates(count, {}, MEASURED_XR);
+  const states = realisticStates(count, undefined, MEASURED_XR);
   const request = runFunctionRequest({ ...native.step, ...states });
   const expected = successfulResponse(await native.client.call(request));
   return {

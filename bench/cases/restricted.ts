@@ -30,7 +30,7 @@ export const restricted: Case = {
       endpoint: "orders.db.example.org",
       password: "x".repeat(32),
     };
-    const { observed, desired } = realisticStates(50, details);
+    const { observed, desired } = realisticStates(50, () => details);
     const secret = stateEntry("connection", SECRET);
     const added = stateEntry("hook-settings", {
       apiVersion: "v1",

@@ -1,10 +1,10 @@
 import type { Denial, Feature } from "../common/denials.js";
 import { EngineError } from "../engine/index.js";
+import type { RunSecrets } from "./secrets/request-secrets.js";
 
 /** A run that returned a response without a fatal result. */
-interface SuccessfulRun {
+interface SuccessfulRun extends RunSecrets {
   readonly denials: readonly Denial[];
-  readonly hasSecrets: () => boolean;
 }
 
 /**
@@ -12,7 +12,7 @@ interface SuccessfulRun {
  * @throws EngineError run-denied, run-memory
  */
 export function requireFallbacks(
-  { denials, hasSecrets }: SuccessfulRun,
+  { denials, hasSecrets, redact }: SuccessfulRun,
   fallbacks: readonly Feature[],
   module: string,
 ): void {
@@ -25,6 +25,6 @@ export function requireFallbacks(
   throw new EngineError(
     feature === "memory" ? "run-memory" : "run-denied",
     `module ${module} failed: ${shown}; the function continued, so its response may be incomplete: if that is intended, add ${feature} to fallbacks in the module manifest`,
-    shown === reason ? {} : { detail: reason },
+    shown === reason ? {} : { detail: redact(reason) },
   );
 }

@@ -18,7 +18,12 @@ import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
 import type { Denial } from "../common/denials.js";
 import { errorText } from "../common/errors.js";
 import type { Group } from "../common/group.js";
-import type { Logger, RequestFailure, RequestScope } from "../common/ports.js";
+import type {
+  EgressRule,
+  Logger,
+  RequestFailure,
+  RequestScope,
+} from "../common/ports.js";
 import { isFixableByClaimAuthor } from "./claim-warning.js";
 import { describeXr } from "./request/composite.js";
 import { findConfig, type StepConfig } from "./request/config.js";
@@ -45,9 +50,11 @@ import {
   withLeadingWarning,
 } from "./response/response.js";
 import { rebuildResponse, restrictRequest } from "./restricted/index.js";
+import { redactingLogger } from "./secrets/redacting-logger.js";
 import {
-  containsSecrets,
   redactQuotedSecrets,
+  type RunSecrets,
+  runSecretsOf,
 } from "./secrets/request-secrets.js";
 import type { StepWarnings } from "./step-warnings.js";
 import type { TenantCall } from "./tenants/throttle.js";
@@ -104,12 +111,10 @@ interface ModuleCall {
 }
 
 /** A run that ended with a response. */
-interface FinishedRun {
+interface FinishedRun extends RunSecrets {
   readonly response: Uint8Array;
   readonly egressFailures: readonly RequestFailure[];
   readonly denials: readonly Denial[];
-  /** Whether the module received any secret. */
-  readonly hasSecrets: () => boolean;
 }
 
 /**
@@ -133,7 +138,7 @@ export async function runModule(
       if (reason === null)
         requireFallbacks(run, prepared.fallbacks, found.module.description);
       outcome = reason === null ? "ok" : "fatal";
-      await checkResponse(moduleCall, run.response, reason !== null);
+      await checkResponse(moduleCall, run, reason !== null);
       found.warning?.markReported();
       if (reason === null) logIgnoredFailures(moduleCall, run);
       else bytes = reportFatalResult(moduleCall, run, reason, bytes);
@@ -279,8 +284,14 @@ async function runInSandbox(
 ): Promise<FinishedRun> {
   const { egress, engine, requestShare, responseCache } = options;
   const { group, step, request, scope, tenantCall, trace, xr } = call;
-  const { digest } = found.module;
-  const hasSecrets = () => grants.carried.size > 0 || containsSecrets(bytes);
+  const { description, digest } = found.module;
+  const secrets = runSecretsOf(bytes, (reason) => {
+    const detail = `the module's output is withheld, because its request cannot be searched for secrets: ${reason}`;
+    logger.warn({ module: description, detail }, "guest output withheld");
+  });
+  const { redact } = secrets;
+  const hasSecrets = () => grants.carried.size > 0 || secrets.hasSecrets();
+  trace?.setRedactor(redact);
   let egressFailures: readonly RequestFailure[] = [];
   let denials: readonly Denial[] = [];
   const runRequest: RunRequest = {
@@ -297,10 +308,11 @@ async function runInSandbox(
         dnsKey: group.dnsKey,
         env: [...(step.input.env ?? []), ...env],
         isTenant: isTenantStep(step.input),
-        logger,
+        logger: auditLogger(logger, grants.egress.rules, redact),
       }),
     privateTmp: grants.privateTmp,
     hasSecrets,
+    redact,
     onEgressFailures: (failures) => (egressFailures = failures),
     onDenials: (reported) => (denials = reported),
     onRetryableLimit,
@@ -325,7 +337,20 @@ async function runInSandbox(
       })
     : engine.run(lease, runRequest, scope));
   trace?.begin("answer");
-  return { response, egressFailures, denials, hasSecrets };
+  return { response, egressFailures, denials, hasSecrets, redact };
+}
+
+/** A host that a rule names is no secret, and the audit log needs it even if all else is withheld. */
+function auditLogger(
+  logger: Logger,
+  rules: readonly EgressRule[],
+  redact: RunSecrets["redact"],
+): Logger {
+  const isHost = (text: string) =>
+    rules.some(({ host, port }) => text === host || text === `${host}:${port}`);
+  return redactingLogger(logger, (text) =>
+    isHost(text) ? text : redact(text),
+  );
 }
 
 function addTtlAndWarnings(
@@ -346,10 +371,11 @@ function addTtlAndWarnings(
 /** Refuses a response that a policy does not permit. */
 async function checkResponse(
   moduleCall: ModuleCall,
-  bytes: Uint8Array,
+  { redact, response: bytes }: FinishedRun,
   isFatal: boolean,
 ): Promise<void> {
-  const policy = openResponsePolicy(moduleCall);
+  const logger = redactingLogger(moduleCall.call.logger, redact);
+  const policy = openResponsePolicy(moduleCall, logger);
   if (policy === null) return;
   const { call, found } = moduleCall;
   await enforceResponsePolicy(
@@ -359,12 +385,10 @@ async function checkResponse(
 }
 
 /** Returns `null` if no policy applies to the response. */
-function openResponsePolicy({
-  call,
-  chosen,
-  found,
-  options,
-}: ModuleCall): ResponsePolicy | null {
+function openResponsePolicy(
+  { call, chosen, found, options }: ModuleCall,
+  logger = call.logger,
+): ResponsePolicy | null {
   return options.admission.responsePolicy(
     {
       module: found.module.description,
@@ -372,7 +396,7 @@ function openResponsePolicy({
       input: call.step.input,
       xr: call.xr,
     },
-    call.logger,
+    logger,
     call.scope,
   );
 }
@@ -411,13 +435,13 @@ function record(
 /** Logs a module's own fatal result, and returns its response with the runtime's warnings about it. */
 function reportFatalResult(
   { call: { step, xr }, found, logger }: ModuleCall,
-  { egressFailures, hasSecrets }: FinishedRun,
+  { egressFailures, hasSecrets, redact }: FinishedRun,
   reason: string,
   response: Uint8Array,
 ): Uint8Array {
   const { description } = found.module;
   const detail = egressDetail(egressFailures, reason);
-  logger.warn(
+  redactingLogger(logger, redact).warn(
     { module: description, reason, ...(detail !== undefined && { detail }) },
     "the module returned a fatal result",
   );
@@ -444,15 +468,17 @@ function reportFatalResult(
 /** A module that ignores a client's error may return an incomplete response. */
 function logIgnoredFailures(
   { call, found, logger }: ModuleCall,
-  { denials, egressFailures }: FinishedRun,
+  { denials, egressFailures, redact }: FinishedRun,
 ): void {
   const detail = egressDetail(egressFailures, "");
   for (const denial of denials) {
     const isInDetail = denial.feature === "http" && detail !== undefined;
-    if (!isInDetail) call.warnings.warnOfDenial(call, denial, found.module);
+    const redacting = { ...call, logger: redactingLogger(call.logger, redact) };
+    if (!isInDetail)
+      call.warnings.warnOfDenial(redacting, denial, found.module);
   }
   if (detail === undefined) return;
-  logger.warn(
+  redactingLogger(logger, redact).warn(
     {
       module: found.module.description,
       detail: `the module returned a response, although ${detail}`,

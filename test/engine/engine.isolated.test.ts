@@ -160,6 +160,7 @@ function setUp(
     egress: null,
     privateTmp: false,
     hasSecrets: () => false,
+    redact: (text) => text,
     stepKey: "step",
     logger,
   };

@@ -179,6 +179,7 @@ export async function startEngine({
           egress: call.egress ?? null,
           privateTmp: call.privateTmp ?? false,
           hasSecrets: () => call.hasSecrets ?? false,
+          redact: (text) => text,
           onEgressFailures: call.onEgressFailures,
           onDenials: call.onDenials,
           logger: call.logger ?? logger,

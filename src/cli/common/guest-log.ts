@@ -59,9 +59,13 @@ export async function withProgress<T>(
  * A logger that forwards the module's log lines, the reason for a module failure, and which
  * credentials were withheld.
  */
-export function moduleLogger(onLine: (line: LoggedLine) => void): Logger {
+export function moduleLogger(
+  onLine: (line: LoggedLine) => void,
+  lazyFields?: () => LogFields,
+): Logger {
   const at = (level: LoggedLine["level"]) => {
-    return (fields: LogFields, message: string): void => {
+    return (given: LogFields, message: string): void => {
+      const fields = { ...lazyFields?.(), ...given };
       const { credentials, detail, guest, kv } = fields;
       if (typeof guest === "string") {
         const guestFields = typeof kv === "object" && kv !== null ? kv : {};
@@ -81,7 +85,9 @@ export function moduleLogger(onLine: (line: LoggedLine) => void): Logger {
     info: at("info"),
     warn: at("warn"),
     error: at("error"),
-    child: () => logger,
+    // The module's text is in the fields of a function, so that it is redacted only if it is logged.
+    child: (fields) =>
+      typeof fields === "function" ? moduleLogger(onLine, fields) : logger,
   };
   return logger;
 }

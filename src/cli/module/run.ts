@@ -64,6 +64,7 @@ import {
 } from "../pipeline/preview.js";
 import { runOnChange } from "./run/watch.js";
 import { type NotingEngine, withRunNotes } from "./run/run-notes.js";
+import { redactFor } from "../pipeline/pipeline.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
 /** Adds `module run`, which runs a module once and prints its response. */
@@ -313,7 +314,7 @@ async function report(
     enforceFailOnWarning(pool.diagnostics, options);
     return;
   }
-  print(escapeForTerminal(fatal));
+  print(escapeForTerminal(redactFor(request, fatal)));
   if (failure instanceof UndeclaredCredentialError)
     print("pass a Secret with the credential's name in --function-credentials");
   if (saved !== null)

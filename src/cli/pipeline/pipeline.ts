@@ -3,6 +3,7 @@ import { createHash } from "node:crypto";
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
 import { errorText, escaped, quoted } from "../../common/errors.js";
+import { secretRedactor } from "../../function/index.js";
 import {
   Capability,
   type Condition,
@@ -105,7 +106,11 @@ export async function runPipeline(
           request,
         ),
       );
-      failure = collectResults(step.name, response.results, results);
+      failure = collectResults(
+        { step: step.name, request },
+        response.results,
+        results,
+      );
     } catch (thrown) {
       failure = failedStep(step.name, thrown);
     }
@@ -234,7 +239,7 @@ function inKeyOrder<T>(value: T): T {
 
 /** Collects results up to the first fatal result, which is returned as an error. */
 function collectResults(
-  step: string,
+  { request, step }: StepRequest,
   from: readonly Result[],
   into: StepResult[],
 ): RenderError | null {
@@ -242,12 +247,20 @@ function collectResults(
     if (result.severity === Severity.FATAL) {
       return new RenderError(
         "pipeline-fatal",
-        `pipeline step ${quoted(step)} returned a fatal result: ${escapeMessage(result.message)}`,
+        `pipeline step ${quoted(step)} returned a fatal result: ${escapeMessage(redactFor(request, result.message))}`,
       );
     }
     into.push({ step, result });
   }
   return null;
+}
+
+/** Redacts a request's secrets in a function's message, which may end up in the log of a CI job. */
+export function redactFor(
+  request: RunFunctionRequest,
+  message: string,
+): string {
+  return secretRedactor(toBinary(RunFunctionRequestSchema, request))(message);
 }
 
 function failedStep(step: string, thrown: unknown): RenderError {

@@ -1,63 +1,73 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
-import type { Logger } from "../../common/ports.js";
-import type { GuestLine } from "../native.js";
+import type { LogFields, Logger } from "../../common/ports.js";
+import type { GuestLine, RunReport } from "../native.js";
+
+type Output = Pick<RunReport, "droppedLines" | "lines">;
+type Redact = (text: string) => string;
 
 /** A run may have a thousand lines, and writing them together would delay every other call. */
 const LINES_PER_TURN = 10;
 
 /**
- * Writes guest output to the step's logger. The sandbox has already escaped and truncated it.
+ * Writes guest output to the step's logger. The sandbox has already split, escaped and truncated it.
  * @param hasFailed stderr is a warning only for failed runs, because many programs write all logs
  * there
  * @returns a promise if some lines are written later
  */
 export function logGuestLines(
-  lines: readonly GuestLine[],
-  droppedLines: number,
-  logger: Logger,
+  output: Output,
+  { logger, redact }: { readonly logger: Logger; readonly redact: Redact },
   hasFailed: boolean,
 ): Promise<void> | undefined {
-  for (const { source, message, pairs } of lines.slice(0, LINES_PER_TURN)) {
-    // A Map, so that guest-chosen keys such as `__proto__` have no special meaning.
-    const kv = new Map(pairs.map(([key, value]) => [key, withTabs(value)]));
-    const fields = {
-      guest: withTabs(message),
-      ...(pairs.length > 0 && { kv: Object.fromEntries(kv) }),
-    };
-    switch (source) {
-      case "debug":
-        logger.debug(fields, "guest log");
-        break;
-      case "info":
-        logger.info(fields, "guest log");
-        break;
-      case "warn":
-        logger.warn(fields, "guest log");
-        break;
-      case "error":
-        logger.error(fields, "guest log");
-        break;
-      case "stdout":
-        logger.info(fields, "guest stdout");
-        break;
-      case "stderr":
-        if (hasFailed) logger.warn(fields, "guest stderr");
-        else logger.info(fields, "guest stderr");
-        break;
+  const { droppedLines, lines } = output;
+  const fieldsOf = createLineRedactor(output, redact);
+  function logFrom(start: number): Promise<void> | undefined {
+    const end = start + LINES_PER_TURN;
+    for (const line of lines.slice(start, end)) {
+      const { source } = line;
+      const withFields = logger.child(() => fieldsOf(line));
+      if (source !== "stdout" && source !== "stderr")
+        withFields[source]({}, "guest log");
+      else if (source === "stderr" && hasFailed)
+        withFields.warn({}, "guest stderr");
+      else withFields.info({}, `guest ${source}`);
     }
+    if (lines.length > end) return nextTurn().then(() => logFrom(end));
+    if (droppedLines > 0)
+      logger.warn({ droppedLines }, "guest output truncated");
+    return undefined;
   }
-  if (lines.length > LINES_PER_TURN)
-    return nextTurn().then(() =>
-      logGuestLines(
-        lines.slice(LINES_PER_TURN),
-        droppedLines,
-        logger,
-        hasFailed,
-      ),
+  return logFrom(0);
+}
+
+/** Returns a function that gives the log fields of a line. */
+function createLineRedactor(
+  { droppedLines, lines }: Output,
+  redact: Redact,
+): (line: GuestLine) => LogFields {
+  const streamed = new Map<GuestLine, string>();
+  // A secret can span several lines of a stream, so those are searched together.
+  function redactStream(source: GuestLine["source"]): void {
+    const own = lines.filter((line) => line.source === source);
+    const cut = droppedLines > 0 ? ["…"] : [];
+    const texts = redact(
+      [...own.map(({ message }) => message), ...cut].join("\n"),
+    ).split("\n");
+    own.forEach((line, at) => streamed.set(line, texts[at] ?? ""));
+  }
+  return (line) => {
+    const { message, pairs, source } = line;
+    if ((source === "stdout" || source === "stderr") && !streamed.has(line))
+      redactStream(source);
+    const guest = withTabs(streamed.get(line) ?? redact(message));
+    if (pairs.length === 0) return { guest };
+    // `fromEntries` gives guest-chosen keys such as `__proto__` no special meaning.
+    const kv = Object.fromEntries(
+      pairs.map(([key, value]) => [redact(key), withTabs(redact(value))]),
     );
-  if (droppedLines > 0) logger.warn({ droppedLines }, "guest output truncated");
-  return undefined;
+    return { guest, kv };
+  };
 }
 
 /**

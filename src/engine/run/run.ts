@@ -67,6 +67,8 @@ export interface RunRequest {
    * at most once, and only for a failed run that produced such text or made a failed HTTP request.
    */
   readonly hasSecrets: () => boolean;
+  /** Redacts the module's text for the log, and keeps its number of lines. Called only for text that is logged. */
+  readonly redact: (text: string) => string;
   /** Called before a run returns its response, if any of its HTTP requests failed. */
   readonly onEgressFailures?: (failures: readonly RequestFailure[]) => void;
   /** Called before a run ends, if it attempted an HTTP request, granted or not. */
@@ -226,7 +228,7 @@ function applyReport(
   request: BoundedRunRequest,
   metrics: Metrics,
 ): Promise<void> | undefined {
-  const { droppedLines, egressFailures, failure, lines } = report;
+  const { egressFailures, failure } = report;
   if (report.memoryDenials > 0)
     metrics.memoryDenied("limit", report.memoryDenials);
   if (report.snapshotMiss !== undefined)
@@ -238,12 +240,7 @@ function applyReport(
     request.onRetryableLimit?.();
   const denials = denialsOf(report, outOfMemory(request));
   if (denials.length > 0) request.onDenials?.(denials);
-  return logGuestLines(
-    lines,
-    droppedLines,
-    request.logger,
-    failure !== undefined,
-  );
+  return logGuestLines(report, request, failure !== undefined);
 }
 
 function lacksTimeOrStack(failure: RunFailure | undefined): boolean {
@@ -321,10 +318,13 @@ function runError(
   if (note !== null) reason += `; ${note}`;
   if (isWithheld) reason += "; its output is in the runtime's log";
   const egress = egressDetail(egressFailures, reason);
-  const details = [
+  const quoting = [
     // Crash text is already in the log, as the guest's stderr.
     ...(isWithheld && isRunError ? [`guest error: ${text}`] : []),
     ...(egress === undefined ? [] : [egress]),
+  ];
+  const details = [
+    ...quoting.map((one) => request.redact(one)),
     ...(failure.backtrace === "" ? [] : [`guest frames: ${failure.backtrace}`]),
   ];
   return new EngineError(

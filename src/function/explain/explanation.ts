@@ -88,6 +88,7 @@ export class RequestTrace implements RequestObserver {
   readonly #decisions: (readonly [Stage, PolicyDecision])[] = [];
   readonly #hidden = new Set<string>();
   #stage: Stage = "input";
+  #redact = (text: string): string => text;
   #sinceMs: number;
   #input: AdmittedInput | null = null;
   #source: ModuleSource | null = null;
@@ -143,6 +144,11 @@ export class RequestTrace implements RequestObserver {
     this.#sinceMs = nowMs;
   }
 
+  /** Takes the function that redacts the module's fatal result, and the names in its response. */
+  setRedactor(redact: (text: string) => string): void {
+    this.#redact = redact;
+  }
+
   end({ outcome, code, reason }: RequestResult): Explanation {
     this.begin(this.#stage);
     const choice = this.#input?.module;
@@ -156,11 +162,12 @@ export class RequestTrace implements RequestObserver {
     );
     const answer = responseDecisions
       .filter(({ allowed }, at) => at < MAX_LISTED || !allowed)
-      .map(explainDecision);
+      .map(explainDecision)
+      .map((one) => ({ ...one, about: this.#redact(one.about) }));
     return {
       outcome,
       code,
-      reason,
+      reason: outcome === "fatal" ? this.#redact(reason ?? "") : reason,
       source: this.#source && describeSource(this.#source),
       from: choice?.kind === "from" ? choice.pathText : null,
       fence: this.#decisionsIn("source").map(explainDecision),

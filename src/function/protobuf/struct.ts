@@ -21,6 +21,9 @@ export interface StructRules {
    * is.
    */
   readonly opaqueKey?: string;
+  /** Whether to omit an entry of an object, decode all of it, or select among the entries inside it. */
+  readonly select?:
+    ((key: string, entry: WireRange) => "none" | "all" | "some") | undefined;
 }
 
 // Field numbers of google.protobuf.Struct and ListValue.
@@ -107,7 +110,13 @@ function mergeStruct(
   for (const entry of bytesValues(bytes, range, structFieldsNumber)) {
     const { key, values } = readMapEntry(bytes, entry);
     const content = depth === 1 && key === rules.opaqueKey ? "skip" : "decode";
-    target[key] = mergedValue(decoding, values, depth, content);
+    const selected = rules.select?.(key, entry) ?? "some";
+    const inner =
+      selected === "all"
+        ? { ...decoding, rules: { ...rules, select: undefined } }
+        : decoding;
+    if (selected === "none") countValue(decoding, depth);
+    else target[key] = mergedValue(inner, values, depth, content);
   }
 }
 

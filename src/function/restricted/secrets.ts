@@ -10,9 +10,9 @@ import {
   type JsonValue,
 } from "../../util/formats/json.js";
 import {
+  createSecretFilter,
   embedsSecret,
   isSecretObject,
-  mayContainSecret,
 } from "../secrets/secret-fields.js";
 import { decodePart, type Part } from "../protobuf/same-struct.js";
 
@@ -21,8 +21,7 @@ import { decodePart, type Part } from "../protobuf/same-struct.js";
  * none.
  */
 export function mayHaveSecrets({ bytes, pieces }: Part): boolean {
-  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
-  return pieces.some(({ start, end }) => mayContainSecret(buffer, start, end));
+  return pieces.some((piece) => createSecretFilter(bytes, piece)(piece));
 }
 
 /**

@@ -1,12 +1,22 @@
 /**
- * Normalizes text by removing whitespace and decoding URL and JSON escapes. Encoders differ in how
+ * Normalizes text by removing whitespace and decoding URL and string escapes. Encoders differ in how
  * they indent, wrap and escape, but all copies of a secret are equal after normalization.
  */
 
 const WHITESPACE = /\s+/gu;
-/** Whitespace, one percent-encoded UTF-8 character, or a JSON escape. */
-const TOKEN =
-  /\s+|%[0-7][\da-f]|%[cd][\da-f]%[89ab][\da-f]|%e[\da-f](?:%[89ab][\da-f]){2}|%f[0-4](?:%[89ab][\da-f]){3}|\\u[\da-f]{4}|\\["\\/nrt]/giu;
+/** A byte in a URL, or in a byte string as Go and Python print it. */
+const BYTE = String.raw`(?:%|\\x)`;
+const NEXT_BYTE = String.raw`${BYTE}[89ab][\da-f]`;
+const TOKEN = new RegExp(
+  [
+    String.raw`\s+`,
+    // One UTF-8 character.
+    String.raw`${BYTE}(?:[0-7][\da-f]|[cd][\da-f]${NEXT_BYTE}|e[\da-f](?:${NEXT_BYTE}){2}|f[0-4](?:${NEXT_BYTE}){3})`,
+    // The escapes of JSON, Python's strings and the sandbox.
+    String.raw`\\(?:u[\da-f]{4}|u\{[\da-f]{1,4}\}|["'\\/nrt])`,
+  ].join("|"),
+  "giu",
+);
 
 export function withoutWhitespace(text: string): string {
   return text.replace(WHITESPACE, "");
@@ -41,10 +51,10 @@ export function sourceRanges(
 }
 
 function decode(token: string): string {
-  if (token.startsWith("%"))
-    return Buffer.from(token.replaceAll("%", ""), "hex").toString().trim();
+  if (/^(?:%|\\x)/iu.test(token))
+    return Buffer.from(token.replace(/%|\\x/giu, ""), "hex").toString().trim();
   if (!token.startsWith("\\")) return "";
-  if (token.length > 2)
-    return String.fromCharCode(Number.parseInt(token.slice(2), 16)).trim();
-  return /[nrt]/iu.test(token) ? "" : token.slice(1);
+  if (token.length === 2) return /[nrt]/iu.test(token) ? "" : token.slice(1);
+  const code = Number.parseInt(token.replace(/^\\u\{?/iu, ""), 16);
+  return String.fromCharCode(code).trim();
 }

@@ -8,22 +8,23 @@ import {
 
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
-import { decodeStruct, type ValueCount } from "../protobuf/struct.js";
+import {
+  decodeStruct,
+  type StructRules,
+  type ValueCount,
+} from "../protobuf/struct.js";
 import { WireReader, wireType, type WireRange } from "../protobuf/wire.js";
 import { fromBinary } from "../../util/formats/protobuf-decode.js";
+import { createSecretFilter, isReadInSecret } from "./secret-fields.js";
 
 /**
  * Maximum total number of values in all resources, the context and the Input. Each takes up to 200
  * bytes of memory, and 1 MB of typical resources has 70,000.
  */
-const maxValues = 300_000;
+const MAX_VALUES = 300_000;
 
-const STRUCT_RULES = {
-  subject: "the request",
-  // Shallow enough for protobuf-es to parse the recording again.
-  maxDepth: 90,
-  maxValues,
-};
+/** Shallow enough for protobuf-es to parse the recording again. */
+const maxDepth = 90;
 
 /**
  * Converts a RunFunctionRequest to protojson. The generated decoder has no limits and is two to
@@ -31,16 +32,55 @@ const STRUCT_RULES = {
  * @throws Error when the request has too many values, nests too deeply or is malformed
  */
 export function requestJson(bytes: Uint8Array): JsonObject {
-  return messageJson(
-    RunFunctionRequestSchema,
-    [{ start: 0, end: bytes.length }],
-    { bytes, count: { values: 0 } },
-  );
+  return decodeRequest(bytes, MAX_VALUES, false);
+}
+
+/**
+ * Like {@link requestJson}, with only the parts that may hold secrets. It finds those on the wire,
+ * so most resources are not decoded.
+ */
+export function secretPartsJson(
+  bytes: Uint8Array,
+  maxValues = MAX_VALUES,
+): JsonObject {
+  return decodeRequest(bytes, maxValues, true);
 }
 
 interface Decoding {
   readonly bytes: Uint8Array;
   readonly count: ValueCount;
+  readonly rules: StructRules;
+  readonly isOnlySecrets: boolean;
+}
+
+function decodeRequest(
+  bytes: Uint8Array,
+  maxValues: number,
+  isOnlySecrets: boolean,
+): JsonObject {
+  const rules = { subject: "the request", maxDepth, maxValues };
+  return messageJson(
+    RunFunctionRequestSchema,
+    [{ start: 0, end: bytes.length }],
+    { bytes, count: { values: 0 }, rules, isOnlySecrets },
+  );
+}
+
+function structJson(
+  pieces: readonly WireRange[],
+  { bytes, count, isOnlySecrets, rules }: Decoding,
+): JsonObject {
+  const [piece, another] = pieces;
+  // Encoders write one piece. In several, a Secret's kind may be apart from its data.
+  if (!isOnlySecrets || piece === undefined || another !== undefined)
+    return decodeStruct(bytes, pieces, rules, count);
+  const mayHaveSecret = createSecretFilter(bytes, piece);
+  if (!mayHaveSecret(piece)) return {};
+  const select = (key: string, entry: WireRange) => {
+    if (isReadInSecret(key)) return "all";
+    return mayHaveSecret(entry) ? "some" : "none";
+  };
+  return decodeStruct(bytes, pieces, { ...rules, select }, count);
 }
 
 function messageJson(
@@ -48,14 +88,16 @@ function messageJson(
   pieces: readonly WireRange[],
   decoding: Decoding,
 ): JsonObject {
-  const { bytes, count } = decoding;
+  const { bytes, count, isOnlySecrets, rules } = decoding;
   if (schema.typeName === "google.protobuf.Struct")
-    return decodeStruct(bytes, pieces, STRUCT_RULES, count);
+    return structJson(pieces, decoding);
   const scalars: Uint8Array[] = [];
   const messages = new Map<DescField, WireRange[]>();
   for (const piece of pieces) {
     const reader = new WireReader(bytes, piece);
     while (reader.next()) {
+      if (isOnlySecrets && ++count.values > rules.maxValues)
+        throw new Error(`it has more than ${rules.maxValues} values`);
       const { fieldNumber } = reader;
       const field = schema.fields.find(({ number }) => number === fieldNumber);
       if (field?.message === undefined || reader.wireType !== wireType.bytes) {
@@ -67,10 +109,15 @@ function messageJson(
       messages.set(field, values);
     }
   }
-  const json = toJson(
-    schema,
-    fromBinary(schema, Buffer.concat(scalars), { readUnknownFields: false }),
-  ) as JsonObject;
+  const json: JsonObject =
+    scalars.length === 0
+      ? {}
+      : (toJson(
+          schema,
+          fromBinary(schema, Buffer.concat(scalars), {
+            readUnknownFields: false,
+          }),
+        ) as JsonObject);
   for (const [field, values] of messages)
     json[field.jsonName] = fieldJson(field, values, decoding);
   return json;

@@ -1,9 +1,11 @@
 /**
- * Keeps a request's secrets out of results, which are visible to anyone who can read the composite
- * resource. These functions decode the whole request, so call them only after a failure.
+ * Keeps a request's secrets out of the log, and out of results, which are visible to anyone who can
+ * read the composite resource.
  */
-import { requestJson } from "./request-json.js";
+import { errorText } from "../../common/errors.js";
+import { secretPartsJson } from "./request-json.js";
 import { forEachSecret, type SecretValue } from "./secret-fields.js";
+import { minSecretChars } from "./secret-forms.js";
 import { createSecretMatcher, type SecretMatcher } from "./secret-matcher.js";
 
 /**
@@ -12,23 +14,58 @@ import { createSecretMatcher, type SecretMatcher } from "./secret-matcher.js";
  */
 const QUOTED =
   /"(?:[^"\\]|\\.)*"|(?<= with labels )(?:[^"\\]|\\.)*(?= (?:in namespace |\(requirements\.\w+\[)")/gu;
-const REDACTED = '"(redacted)"';
+const MARKER = "(redacted)";
+const REDACTED = `"${MARKER}"`;
+const WITHHELD = "(withheld)";
 
-/** Indexing secrets blocks the event loop. Beyond these limits, everything quoted is redacted. */
+/** The search blocks the event loop. Beyond these limits, the whole text is redacted. */
+const MAX_VALUES = 30_000;
 const MAX_SECRETS = 1_000;
 const MAX_SECRET_CHARS = 256 * 1024;
 const MAX_FORMS = 20_000;
+const MAX_COMPARISONS = 2_000_000;
 
-/**
- * Whether a RunFunctionRequest contains credentials, connection details or a Secret's values. True
- * for a request that is too large or too deeply nested to inspect. Never throws.
- */
-export function containsSecrets(request: Uint8Array): boolean {
-  try {
-    return secretsOf(request).length > 0;
-  } catch {
-    return true;
-  }
+/** The secrets that one run receives. The request is searched on first use. Neither function throws. */
+export interface RunSecrets {
+  /**
+   * Whether the request has credentials, connection details or a Secret's values. True if it is too
+   * large or too deeply nested to inspect.
+   */
+  readonly hasSecrets: () => boolean;
+  /** Redacts the module's text for the log, and keeps its number of lines. */
+  readonly redact: (text: string) => string;
+}
+
+/** @param onWithheld called once if the request cannot be searched, so that all text is withheld */
+export function runSecretsOf(
+  request: Uint8Array,
+  onWithheld: (reason: string) => void,
+): RunSecrets {
+  let secrets: SecretValue[] | undefined;
+  let matcher: SecretMatcher | null | undefined;
+  let isWithheld = false;
+  const find = () => (secrets ??= secretsOf(request, MAX_VALUES));
+  return {
+    hasSecrets() {
+      try {
+        return find().length > 0;
+      } catch {
+        return true;
+      }
+    },
+    redact(text) {
+      try {
+        if (!isWithheld) {
+          matcher ??= limitedMatcher(find().filter(isPrivate));
+          return matcher?.redact(text, MARKER) ?? text;
+        }
+      } catch (thrown) {
+        isWithheld = true;
+        onWithheld(errorText(thrown));
+      }
+      return text.replace(/[^\n]+/gu, WITHHELD);
+    },
+  };
 }
 
 /**
@@ -43,13 +80,8 @@ export function redactQuotedSecrets(
 ): string {
   if (!message.includes('"')) return message;
   try {
-    const secrets = secretsOf(request);
-    if (secrets.length === 0) return message;
-    const chars = secrets.reduce((sum, { value }) => sum + value.length, 0);
-    if (secrets.length > MAX_SECRETS || chars > MAX_SECRET_CHARS)
-      return message.replace(QUOTED, REDACTED);
-    const matcher = createSecretMatcher(MAX_FORMS);
-    for (const secret of secrets) matcher.add(secret);
+    const matcher = limitedMatcher(secretsOf(request, MAX_VALUES));
+    if (matcher === null) return message;
     return message.replace(QUOTED, (text) =>
       mayBeSecret(text, matcher) ? REDACTED : text,
     );
@@ -67,8 +99,8 @@ export function secretRedactor(request: Uint8Array): (text: string) => string {
   let matcher: SecretMatcher | undefined;
   const index = () => {
     const created = createSecretMatcher();
-    for (const secret of secretsOf(request))
-      if (secret.kind !== "public") created.add(secret);
+    for (const secret of secretsOf(request).filter(isPrivate))
+      created.add(secret);
     return created;
   };
   return (text) => {
@@ -87,9 +119,30 @@ function mayBeSecret(quotedText: string, secrets: SecretMatcher): boolean {
   return text.endsWith("…") || secrets.redact(text) !== text;
 }
 
-function secretsOf(request: Uint8Array): SecretValue[] {
+function isPrivate({ kind }: SecretValue): boolean {
+  return kind !== "public";
+}
+
+/**
+ * Returns null if there is no secret.
+ * @throws Error if there are too many
+ */
+function limitedMatcher(all: readonly SecretValue[]): SecretMatcher | null {
+  if (all.length === 0) return null;
+  const secrets = all.filter(({ value }) => value.length >= minSecretChars);
+  const chars = secrets.reduce((sum, { value }) => sum + value.length, 0);
+  if (secrets.length > MAX_SECRETS || chars > MAX_SECRET_CHARS)
+    throw new Error(
+      `it has ${secrets.length} secret values of ${chars} characters, expected at most ${MAX_SECRETS} of ${MAX_SECRET_CHARS}`,
+    );
+  const matcher = createSecretMatcher(MAX_FORMS, MAX_COMPARISONS);
+  for (const secret of secrets) matcher.add(secret);
+  return matcher;
+}
+
+function secretsOf(request: Uint8Array, maxValues?: number): SecretValue[] {
   const secrets: SecretValue[] = [];
-  forEachSecret(requestJson(request), (secret) => {
+  forEachSecret(secretPartsJson(request, maxValues), (secret) => {
     // `kubectl apply` puts the last-applied annotation on every object. A Secret inside it is
     // visited separately.
     if (secret.value !== "" && secret.kind !== "applied") secrets.push(secret);

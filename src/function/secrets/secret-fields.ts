@@ -1,6 +1,7 @@
 /** Which fields of a RunFunctionRequest in protojson hold secrets. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import type { WireRange } from "../protobuf/wire.js";
 import { LAST_APPLIED } from "./markers.js";
 import { isPublicDetail } from "./public-details.js";
 
@@ -57,7 +58,7 @@ const SECRET_DATA_IN_TEXT = /\b(?:data|stringData)[\\"']*\s*:/u;
  */
 const SECRET_KIND_ON_WIRE = new RegExp(
   String.raw`secret(?:list|(?<=(?:[\0\x06]|${AFTER_KIND})secret))`,
-  "i",
+  "gi",
 );
 
 /** The fields of a Secret, or of a list of Secrets, that hold its values. */
@@ -117,15 +118,29 @@ export function embedsSecret(text: string): boolean {
 }
 
 /**
- * A fast prefilter on protobuf bytes. False guarantees that nothing in them matches
- * {@link isSecretObject} or {@link embedsSecret}.
+ * A fast prefilter on protobuf bytes. Returns a function that takes ranges within `whole`, in
+ * ascending order. False guarantees that nothing in a range matches {@link isSecretObject} or
+ * {@link embedsSecret}.
  */
-export function mayContainSecret(
-  bytes: Buffer,
-  start: number,
-  end: number,
-): boolean {
-  return SECRET_KIND_ON_WIRE.test(bytes.toString("latin1", start, end));
+export function createSecretFilter(
+  bytes: Uint8Array,
+  whole: WireRange,
+): (range: WireRange) => boolean {
+  const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
+  const text = buffer.toString("latin1", whole.start, whole.end);
+  let next = -1;
+  return ({ end, start }) => {
+    if (next < start) {
+      SECRET_KIND_ON_WIRE.lastIndex = start - whole.start;
+      next = whole.start + (SECRET_KIND_ON_WIRE.exec(text)?.index ?? Infinity);
+    }
+    return next < end;
+  };
+}
+
+/** Whether {@link forEachSecret} reads this field of a Secret. */
+export function isReadInSecret(name: string): boolean {
+  return name === "type" || SECRET_OBJECT_FIELDS.has(name);
 }
 
 /**

@@ -20,6 +20,8 @@ const maxUrlChars = 4_096;
 /** Matches base64, also when it is wrapped across lines. */
 const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
 const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
+/** The path of a webhook is its credential, and the audit log has it without the rest of the URL. */
+const URL_PATH = /^https?:\/\/[^/]+(?<path>\/[^?#]{16,})/iu;
 
 /**
  * Yields the encodings of a secret. May yield duplicates, and encodings shorter than
@@ -45,7 +47,8 @@ export function* formsOf({
 }
 
 /**
- * Yields the encodings of the whole text, and of its long lines, JSON leaf values and URL password.
+ * Yields the encodings of the whole text, and of its long lines, JSON leaf values, and URL password
+ * and path.
  */
 function* textForms(untrimmed: string): Generator<Form> {
   const text = untrimmed.trim();
@@ -58,6 +61,7 @@ function* textForms(untrimmed: string): Generator<Form> {
   for (const leaf of leavesOf(parseContainer(text))) yield* textForms(leaf);
   const password = URL_PASSWORD.exec(text)?.groups?.["password"];
   if (password !== undefined) yield* wholeForms(normalize(password));
+  yield* wholeForms(URL_PATH.exec(text)?.groups?.["path"] ?? "");
 }
 
 function* wholeForms(text: string): Generator<Form> {

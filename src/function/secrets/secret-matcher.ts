@@ -8,10 +8,12 @@ export interface SecretMatcher {
   /** @throws Error when there are too many secrets */
   add(secret: SecretValue): void;
   /**
-   * Replaces each {@link formsOf encoding} of a secret in the text with `(left out)`.
+   * Replaces each {@link formsOf encoding} of a secret in the text with `(left out)`, also one
+   * that an ellipsis has cut short.
+   * @param marker replaces each line of a match instead
    * @throws Error when the comparison limit is exceeded
    */
-  redact(text: string): string;
+  redact(text: string, marker?: string): string;
 }
 
 /** A range of text to redact. */
@@ -24,11 +26,17 @@ interface Span {
 /** Each encoding of a secret is indexed by a prefix of this length. */
 const prefixChars = minSecretChars;
 const maxFormChars = 32 * 1024 * 1024;
-/** Maximum total number of character comparisons, which limits the CPU time per request. */
-const maxComparisons = 20_000_000;
+/** The end of a truncated text, which may be in the middle of an escape. */
+const CUT = /(?:[%\\][\w%\\{]{0,14})?(?=…)/uy;
 
-/** @param maxForms maximum total number of secret encodings; a typical secret has about ten */
-export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
+/**
+ * @param maxForms maximum total number of secret encodings; a typical secret has about ten
+ * @param maxComparisons maximum total number of character comparisons, which limits the CPU time
+ */
+export function createSecretMatcher(
+  maxForms = 100_000,
+  maxComparisons = 20_000_000,
+): SecretMatcher {
   const known = new Set<string>();
   const formsByPrefix = new Map<string, Form[]>();
   /**
@@ -52,7 +60,8 @@ export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
     prefixFilter[prefixHash(text, 0)] = 1;
   }
 
-  function matchesAt(form: string, text: string, at: number): boolean {
+  /** Returns where the match ends, or null if there is none. */
+  function matchAt(form: string, text: string, at: number): number | null {
     let matched = prefixChars;
     while (
       matched < form.length &&
@@ -62,7 +71,9 @@ export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
     comparisons += matched;
     if (comparisons > maxComparisons)
       throw new Error("it has too many partial matches of secret values");
-    return matched === form.length;
+    if (matched === form.length) return at + matched;
+    CUT.lastIndex = at + matched;
+    return CUT.test(text) ? CUT.lastIndex : null;
   }
 
   /** Finds the ranges that match a secret, sorted and non-overlapping. */
@@ -72,8 +83,8 @@ export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
       if (prefixFilter[prefixHash(text, at)] === 0) continue;
       const forms = formsByPrefix.get(text.slice(at, at + prefixChars)) ?? [];
       for (const form of forms) {
-        if (!matchesAt(form.text, text, at)) continue;
-        const end = at + form.text.length;
+        const end = matchAt(form.text, text, at);
+        if (end === null) continue;
         addSpan(spans, { start: at, end, isBase64: form.isBase64 });
       }
     }
@@ -103,12 +114,14 @@ export function createSecretMatcher(maxForms = 100_000): SecretMatcher {
     add(secret) {
       for (const form of formsOf(secret)) addForm(form);
     },
-    redact(text) {
+    redact(text, marker) {
       let redacted = "";
       let copied = 0;
       for (const { start, end, isBase64 } of allSpansIn(text)) {
         redacted += text.slice(copied, start);
-        redacted += isBase64 ? REDACTED_MARKER_BASE64 : REDACTED_MARKER;
+        if (marker !== undefined)
+          redacted += text.slice(start, end).replace(/[^\n]+/gu, marker);
+        else redacted += isBase64 ? REDACTED_MARKER_BASE64 : REDACTED_MARKER;
         copied = end;
       }
       return copied === 0 ? text : redacted + text.slice(copied);

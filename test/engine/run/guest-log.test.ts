@@ -4,6 +4,14 @@ import { crashText, logGuestLines } from "../../../src/engine/run/guest-log.js";
 import type { GuestLine } from "../../../src/engine/native.js";
 import { createLogCollector } from "../../support/engine.js";
 
+function log(lines, logger, droppedLines = 0) {
+  return logGuestLines(
+    { lines, droppedLines },
+    { logger, redact: (text) => text },
+    false,
+  );
+}
+
 describe("engine/run/guest-log", () => {
   it.each<{ source: GuestLine["source"]; level: string; message: string }>([
     { source: "debug", level: "debug", message: "guest log" },
@@ -15,12 +23,7 @@ describe("engine/run/guest-log", () => {
   ])("logs $source at level $level", ({ source, level, message }) => {
     const { logger, lines } = createLogCollector();
 
-    void logGuestLines(
-      [{ source, message: "hello", pairs: [] }],
-      0,
-      logger,
-      false,
-    );
+    void log([{ source, message: "hello", pairs: [] }], logger);
 
     // Guest text goes in a field; the log message is the runtime's.
     expect(lines).toEqual([{ level, message, fields: { guest: "hello" } }]);
@@ -30,12 +33,7 @@ describe("engine/run/guest-log", () => {
     const { logger, lines } = createLogCollector();
     const message = "\\u{9}/src/main.go:12\\u{1b}";
 
-    void logGuestLines(
-      [{ source: "stderr", message, pairs: [["at", message]] }],
-      0,
-      logger,
-      false,
-    );
+    void log([{ source: "stderr", message, pairs: [["at", message]] }], logger);
 
     const shown = "\t/src/main.go:12\\u{1b}";
     expect(lines[0]?.fields).toEqual({ guest: shown, kv: { at: shown } });
@@ -45,11 +43,9 @@ describe("engine/run/guest-log", () => {
     const { logger, lines } = createLogCollector();
     const texts = ["one", "two", "three"];
 
-    void logGuestLines(
+    void log(
       texts.map((message) => ({ source: "info", message, pairs: [] })),
-      0,
       logger,
-      false,
     );
 
     expect(lines.map(({ fields }) => fields["guest"])).toEqual(texts);
@@ -63,12 +59,7 @@ describe("engine/run/guest-log", () => {
       ["a", "3"],
     ];
 
-    void logGuestLines(
-      [{ source: "info", message: "hello", pairs }],
-      0,
-      logger,
-      false,
-    );
+    void log([{ source: "info", message: "hello", pairs }], logger);
 
     expect(lines[0]?.fields).toEqual({
       guest: "hello",
@@ -81,12 +72,7 @@ describe("engine/run/guest-log", () => {
     const keys = ["__proto__", "constructor", "toJSON", "guest", "level"];
     const pairs = keys.map((key): [string, string] => [key, `value of ${key}`]);
 
-    void logGuestLines(
-      [{ source: "info", message: "hello", pairs }],
-      0,
-      logger,
-      false,
-    );
+    void log([{ source: "info", message: "hello", pairs }], logger);
 
     const fields = lines[0]?.fields ?? {};
     const kv = fields["kv"] as object;
@@ -99,12 +85,7 @@ describe("engine/run/guest-log", () => {
   it("logs the number of dropped lines last", () => {
     const { logger, lines } = createLogCollector();
 
-    void logGuestLines(
-      [{ source: "info", message: "hello", pairs: [] }],
-      7,
-      logger,
-      false,
-    );
+    void log([{ source: "info", message: "hello", pairs: [] }], logger, 7);
 
     expect(lines[1]).toEqual({
       level: "warn",
@@ -116,7 +97,7 @@ describe("engine/run/guest-log", () => {
   it("logs nothing when the guest has no output", () => {
     const { logger, lines } = createLogCollector();
 
-    void logGuestLines([], 0, logger, false);
+    void log([], logger);
 
     expect(lines).toEqual([]);
   });
@@ -186,7 +167,7 @@ it("a long output is logged in order over several event-loop turns", async () =>
     pairs: [],
   }));
 
-  const logged = logGuestLines(output, 0, logger, false);
+  const logged = log(output, logger);
   expect(lines).toHaveLength(10);
   await logged;
 

@@ -76,6 +76,7 @@ function setUp(
     egress: null,
     privateTmp: true,
     hasSecrets: vi.fn(() => hasSecrets),
+    redact: (text) => text,
     stepKey: "step",
     memoryBoundBy: "limits.memory" as const,
     maySnapshot: false,

@@ -1,7 +1,12 @@
 import { create, fromBinary, toBinary, toJson } from "@bufbuild/protobuf";
+import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
-import { requestJson } from "../../../src/function/secrets/request-json.js";
+import {
+  requestJson,
+  secretPartsJson,
+} from "../../../src/function/secrets/request-json.js";
+import { forEachSecret } from "../../../src/function/secrets/secret-fields.js";
 import {
   Capability,
   Ready,
@@ -45,6 +50,74 @@ describe("function/secrets/request-json", () => {
         fromBinary(RunFunctionRequestSchema, bytes),
       ),
     );
+  });
+
+  it("finds the same secrets on the wire as in the decoded request", () => {
+    const embedded = JSON.stringify({ kind: "Secret", data: { a: "YQ==" } });
+    const { object } = fc.letrec((tie) => ({
+      value: fc.oneof(
+        { maxDepth: 4 },
+        fc.constantFrom(
+          "Secret",
+          "secretList",
+          "ConfigMap",
+          "connection.crossplane.io/v1alpha1",
+          "YQ==",
+          embedded,
+          1,
+        ),
+        fc.array(tie("value"), { maxLength: 2 }),
+        tie("object"),
+      ),
+      object: fc.dictionary(
+        fc.constantFrom(
+          "kind",
+          "type",
+          "data",
+          "stringData",
+          "items",
+          "host",
+          "spec",
+        ),
+        tie("value"),
+      ),
+    }));
+    const secretsIn = (json) => {
+      const secrets = [];
+      forEachSecret(json, (secret) => secrets.push(secret));
+      return secrets;
+    };
+
+    fc.assert(
+      fc.property(object, object, (context, observed) => {
+        const bytes = toBinary(
+          RunFunctionRequestSchema,
+          create(RunFunctionRequestSchema, {
+            context,
+            observed: { resources: { a: { ...resource, resource: observed } } },
+          }),
+        );
+
+        expect(secretsIn(secretPartsJson(bytes))).toEqual(
+          secretsIn(requestJson(bytes)),
+        );
+      }),
+    );
+  });
+
+  it("does not decode the fields beside a reference to a Secret", () => {
+    const context = {
+      a: new Array(200_000).fill(null),
+      ref: { kind: "Secret" },
+    };
+    const bytes = toBinary(
+      RunFunctionRequestSchema,
+      create(RunFunctionRequestSchema, { context }),
+    );
+
+    expect(secretPartsJson(bytes, 10)).toEqual({
+      context: { ref: context.ref },
+    });
   });
 
   it("limits the total number of values across all fields", () => {

@@ -123,7 +123,7 @@ describe("function/secrets/request-secrets: a module's crash output", () => {
     ["a list of Secrets", observed({ kind: "secretList", items: [{ data }] })],
     [
       "an annotation that is too large to inspect",
-      applied({ spec: "a".repeat(300_000) }),
+      applied({ kind: "Secret", spec: "a".repeat(300_000) }),
     ],
   ])("is withheld for a request with %s", async (_name, request) => {
     expect((await call(request)).hasSecrets).toBe(true);
