@@ -24,21 +24,40 @@ export function logGuestLines(
   const fieldsOf = createLineRedactor(output, redact);
   function logFrom(start: number): Promise<void> | undefined {
     const end = start + LINES_PER_TURN;
-    for (const line of lines.slice(start, end)) {
-      const { source } = line;
-      const withFields = logger.child(() => fieldsOf(line));
-      if (source !== "stdout" && source !== "stderr")
-        withFields[source]({}, "guest log");
-      else if (source === "stderr" && hasFailed)
-        withFields.warn({}, "guest stderr");
-      else withFields.info({}, `guest ${source}`);
-    }
+    for (const line of lines.slice(start, end))
+      logLine(
+        line.source,
+        logger.child(() => fieldsOf(line)),
+        hasFailed,
+      );
     if (lines.length > end) return nextTurn().then(() => logFrom(end));
     if (droppedLines > 0)
       logger.warn({ droppedLines }, "guest output truncated");
     return undefined;
   }
   return logFrom(0);
+}
+
+function logLine(
+  source: GuestLine["source"],
+  logger: Logger,
+  hasFailed: boolean,
+): void {
+  switch (source) {
+    case "debug":
+      return logger.debug({}, "guest log");
+    case "info":
+      return logger.info({}, "guest log");
+    case "warn":
+      return logger.warn({}, "guest log");
+    case "error":
+      return logger.error({}, "guest log");
+    case "stdout":
+      return logger.info({}, "guest stdout");
+    case "stderr":
+      if (hasFailed) logger.warn({}, "guest stderr");
+      else logger.info({}, "guest stderr");
+  }
 }
 
 /** Returns a function that gives the log fields of a line. */

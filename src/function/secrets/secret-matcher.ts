@@ -40,24 +40,29 @@ export function createSecretMatcher(
   const known = new Set<string>();
   const formsByPrefix = new Map<string, Form[]>();
   /**
-   * Marks the {@link prefixHash} of each secret encoding, so that the search can skip nearly every
-   * position in a text.
+   * A bit for the {@link prefixHash} of each secret encoding, so that the search can skip nearly
+   * every position in a text. A typed array would take longer to allocate than a short search.
    */
-  const prefixFilter = new Uint8Array(1 << 16);
+  const prefixFilter = new Array<number>(1 << 12).fill(0);
+  let generatedForms = 0;
   let formChars = 0;
   let comparisons = 0;
 
   function addForm({ text, isBase64 }: Form): void {
+    // Duplicates have taken the same time to generate.
+    if (++generatedForms > 2 * maxForms) throw tooManySecrets();
     if (text.length < prefixChars || known.has(text)) return;
     known.add(text);
     formChars += text.length;
     if (known.size > maxForms || formChars > maxFormChars)
-      throw new Error("it has too many secret values");
+      throw tooManySecrets();
     const prefix = text.slice(0, prefixChars);
     const forms = formsByPrefix.get(prefix) ?? [];
     forms.push({ text, isBase64 });
     formsByPrefix.set(prefix, forms);
-    prefixFilter[prefixHash(text, 0)] = 1;
+    const hash = prefixHash(text, 0);
+    prefixFilter[hash >> 4] =
+      (prefixFilter[hash >> 4] ?? 0) | (1 << (hash & 15));
   }
 
   /** Returns where the match ends, or null if there is none. */
@@ -80,7 +85,8 @@ export function createSecretMatcher(
   function spansIn(text: string): Span[] {
     const spans: Span[] = [];
     for (let at = 0; at + prefixChars <= text.length; at += 1) {
-      if (prefixFilter[prefixHash(text, at)] === 0) continue;
+      const hash = prefixHash(text, at);
+      if (((prefixFilter[hash >> 4] ?? 0) & (1 << (hash & 15))) === 0) continue;
       const forms = formsByPrefix.get(text.slice(at, at + prefixChars)) ?? [];
       for (const form of forms) {
         const end = matchAt(form.text, text, at);
@@ -127,6 +133,10 @@ export function createSecretMatcher(
       return copied === 0 ? text : redacted + text.slice(copied);
     },
   };
+}
+
+function tooManySecrets(): Error {
+  return new Error("it has too many secret values");
 }
 
 /**
