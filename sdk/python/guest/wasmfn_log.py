@@ -1,16 +1,24 @@
-"""Sends the output of structlog and logging to the runtime's log."""
+"""Sends the output of structlog and logging to the runtime's log.
+
+Once the function adds a handler or sets a level, `logging` works as in its server.
+Until then, the runtime gets the project's lines and the warnings of libraries.
+"""
 
 import logging
-from collections.abc import Iterable, Mapping, MutableMapping
+from collections.abc import Callable, Iterable, Mapping, MutableMapping
 from typing import Any, NoReturn
 
+import wasmfn_frames
 import wit_world
 
 _LEVELS = {"debug": 0, "info": 1, "msg": 1, "warn": 2, "warning": 2}
 _ERROR = 3
 _RECORD_FIELDS = vars(logging.makeLogRecord({})).keys() | {"message", "asctime"}
+_ROOT_FUNCTIONS = ("critical", "debug", "error", "exception", "info", "log", "warning")
 
 _is_connected = False
+_is_configured = False
+_debug_packages: set[str] = set()
 
 
 def connect() -> None:
@@ -50,9 +58,64 @@ class _Handler(logging.Handler):
             self.handleError(record)
 
 
+def _uses_defaults(logger: logging.Logger) -> bool:
+    """Whether the function has no logging setup, and no handler prints this logger."""
+    if _is_configured or not logger.propagate:
+        return False
+    if any(type(handler) is not logging.NullHandler for handler in logger.handlers):
+        return False
+    return logger.parent is None or _uses_defaults(logger.parent)
+
+
+def _has_debug(logger: logging.Logger) -> bool:
+    return logger.name.partition(".")[0] in _debug_packages
+
+
+def _detect_setup(method: Callable[..., None]) -> Callable[..., None]:
+    def detect(*arguments: Any, **keywords: Any) -> None:
+        global _is_configured
+        if wasmfn_frames.is_called_directly(skipped=["logging"]):
+            _is_configured = True
+        method(*arguments, **keywords)
+
+    return detect
+
+
+def _patch_logging() -> None:
+    """Provides the defaults without a handler or level, which would outlast a setup."""
+    runtime = logging.lastResort = _Handler(logging.WARNING)
+    original_is_enabled_for = logging.Logger.isEnabledFor
+    original_call_handlers = logging.Logger.callHandlers
+
+    def is_enabled_for(self: logging.Logger, level: int) -> bool:
+        if _uses_defaults(self) and self.getEffectiveLevel() == logging.WARNING:
+            lowest = logging.DEBUG if _has_debug(self) else logging.INFO
+            is_disabled = self.disabled or level <= self.manager.disable
+            return level >= lowest and not is_disabled
+        return original_is_enabled_for(self, level)
+
+    def call_handlers(self: logging.Logger, record: logging.LogRecord) -> None:
+        is_own = _has_debug(self) or wasmfn_frames.is_own_file(record.pathname)
+        if not _uses_defaults(self):
+            original_call_handlers(self, record)
+        elif is_own or record.levelno >= logging.WARNING:
+            runtime.handle(record)
+
+    for name, method in {
+        "addHandler": _detect_setup(logging.Logger.addHandler),
+        "setLevel": _detect_setup(logging.Logger.setLevel),
+        "isEnabledFor": is_enabled_for,
+        "callHandlers": call_handlers,
+    }.items():
+        setattr(logging.Logger, name, method)
+    # The originals call basicConfig, which would count as the function's setup.
+    for name in _ROOT_FUNCTIONS:
+        setattr(logging, name, getattr(logging.root, name))
+
+
 def install() -> None:
     """Configures both libraries. The runtime's log level filters the lines."""
-    logging.basicConfig(level=logging.INFO, format="%(message)s", handlers=[_Handler()])
+    _patch_logging()
     try:
         import structlog
     except ModuleNotFoundError:
@@ -73,7 +136,4 @@ def install() -> None:
 
 def enable_debug(modules: Iterable[str]) -> None:
     """Enables debug lines for these modules. Those of libraries can contain secrets."""
-    for package in {name.partition(".")[0] for name in modules}:
-        logger = logging.getLogger(package)
-        if logger.level == logging.NOTSET:
-            logger.setLevel(logging.DEBUG)
+    _debug_packages.update(name.partition(".")[0] for name in modules)

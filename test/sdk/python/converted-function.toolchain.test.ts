@@ -457,7 +457,46 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
         level: "debug",
         fields: { guest: "from logging", kv: { size: "4" } },
       },
+      { level: "info", fields: { guest: "from the root logger" } },
+      { level: "info", fields: { guest: "from a custom name" } },
+      { level: "warn", fields: { guest: "from a library" } },
     ]);
+  });
+
+  it.each([
+    "basicConfig",
+    "a handler's filter",
+    "a named logger's handler",
+    "dictConfig",
+    "a logger's filter and the root's level",
+  ])("logs only the masked warning after %s", async (setup) => {
+    const { logger, lines } = createLogCollector();
+
+    await probe("log_after", { setup }, { logger });
+
+    expect(JSON.stringify(lines).match(/\w+ (?:hunter2|\*{3})/gu)).toEqual([
+      "password ***",
+    ]);
+    expect(lines).toContainEqual(
+      expect.objectContaining({
+        level: "debug",
+        fields: expect.objectContaining({
+          guest: "from structlog",
+          kv: { size: "3" },
+        }),
+      }),
+    );
+  });
+
+  it("does not log the URL of an httpx request", async () => {
+    const rig = await rigs.http(echo);
+    const { logger, lines } = createLogCollector();
+    const args = { client: "httpx", url: "http://api.example.com/?t=hunter2" };
+
+    const result = await probe("fetch", args, { egress: rig.open(), logger });
+
+    expect(result).toMatchObject({ status: 200 });
+    expect(JSON.stringify(lines)).not.toContain("hunter2");
   });
 
   it.each([

@@ -8,6 +8,7 @@ import importlib
 import importlib.resources
 import importlib.util
 import logging
+import logging.config
 import os
 import pathlib
 import pkgutil
@@ -228,6 +229,53 @@ def log():
     structlog.get_logger().debug("from structlog", size=3)
     logging.getLogger(__name__).debug("from %s", "logging", extra={"size": 4})
     logging.getLogger("library").debug("hunter2")
+    logging.info("from the root logger")
+    logging.getLogger("custom").info("from a custom name")
+    # urllib3 has a NullHandler.
+    logging.getLogger("urllib3.connectionpool").warning("from a library")
+
+
+class MaskingFormatter(logging.Formatter):
+    def format(self, record):
+        return super().format(record).replace("hunter2", "***")
+
+
+def mask_record(record):
+    record.msg = record.msg.replace("hunter2", "***")
+    return True
+
+
+def log_after(setup):
+    logger = logging.getLogger(__name__)
+    handler = logging.StreamHandler()
+    match setup:
+        case "basicConfig":
+            handler.setFormatter(MaskingFormatter())
+            logging.basicConfig(handlers=[handler])
+        case "a handler's filter":
+            handler.addFilter(mask_record)
+            logging.root.addHandler(handler)
+        case "a named logger's handler":
+            handler.setFormatter(MaskingFormatter())
+            logger.addHandler(handler)
+        case "dictConfig":
+            stderr = {"class": "logging.StreamHandler", "formatter": "mask"}
+            logging.config.dictConfig(
+                {
+                    "version": 1,
+                    "disable_existing_loggers": False,
+                    "formatters": {"mask": {"()": MaskingFormatter}},
+                    "handlers": {"stderr": stderr},
+                    "root": {"handlers": ["stderr"]},
+                }
+            )
+        case "a logger's filter and the root's level":
+            logger.addFilter(mask_record)
+            logging.root.setLevel(logging.WARNING)
+    logger.debug("debug hunter2")
+    logger.info("info hunter2")
+    logger.warning("password hunter2")
+    structlog.get_logger().debug("from structlog", size=3)
 
 
 def fail():
