@@ -18,7 +18,7 @@ _IMPORTS_CLI = re.compile(
     r"crossplane\.function(?:\.cli\b| import (?:\([^)]*|.*)\bcli\b)"
 )
 _SKIPPED = re.compile(r"^wasmfn/|(?:^|/)(?:tests?/|test_)|_pb2(?:_grpc)?\.py$")
-_DEFINITIONS = (ast.AsyncFunctionDef, ast.ClassDef, ast.FunctionDef)
+DEFINITIONS = (ast.AsyncFunctionDef, ast.ClassDef, ast.FunctionDef)
 
 # Top-level statements, by file and line.
 Statements = dict[tuple[Path, int], ast.stmt]
@@ -70,9 +70,7 @@ def _main_statements(text: str) -> list[ast.stmt]:
     ]
     if not found or any(map(_is_runner, body)):
         return found
-    return [
-        each for each in body if each in found or not isinstance(each, _DEFINITIONS)
-    ]
+    return [each for each in body if each in found or not isinstance(each, DEFINITIONS)]
 
 
 def _sources(local_packages: list[Path]) -> dict[Path, str]:

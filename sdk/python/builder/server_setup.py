@@ -5,7 +5,7 @@ import re
 from collections.abc import Iterator
 from pathlib import Path
 
-from .server_code import ServerCode, parse, words
+from .server_code import DEFINITIONS, ServerCode, parse, words
 
 _STARTS_WORK = frozenset(
     "Thread Timer add_job call_later call_soon create_task ensure_future "
@@ -14,6 +14,12 @@ _STARTS_WORK = frozenset(
 # The runtime does this work for a module.
 _SERVER_WORK = re.compile(
     r"(?:^|_)(?:log|logger|logging|health\w*|metrics|serve\w*|shutdown|stop|close)(?:_|$)"
+)
+# Logging setup that can redact, as `ast.unparse` prints it.
+_LOG_SETUP = re.compile(
+    r"\b(?:addFilter|addHandler|dictConfig|fileConfig|setFormatter|setLoggerClass"
+    r"|setLogRecordFactory|basicConfig(?=\(.*\bhandlers=)"
+    r"|configure(?=(?:_once)?\(.*\bprocessors=)|get_config(?=\(\)\['processors))"
 )
 
 
@@ -30,8 +36,14 @@ def denials(code: ServerCode) -> Iterator[tuple[str, str]]:
 
 def warnings(code: ServerCode) -> Iterator[str]:
     """Yields a warning for each other statement that prepares the function."""
+    log_setup = list(_skipped_log_setup(code))
+    for location in log_setup:
+        yield (
+            f"{location}: the gRPC server sets up logging here, but the module does "
+            "not run that code. If it redacts secrets, repeat it in module.py."
+        )
     for location, node in _skipped_work(code):
-        if not _starts_work(node):
+        if not _starts_work(node) and location not in log_setup:
             yield (
                 f"{location}: the gRPC server prepares the function here, but the "
                 "module does not run that code. If the function needs it, repeat it in "
@@ -63,6 +75,38 @@ def _skipped_work(code: ServerCode) -> Iterator[tuple[str, ast.stmt]]:
             used = _used_names(node, own) - repeated
             if used and not any(map(_SERVER_WORK.search, used | words(node))):
                 yield f"{file}:{node.lineno}", node
+
+
+def _skipped_log_setup(code: ServerCode) -> Iterator[str]:
+    """Yields the location of each logging setup that module.py does not repeat."""
+    module = parse(code.sources.get(Path("module.py"), ""))
+    repeated = words(module) | _log_setup(module)
+    helpers = {
+        statement.name: statement
+        for key, statement in code.startup().items()
+        if isinstance(statement, DEFINITIONS)
+        and key not in code.main
+        and statement.name not in repeated
+    }
+
+    def is_lost(node: ast.AST, visited: set[str]) -> bool:
+        used = (words(node) & helpers.keys()) - visited
+        setup = _log_setup(node)
+        # module.py may make the same call, but without the helper that redacts.
+        if setup - repeated or (setup and used):
+            return True
+        return any(is_lost(helpers[name], visited | used) for name in used)
+
+    for (file, _), statement in sorted(code.main.items()):
+        for node in ast.walk(statement):
+            if not isinstance(node, ast.Expr | ast.Assign | ast.AnnAssign):
+                continue
+            if is_lost(node, set()):
+                yield f"{file}:{node.lineno}"
+
+
+def _log_setup(node: ast.AST) -> set[str]:
+    return set(_LOG_SETUP.findall(ast.unparse(node)))
 
 
 def _used_names(statement: ast.Expr | ast.Assign, own: set[str]) -> set[str]:

@@ -103,13 +103,14 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
   });
 
   describe("the server's main", () => {
-    async function analyze(statement, expression) {
+    async function analyze(statement, expression, files = {}) {
       const { run } = open({
         "function/config.py":
           'class Settings(BaseSettings):\n    zone: str\ndef region():\n    return os.getenv("REGION")',
         "function/fn.py":
           "from function import config\nclass Runner:\n    settings: config.Settings\n    def RunFunction(self):\n        config.region()",
         "function/main.py": `from function import config, fn\nNAME = "TIER"\ndef main():\n    runner = fn.Runner()\n    ${statement}\n    serve(runner)`,
+        ...files,
       });
       return JSON.parse(
         await run(evaluate(`list(${expression}(server_code.find([])))`)),
@@ -140,6 +141,69 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
       const denials = await analyze(statement, "server_setup.denials");
 
       expect(denials.map(([feature]) => feature)).toEqual(want);
+    });
+
+    describe("logging setup", () => {
+      const warnings = (statement, module = "") =>
+        analyze("", "server_setup.warnings", {
+          "function/logs.py": [
+            "log = structlog.get_logger()",
+            "def mask(record): ...",
+            "def setup(level=None): install_filter()",
+            "def install_filter(): handler.addFilter(mask)",
+            "def set_log_level(): logging.basicConfig(level=10)",
+          ].join("\n"),
+          "function/main.py": [
+            "from function import fn, logs",
+            "def main():",
+            `    ${statement}`,
+            "    serve(fn.Runner())",
+            "class Mask(logging.Formatter): ...",
+            "def redact(logger, method, event): ...",
+            "def setup_logging(): handler.setFormatter(Mask())",
+            "main()",
+          ].join("\n"),
+          "module.py": module,
+        });
+
+      it.each([
+        "structlog.configure(processors=[logs.mask, *others])",
+        "structlog.configure(processors=[redact])",
+        'structlog.get_config()["processors"].insert(0, redact)',
+        "handler.addFilter(lambda record: False)",
+        "handler.setFormatter(Mask())",
+        "logging.basicConfig(handlers=[library.RedactingHandler()])",
+        "logging.config.dictConfig(CONFIG)",
+        "logs.setup()",
+        "log = logs.setup(logging.INFO)",
+        "setup_logging()",
+      ])("warns about `%s` until module.py repeats it", async (statement) => {
+        expect(await warnings(statement)).toEqual([
+          expect.stringMatching(
+            /^function\/main\.py:3: .* logging .* module\.py/u,
+          ),
+        ]);
+        expect(await warnings(statement, statement)).toEqual([]);
+      });
+
+      it("warns if module.py omits the project's processor", async () => {
+        expect(
+          await warnings(
+            "structlog.configure(processors=[logs.mask])",
+            "structlog.configure(processors=[])",
+          ),
+        ).toHaveLength(1);
+      });
+
+      it.each([
+        "logging.configure(level=logging.Level.INFO)",
+        "logging.basicConfig(level=logging.INFO)",
+        'logging.getLogger("httpx").setLevel(logging.ERROR)',
+        'logs.log.info("starting", name=fn.NAME)',
+        "logs.set_log_level()",
+      ])("does not warn about `%s`", async (statement) => {
+        expect(await warnings(statement)).toEqual([]);
+      });
     });
   });
 });
