@@ -3,6 +3,7 @@ package wasmfn
 import (
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"slices"
 	"unsafe"
 
@@ -47,6 +48,7 @@ func (l hostLog) WithName(string) logr.LogSink { return l }
 
 // loggable returns what JSON can hold of a value. To encoding/json, most errors are empty objects.
 func loggable(value any) any {
+	value = logValue(value)
 	switch value.(type) {
 	case error, fmt.Stringer:
 		return fmt.Sprint(value)
@@ -55,4 +57,33 @@ func loggable(value any) any {
 		return json.RawMessage(text)
 	}
 	return fmt.Sprint(value)
+}
+
+// logValue applies a value's own method for logr or slog, as the SDK's logger does. Such methods hide secrets.
+func logValue(value any) (result any) {
+	defer func() {
+		// The value may be a nil pointer.
+		if cause := recover(); cause != nil {
+			result = fmt.Sprintf("PANIC=%v", cause)
+		}
+	}()
+	switch value := value.(type) {
+	case logr.Marshaler:
+		return value.MarshalLog()
+	case slog.LogValuer:
+		return slogValue(slog.AnyValue(value))
+	}
+	return value
+}
+
+func slogValue(value slog.Value) any {
+	value = value.Resolve()
+	if value.Kind() != slog.KindGroup {
+		return value.Any()
+	}
+	group := map[string]any{}
+	for _, attr := range value.Group() {
+		group[attr.Key] = loggable(slogValue(attr.Value))
+	}
+	return group
 }

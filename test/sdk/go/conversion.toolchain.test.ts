@@ -77,10 +77,12 @@ describe.skipIf(missingTool("go"))("a converted Go function", () => {
     ]);
   });
 
-  it("logs no debug lines, and can have a snapshot", async () => {
+  it("logs no debug lines or masked values, and can have a snapshot", async () => {
     const { stderr } = await call();
 
-    expect(stderr).toBe("module run: info: an info line\n");
+    expect(stderr).toBe(
+      'module run: info: an info line logr=*** slog={"password":"***"}\n',
+    );
   });
 
   it("explains a failed file access", async () => {

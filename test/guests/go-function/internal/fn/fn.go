@@ -3,6 +3,7 @@ package fn
 
 import (
 	"context"
+	"log/slog"
 	"os"
 
 	"github.com/crossplane/function-sdk-go/logging"
@@ -31,7 +32,7 @@ func (f *Function) Close() { f.settings = nil }
 
 // RunFunction reads the file that its config names, if any.
 func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) (*fnv1.RunFunctionResponse, error) {
-	f.log.Info("an info line")
+	f.log.Info("an info line", "logr", logrSecret{"hunter2"}, "slog", slogSecret{"hunter2"})
 	f.log.Debug("a debug line")
 	rsp := response.To(req, response.DefaultTTL)
 	if file := req.GetInput().GetFields()["file"].GetStringValue(); file != "" {
@@ -42,3 +43,11 @@ func (f *Function) RunFunction(_ context.Context, req *fnv1.RunFunctionRequest) 
 	response.Normalf(rsp, "%s %s feature=%t", f.settings["region"], f.settings["registered"], FeatureGate)
 	return rsp, nil
 }
+
+type logrSecret struct{ Password string }
+
+func (logrSecret) MarshalLog() any { return "***" }
+
+type slogSecret struct{ Password string }
+
+func (slogSecret) LogValue() slog.Value { return slog.GroupValue(slog.String("password", "***")) }
