@@ -23,11 +23,15 @@ var (
 	pinned             [][]byte
 	garbage            []byte
 	isWarm             bool
+	hasTier            bool
 	once               sync.Once
 	template           string
 	requestedVariables []string
 	mayPause           bool
 )
+
+// The entry "tier": "premium" of a Struct.
+const tierEntry = "\x0a\x11\x0a\x04tier\x12\x09\x1a\x07premium"
 
 func main() {}
 
@@ -52,7 +56,16 @@ func warmUpRequest() ([]byte, error) {
 		return nil, errors.New("the sample is not JSON")
 	}
 	entry := func(key, text string) string { return field(0x0a, field(0x0a, key)+field(0x12, field(0x1a, text))) }
-	return []byte(field(0x22, entry("kind", "Sample")+entry("template", "<abc>"))), nil
+	request := field(0x22, entry("kind", "Sample")+entry("template", "<abc>"))
+	if habit == "defaults" {
+		object := func(key, entries string) string {
+			return field(0x0a, field(0x0a, key)+field(0x12, field(0x2a, entries)))
+		}
+		owned := object("crossplane", strings.Repeat(entry("name", "a"), 40))
+		spec := object("spec", owned+object("parameters", entry("region", "eu")+tierEntry))
+		request = field(0x12, field(0x0a, field(0x0a, spec))) + request
+	}
+	return []byte(request), nil
 }
 
 func pin(message []byte) uint64 {
@@ -105,6 +118,12 @@ func respond(request string) string {
 			return "unable to read the config"
 		}
 		return "invalid config"
+	}
+	// It requires a region, and an optional tier replaces its default.
+	if habit == "defaults" && strings.Contains(request, "\x1a\x02eu") {
+		hasTier = hasTier || strings.Contains(request, tierEntry)
+		isWarm = true
+		return strconv.FormatBool(hasTier)
 	}
 	isWarm = true
 	current := request[strings.Index(request, "<"):]

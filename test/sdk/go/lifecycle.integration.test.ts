@@ -223,6 +223,11 @@ describe.skipIf(missingTool("go"))(
         "it responds differently to another request",
         "the warm-up changes the response to another request",
       ],
+      [
+        "defaults",
+        "it responds differently to another request",
+        "an optional field of an exported XR stays as a default",
+      ],
       ["breaks", "the sample is not JSON", "the sample request is not JSON"],
     ])(
       "snapshots a guest without its warm-up when $2",

@@ -1,5 +1,6 @@
 //! Chooses the warm-up request, and checks that it leaves no trace in the responses to other requests.
 
+use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -11,6 +12,11 @@ use crate::wire::{LENGTH_DELIMITED, Malformed, Reader};
 const MAX_SAMPLE_BYTES: usize = 1 << 20;
 /// Each takes two starts.
 const MAX_INPUT_PROBES: usize = 12;
+const MAX_SPEC_PROBES: usize = 32;
+/// Matches the keys of a spec that Crossplane owns, also in a legacy XR.
+const OWNED_PREFIXES: [&str; 4] = ["crossplane", "composition", "claimRef", "resourceRefs"];
+/// A length-delimited field that a Struct does not have, so that a decoder skips it.
+const UNKNOWN_TAG: u8 = 15 << 3 | LENGTH_DELIMITED;
 /// Go's JSON package words an error in one of two ways, at random, and picks the rarer in one of eight
 /// starts.
 const COLD_ATTEMPTS: usize = 64;
@@ -75,15 +81,51 @@ async fn respond(
     Ok(instance.answer(probe).await)
 }
 
-/// The sample with one value of its Input changed, the longest values first, and with all observed values
-/// changed. A function that keeps its first config usually refuses one in which everything differs.
+/// The sample with one value of its Input changed, the longest values first, with all observed values
+/// changed, and without one key of the XR's spec. A function usually refuses a request in which all differ.
 fn variations(sample: &[u8]) -> Result<Vec<Vec<u8>>, Malformed> {
     let mut input = scalars_in(sample, INPUT)?;
     input.sort_by_key(|scalar| usize::MAX - scalar.len());
     input.truncate(MAX_INPUT_PROBES);
     let observed = scalars_in(sample, OBSERVED)?;
     let edits = input.chunks(1).chain([observed.as_slice()]);
-    Ok(edits.map(|scalars| edited(sample, scalars)).collect())
+    let changes = edits.map(|scalars| edited(sample, scalars));
+    let tags = spec_entries(sample)?.into_iter().take(MAX_SPEC_PROBES);
+    let removals = tags.map(|at| [&sample[..at], &[UNKNOWN_TAG], &sample[at + 1..]].concat());
+    Ok(changes.chain(removals).collect())
+}
+
+/// The position of each of the user's entries in the observed XR's spec, the outermost first.
+fn spec_entries(bytes: &[u8]) -> Result<Vec<usize>, Malformed> {
+    let mut entries = Vec::new();
+    let mut open = VecDeque::from([(Message::Request, 0..bytes.len(), 0)]);
+    while let Some((message, Range { start, end }, depth)) = open.pop_front() {
+        let mut reader = Reader { bytes, at: start };
+        while reader.at < end {
+            let at = reader.at;
+            let (number, wire) = reader.tag(end)?;
+            let (Some(nested), LENGTH_DELIMITED) = (message.field(number), wire) else {
+                reader.skip(number, wire, end)?;
+                continue;
+            };
+            let content = reader.delimited(end)?;
+            // In a map entry, the key follows its tag and length.
+            let key = bytes[content.clone()].get(2..).unwrap_or_default();
+            let is_owned = |prefix: &&str| key.starts_with(prefix.as_bytes());
+            let is_wanted = match (message, depth) {
+                (Message::Request, _) => number == OBSERVED,
+                (Message::State, _) => matches!(nested, Message::Resource),
+                (Message::Struct, 3) => key.starts_with(b"spec\x12"),
+                (Message::Struct, 6) => !OWNED_PREFIXES.iter().any(is_owned),
+                _ => depth < MAX_DEPTH,
+            };
+            if is_wanted {
+                entries.extend((matches!(message, Message::Struct) && depth > 3).then_some(at));
+                open.push_back((nested, content, depth + 1));
+            }
+        }
+    }
+    Ok(entries)
 }
 
 /// Flips one bit in each range, which keeps the encoding valid.
