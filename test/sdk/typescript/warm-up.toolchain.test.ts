@@ -39,6 +39,11 @@ const FUNCTION = `import * as sdk from "@crossplane-org/function-sdk-typescript"
     age() { const now = Date.now(); return now - (stored ??= now); },
     libraryDefault: () => library.keepFirst(),
     defaults: ({ spec }) => Object.assign(byName, spec).size,
+    optional({ spec }) {
+      if (!spec.region) throw new Error("no region");
+      if ((spec.parameters ?? spec).tier) stored = "premium";
+      return stored;
+    },
     credentials: (_xr, _response, request) => request.credentials.api,
     required: (_xr, _response, request) => (stored ??= request.requiredResources),
     rejection: () => void Promise.reject(new Error("lost")),
@@ -201,6 +206,27 @@ describe("the warm-up of a TypeScript module", () => {
 
     expect(output).toMatch(/^warning: warmup\.json: discarded .*\n$/u);
     expect(output).toContain(reason);
+  });
+
+  const many = Object.fromEntries(
+    Array.from({ length: 30 }, (_, index) => [`field${index}`, "a"]),
+  );
+  const tier = { name: "premium", replicas: 2 };
+
+  it.each([
+    ["spec.tier", { crossplane: many, region: "eu", tier: "premium" }],
+    ["spec.tier", { ...many, region: "eu", tier }],
+    [
+      "spec.parameters.tier",
+      { resourceRefs: [many], region: "eu", tier, parameters: { tier } },
+    ],
+  ])("is discarded if an exported XR's %s stays", async (field, spec) => {
+    const output = await warmUpWith({
+      input: { does: "optional" },
+      observed: { composite: { resource: { ...XR, spec } } },
+    });
+
+    expect(output).toContain(`without observed.composite.resource.${field}\n`);
   });
 
   it("names the problem of an unusable or ignored file", async () => {

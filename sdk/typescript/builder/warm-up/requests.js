@@ -8,7 +8,18 @@ export const WARM_UP_FILE = "warmup.json";
 const MAX_BYTES = 2 ** 20;
 /** Each takes four calls. */
 const MAX_SINGLE_CHANGES = 24;
+/** Each takes two calls. */
+const MAX_REMOVALS = 100;
 const COMPOSITE = ["observed", "composite", "resource"];
+/** The fields of a resource that Crossplane or the API server sets. A legacy XR has Crossplane's directly in its spec. */
+const OWNED = [
+  /^spec\.(?:crossplane|claimRef|resourceRefs|environmentConfigRefs)\./,
+  /^spec\.composition(?:Revision)?(?:Ref|Selector|UpdatePolicy)\./,
+  /^metadata\.(?:uid|resourceVersion|generation|creationTimestamp)\./,
+  /^metadata\.(?:managedFields|finalizers|ownerReferences)\./,
+  /^metadata\.\w+\.(?:crossplane\.io\/(?:claim|composit)|kubectl\.)/,
+  /^status\.(?:crossplane|conditions|connectionDetails|claimConditionTypes)\./,
+];
 
 /**
  * @returns {Request} as the runtime sends it
@@ -65,9 +76,12 @@ export function probesFor(request) {
     scalarsAt(request, [...COMPOSITE, "metadata"]),
     otherScalars(request),
   ];
+  const usersGroups = groups.map((group) =>
+    group.filter(({ path }) => !isOwned(path)),
+  );
   // The groups take turns, so that a large one does not use up the limit.
   const singles = Array.from({ length: MAX_SINGLE_CHANGES })
-    .flatMap((_, index) => groups.flatMap((group) => group[index] ?? []))
+    .flatMap((_, index) => usersGroups.flatMap((group) => group[index] ?? []))
     .slice(0, MAX_SINGLE_CHANGES);
   /** @type {Map<string, Request>} */
   const probes = new Map([["the same request", request]]);
@@ -77,6 +91,11 @@ export function probesFor(request) {
     // The function may have merged the value into its defaults.
     probes.set(`a request without ${field}`, without(request, scalar.path));
   }
+  for (const path of outermostKeys(request))
+    probes.set(`a request without ${path.join(".")}`, without(request, path));
+  const owned = groups.flat().filter(({ path }) => isOwned(path));
+  if (owned.length > 0)
+    probes.set("a request with other system fields", changed(request, owned));
   probes.set("a request with other values", changed(request, groups.flat()));
   probes.set("a request with another config", {
     ...request,
@@ -89,6 +108,35 @@ export function probesFor(request) {
   Object.assign(valueAt(minimal, COMPOSITE) ?? {}, { spec: {} });
   probes.set("an XR with an empty spec", minimal);
   return [...probes];
+}
+
+/**
+ * @param {string[]} path
+ * @returns {boolean}
+ */
+function isOwned(path) {
+  if (path[0] === "input") return false;
+  const field = path.slice(path.indexOf("resource") + 1).join(".");
+  return OWNED.some((pattern) => pattern.test(`${field}.`));
+}
+
+/**
+ * @param {Request} request
+ * @returns {string[][]} the paths of the user's keys in the spec and the config, level by level
+ */
+function outermostKeys(request) {
+  const roots = [
+    [...COMPOSITE, "spec"],
+    ["input", "config"],
+  ];
+  const paths = [...roots];
+  for (const path of paths) {
+    const value = valueAt(request, path);
+    if (value?.constructor !== Object) continue;
+    for (const key of Object.keys(value))
+      if (!isOwned([...path, key])) paths.push([...path, key]);
+  }
+  return paths.slice(roots.length, roots.length + MAX_REMOVALS);
 }
 
 /**
