@@ -6,6 +6,7 @@
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 	"os/exec"
@@ -27,6 +28,9 @@ var (
 		`id_(rsa|ecdsa|ed25519)|p12|pfx|tfvars|tfstate)([/._-]|$)|(^|/)(local|private)[/._-]|(^|/)(config|settings)\.[^/]*$`)
 	generatedFolder = regexp.MustCompile(`(^|/)_*(gen|generated|schemas|dist|build|charts|crds?)_*/`)
 	dataExtension   = regexp.MustCompile(`\.(json|ya?ml)$`)
+	// A rule for such a name is about a tool's output. So is a rule for an extension, except these.
+	generatedFile   = regexp.MustCompile(`[/._-](gen|generated|pb)\.[^/]*$|charts/.+/templates/`)
+	secretExtension = regexp.MustCompile(`\.(env|key|pem|p12|pfx|tfvars|tfstate|local|private|secrets?|dev|prod|override)(\.|$)`)
 )
 
 func (b *builder) checkLocalFiles(packages []goPackage) error {
@@ -38,11 +42,11 @@ func (b *builder) checkLocalFiles(packages []goPackage) error {
 		if len(files) == 0 {
 			continue
 		}
-		ignored, isKnown := b.ignoredFiles(pkg, files)
+		ignored, isKnown := b.ignoredFiles(pkg.Dir, files)
 		for _, name := range files {
 			file := filepath.Join(pkg.Dir, name)
 			switch {
-			case isLocalFile(name, ignored):
+			case isLocalFile(name, ignored), (ignored[name] || !isKnown) && b.isLocalCopy(pkg.Dir, name):
 				return fmt.Errorf("the build would publish the local file %s in the module: move it, narrow the go:embed pattern, "+
 					"or add it to Git if it is ignored and not secret; settings belong in the step's env, and secrets in a credential", file)
 			case ignored[name]:
@@ -75,22 +79,55 @@ func isLocalFile(name string, ignored map[string]bool) bool {
 	return localSettings.MatchString(name) || ignored[name] && isSettings
 }
 
+// isLocalCopy finds the local files in an ignored folder, whose rule hides the rules for the names in it.
+func (b *builder) isLocalCopy(dir, name string) bool {
+	file := filepath.Join(dir, name)
+	if !hasSettingsName(name) || sampleFile.MatchString(name) || generatedFile.MatchString("/"+name) {
+		return false
+	}
+	original := generatedFolder.ReplaceAllString(name, "$1")
+	if original != name && hasSameContent(file, filepath.Join(dir, original)) {
+		ignored, _ := b.ignoredFiles(dir, []string{original})
+		return isLocalFile(original, ignored)
+	}
+	// Neither *.json nor *secret* is about this one name.
+	moved := "index/" + path.Base(name)
+	stem, _, _ := strings.Cut(moved, ".")
+	similar := stem + "x" + secretExtension.ReplaceAllString(moved[len(stem):], ".x$2")
+	return slices.ContainsFunc([]string{dir, "."}, func(folder string) bool {
+		ignored, _ := b.ignoredFiles(folder, []string{moved, similar})
+		return ignored[moved] && !ignored[similar] && !hasTrackedContent(file)
+	})
+}
+
+func hasSameContent(file, other string) bool {
+	content, _ := os.ReadFile(file)
+	otherContent, err := os.ReadFile(other)
+	return err == nil && bytes.Equal(content, otherContent)
+}
+
+func hasTrackedContent(file string) bool {
+	hash, err := exec.Command("git", "hash-object", file).Output()
+	index, _ := exec.Command("git", "ls-files", "--stage", ":/").Output()
+	return err == nil && bytes.Contains(index, bytes.TrimSpace(hash))
+}
+
 // sibling returns a neutral name in the same folder. If Git ignores that too, the rule is not about the file's name.
 func sibling(name string) string {
 	return path.Join(path.Dir(name), "index"+dataExtension.FindString(name))
 }
 
 // ignoredFiles checks the files and their siblings. The result is unknown without Git, or if it ignores the whole package.
-func (b *builder) ignoredFiles(pkg goPackage, files []string) (ignored map[string]bool, isKnown bool) {
+func (b *builder) ignoredFiles(dir string, files []string) (ignored map[string]bool, isKnown bool) {
 	const anySource = "index.go"
 	names := append(slices.Clone(files), anySource)
 	for _, name := range files {
 		names = append(names, sibling(name))
 	}
-	ignored, isKnown = checkIgnore(pkg.Dir, names)
+	ignored, isKnown = checkIgnore(dir, names)
 	// An empty repository makes Git read the .gitignore files of a directory that it does not manage.
 	if empty := filepath.Join(b.work, "git"); !isKnown && exec.Command("git", "--git-dir="+empty, "init").Run() == nil {
-		ignored, isKnown = checkIgnore(pkg.Dir, names, "--git-dir="+empty, "--work-tree=/")
+		ignored, isKnown = checkIgnore(dir, names, "--git-dir="+empty, "--work-tree=/")
 	}
 	if ignored[anySource] {
 		return nil, false

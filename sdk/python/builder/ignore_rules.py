@@ -38,6 +38,21 @@ class IgnoreRules:
             is_ignored = not self._by_git.isdisjoint([path, *inner])
         return is_ignored or self._matches(".dockerignore", self._contexts, path)
 
+    def ignored_names(self, names: set[str]) -> set[str]:
+        """Returns the file names that Git or Docker ignores in any folder."""
+        ignored = {name for name in names if self.ignores(self._root / "index" / name)}
+        if self._by_git is None or not names:
+            return ignored
+        result = subprocess.run(
+            "git check-ignore -z --stdin".split(),
+            input=os.fsencode("\0".join(f"index/{name}" for name in names)),
+            cwd=self._root,
+            capture_output=True,
+            check=False,
+        )
+        paths = os.fsdecode(result.stdout).split("\0")
+        return ignored | {path.removeprefix("index/") for path in paths}
+
     def _matches(self, name: str, folders: list[Path], path: Path) -> bool:
         for folder in folders:
             verdict = _verdict(folder / name, path)

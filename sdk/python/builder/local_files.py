@@ -4,6 +4,7 @@ Whatever top-level code reads ends up in the module, so it never sees a local fi
 """
 
 import contextlib
+import filecmp
 import os
 import re
 import shutil
@@ -17,6 +18,8 @@ from .ignore_rules import IgnoreRules
 _TOOL_FOLDERS = re.compile(r"__pycache__|node_modules|.*\.egg-info")
 # Generated code is often ignored, and needed. Its name or first lines identify it.
 _GENERATED_NAME = re.compile(r".*_pb2(?:_grpc)?|_*(?:init|version)_*")
+# In an ignored folder, a rule for such a name is about a tool's output too.
+_GENERATED_WORD = re.compile(r"(?:^|_)(?:gen|generated|pb2?)(?:$|_)")
 # The sources in an ignored folder count as generated, unless it has such a name.
 _SETTINGS_FOLDER = re.compile(
     r"(?:^|[._-])(?:conf|config|credential|dev|env|local|private|secret|setting)s?(?:$|[_-])"
@@ -34,9 +37,22 @@ class Selection:
         self.local: set[Path] = set()
         self._root = root.resolve()
         self._rules = IgnoreRules(self._root)
+        # The sources that count as generated only because their folder is ignored.
+        self._presumed: list[Path] = []
+        # The other files by their names, and whether each is omitted.
+        self._originals: dict[str, dict[Path, bool]] = {}
         for entry in self._root.iterdir():
             if entry.name not in skipped:
                 self._visit(entry, (self._root,), None)
+        names = {
+            name for file in self._presumed for name in (file.name, _similar(file))
+        }
+        self._ignored_names = self._rules.ignored_names(names)
+        for file in self._presumed:
+            if self._is_local_copy(self._root / file):
+                self.local.add(file)
+            else:
+                self.shared.append(file)
 
     def _visit(self, entry: Path, parents: tuple[Path, ...], top: Path | None) -> None:
         """`top` is the outermost local folder that has the entry, if any."""
@@ -51,11 +67,29 @@ class Selection:
         if entry.is_file():
             if local and not _is_generated(entry, top):
                 self.local.add(local)
+                self._originals.setdefault(entry.name, {})[entry] = True
+            elif local and top and not _GENERATED_NAME.fullmatch(entry.stem):
+                self._presumed.append(relative)
             else:
                 self.shared.append(relative)
+                self._originals.setdefault(entry.name, {})[entry] = False
         elif entry.is_dir() and target not in parents:
             for child in entry.iterdir():
                 self._visit(child, (*parents, target), local)
+
+    def _is_local_copy(self, file: Path) -> bool:
+        """Whether the file's original is omitted, or else a rule ignores its name."""
+        if _GENERATED_WORD.search(file.stem) or has_generated_header(file):
+            return False
+        omitted = [
+            is_omitted
+            for original, is_omitted in self._originals.get(file.name, {}).items()
+            if not original.is_symlink() and filecmp.cmp(file, original, shallow=False)
+        ]
+        if omitted:
+            return all(omitted)
+        ignored = self._ignored_names
+        return file.name in ignored and _similar(file) not in ignored
 
     def _is_local(self, entry: Path, target: Path) -> bool:
         if self._rules.ignores(entry):
@@ -65,6 +99,11 @@ class Selection:
         parts = Path(os.path.relpath(target, self._root)).parts
         is_hidden = any(part.startswith(".") and part != ".." for part in parts)
         return is_hidden or self._rules.ignores(target)
+
+
+def _similar(file: Path) -> str:
+    """A rule that also ignores this name, such as `*secret*`, is not about one file."""
+    return f"{file.stem}x.py"
 
 
 def _is_generated(file: Path, local_folder: Path | None) -> bool:

@@ -13,14 +13,19 @@ possible_settings='(^|/)\.|\.env$|\.local(\.[a-z0-9_]+)?$'
 possible_secret='(^|[/._-])(secrets?|credentials?|creds|passwords?|token|(api)?key|kubeconfig|'
 possible_secret+='id_(rsa|ecdsa|ed25519)|p12|pfx|tfvars|tfstate)([/._-]|$)|(^|/)(local|private)[/._-]|(^|/)(config|settings)\.[^/]*$'
 generated_folder='(^|/)_*(gen|generated|schemas|dist|build|charts|crds?)_*/'
+# A rule for such a name is about a tool's output. So is a rule for an extension, except these.
+generated_file='[/._-](gen|generated|pb)\.[^/]*$|charts/.+/templates/'
+secret_extension='\.(env|key|pem|p12|pfx|tfvars|tfstate|local|private|secrets?|dev|prod|override)(\.|$)'
 
 project=$(pwd -P)
 # An empty repository makes Git read the .gitignore files of a directory that it does not manage.
 empty=$(mktemp -d)
 trap 'rm -rf "$empty"' EXIT
 
+# is_ignored <absolute path> [existing folder that has it]
 is_ignored() {
-  local code=0 query=(-C "${1%/*}/" check-ignore --quiet "./${1##*/}")
+  local folder=${2:-${1%/*}}
+  local code=0 query=(-C "$folder/" check-ignore --quiet "./${1#"$folder/"}")
   git "${query[@]}" 2>/dev/null || code=$?
   ((code > 1)) || return "$code"
   git --git-dir="$empty" --work-tree=/ "${query[@]}" 2>/dev/null
@@ -30,7 +35,23 @@ is_ignored() {
 is_generated() {
   local file=$1 name=$2 sibling=index
   [[ ! $name =~ \.(json|ya?ml|rs)$ ]] || sibling+=${BASH_REMATCH[0]}
-  [[ $name =~ $generated_folder ]] && is_ignored "${file%/*}/$sibling"
+  [[ $name =~ $generated_folder ]] && is_ignored "${file%/*}/$sibling" && ! is_local_copy "$file" "$name"
+}
+
+# The rule for a folder hides the rules for the names in it.
+is_local_copy() {
+  local file=$1 name=$2 base=${1##*/} original similar
+  [[ ! /$name =~ $generated_file && $name =~ $generated_folder ]] || return 1
+  original=${file%"$name"}${name/"${BASH_REMATCH[0]}"/${BASH_REMATCH[1]}}
+  if cmp -s "$file" "$original"; then
+    is_ignored "$original" && ! is_generated "$original" "${original#"${file%"$name"}"}"
+    return
+  fi
+  # Neither *.json nor *secret* is about this one name.
+  similar=${base%%.*}x${base#"${base%%.*}"}
+  [[ ! $similar =~ $secret_extension ]] || similar=${similar/"${BASH_REMATCH[0]}"/.x${BASH_REMATCH[2]}}
+  is_ignored "$project/index/$base" "$project" && ! is_ignored "$project/index/$similar" "$project" &&
+    [[ $(git ls-files --stage :/ 2>/dev/null) != *"$(git hash-object "$file")"* ]]
 }
 
 refuse() {

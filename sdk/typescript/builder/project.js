@@ -60,15 +60,16 @@ export function codeOfFiles(bundle, isWanted) {
 
 /**
  * @param {string} folder
- * @param {{ recursive?: boolean }} options
+ * @param {{ recursive?: boolean, skipped?: RegExp }} options `skipped` matches the names of folders
  * @returns {string[]} its files and links, without those in folders that cannot be read
  */
-export function filesIn(folder, { recursive = false } = {}) {
+export function filesIn(folder, options = {}) {
   try {
     return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
       const file = path.join(folder, entry.name);
       if (entry.isFile() || entry.isSymbolicLink()) return file;
-      return recursive ? filesIn(file, { recursive }) : [];
+      const descends = options.recursive && !options.skipped?.test(entry.name);
+      return descends ? filesIn(file, options) : [];
     });
   } catch {
     return [];

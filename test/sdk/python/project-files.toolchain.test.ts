@@ -59,6 +59,31 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
       },
     );
 
+    it.each(["git init --quiet && mv .gitignore .git/info/exclude", "true"])(
+      "omits the copies of ignored sources in an ignored folder, after `%s`",
+      async (setup) => {
+        const kept = [
+          "dist/a_gen.py",
+          "dist/a_pb2.py",
+          "dist/other/site.py",
+          "dist/shared.py",
+          "dist/tokens.py",
+          "fn/shared.py",
+        ];
+        const { run } = open({
+          ...empty([...kept, "dist/docker.py", "dist/mine.py"]),
+          "fn/site.py": "hunter2",
+          "dist/site.py": "hunter2",
+          ".gitignore":
+            "dist/\nmine.py\n/fn/site.py\n*_gen.py\n*_pb2.py\n*token*\nshared.py\n!/fn/shared.py\n",
+          ".dockerignore": "**/docker.py\n",
+        });
+        await run(setup);
+
+        expect(await staged(run)).toEqual(kept);
+      },
+    );
+
     it("removes a file that becomes ignored, unless Git tracks it", async () => {
       const { run, write } = open(empty(["a/local.json", "b/tracked.json"]));
       expect(await staged(run)).toHaveLength(2);

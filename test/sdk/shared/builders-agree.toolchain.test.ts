@@ -67,6 +67,28 @@ const FILES: [file: string, want: "local" | "generated" | "shared"][] = [
   ["templates/secret.yaml", "shared"],
 ];
 
+const COPY_RULES =
+  "dist/\n*.local.*\nsecrets.yaml\n*.key\n/config.json\n*.tgz\n*.swagger.json\n*_gen.json\n*token*\n";
+/** Files in an ignored `dist/`. Python omits all of them, because they are data files. */
+const COPIES: [file: string, isLocal: boolean, setup: string][] = [
+  ["dev.local.yaml", true, "true"],
+  ["a/secrets.yaml", true, "true"],
+  ["secrets.yaml", true, "git init -q; mv .gitignore .git/info/exclude"],
+  [
+    "tls.key",
+    true,
+    "git init -q; git config core.excludesFile $PWD/global; mv .gitignore global; echo dist >.gitignore",
+  ],
+  ["config.json", true, "cp dist/config.json ."],
+  ["config.json", false, "echo mine >config.json"],
+  ["secrets.yaml", false, "git init -q; cp -r dist a; git add --force a"],
+  ["external-secrets-1.0.tgz", false, "true"],
+  ["secrets.swagger.json", false, "true"],
+  ["secrets_gen.json", false, "true"],
+  ["token.json", false, "true"],
+  ["charts/redis/templates/secrets.yaml", false, "true"],
+];
+
 describe.skipIf(missingTool("go") || missingTool("python3"))(
   "the four builders",
   () => {
@@ -135,5 +157,22 @@ describe.skipIf(missingTool("go") || missingTool("python3"))(
           );
       }
     });
+
+    it.each(COPIES)(
+      "treat dist/%s as local: %s, after `%s`",
+      async (name, isLocal, setup) => {
+        const file = `dist/${name}`;
+        const { call } = await open(
+          { ".gitignore": COPY_RULES, [file]: "hunter2" },
+          setup,
+        );
+
+        for (const language of ["go", "rust", "typescript"] as const) {
+          const { code, output } = await call(CHECKS[language].embed(file));
+          expect(code, `${language}: ${output}`).toBe(isLocal ? 1 : 0);
+          if (isLocal) expect(output, language).toContain(file);
+        }
+      },
+    );
   },
 );

@@ -177,6 +177,56 @@ describe("TypeScript data files", () => {
     ).toEqual(local);
   });
 
+  it.each(["git init -q", "true"])(
+    "refuses the copies of local settings in a generated folder, but not a tool's output, after `%s`",
+    async (setup) => {
+      const copied = [
+        "config/dev.local.yaml",
+        "config/docker.yaml",
+        "config/mine.yaml",
+        "secrets/db.txt",
+      ];
+      const ordinary = ["certs/ca.pem", "crds/a.yaml", "gen/secrets/a.json"];
+      const { messages } = await bundled(
+        {
+          ...withOwnName([...copied, ...ordinary].map((file) => `src/${file}`)),
+          ...withOwnName(["dist/a.js.map", "dist/b.tar.gz", "dist/mine.yaml"]),
+          "fn/.gitignore":
+            "dist/\ngen/\ncrds/\nsecrets/\n*.js\n*.map\n*.tar.gz\n*.gen.*\n*.local.*\n*.pem\n!/src/certs/ca.pem\n/src/config/mine.yaml\n",
+          "fn/.dockerignore": "src/config/docker.yaml\n",
+          "fn/module.mjs": 'export const files = ["dist"];',
+          "fn/src/main.ts": 'import "../dist/function.js";',
+          "fn/src/config.ts": "",
+          "fn/src/config.gen.ts": "",
+          "fn/dist/config.js": "",
+          "fn/dist/config.gen.js": "",
+          "fn/dist/function.js":
+            'import "node:fs"; import "./config.js"; import "./config.gen.js";',
+        },
+        { before: `${setup} && cp -r src/*/ dist`, exitCode: 1 },
+      );
+
+      expect(messages.join().match(/(?<=would include dist\/)[^,]+/gu)).toEqual(
+        copied,
+      );
+    },
+  );
+
+  it("refuses to import the compiled form of an ignored settings file", async () => {
+    const { messages } = await bundled(
+      {
+        "fn/.gitignore": "out/\n/src/secrets.ts\n",
+        "fn/src/main.ts": 'import "../out/function.js";',
+        "fn/src/secrets.ts": "",
+        "fn/out/function.js": 'import "./secrets.js";',
+        "fn/out/secrets.js": "",
+      },
+      { exitCode: 1 },
+    );
+
+    expect(messages.at(-1)).toContain("a copy of src/secrets.ts");
+  });
+
   it.each([
     ['["."]', "true", /cannot include \.: it has the whole project/u],
     ['["data"]', "ln -s .. data/up", /data\/up: it has the whole project/u],

@@ -1,11 +1,17 @@
 /** Keeps the developer's local settings, such as `.env`, out of the module. They could enter it as an import or a data file. */
 import { spawnSync } from "node:child_process";
-import { existsSync, realpathSync } from "node:fs";
+import { existsSync, lstatSync, realpathSync } from "node:fs";
 import path from "node:path";
 
 import ignore from "ignore";
 
-import { isOwnFile, packageOf, readText, shortPath } from "../project.js";
+import {
+  filesIn,
+  isOwnFile,
+  packageOf,
+  readText,
+  shortPath,
+} from "../project.js";
 
 /**
  * @typedef {object} Use
@@ -29,7 +35,15 @@ const SECRETS = /(?:^|\/)(?:secrets|credentials)\.\w+$|\.(?:env|key|pem)$/;
 /** Projects ignore these folders because tools write them. */
 const GENERATED =
   /(?:^|\/)[._]*(?:gen|generated|schemas|dist|build|lib|up|yarn)_*\//;
+/** Projects ignore such files because tools write them. */
+const GENERATED_FILE =
+  /[/._-](?:gen|generated|pb|min|schema|swagger|openapi|lock|tar|d)\.[^/]*$|charts\/.+\/templates\//;
+/** A rule for any other extension is about a tool's output. */
+const SECRET_EXTENSION =
+  /\.(?:env|key|pem|p12|pfx|tfvars|tfstate|local|private|secrets?|dev|prod|override)(?=\.|$)/;
 
+/** @type {Map<string, string[]>} */
+const filesByRoot = new Map();
 /** @type {Map<string, import("ignore").Ignore>} */
 const rulesByFile = new Map();
 
@@ -44,7 +58,8 @@ export function refuseLocalImports(metafile) {
   refuseLocalFiles(
     ownImports(metafile).map(({ importer, file }) => ({
       file,
-      importer,
+      // All of out/ is generated.
+      importer: file.startsWith("out/") ? "out/index.js" : importer,
       generated: path.join(path.dirname(file), `index${path.extname(file)}`),
       use: `${importer} imports ${file}`,
       remedy: "Remove the import",
@@ -82,7 +97,8 @@ function refuseLocalFiles(uses) {
   const problems = new Set();
   const notes = new Set();
   for (const { file, importer, generated, use, remedy } of uses) {
-    const reason = whyLocal(file, importer, generated);
+    const reason =
+      whyLocal(file, importer, generated) ?? whyLocalCopy(file, importer);
     if (
       reason === undefined &&
       SECRETS.test(file) &&
@@ -121,7 +137,8 @@ function ownImports({ inputs }) {
         )
         .map((input) => ({ importer, file: fileOf(input) })),
     )
-    .filter(({ file }) => isOwnFile(file) && existsSync(file));
+    .filter(({ file }) => isOwnFile(file) || file.startsWith("out/"))
+    .filter(({ file }) => existsSync(file));
 }
 
 /**
@@ -157,17 +174,83 @@ function whyLocal(file, importer, generated) {
   // A rule that also ignores the importer, or a whole generated folder, is not about local settings.
   const peers = [importer];
   if (GENERATED.test(relative)) peers.push(generated);
+  return whyIgnored(file, peers, mayHoldSettings(file, importer));
+}
+
+/**
+ * A rule for a whole folder, such as `dist/`, hides the rules for the names in it.
+ *
+ * @param {string} file
+ * @param {string} importer
+ * @returns {string | undefined} undefined unless a rule ignores it or its original by name
+ */
+function whyLocalCopy(file, importer) {
+  if (!mayHoldSettings(file, importer) || GENERATED_FILE.test(file))
+    return undefined;
+  if (!whyIgnored(file, [])) return undefined;
+  const root = /^(?:\.\.\/)+[^/]+(?=\/)/.exec(file)?.[0] ?? ".";
+  const files =
+    filesByRoot.get(root) ??
+    filesIn(root, { recursive: true, skipped: /^\.|^node_modules$/ });
+  filesByRoot.set(root, files);
+  const originals = files.filter((each) => isCopy(file, each, root));
+  /** @param {string} original */
+  const isShared = (original) =>
+    !whyIgnored(original, ["package.json"]) || isTracked(original);
+  if (originals.some(isShared)) return undefined;
+
+  for (const original of originals) {
+    const [outer = "", inner] = original.split(SETTINGS_FOLDER);
+    const folder = inner === undefined ? path.dirname(original) : outer;
+    const peer = `index${path.extname(original).replace(SECRET_EXTENSION, "")}`;
+    const reason = whyIgnored(original, [path.join(folder, peer)]);
+    if (reason) return `a copy of ${original}, which is ${reason}`;
+  }
+  // Without an original, a tool may have written it. Neither `*.json` nor `*secret*` is about this one name.
+  const name = path.basename(file);
+  if (CODE.test(name) && !name.includes(".local.")) return undefined;
+  const similar = name.replace(SECRET_EXTENSION, ".x").replace(/\.|$/, "x$&");
+  const elsewhere = path.join(root, "index");
+  return whyIgnored(`${elsewhere}/${name}`, [`${elsewhere}/${similar}`]);
+}
+
+/**
+ * @param {string} file
+ * @param {string} original
+ * @param {string} root
+ * @returns {boolean} also true for a compiled source file
+ */
+function isCopy(file, original, root) {
+  if (original === file) return false;
+  // The output has the layout of a folder such as src.
+  if (/js$/.test(file) && /ts$/.test(original)) {
+    const source = path.relative(root, original).replace(/^[^/]*\//, "");
+    return file.replace(/js$/, "ts").endsWith(`/${source}`);
+  }
+  // tsc formats the JSON that it copies.
+  const content = (/** @type {string} */ each) =>
+    readText(each).replace(/\s/g, "");
+  return (
+    path.basename(file) === path.basename(original) &&
+    lstatSync(original).isFile() &&
+    content(file) === content(original)
+  );
+}
+
+/**
+ * @param {string} file
+ * @param {string[]} peers a list that also ignores one of these is skipped
+ * @param {boolean} usesGit
+ * @returns {string | undefined}
+ */
+function whyIgnored(file, peers, usesGit = true) {
   const list = ignoreFilesFor(file).find(
     (each) =>
       isListed(file, each) && !peers.some((peer) => isListed(peer, each)),
   );
   if (list !== undefined) return `ignored by ${path.relative("", list)}`;
   // Git also reads .git/info/exclude and the user's global list.
-  if (
-    mayHoldSettings(file, importer) &&
-    isIgnored(file) &&
-    !peers.some(isIgnored)
-  )
+  if (usesGit && isIgnored(file) && !peers.some(isIgnored))
     return "ignored by Git";
   return undefined;
 }
@@ -247,6 +330,8 @@ function isTracked(file) {
  * @returns {boolean} false without Git or a repository
  */
 function isIgnored(file) {
-  const args = ["check-ignore", "--quiet", "--", path.basename(file)];
-  return spawnSync("git", args, { cwd: path.dirname(file) }).status === 0;
+  const folder = path.dirname(file);
+  const cwd = existsSync(folder) ? folder : path.dirname(folder);
+  const args = ["check-ignore", "--quiet", "--", path.relative(cwd, file)];
+  return spawnSync("git", args, { cwd }).status === 0;
 }
