@@ -17,6 +17,8 @@ export interface GitOpsOverlay {
 }
 
 const API_GROUP = /(?:toolkit\.fluxcd|argoproj)\.io\//u;
+/** The group followed by a version. Annotations and labels have a name in its place. */
+const API_VERSION = /(?:toolkit\.fluxcd|argoproj)\.io\/(?:v\d|\{\{|\$\{)/u;
 const FLUX_KUSTOMIZATION = "kustomize.toolkit.fluxcd.io/";
 /** A Go template action, or a variable of Flux's post-build substitution. */
 const PLACEHOLDER = /\{\{[^{}]*\}\}|\$\{[^{}\n]*\}/gu;
@@ -37,7 +39,7 @@ export async function readGitOpsOverlays(
     if (thrown instanceof FileError) return "";
     throw thrown;
   });
-  if (!API_GROUP.test(text)) return [];
+  if (!API_VERSION.test(text)) return [];
   const plain = text.replace(PLACEHOLDER, WILDCARD);
   return overlaysIn(parseOrEmpty(plain), "", root);
 }
