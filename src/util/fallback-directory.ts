@@ -7,7 +7,7 @@
  */
 import { createHash } from "node:crypto";
 import { createReadStream, lstatSync, mkdirSync, mkdtempSync } from "node:fs";
-import { lstat, readdir, rm, rmdir, statfs } from "node:fs/promises";
+import { lstat, readdir, rm, rmdir, statfs, utimes } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { basename, dirname, join } from "node:path";
 
@@ -52,6 +52,8 @@ export interface FallbackDirectory {
   scratchPath(): string;
   /** Reports a new file. If it is in the fallback, evicts the oldest of other digests. Never rejects. */
   added(filePath: string): Promise<void>;
+  /** Reports a read, so that a file in the fallback is evicted last. Never rejects. */
+  used(filePath: string): Promise<void>;
   /** Moves this process's files to the cache if possible, and otherwise removes them. Never rejects. */
   close(): Promise<void>;
 }
@@ -114,6 +116,11 @@ export function createFallbackDirectory(
         await remove(path);
         totalBytes -= sizeBytes;
       }
+    },
+    async used(filePath) {
+      const now = new Date();
+      if (dirname(filePath) === currentPath())
+        await utimes(filePath, now, now).catch(() => undefined);
     },
     async close() {
       clearInterval(timer);

@@ -19,7 +19,6 @@ const SET_GROUP_ID = 0o2000;
 const GROUP_WRITE = 0o020;
 const WORLD_WRITE = 0o002;
 const WORLD_MODE_BITS = 0o007;
-/** With the fallback for downloads, this is under half of the 512Mi that the chart gives `/tmp`. */
 const MAX_FALLBACK_BYTES = 128 * 1024 * 1024;
 const SPARE_NAME = "spare";
 

@@ -56,7 +56,11 @@ export interface BlobStoreOptions {
   readonly onStep?: OnStep;
 }
 
-const MAX_FALLBACK_BYTES = 96 * 1024 * 1024;
+/**
+ * Holds several large modules while they wait for their compile. The chart's `/tmp` of 512Mi must
+ * also hold the fallback for compiled code, and a running compile's output.
+ */
+const MAX_FALLBACK_BYTES = 192 * 1024 * 1024;
 
 /**
  * Opens `<cacheDir>/blobs` and removes leftover temporary files.
@@ -131,6 +135,7 @@ export function createBlobStore(
       const result = await verifyFile(filePath, digest);
       switch (result.kind) {
         case "ok":
+          await fallback.used(filePath);
           return { digest, filePath, sizeBytes: result.sizeBytes };
         case "absent":
           break;

@@ -12,6 +12,7 @@ import {
   promises,
 } from "node:fs";
 import path from "node:path";
+import { Readable } from "node:stream";
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { refuse } from "../../../src/loader/error.js";
 import {
@@ -195,6 +196,22 @@ describe("loader/store/blob-store on an unwritable disk", () => {
 
     await store.close();
     expect(readdirSync(systemTmp)).toEqual([]);
+  });
+
+  it("keeps three large modules, and then evicts the least recently used", async () => {
+    const store = open();
+    breakDirectory();
+    const write = (fill: number) =>
+      store.write(null, Readable.from([Buffer.alloc(50 * 2 ** 20, fill)]));
+    const stored = [await write(1), await write(2), await write(3)];
+    const exist = () => stored.map(({ filePath }) => existsSync(filePath));
+    expect(exist()).toEqual([true, true, true]);
+
+    await store.find(stored[0].digest, null);
+    await write(4);
+
+    expect(exist()).toEqual([true, false, true]);
+    await store.close();
   });
 
   it("still finds earlier files in the cache directory after falling back", async () => {
