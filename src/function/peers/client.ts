@@ -56,11 +56,12 @@ function send({
   return get(options).on("error", () => undefined);
 }
 
-/** Delays a peer's shutdown until `signal` is aborted. */
+/** Delays a peer's shutdown until `signal` is aborted. A peer that exits earlier ends the lease. */
 export function holdLease(
   target: Pick<PeerRequest, "key" | "peer" | "signal">,
+  onEnd: () => void,
 ): void {
-  send({ ...target, path: LEASE_PATH });
+  send({ ...target, path: LEASE_PATH }).once("close", onEnd);
 }
 
 /**

@@ -5,6 +5,7 @@ import type { CacheFiles } from "../../util/cache-files.js";
 import { download, PeerTimeout } from "./client.js";
 import {
   type DiscoveryOptions,
+  hasEnded,
   logFailure,
   MAX_FAILURES,
   type Peer,
@@ -24,7 +25,7 @@ interface Destination {
   readonly path: string;
 }
 
-/** `skipped` = time or cache space ran out. */
+/** `skipped` = time or cache space ran out, or the peer exited. */
 type Outcome = "copied" | "failed" | "skipped";
 
 /** The peers that offer one file, best first. */
@@ -127,7 +128,7 @@ async function copyModule(
   destination: Destination,
   options: FileOptions,
 ): Promise<Outcome> {
-  const { quota, signal } = options;
+  const { quota } = options;
   const files = [...byName.values()];
   const sizeBytes = files
     .map((offers) => Math.max(...offers.map(({ file }) => file.sizeBytes)))
@@ -135,7 +136,9 @@ async function copyModule(
   if (quota !== null && sizeBytes > (await quota.freeBytes())) return "skipped";
   for (const offers of files)
     if (!(await copyFile(offers, ageMs, destination, options)))
-      return signal.aborted ? "skipped" : "failed";
+      return offers.every(({ peer }) => hasEnded(peer.address, options))
+        ? "skipped"
+        : "failed";
   return "copied";
 }
 

@@ -5,6 +5,7 @@ import { type DownloadCache, timestampOf } from "../../loader/index.js";
 import { downloadText } from "./client.js";
 import {
   type DiscoveryOptions,
+  hasEnded,
   logFailure,
   MAX_FAILURES,
   type Peer,
@@ -92,6 +93,6 @@ async function recordsOf(
     }));
   } catch (thrown) {
     logFailure(peer.address, thrown, options);
-    return null;
+    return hasEnded(peer.address, options) ? [] : null;
   }
 }

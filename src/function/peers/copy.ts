@@ -8,12 +8,13 @@ import { copyFiles, type FileOptions } from "./copy-files.js";
 import { copyRecords } from "./copy-records.js";
 import {
   findPeers,
+  hasEnded,
   logFailure,
   MAX_FAILURES,
   type Peer,
   readIndex,
 } from "./discovery.js";
-import type { Selection } from "./protocol.js";
+import type { PeerAddress, Selection } from "./protocol.js";
 
 /** Readiness waits this long for the unused modules, so that a small cache is complete by then. */
 const UNUSED_WAIT_MS = 300;
@@ -50,7 +51,9 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   }
   // An earlier release lists everything in its first index.
   const withMore = peers.filter(({ selection }) => selection === "in-use");
-  for (const { address } of withMore) holdLease({ peer: address, key, signal });
+  const exited = new Set<PeerAddress>();
+  for (const { address } of withMore)
+    holdLease({ peer: address, key, signal }, () => exited.add(address));
   logger.info(
     { ...(await copy(peers, "in-use", options)), elapsedMs: elapsedMs() },
     "finished copying compiled code from peers",
@@ -59,11 +62,12 @@ export async function copyFromPeers(given: CopyOptions): Promise<void> {
   async function copyUnused(): Promise<void> {
     const healthy = withMore.filter(({ failures }) => failures < MAX_FAILURES);
     if (healthy.length === 0 || signal.aborted) return;
+    const unused = { ...options, exited };
     const rest = await Promise.all(
-      healthy.map((peer) => withUnusedFiles(peer, options)),
+      healthy.map((peer) => withUnusedFiles(peer, unused)),
     );
     logger.info(
-      { ...(await copy(rest.flat(), "all", options)), elapsedMs: elapsedMs() },
+      { ...(await copy(rest.flat(), "all", unused)), elapsedMs: elapsedMs() },
       "finished copying unused modules from peers",
     );
   }
@@ -85,7 +89,8 @@ async function withUnusedFiles(
   const all = await readIndex(peer.address, "all", options);
   if ("thrown" in all) {
     logFailure(peer.address, all.thrown, options);
-    if (!options.signal.aborted) options.metrics.peerCopyEnded("failed");
+    if (!hasEnded(peer.address, options))
+      options.metrics.peerCopyEnded("failed");
     return [];
   }
   const listed = new Set(peer.files.map(({ name }) => name));

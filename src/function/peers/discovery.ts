@@ -45,6 +45,8 @@ export interface DiscoveryOptions {
   readonly key: Buffer;
   /** Aborts the cache transfer from peers at shutdown. */
   readonly signal: AbortSignal;
+  /** The peers whose exit is no failure, because only unused modules were left to copy. */
+  readonly exited?: ReadonlySet<PeerAddress>;
   readonly lookup: Lookup;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -157,15 +159,24 @@ export async function readIndex(
   }
 }
 
+/** Whether the copy from a peer has ended normally, so that its remaining requests fail. */
+export function hasEnded(
+  address: PeerAddress,
+  { exited, signal }: DiscoveryOptions,
+): boolean {
+  return signal.aborted || exited?.has(address) === true;
+}
+
 export function logFailure(
-  { host, port }: PeerAddress,
+  address: PeerAddress,
   thrown: unknown,
-  { logger, signal }: DiscoveryOptions,
+  options: DiscoveryOptions,
   file?: string,
 ): void {
-  if (signal.aborted) return;
+  if (hasEnded(address, options)) return;
+  const { host, port } = address;
   const peer = `${isIPv6(host) ? `[${host}]` : host}:${port}`;
-  logger.warn(
+  options.logger.warn(
     { peer, file, reason: errorText(thrown) },
     "cannot copy compiled code from a peer",
   );

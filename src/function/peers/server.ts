@@ -94,6 +94,8 @@ async function respond(
     response.writeHead(405, { allow: "GET" }).end();
     return;
   }
+  // A scan sends nothing for longer than the listener's idle timeout.
+  response.setTimeout(SCAN_TIMEOUT_MS);
   const requested = headers[SELECTION_HEADER];
   const selection = requested === "in-use" ? "in-use" : "all";
   if (url === CODE_PATH)

@@ -29,6 +29,14 @@ function targetOf({ peer }: Replica) {
   return { peer: { host, port: Number(port) }, key: PSK, maxBytes: Infinity };
 }
 
+async function failedCopies(replica: Replica) {
+  const { metricsAddress } = await replica.logged("listening");
+  const response = await fetch(`http://${metricsAddress}/metrics`);
+  const page = readMetricsPage(await response.text());
+  const labels = { outcome: "failed" };
+  return sampleOf(page, "function_wasm_peer_copies_total", labels);
+}
+
 /** Forwards requests to a replica, after `edit` has changed or delayed them. */
 function proxyFor(replica: Replica, edit): Promise<string> {
   return scriptedPeer(({ headers: { selection }, url: path }, response) => {
@@ -83,6 +91,34 @@ describe("peers: a replica with a long history", () => {
     expect(await compiles(next)).toBe(0);
   });
 
+  it.each([
+    ["/v1/code/", 0],
+    ["/v1/records", 1],
+  ])(
+    "counts no failure if the peer exits at its request for the unused %s",
+    async (last, skipped) => {
+      const { old } = await oldReplica();
+      let lease;
+      let hasExited = false;
+      const peer = await scriptedPeer(({ headers, url: path }, response) => {
+        const { selection } = headers;
+        if (path === "/v1/lease") lease = response;
+        else if (hasExited || (selection === "all" && path === last)) {
+          hasExited = true;
+          lease.destroy();
+          setTimeout(() => response.destroy(), 100);
+        } else void download({ ...targetOf(old), path, selection }, response);
+      });
+
+      const next = await start(["--peers", peer]);
+
+      const { copied, failed, ...counts } = await next.logged(UNUSED_FINISHED);
+      expect([copied + counts.skipped, failed]).toEqual([skipped, 0]);
+      expect(await failedCopies(next)).toBe(0);
+      expect(next.lines(FAILED)).toEqual([]);
+    },
+  );
+
   it("lists the records in use first for an earlier release, however small the others are", async () => {
     const { cacheDir, old } = await oldReplica();
     const name = `signatures/${"0".repeat(64)}.json`;
@@ -122,14 +158,7 @@ describe("peers: a replica with a long history", () => {
 
       const next = await start(["--peers", peer]);
 
-      const { metricsAddress } = await next.logged("listening");
-      const response = await fetch(`http://${metricsAddress}/metrics`);
-      const page = readMetricsPage(await response.text());
-      expect(
-        sampleOf(page, "function_wasm_peer_copies_total", {
-          outcome: "failed",
-        }),
-      ).toBe(1);
+      expect(await failedCopies(next)).toBe(1);
     },
   );
 
@@ -156,7 +185,7 @@ describe("peers: a replica with a long history", () => {
     const readIndex = () =>
       downloadText({ ...targetOf(old), path: "/v1/code/" });
     const lease = new AbortController();
-    holdLease({ ...targetOf(old), signal: lease.signal });
+    holdLease({ ...targetOf(old), signal: lease.signal }, () => undefined);
     await readIndex();
 
     const stopping = old.stop();

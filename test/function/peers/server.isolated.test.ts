@@ -5,8 +5,12 @@ import { PassThrough } from "node:stream";
 
 import { describe, expect, it, onTestFinished } from "vitest";
 
-import { download } from "../../../src/function/peers/client.js";
-import { CODE_PATH } from "../../../src/function/peers/protocol.js";
+import { download, downloadText } from "../../../src/function/peers/client.js";
+import {
+  CODE_PATH,
+  RECORDS_PATH,
+  SCAN_TIMEOUT_MS,
+} from "../../../src/function/peers/protocol.js";
 import { startPeerServer } from "../../../src/function/peers/server.js";
 import { realClock, recordingLogger } from "../fixtures.js";
 
@@ -47,5 +51,36 @@ describe("function/peers/server", () => {
     await expect(download(request, new PassThrough())).rejects.toThrow("abort");
 
     await expect.poll(() => stream.closed).toBe(true);
+  });
+
+  it("keeps the connection open for longer than it scans its records", async () => {
+    const key = Buffer.alloc(32, 1);
+    let socket, idleTimeoutMs;
+    const onRequest = (message) => (socket = message.socket);
+    subscribe(REQUEST_STARTED, onRequest);
+    onTestFinished(() => void unsubscribe(REQUEST_STARTED, onRequest));
+    async function list() {
+      await Promise.resolve();
+      idleTimeoutMs = socket.timeout;
+      return [];
+    }
+    const { logger } = recordingLogger();
+    const downloads = { records: { refs: { list } } };
+    const server = await startPeerServer(
+      { host: HOST, port: 0 },
+      { key, clock: realClock, downloads, logger },
+    );
+    onTestFinished(() => server.close());
+
+    await downloadText({
+      peer: { host: HOST, port: Number(server.address.split(":")[1]) },
+      key,
+      path: RECORDS_PATH,
+      selection: "all",
+      maxBytes: 2,
+      signal: new AbortController().signal,
+    });
+
+    expect(idleTimeoutMs).toBe(SCAN_TIMEOUT_MS);
   });
 });
