@@ -13,8 +13,8 @@ const MAX_MESSAGE_CHARS = 160;
 const SECRET_PREFIX_CHARS = 16;
 
 /**
- * Extracts text for an error's detail from the first 4 KiB of an error response: the code and
- * message of the first two OCI distribution errors, or the `details` field of Docker Hub's token
+ * Extracts text for an error's detail from the first 4 KiB of an error response: the code, message
+ * and detail of the first two OCI distribution errors, or the `details` field of Docker Hub's token
  * server. Returns "" for any other body, because the server may not be a registry.
  */
 export function registryErrorText(body: Uint8Array): string {
@@ -113,7 +113,10 @@ function formatErrors(text: string): string {
 function formatError(error: unknown): string {
   const code = lineOf(fieldOf(error, "code"), MAX_CODE_CHARS);
   const message = lineOf(fieldOf(error, "message"), MAX_MESSAGE_CHARS);
-  return [code, message].filter(Boolean).join(": ");
+  // Other details are lists or objects that repeat the request, such as its scope.
+  const detail = fieldOf(error, "detail");
+  const cause = lineOf(fieldOf(detail, "message") ?? detail, MAX_MESSAGE_CHARS);
+  return [...new Set([code, message, cause])].filter(Boolean).join(": ");
 }
 
 function lineOf(value: unknown, maxChars: number): string {

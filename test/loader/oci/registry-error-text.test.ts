@@ -17,6 +17,22 @@ describe("loader/oci/registry-error-text", () => {
       want: "UNAUTHORIZED: sign in first",
     },
     {
+      name: "adds a detail that is a string, or has a message",
+      body: errors(
+        { code: "A", message: "a", detail: { message: "d".repeat(161) } },
+        { code: "B", detail: "unknown type" },
+      ),
+      want: `A: a: ${"d".repeat(160)}…; B: unknown type`,
+    },
+    {
+      name: "omits a detail that repeats the message or the request",
+      body: errors(
+        { code: "A", message: "a", detail: "a" },
+        { code: "B", detail: [{ Type: "repository" }] },
+      ),
+      want: "A: a; B",
+    },
+    {
       name: "returns the first two of three errors",
       body: errors(
         { code: "A", message: "a" },
