@@ -2,6 +2,7 @@ import fc from "fast-check";
 import { expect, it } from "vitest";
 
 import { commands, setups } from "./model/commands.js";
+import { examples } from "./model/examples.js";
 import { startSimulation } from "./model/simulation.js";
 import { createStatistics } from "./model/statistics.js";
 import { simulateTime } from "./model/time.js";
@@ -34,7 +35,7 @@ it(
           await simulation.stop();
         }
       }),
-      { numRuns, unbiased: true },
+      { examples, numRuns: numRuns + examples.length, unbiased: true },
     );
 
     if (process.env["PROPERTY_RUNS"])

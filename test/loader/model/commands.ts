@@ -207,7 +207,7 @@ const episodes = {
   ),
 };
 
-class Command implements fc.AsyncCommand<World, Simulation> {
+export class Command implements fc.AsyncCommand<World, Simulation> {
   readonly fn: number;
   readonly events: readonly Event[];
 

@@ -82,6 +82,8 @@ export function eventsOf(
     "fill the volume": () => simulation.setVolumeFull(true),
     "free the volume": () => simulation.setVolumeFull(false),
     restart: () => simulation.restart(),
+    "kill the process": () => simulation.kill(),
+    "evict the refusals": () => simulation.evictRefusals(),
     "replace the pod": () => simulation.replacePod(),
   };
 }

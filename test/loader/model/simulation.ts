@@ -12,7 +12,7 @@ import { startServers } from "./servers.js";
 import type { CheckedCall } from "./statistics.js";
 import { advance, clock, resetClock, runUntil, skip, sleep } from "./time.js";
 import { fullVolumes } from "./volume.js";
-import { MINUTE_MS, type Step, type World } from "./world.js";
+import { MINUTE_MS, type Step, usesTag, type World } from "./world.js";
 
 /** Each call is followed by Crossplane's poll interval, in which late responses arrive. */
 const POLL_INTERVAL_MS = 61_000;
@@ -33,6 +33,20 @@ export async function startSimulation(world: World) {
   const calls: CheckedCall[] = [];
   let pod = await startPod(world, servers, newVolume());
   let replacements = 0;
+  /** Their names are hashes, so they are recognized as the files that a refused tag's call adds. */
+  const refusalFiles: string[] = [];
+
+  function accessFiles(): string[] {
+    const directory = join(pod.cacheDir, "access");
+    return readdirSync(directory).map((name) => join(directory, name));
+  }
+
+  async function restart(whileStopped?: () => void): Promise<void> {
+    await pod.stop();
+    whileStopped?.();
+    pod = await startPod(world, servers, pod.cacheDir);
+    history.recordRestart();
+  }
 
   function setVolumeFull(isFull: boolean): void {
     world.isVolumeFull = isFull;
@@ -47,6 +61,7 @@ export async function startSimulation(world: World) {
     async call(step: Step): Promise<void> {
       const atMs = clock.nowMs();
       const allowed = allowedOutcomes(step, world, history, atMs);
+      const earlierFiles = new Set(accessFiles());
       const result = await runUntil(pod.call(step));
       await runUntil(sleep(POLL_INTERVAL_MS));
       const ran = result instanceof Error ? null : result;
@@ -62,11 +77,14 @@ export async function startSimulation(world: World) {
       history.recordCall(step, ran, servers.takeDeliveries(), atMs);
       expect(cacheBytes(pod)).toBeLessThanOrEqual(MAX_CACHE_BYTES);
       const site = step.source === "HTTP" ? "web server" : "registry";
+      const response = world.response(site, step);
+      if (usesTag(step) && response === "not found" && ran === null)
+        refusalFiles.push(...accessFiles().filter((f) => !earlierFiles.has(f)));
       calls.push({
         step,
         atMs,
         ran,
-        response: world.response(site, step),
+        response,
         health: world.healthOf(site, step),
         isStrict: allowed.size === 1,
         replacements,
@@ -87,10 +105,20 @@ export async function startSimulation(world: World) {
       }
     },
 
-    async restart(): Promise<void> {
-      await pod.stop();
-      pod = await startPod(world, servers, pod.cacheDir);
-      history.recordRestart();
+    restart: () => restart(),
+
+    /** A killed process saves nothing, so the writes of its shutdown fail. */
+    async kill(): Promise<void> {
+      fullVolumes.add(pod.cacheDir);
+      await restart(() => setVolumeFull(world.isVolumeFull));
+    },
+
+    /** Stands for 20,000 newer records. */
+    async evictRefusals(): Promise<void> {
+      await restart(() => {
+        for (const file of refusalFiles.splice(0))
+          rmSync(file, { force: true });
+      });
     },
 
     async replacePod(): Promise<void> {
