@@ -23,7 +23,7 @@ const MAX_VALUES = 30_000;
 const MAX_SECRETS = 1_000;
 const MAX_SECRET_CHARS = 256 * 1024;
 const MAX_FORMS = 20_000;
-const MAX_COMPARISONS = 2_000_000;
+const MAX_COMPARISONS = 10_000_000;
 
 /** The secrets that one run receives. The request is searched on first use. Neither function throws. */
 export interface RunSecrets {
@@ -56,8 +56,8 @@ export function runSecretsOf(
     redact(text) {
       try {
         if (!isWithheld) {
-          matcher ??= limitedMatcher(find().filter(isPrivate));
-          return matcher?.redact(text, MARKER) ?? text;
+          matcher ??= limitedMatcher(find().filter(isPrivate), MARKER);
+          return matcher?.redact(text) ?? text;
         }
       } catch (thrown) {
         isWithheld = true;
@@ -127,15 +127,20 @@ function isPrivate({ kind }: SecretValue): boolean {
  * Returns null if there is no secret.
  * @throws Error if there are too many
  */
-function limitedMatcher(all: readonly SecretValue[]): SecretMatcher | null {
+function limitedMatcher(
+  all: readonly SecretValue[],
+  logMarker?: string,
+): SecretMatcher | null {
   if (all.length === 0) return null;
   const secrets = all.filter(({ value }) => value.length >= minSecretChars);
-  const chars = secrets.reduce((sum, { value }) => sum + value.length, 0);
+  let chars = 0;
+  for (const { isBase64, value } of secrets)
+    chars += Buffer.byteLength(value, isBase64 ? "base64" : "latin1");
   if (secrets.length > MAX_SECRETS || chars > MAX_SECRET_CHARS)
     throw new Error(
       `it has ${secrets.length} secret values of ${chars} characters, expected at most ${MAX_SECRETS} of ${MAX_SECRET_CHARS}`,
     );
-  const matcher = createSecretMatcher(MAX_FORMS, MAX_COMPARISONS);
+  const matcher = createSecretMatcher(MAX_FORMS, MAX_COMPARISONS, logMarker);
   for (const secret of secrets) matcher.add(secret);
   return matcher;
 }

@@ -20,18 +20,22 @@ const maxUrlChars = 4_096;
 /** Matches base64, also when it is wrapped across lines. */
 const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
 const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
-/** The path of a webhook is its credential, and the audit log has it without the rest of the URL. */
-const URL_PATH = /^https?:\/\/[^/]+(?<path>\/[^?#]{16,})/iu;
+/**
+ * What a module extracts from a value: a webhook's path, which the audit log has without the rest of
+ * the URL, and a secret setting of an INI or YAML file or a connection string.
+ */
+const EXTRACTED =
+  /^https?:\/\/[^/]+(\/[^?#]{16,})|(?:secret|password|pwd|token|sig|(?:access|account|api|secret)_?key)["']? {0,8}[=:] {0,8}["']?([^\s"'&;]+)/giu;
 
 /**
  * Yields the encodings of a secret. May yield duplicates, and encodings shorter than
  * {@link minSecretChars}.
+ * @param isForLog adds the {@link EXTRACTED} parts, which could damage a recording's ordinary fields
  */
-export function* formsOf({
-  value,
-  isBase64,
-  kind,
-}: SecretValue): Generator<Form> {
+export function* formsOf(
+  { value, isBase64, kind }: SecretValue,
+  isForLog = false,
+): Generator<Form> {
   // Match the last-applied annotation only as a whole, because the values inside it also occur as
   // the object's ordinary fields.
   if (kind === "applied") {
@@ -39,18 +43,15 @@ export function* formsOf({
   } else if (isBase64 && BASE64.test(value)) {
     yield { text: value.trim(), isBase64 };
     const bytes = Buffer.from(value, "base64");
-    if (isUtf8(bytes)) yield* textForms(bytes.toString());
+    if (isUtf8(bytes)) yield* textForms(bytes.toString(), isForLog);
     else if (bytes.length >= minSecretChars) yield* base64Forms(bytes);
   } else {
-    yield* textForms(value);
+    yield* textForms(value, isForLog);
   }
 }
 
-/**
- * Yields the encodings of the whole text, and of its long lines, JSON leaf values, and URL password
- * and path.
- */
-function* textForms(untrimmed: string): Generator<Form> {
+/** Yields the encodings of the whole text, and of its long lines, JSON leaf values and URL password. */
+function* textForms(untrimmed: string, isForLog: boolean): Generator<Form> {
   const text = untrimmed.trim();
   if (text.length < minSecretChars) return;
   yield* wholeForms(text);
@@ -58,10 +59,13 @@ function* textForms(untrimmed: string): Generator<Form> {
     for (const line of text.split("\n").map(withoutWhitespace))
       if (line.length >= minLineChars && !line.startsWith("-----"))
         yield { text: line, isBase64: false };
-  for (const leaf of leavesOf(parseContainer(text))) yield* textForms(leaf);
+  for (const leaf of leavesOf(parseContainer(text)))
+    yield* textForms(leaf, isForLog);
   const password = URL_PASSWORD.exec(text)?.groups?.["password"];
   if (password !== undefined) yield* wholeForms(normalize(password));
-  yield* wholeForms(URL_PATH.exec(text)?.groups?.["path"] ?? "");
+  if (!isForLog) return;
+  for (const [, path, setting = ""] of text.matchAll(EXTRACTED))
+    yield* wholeForms(path ?? setting);
 }
 
 function* wholeForms(text: string): Generator<Form> {

@@ -8,12 +8,10 @@ export interface SecretMatcher {
   /** @throws Error when there are too many secrets */
   add(secret: SecretValue): void;
   /**
-   * Replaces each {@link formsOf encoding} of a secret in the text with `(left out)`, also one
-   * that an ellipsis has cut short.
-   * @param marker replaces each line of a match instead
+   * Replaces each {@link formsOf encoding} of a secret in the text with `(left out)`.
    * @throws Error when the comparison limit is exceeded
    */
-  redact(text: string, marker?: string): string;
+  redact(text: string): string;
 }
 
 /** A range of text to redact. */
@@ -26,16 +24,18 @@ interface Span {
 /** Each encoding of a secret is indexed by a prefix of this length. */
 const prefixChars = minSecretChars;
 const maxFormChars = 32 * 1024 * 1024;
-/** The end of a truncated text, which may be in the middle of an escape. */
-const CUT = /(?:[%\\][\w%\\{]{0,14})?(?=…)/uy;
+/** Where a text is truncated, possibly in an escape. Python keeps the value's end after its dots. */
+const CUT = /(?:[%\\][\w%\\{]{0,14})?(?:(?=…)|\.{3}[^\s"']{0,64})/uy;
 
 /**
  * @param maxForms maximum total number of secret encodings; a typical secret has about ten
  * @param maxComparisons maximum total number of character comparisons, which limits the CPU time
+ * @param logMarker for a log: replaces each line of a match, also of a truncated or extracted one
  */
 export function createSecretMatcher(
   maxForms = 100_000,
   maxComparisons = 20_000_000,
+  logMarker?: string,
 ): SecretMatcher {
   const known = new Set<string>();
   const formsByPrefix = new Map<string, Form[]>();
@@ -78,7 +78,7 @@ export function createSecretMatcher(
       throw new Error("it has too many partial matches of secret values");
     if (matched === form.length) return at + matched;
     CUT.lastIndex = at + matched;
-    return CUT.test(text) ? CUT.lastIndex : null;
+    return logMarker !== undefined && CUT.test(text) ? CUT.lastIndex : null;
   }
 
   /** Finds the ranges that match a secret, sorted and non-overlapping. */
@@ -118,15 +118,16 @@ export function createSecretMatcher(
 
   return {
     add(secret) {
-      for (const form of formsOf(secret)) addForm(form);
+      for (const form of formsOf(secret, logMarker !== undefined))
+        addForm(form);
     },
-    redact(text, marker) {
+    redact(text) {
       let redacted = "";
       let copied = 0;
       for (const { start, end, isBase64 } of allSpansIn(text)) {
         redacted += text.slice(copied, start);
-        if (marker !== undefined)
-          redacted += text.slice(start, end).replace(/[^\n]+/gu, marker);
+        if (logMarker !== undefined)
+          redacted += text.slice(start, end).replace(/[^\n]+/gu, logMarker);
         else redacted += isBase64 ? REDACTED_MARKER_BASE64 : REDACTED_MARKER;
         copied = end;
       }

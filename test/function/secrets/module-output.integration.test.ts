@@ -232,6 +232,24 @@ describe("the server's log", () => {
       (secret) => `${".".repeat(4_080)}${secret}`,
       [`${".".repeat(4_080)}(redacted)…`],
     ],
+    [
+      "a value that Python abbreviates",
+      PASSWORD,
+      (secret) => `value='${secret.slice(0, 12)}...${secret.slice(-9)}', a`,
+      ["value='(redacted)', a"],
+    ],
+    ...[
+      "[default]\naws_secret_access_key = hunter2/key\nregion = eu-central-1",
+      "users:\n- name: eu-central-1\n  user:\n    token: 'hunter2/key'",
+      "host=eu-central-1 password=hunter2/key",
+      "AccountName=eu-central-1;AccountKey=hunter2/key;",
+      "https://eu-central-1/a?sig=hunter2/key&sp=r",
+    ].map((secret) => [
+      `the secret setting of ${JSON.stringify(secret)}`,
+      secret,
+      () => "hunter2/key in eu-central-1",
+      ["(redacted) in eu-central-1"],
+    ]),
     ["nothing of a short value", "app-1", (secret) => secret, ["app-1"]],
   ])("redacts %s", async (_name, secret, textOf, want) => {
     expect((await call("stdout", textOf(secret), { secret })).texts).toEqual(
