@@ -29,6 +29,8 @@ export interface Line {
   readonly message?: string;
   /** A field's new value, which XRs may share although their old values differ. */
   readonly outcome?: string;
+  /** Whether the field is added, changed or removed. */
+  readonly change?: string;
 }
 
 const HIDDEN = "(secret)";
@@ -127,6 +129,7 @@ function differenceLines(difference: Difference, isInFull: boolean): Line[] {
     return [fieldLine(difference, label)];
   return valueLines({ old, new: next }, isInFull).map((values) => ({
     ...fieldLine(difference, `${label}: ${values}`),
+    change,
     outcome: values.split(" → ").at(-1) ?? "",
   }));
 }

@@ -134,6 +134,14 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     expect(first).toMatch(/v: a → odd +in Store\/team-9\/store-287/u);
   });
 
+  it("shows the one XR that loses a field, although every XR's value differs", () => {
+    const [first] = report((at) =>
+      changes({ v: "a" }, at === ODD ? {} : { v: hashOf(at) }),
+    );
+
+    expect(first).toMatch(/v: a → \(none\) +in Store\/team-9\/store-287/u);
+  });
+
   it.each([
     [
       "old value",
