@@ -118,7 +118,7 @@ export function createFallbackDirectory(
       }
     },
     async used(filePath) {
-      const now = new Date();
+      const now = new Date(clock.nowMs());
       if (dirname(filePath) === currentPath())
         await utimes(filePath, now, now).catch(() => undefined);
     },
