@@ -81,6 +81,17 @@ def _detect_setup(method: Callable[..., None]) -> Callable[..., None]:
     return detect
 
 
+def _root_function(name: str) -> Callable[..., None]:
+    """The original calls basicConfig, which must not count as the function's setup."""
+    original, method = getattr(logging, name), getattr(logging.root, name)
+
+    def log(*arguments: Any, stacklevel: int = 1, **keywords: Any) -> None:
+        function = original if _is_configured else method
+        function(*arguments, stacklevel=stacklevel + 1, **keywords)
+
+    return log
+
+
 def _patch_logging() -> None:
     """Provides the defaults without a handler or level, which would outlast a setup."""
     runtime = logging.lastResort = _Handler(logging.WARNING)
@@ -108,9 +119,8 @@ def _patch_logging() -> None:
         "callHandlers": call_handlers,
     }.items():
         setattr(logging.Logger, name, method)
-    # The originals call basicConfig, which would count as the function's setup.
     for name in _ROOT_FUNCTIONS:
-        setattr(logging, name, getattr(logging.root, name))
+        setattr(logging, name, _root_function(name))
 
 
 def install() -> None:

@@ -469,6 +469,7 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     "a named logger's handler",
     "dictConfig",
     "a logger's filter and the root's level",
+    "the root's level and its function",
   ])("logs only the masked warning after %s", async (setup) => {
     const { logger, lines } = createLogCollector();
 

@@ -272,6 +272,11 @@ def log_after(setup):
         case "a logger's filter and the root's level":
             logger.addFilter(mask_record)
             logging.root.setLevel(logging.WARNING)
+        case "the root's level and its function":
+            logging.root.addFilter(mask_record)
+            logging.root.setLevel(logging.INFO)
+            logging.info("password hunter2")
+            logger.disabled = True
     logger.debug("debug hunter2")
     logger.info("info hunter2")
     logger.warning("password hunter2")
