@@ -1,11 +1,12 @@
 /** Rewrites esbuild's messages for a function's author. */
 import { builtinModules, isBuiltin } from "node:module";
 
-import * as esbuild from "esbuild";
-
 import { unresolvedImport } from "./built-ins/imports.js";
 import { unsupportedBuiltin } from "./checks/optional-imports.js";
 import { packageOf } from "./project.js";
+import { buildInMemory } from "./resolve.js";
+
+/** @import * as esbuild from "esbuild" */
 
 const MAX_SIMILAR_ERRORS = 5;
 
@@ -64,9 +65,9 @@ export function explain(message) {
  */
 async function importChains(options) {
   const external = [...builtinModules, "node:*", "*.node"];
-  const result = await esbuild
-    .build({ ...options, external, metafile: true, write: false })
-    .catch(() => undefined);
+  const result = await buildInMemory({ ...options, external }).catch(
+    () => undefined,
+  );
   /** @type {Map<string, string[]>} */
   const chains = new Map([["<stdin>", []]]);
   // A Map's iterator also visits the entries that the loop adds.

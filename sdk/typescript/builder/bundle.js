@@ -21,13 +21,13 @@ import { noteSilentDifferences } from "./checks/source-notes.js";
 import { warnAboutCompilerOptions } from "./checks/tsconfig.js";
 import { embedDataFiles, usesPaths } from "./data-files/embed.js";
 import { LOCATION_MARKERS, sectionsOf } from "./data-files/locations.js";
-import { appendLineTable } from "./line-table.js";
+import { lineTableOf } from "./line-table.js";
 import { packagePatches } from "./package-patches.js";
 import { pinoForNode, withPinoIfNeeded } from "./pino.js";
 import { isOwnFile, readCode, shortPath } from "./project.js";
 import { resolveChain, SDK } from "./resolve.js";
 import { instrumentTryBlocks } from "./try-blocks.js";
-import { addUnicodeProperties } from "./unicode-properties.js";
+import { withUnicodeProperties } from "./unicode-properties.js";
 
 /** @import * as esbuild from "esbuild" */
 
@@ -61,32 +61,41 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   );
   const options = optionsFor(source, outfile, provided);
   if (metafile === undefined) throw await bundleError(errors, options);
-  const withPino = withPinoIfNeeded(source, outfile);
+  const { code, properties } = withUnicodeProperties(
+    await readFile(outfile, "utf8"),
+  );
+  const sections = sectionsOf(code, metafile);
+  const withPino = withPinoIfNeeded(source, sections);
   if (withPino !== source) return await bundle(entry, outfile, withPino);
   for (const warning of warnings) console.warn(`warning: ${explain(warning)}`);
   refuseLocalImports(metafile);
   const probedImports = checkOptionalImports(metafile);
   noteUnsupportedImports(provided);
   warnAboutPolyfills(metafile);
-  warnAboutCompilerOptions(metafile, outfile);
+  warnAboutCompilerOptions(metafile, sections);
   await notePackageDifferences(metafile, options);
-  await addUnicodeProperties(outfile);
-  const table = await appendLineTable(outfile);
 
-  const sections = sectionsOf(await readFile(outfile, "utf8"), metafile);
+  const table = await lineTableOf(code, outfile);
   const embedded = embedDataFiles(entry, sections, provided);
-  const code = withShortPaths(embedded.code, metafile);
-  noteRestoredNames(code);
-  noteRewrittenDeclarations(code);
+  noteRestoredNames(sections);
+  noteRewrittenDeclarations(sections);
   const ownFiles = table.files.filter(isOwnFile);
   noteSilentDifferences(ownFiles, usesPaths(provided));
-  const serverVariables = await checkServer(entry, code, ownFiles);
+  const serverVariables = await checkServer(entry, sections, ownFiles);
   /** @type {import("./origin.js").Project} */
   const project = { ownFiles, probedImports, serverVariables };
-  await writeFile(
-    outfile,
-    `${instrumentTryBlocks(code)}${embedded.data}function wasmfnProject() { return ${JSON.stringify(project)}; }\n`,
+  // Functions are hoisted, so the code before them can call them.
+  const data = Object.entries({
+    wasmfnUnicodeProperties: properties,
+    wasmfnLineTable: table,
+    wasmfnDataFiles: embedded.contents,
+    wasmfnProject: project,
+  }).map(
+    ([name, value]) =>
+      `function ${name}() { return ${JSON.stringify(value)}; }\n`,
   );
+  const portable = withShortPaths(embedded.code, metafile);
+  await writeFile(outfile, instrumentTryBlocks(portable) + data.join(""));
   return table;
 }
 

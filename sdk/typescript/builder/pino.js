@@ -1,7 +1,7 @@
 /** Bundles the Node.js version of pino in place of its browser version; see logging/pino.js. */
 import path from "node:path";
 
-import { codeOfFiles, packageOf, readText, shortPath } from "./project.js";
+import { codeOfFiles, packageOf, shortPath } from "./project.js";
 import { resolveChain, SDK } from "./resolve.js";
 
 /** @import * as esbuild from "esbuild" */
@@ -32,13 +32,13 @@ export const pinoForNode = { name: "pino", setup };
  * The function's logger needs pino only for a child with options, and pino would make every module larger.
  *
  * @param {string} source of the entry point
- * @param {string} bundleFile its bundle
+ * @param {import("./data-files/locations.js").Section[]} sections of its bundle
  * @returns {string} the source, which also imports pino if the bundle may need it
  */
-export function withPinoIfNeeded(source, bundleFile) {
+export function withPinoIfNeeded(source, sections) {
   const statement = `import ${JSON.stringify(path.join(LOGGING, "pino-children.js"))};`;
   const code = codeOfFiles(
-    readText(bundleFile),
+    sections,
     (file) => !shortPath(file).startsWith("wasmfn/"),
   );
   const isNeeded = /\.child(?:\(|\?\.\(|\.(?:apply|bind|call)\()/.test(code);

@@ -1,5 +1,5 @@
 /** Reads the project's files for the build's checks. */
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, realpathSync } from "node:fs";
 import { createRequire } from "node:module";
 import path from "node:path";
 
@@ -13,6 +13,8 @@ const ENCODINGS_BY_BOM = new Map([
 
 /** @type {string[] | undefined} */
 let localPackages;
+/** @type {string | undefined} */
+let adapterPackages;
 
 /**
  * @param {string} file
@@ -24,6 +26,15 @@ export function isOwnFile(file) {
     return !/^wasmfn[/:]|^out\/|<stdin>|^\(disabled\):/.test(shortPath(file));
   localPackages ??= findLocalPackages();
   return localPackages.includes(name);
+}
+
+/**
+ * @param {string} file
+ * @returns {boolean} whether it is in one of the adapter's own dependencies
+ */
+export function isAdapterPackage(file) {
+  adapterPackages ??= realpathSync(new URL("node_modules", import.meta.url));
+  return path.resolve(file).startsWith(adapterPackages);
 }
 
 /**
@@ -45,16 +56,14 @@ export function shortPath(file) {
 }
 
 /**
- * @param {string} bundle esbuild starts each file with a comment that names it
+ * @param {import("./data-files/locations.js").Section[]} sections of a bundle
  * @param {(file: string) => boolean} isWanted
- * @returns {string}
+ * @returns {string} without the comments that name the files
  */
-export function codeOfFiles(bundle, isWanted) {
-  return bundle
-    .split(/^\/\/ /m)
-    .slice(1)
-    .filter((part) => isWanted(part.slice(0, part.indexOf("\n"))))
-    .map((part) => part.slice(part.indexOf("\n")))
+export function codeOfFiles(sections, isWanted) {
+  return sections
+    .filter(({ file }) => file && isWanted(file))
+    .map(({ code }) => code.slice(code.indexOf("\n")))
     .join("");
 }
 
@@ -136,6 +145,16 @@ export function readCode(file) {
  */
 export function lineAt(text, index) {
   return text.slice(0, index).split("\n").length;
+}
+
+/**
+ * @param {string} difference
+ * @param {string[]} names those that it affects
+ * @returns {void}
+ */
+export function noteAffected(difference, names = []) {
+  if (names.length > 0)
+    console.warn(`note: ${difference}: ${[...new Set(names)].join(", ")}`);
 }
 
 /** @returns {string[]} */

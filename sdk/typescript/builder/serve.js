@@ -50,9 +50,9 @@ const { metafile } = await esbuild
   // esbuild has printed the errors.
   .catch(() => process.exit(1));
 await esbuild.stop();
-warnAboutCompilerOptions(metafile, outfile);
-// As in the module, data files are relative to the source files.
 const sections = sectionsOf(readFileSync(outfile, "utf8"), metafile);
+warnAboutCompilerOptions(metafile, sections);
+// As in the module, data files are relative to the source files.
 writeFileSync(
   outfile,
   withLocations(sections, (file) => (file ? path.resolve(file) : undefined)),

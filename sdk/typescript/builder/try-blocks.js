@@ -4,9 +4,8 @@
  * Reading the bundle's syntax tree would slow down every build, so this file relies on esbuild's layout: a block
  * starts at the end of a line, and ends at the start of one. Any other layout fails the build.
  */
-import { parseSync } from "oxc-parser";
-
 import { lineAt } from "./project.js";
+import { parse } from "./syntax.js";
 
 const BOUNDARY = /(?<=^| )try \{$|^ *\} (?:catch|finally)\b/gm;
 const TRY_IN_OTHER_LAYOUT = /\btry\b(?!(?<=^try| try) \{$)/gm;
@@ -75,14 +74,6 @@ function syntaxErrorIn(code) {
   if (error === undefined) return undefined;
   const line = lineAt(code, error.labels[0]?.start ?? code.length);
   return `syntax error in line ${line} of the bundle: ${error.message}`;
-}
-
-/**
- * @param {string} code
- * @returns {import("oxc-parser").ParseResult}
- */
-function parse(code) {
-  return parseSync("bundle.js", code, { sourceType: "module" });
 }
 
 /**

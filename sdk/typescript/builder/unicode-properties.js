@@ -2,9 +2,7 @@
  * The engine has no Unicode data for `\p{…}` in regular expressions. This file adds the properties that a bundle
  * mentions, with the data of the Node.js that runs the build. parity/regexp.js uses them.
  */
-import { readFile, writeFile } from "node:fs/promises";
-
-import { parseSync } from "oxc-parser";
+import { nodesIn, parse } from "./syntax.js";
 
 const PROPERTY = /\\[pP]\{([\w=]+)\}/g;
 const LAST_CODE_POINT = 0x10ffff;
@@ -13,23 +11,15 @@ const FIRST_LOW_SURROGATE = 0xdc00;
 /**
  * Rewrites the bundle, and keeps every line and column.
  *
- * @param {string} bundleFile
- * @returns {Promise<void>}
+ * @param {string} code
+ * @returns {{ code: string, properties: ReturnType<typeof describeProperties> }}
  */
-export async function addUnicodeProperties(bundleFile) {
-  let code = await readFile(bundleFile, "utf8");
+export function withUnicodeProperties(code) {
   const names = new Set(
     Array.from(code.matchAll(PROPERTY), ([, name = ""]) => name),
   );
-  let properties = "[]";
-  if (names.size > 0) {
-    code = replaceLiterals(code);
-    properties = JSON.stringify(describeProperties(names));
-  }
-  await writeFile(
-    bundleFile,
-    `${code}function wasmfnUnicodeProperties() { return ${properties}; }\n`,
-  );
+  if (names.size === 0) return { code, properties: [] };
+  return { code: replaceLiterals(code), properties: describeProperties(names) };
 }
 
 /**
@@ -40,7 +30,10 @@ export async function addUnicodeProperties(bundleFile) {
  * @returns {string}
  */
 function replaceLiterals(code) {
-  const literals = findLiterals(parseSync("bundle.js", code).program, []);
+  const literals = nodesIn(parse(code).program).filter(
+    ({ regex }) =>
+      /[uv]/.test(regex?.flags ?? "") && regex.pattern.search(PROPERTY) >= 0,
+  );
   let rewritten = code;
   let count = 0;
   for (const { start, end, regex } of literals) {
@@ -56,21 +49,6 @@ function replaceLiterals(code) {
       `function ${name}() { return new globalThis.RegExp(${args}); }\n`;
   }
   return rewritten;
-}
-
-/** @typedef {{ start: number, end: number, regex: { pattern: string, flags: string } }} Literal */
-
-/**
- * @param {any} node a part of an ESTree syntax tree
- * @param {Literal[]} found
- * @returns {Literal[]} `found`, with the regular expression literals that have a property
- */
-function findLiterals(node, found) {
-  if (typeof node !== "object" || node === null) return found;
-  const { pattern = "", flags = "" } = node.regex ?? {};
-  if (/[uv]/.test(flags) && pattern.search(PROPERTY) >= 0) found.push(node);
-  for (const key in node) findLiterals(node[key], found);
-  return found;
 }
 
 /**

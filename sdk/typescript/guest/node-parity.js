@@ -13,16 +13,17 @@ import "./parity/web.js";
 import { wrap } from "./parity/wrap.js";
 
 // Without Unicode data, these ignore their locale and time zone, and their default format differs too.
-for (const method of [
-  "toLocaleString",
-  "toLocaleDateString",
-  "toLocaleTimeString",
-])
-  refuseLocale(Date.prototype, method, 0);
-refuseLocale(Number.prototype, "toLocaleString", 0);
-refuseLocale(BigInt.prototype, "toLocaleString", 0);
-refuseLocale(String.prototype, "toLocaleLowerCase", 1);
-refuseLocale(String.prototype, "toLocaleUpperCase", 1);
+for (const { name, prototype } of [Date, Number, BigInt])
+  for (const method of Object.getOwnPropertyNames(prototype))
+    if (method.startsWith("toLocale"))
+      wrap(prototype, method, () => {
+        throw localeError(`${name}.${method}()`);
+      });
+for (const method of ["toLocaleLowerCase", "toLocaleUpperCase"])
+  wrap(String.prototype, method, (call, args) => {
+    if (args.every((arg) => arg === undefined)) return call(args);
+    throw localeError(`String.${method}() with a locale or options`);
+  });
 
 /**
  * Comparators call this often, so it does not use `wrap`.
@@ -61,22 +62,6 @@ wrap(Buffer.prototype, "toString", (call, args, buffer) => {
   const range = [start, end].map((index) => Math.max(0, Number(index)));
   return decoder.decode(buffer.subarray(...range));
 });
-
-/**
- * @param {object} prototype
- * @param {string} method
- * @param {number} position of the first argument that is refused, from 1; 0 refuses every call
- * @returns {void}
- */
-function refuseLocale(prototype, method, position) {
-  wrap(prototype, method, (call, args) => {
-    const hasLocale = args.slice(position - 1).some((arg) => arg !== undefined);
-    if (position > 0 && !hasLocale) return call(args);
-    throw localeError(
-      `${prototype.constructor.name}.${method}()${position > 0 ? " with a locale or options" : ""}`,
-    );
-  });
-}
 
 /**
  * @param {string} call

@@ -19,31 +19,34 @@ const CLASS_OF_RESULTS = /^(?:fs\.(?:Dirent|Stats)|crypto\.(?:Hash|Hmac))$/;
  */
 export function unsupported(name, { members, methods }) {
   const value = methods === undefined ? {} : unsupportedFunction(name, methods);
-  for (const [member, shape] of Object.entries(members)) {
-    const fullName = `${name}.${member}`;
-    if (shape === null) defineUnsupported(value, member, fullName);
-    else define(value, member, unsupported(fullName, shape));
-  }
+  for (const [member, shape] of Object.entries(members))
+    if (shape === null)
+      denyMembers(value, name, [member], { enumerable: true });
+    else define(value, member, unsupported(`${name}.${member}`, shape));
   return value;
 }
 
 /**
- * Defines a property whose value is unknown in a module.
+ * Defines properties whose values are unknown in a module, so reading one is a denial.
  *
- * @param {object} owner
- * @param {string} member
- * @param {string} fullName
- * @returns {void}
+ * @template {object} Owner
+ * @param {Owner} owner
+ * @param {string} name the owner's
+ * @param {(string | symbol)[]} members
+ * @param {{ enumerable?: boolean }} options if so, copying the owner is a denial too
+ * @returns {Owner}
  */
-export function defineUnsupported(owner, member, fullName) {
-  Object.defineProperty(owner, member, {
-    configurable: true,
-    enumerable: true,
-    get: () => refuse(fullName),
-    set(value) {
-      define(this, member, value);
-    },
-  });
+export function denyMembers(owner, name, members, { enumerable = false } = {}) {
+  for (const member of members)
+    Object.defineProperty(owner, member, {
+      configurable: true,
+      enumerable,
+      get: () => refuse(`${name}.${String(member)}`),
+      set(value) {
+        define(this, member, value);
+      },
+    });
+  return owner;
 }
 
 /**
@@ -96,7 +99,7 @@ function unsupportedFunction(name, methods) {
 
 /**
  * @param {object} owner
- * @param {string} member
+ * @param {string | symbol} member
  * @param {unknown} value
  * @returns {void}
  */

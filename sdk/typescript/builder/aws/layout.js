@@ -1,9 +1,10 @@
 /** Finds the files of the AWS SDK that plugin.js patches, and refuses a release that has renamed one that is required. */
 import path from "node:path";
 
-import * as esbuild from "esbuild";
-
 import { packageOf, readText, shortPath } from "../project.js";
+import { buildInMemory } from "../resolve.js";
+
+/** @import * as esbuild from "esbuild" */
 
 /** Clients read AWS_ENDPOINT_URL from this minor version on. */
 const ENDPOINT_URL_RELEASE = 451;
@@ -136,13 +137,11 @@ export function unknownLayout(file, problem) {
 export async function readSource(file) {
   const text = readText(file);
   if (text !== "") return text;
-  const { outputFiles } = await esbuild.build({
+  const { code } = await buildInMemory({
     entryPoints: [path.resolve(file)],
     loader: { [path.extname(file)]: "copy" },
-    platform: "node",
+    bundle: false,
     outdir: "out",
-    write: false,
-    logLevel: "silent",
   });
-  return outputFiles[0]?.text ?? "";
+  return code;
 }

@@ -4,8 +4,8 @@
  */
 import path from "node:path";
 
-import * as esbuild from "esbuild";
-
+import { sectionsOf } from "../data-files/locations.js";
+import { buildInMemory } from "../resolve.js";
 import {
   findUnpatchedPackages,
   namedFile,
@@ -29,13 +29,24 @@ const PORTABLE_PROVIDER =
   /^from(?:CognitoIdentity(?:Pool)?|Env|Http|NodeProviderChain|TemporaryCredentials|WebToken)$/;
 const PATCHED_PACKAGE = /^@aws-sdk\/(client-|credential-provider)/;
 
-/** @type {[RegExp, Patch | (() => string)][]} */
+const DEFAULT_CHAIN = `import { fromEnv } from "@aws-sdk/credential-provider-env";
+    export const defaultProvider = wasmfnAws.credentialChain(fromEnv);`;
+const STS_REGION =
+  'export const stsRegionDefaultResolver = () => async () => process.env.AWS_REGION ?? "us-east-1";';
+const METADATA_REGION =
+  "export const getInstanceMetadataRegion = wasmfnAws.getInstanceMetadataRegion;";
+const ASSUME_ROLE = `import { fromNodeProviderChain } from "./fromNodeProviderChain";
+    import { fromTemporaryCredentials as assumeRole } from "./fromTemporaryCredentials.base";
+    export const fromTemporaryCredentials = (options) =>
+      assumeRole(options, fromNodeProviderChain, async () => process.env.AWS_REGION);`;
+
+/** @type {[RegExp, Patch | string][]} A string replaces the file. */
 const PATCHES = [
   [REQUIRED.clientConfig, patchClientConfig],
   [REQUIRED.endpoint, useNodeVersion],
   [REQUIRED.retryRules, patchRetryRules],
   [REQUIRED.body, patchBody],
-  [REQUIRED.defaultChain, replaceDefaultChain],
+  [REQUIRED.defaultChain, DEFAULT_CHAIN],
   [REQUIRED.webIdentity, denyTokenFile],
   [REQUIRED.httpProvider, patchHttpProvider],
   [REQUIRED.provider, denyUnlessPortable],
@@ -45,14 +56,14 @@ const PATCHES = [
     exportAllProviders,
   ],
   [namedFile("getEndpointUrlConfig"), removeProfileImport],
-  [namedFile("stsRegionDefaultResolver.browser"), replaceStsRegion],
-  [namedFile("getInstanceMetadataRegion"), replaceMetadataRegion],
+  [namedFile("stsRegionDefaultResolver.browser"), STS_REGION],
+  [namedFile("getInstanceMetadataRegion"), METADATA_REGION],
   [namedFile("clock-skew-defaults.browser"), useNodeVersion],
   [namedFile("xml-parser.browser"), avoidDomParser],
-  [namedFile("fromTemporaryCredentials.browser"), patchAssumeRole],
+  [namedFile("fromTemporaryCredentials.browser"), ASSUME_ROLE],
 ];
 
-/** @type {esbuild.Plugin} */
+/** @type {import("esbuild").Plugin} */
 export const awsSdk = {
   name: "aws-sdk",
   setup(build) {
@@ -70,7 +81,8 @@ export const awsSdk = {
     for (const [filter, patch] of PATCHES)
       build.onLoad({ filter, namespace: "file" }, async ({ path: file }) => {
         try {
-          return { contents: `${await patch(file)}\n${GUEST_IMPORT}` };
+          const code = typeof patch === "string" ? patch : await patch(file);
+          return { contents: `${code}\n${GUEST_IMPORT}` };
         } catch (error) {
           return { errors: [unknownLayout(file, Object(error).message)] };
         }
@@ -118,22 +130,18 @@ async function findSettings(code, resolveDir) {
     const from = new RegExp(`\\b${selector}\\b[^}]*} from (".+?")`).exec(code);
     return `export { ${selector} as ${option} } from ${from?.[1]};`;
   });
-  const { outputFiles } = await esbuild.build({
+  const { code: bundle, metafile } = await buildInMemory({
     stdin: { contents: exports.join("\n"), resolveDir },
-    bundle: true,
     format: "esm",
-    platform: "node",
     mainFields: ["module", "main"],
-    write: false,
-    logLevel: "silent",
   });
-  // esbuild starts each file with a comment that names it.
-  const parts = outputFiles.flatMap(({ text }) => text.split(/^\/\/ /m));
+  const sections = sectionsOf(bundle, metafile);
   return settings.map(([, option = "", selector = ""]) => {
-    const part = parts.find((each) => each.includes(` ${selector} = {`));
-    if (part === undefined) throw new Error(`${selector} was not found`);
-    const from = path.resolve(part.slice(0, part.indexOf("\n")));
-    return { option, selector, from };
+    const section = sections.find((each) =>
+      each.code.includes(` ${selector} = {`),
+    );
+    if (section === undefined) throw new Error(`${selector} was not found`);
+    return { option, selector, from: path.resolve(section.file) };
   });
 }
 
@@ -152,16 +160,6 @@ async function useNodeVersion(file) {
 async function removeProfileImport(file) {
   const code = await readSource(file);
   return code.replace(/^import \{ CONFIG_PREFIX_SEPARATOR \} .*/m, "");
-}
-
-/** @returns {string} */
-function replaceStsRegion() {
-  return 'export const stsRegionDefaultResolver = () => async () => process.env.AWS_REGION ?? "us-east-1";';
-}
-
-/** @returns {string} */
-function replaceMetadataRegion() {
-  return "export const getInstanceMetadataRegion = wasmfnAws.getInstanceMetadataRegion;";
 }
 
 /**
@@ -192,12 +190,6 @@ async function patchBody(file) {
     export const sdkStreamMixin = (stream) => withNodeMethods(browserVersion(stream));`;
 }
 
-/** @returns {string} */
-function replaceDefaultChain() {
-  return `import { fromEnv } from "@aws-sdk/credential-provider-env";
-    export const defaultProvider = wasmfnAws.credentialChain(fromEnv);`;
-}
-
 /** @type {Patch} */
 async function exportAllProviders(file) {
   const browser = await readSource(file);
@@ -205,14 +197,6 @@ async function exportAllProviders(file) {
   return node.replaceAll(/\.\/\w+(?=")/g, (name) =>
     browser.includes(`${name}.browser`) ? `${name}.browser` : name,
   );
-}
-
-/** @returns {string} */
-function patchAssumeRole() {
-  return `import { fromNodeProviderChain } from "./fromNodeProviderChain";
-    import { fromTemporaryCredentials as assumeRole } from "./fromTemporaryCredentials.base";
-    export const fromTemporaryCredentials = (options) =>
-      assumeRole(options, fromNodeProviderChain, async () => process.env.AWS_REGION);`;
 }
 
 /** @type {Patch} */

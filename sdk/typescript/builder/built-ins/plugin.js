@@ -7,7 +7,7 @@ import { existsSync, readFileSync } from "node:fs";
 import { isBuiltin } from "node:module";
 import path from "node:path";
 
-import { parseSync } from "oxc-parser";
+import { parse } from "../syntax.js";
 
 /** @typedef {NonNullable<import("../unsupported.js").Shape>} Shape */
 /** @typedef {{ file: string, name: string }} Import */
@@ -110,7 +110,7 @@ function generate(file) {
 function supportedMembers(module) {
   if (!isSupported(module)) return [];
   const file = path.join(ADAPTER, fileOf(module));
-  const { staticExports } = parseSync(file, readFileSync(file, "utf8")).module;
+  const { staticExports } = parse(readFileSync(file, "utf8")).module;
   return staticExports
     .flatMap(({ entries }) => entries)
     .map(({ exportName }) => exportName.name ?? "default");

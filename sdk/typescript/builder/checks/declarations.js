@@ -2,34 +2,33 @@
  * Notes the project's code that can observe how esbuild rewrites top-level declarations. In a bundle, no local name
  * shadows a top-level one, so this needs no scope analysis.
  */
-import { parseSync } from "oxc-parser";
+import { codeOfFiles, isOwnFile, noteAffected, packageOf } from "../project.js";
+import { childrenOf, parse } from "../syntax.js";
 
-import { codeOfFiles, isOwnFile, packageOf } from "../project.js";
-
-/** @typedef {Record<string, any>} Node of the syntax tree */
+/** @import { Node } from "../syntax.js" */
 
 const CONVERTED_TO_STRING =
   /(?<![.\w$])[\w$]+(?=\.toString\(\))|(?<=\bString\(|\$\{)[\w$]+(?=[)}])/g;
 
 /**
- * @param {string} bundle
+ * @param {import("../data-files/locations.js").Section[]} sections
  * @returns {void}
  */
-export function noteRewrittenDeclarations(bundle) {
+export function noteRewrittenDeclarations(sections) {
   const code = codeOfFiles(
-    bundle,
+    sections,
     (file) => isOwnFile(file) && packageOf(file) === undefined,
   );
   /** @type {Node[]} */
-  const statements = parseSync("project.js", code).program.body.flatMap(
-    (/** @type {Node} */ node) => node["declarations"] ?? node,
+  const statements = parse(code).program.body.flatMap(
+    (/** @type {Node} */ node) => node.declarations ?? node,
   );
   const functions = new Map(functionsIn(statements));
-  note(
+  noteAffected(
     "top-level code may read these before their declarations, which gives undefined in a module and a ReferenceError in Node.js",
     earlyReads(statements, functions),
   );
-  note(
+  noteAffected(
     "the source text of these functions is that of the bundle, and differs from tsc's output",
     code.match(CONVERTED_TO_STRING)?.filter((name) => functions.has(name)),
   );
@@ -58,7 +57,7 @@ function earlyReads(statements, functions) {
   const found = [];
   for (const statement of statements) {
     // An enum's initializer reads the enum.
-    pending.delete(statement["id"]?.name);
+    pending.delete(statement.id?.name);
     const nodes = [statement];
     for (const node of nodes) {
       const { callee, name, type } = node;
@@ -74,22 +73,9 @@ function earlyReads(statements, functions) {
 
 /**
  * @param {Node} node
- * @returns {Node[]} without property names, and without code that runs later
+ * @returns {Node[]} without code that runs later
  */
-function evaluatedChildren({ key, property, ...node }) {
-  const isField = node["type"] === "PropertyDefinition" && !node["static"];
-  if (isField || node["type"].includes("Function")) return [];
-  return [...Object.values(node), node["computed"] && (key ?? property)]
-    .flat()
-    .filter((child) => child?.type);
-}
-
-/**
- * @param {string} difference
- * @param {string[]} names
- * @returns {void}
- */
-function note(difference, names = []) {
-  if (names.length > 0)
-    console.warn(`note: ${difference}: ${[...new Set(names)].join(", ")}`);
+function evaluatedChildren(node) {
+  const isField = node.type === "PropertyDefinition" && !node.static;
+  return isField || node.type.includes("Function") ? [] : childrenOf(node);
 }

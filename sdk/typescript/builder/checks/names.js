@@ -30,7 +30,7 @@ const IGNORED_PACKAGES = [
 ];
 
 /**
- * @param {string} bundle
+ * @param {import("../data-files/locations.js").Section[]} bundle
  * @returns {void}
  */
 export function noteRestoredNames(bundle) {

@@ -1,11 +1,16 @@
 /** Notes the packages and files that the bundle loads differently from Node.js. */
-import { realpathSync } from "node:fs";
-import path from "node:path";
-
-import * as esbuild from "esbuild";
-
 import { LIKE_NODE } from "../node-options.js";
-import { isOwnFile, packageOf, readCode, readText } from "../project.js";
+import {
+  isAdapterPackage,
+  isOwnFile,
+  noteAffected,
+  packageOf,
+  readCode,
+  readText,
+} from "../project.js";
+import { buildInMemory } from "../resolve.js";
+
+/** @import * as esbuild from "esbuild" */
 
 /** The SDK and its Kubernetes models bring these, so a function's author cannot act on a note. */
 const SDK_PACKAGES = new Set([
@@ -17,9 +22,6 @@ const SDK_PACKAGES = new Set([
   "punycode",
   "ts-deepmerge",
 ]);
-const ADAPTER_PACKAGES = realpathSync(
-  new URL("../node_modules", import.meta.url),
-);
 const BARE_IMPORT = /\bimport\s*["']([^"']+)["']/g;
 /** It does not match the empty text of an unreadable file. */
 const SLOPPY = /^(?!.*["']use strict["'])./s;
@@ -86,12 +88,11 @@ export async function notePackageDifferences(metafile, options) {
  */
 async function bundleForNode(options) {
   try {
-    const { metafile } = await esbuild.build({
+    const { metafile } = await buildInMemory({
       ...options,
       ...LIKE_NODE,
       loader: { ".node": "empty" },
       sourcemap: false,
-      write: false,
     });
     return metafile;
   } catch (error) {
@@ -133,9 +134,8 @@ function importedForEffects({ inputs }) {
  */
 function note(difference, files) {
   const names = files
-    .filter((file) => !path.resolve(file).startsWith(ADAPTER_PACKAGES))
+    .filter((file) => !isAdapterPackage(file))
     .flatMap((file) => packageOf(file) ?? (isOwnFile(file) ? file : []))
     .filter((name) => !SDK_PACKAGES.has(name));
-  if (names.length > 0)
-    console.warn(`note: ${difference}: ${[...new Set(names)].join(", ")}`);
+  noteAffected(difference, names);
 }

@@ -1,14 +1,15 @@
 /** Finds what only the function's gRPC server does. The module does not run the file that starts it. */
-import * as esbuild from "esbuild";
-
-import { readEntryExports } from "../entry-exports.js";
+import { sectionsOf } from "../data-files/locations.js";
 import {
   codeOfFiles,
   filesIn,
   isOwnFile,
   lineAt,
   readCode,
+  readText,
 } from "../project.js";
+import { buildInMemory } from "../resolve.js";
+import { nodesIn, parse, readEntryExports } from "../syntax.js";
 
 const SOURCE = /(?<!\.(?:test|spec|d))\.[cm]?[jt]s$/;
 const STARTS_SERVER = /\b(?:serve|startServer|newGrpcServer)\(/;
@@ -41,38 +42,37 @@ const LOG_FILTERS = [
 const PASSES_LOGGER = /\blogger\b|\bFunctionRunner\(/;
 /** A call whose options are written out, so that none comes from another file. */
 const PLAIN_PINO_CALL = /\bpino\((?:\)|\{(?![^;]*\.\.\.))/;
-const RELATIVE_IMPORT = /^import\s+(?!type\b)([^;"']*?)\s+from\s+["']\./gm;
 
 /**
  * Prints a warning for each variable that only the server reads, and a note for its setup code.
  *
  * @param {string} entry of the module
- * @param {string} moduleCode the module's bundle
+ * @param {import("../data-files/locations.js").Section[]} sections of its bundle
  * @param {string[]} bundled its files
  * @returns {Promise<[name: string, location: string][]>} the variables that only the server may read
  */
-export async function checkServer(entry, moduleCode, bundled) {
+export async function checkServer(entry, sections, bundled) {
   const mains = findMains(bundled);
   for (const main of mains) noteSetup(main, entry);
 
   const server = await bundleServer(mains);
   warnAboutLogFilters(server.files, entry, bundled);
   // The bundles have no unused code, such as a helper in the function's file that only the server calls.
-  const inModule = variablesIn(
-    codeOfFiles(moduleCode, isOwnFile),
-    POSSIBLE_READS,
-  );
-  const inServer = variablesIn(server.code, POSSIBLE_READS);
-  /** @param {string} name */
-  const isServerOnly = (name) =>
+  const moduleCode = codeOfFiles(sections, isOwnFile);
+  const inModule = new Map(namesIn(moduleCode, POSSIBLE_READS));
+  const inServer = new Map(namesIn(server.code, POSSIBLE_READS));
+  /** @param {[name: string, location: string]} read */
+  const isServerOnly = ([name]) =>
     inServer.has(name) && !inModule.has(name) && !SERVER_SETTING.test(name);
 
-  const reads = locate(server.files, READS, isServerOnly);
+  const reads = locate(server.files, READS).filter(isServerOnly);
   for (const [name, location] of reads)
     console.warn(
       `warning: ${location}: the gRPC server reads ${name}, but the module does not run this code. Read it inside the function; until then, a step that sets it fails.`,
     );
-  const possibleReads = locate(server.files, POSSIBLE_READS, isServerOnly);
+  const possibleReads = locate(server.files, POSSIBLE_READS).filter(
+    isServerOnly,
+  );
   return [...new Map([...possibleReads, ...reads])];
 }
 
@@ -90,7 +90,7 @@ function warnAboutLogFilters(files, entry, bundled) {
   // The function may import the file that creates the logger, and still use the one that it receives.
   const isSelfContained = PLAIN_PINO_CALL.test(serverCode);
   const candidates = isSelfContained ? serverOnly : files;
-  for (const [option, location] of locate(candidates, LOG_FILTERS, () => true))
+  for (const [option, location] of locate(candidates, LOG_FILTERS))
     console.warn(
       `warning: ${location}: if the gRPC server's logger has this option "${option}", the module logs what it redacts, because the function receives another logger. Pass the same one in the options of ${entry}, as { logger }.`,
     );
@@ -102,7 +102,7 @@ function warnAboutLogFilters(files, entry, bundled) {
  */
 function hasLoggerOption(entry) {
   /** @type {{ key?: { name?: string, value?: unknown } }[]} */
-  const properties = readEntryExports(entry).options?.["properties"] ?? [];
+  const properties = readEntryExports(entry).options?.properties ?? [];
   return properties.some(({ key }) => (key?.name ?? key?.value) === "logger");
 }
 
@@ -126,22 +126,15 @@ function findMains(bundled) {
  */
 async function bundleServer(entryPoints) {
   try {
-    const { metafile, outputFiles } = await esbuild.build({
+    const { code, metafile } = await buildInMemory({
       entryPoints,
-      bundle: true,
-      platform: "node",
       format: "esm",
       external: ["@crossplane-org/*", "@grpc/*", "pino"],
       outdir: "out",
-      write: false,
-      metafile: true,
-      logLevel: "silent",
     });
     return {
       files: Object.keys(metafile.inputs).filter(isOwnFile),
-      code: outputFiles
-        .map(({ text }) => codeOfFiles(text, isOwnFile))
-        .join("\n"),
+      code: codeOfFiles(sectionsOf(code, metafile), isOwnFile),
     };
   } catch {
     // A module can be built without the server's dependencies.
@@ -152,32 +145,29 @@ async function bundleServer(entryPoints) {
 /**
  * @param {string[]} files
  * @param {RegExp[]} patterns
- * @param {(name: string) => boolean} isWanted
- * @returns {Map<string, string>} the first file and line of each variable
+ * @returns {[name: string, location: string][]} the first file and line of each name
  */
-function locate(files, patterns, isWanted) {
+function locate(files, patterns) {
   const locations = new Map();
   for (const file of files) {
     const code = readCode(file);
-    for (const [name, index] of variablesIn(code, patterns))
-      if (isWanted(name) && !locations.has(name))
+    for (const [name, index] of namesIn(code, patterns))
+      if (!locations.has(name))
         locations.set(name, `${file}:${lineAt(code, index)}`);
   }
-  return locations;
+  return [...locations];
 }
 
 /**
  * @param {string} code
  * @param {RegExp[]} patterns
- * @returns {Map<string, number>} the index of each variable in the code
+ * @returns {Generator<[name: string, index: number]>}
  */
-function variablesIn(code, patterns) {
-  const indexes = new Map();
+function* namesIn(code, patterns) {
   for (const pattern of patterns)
     for (const { 1: names = "", index } of code.matchAll(pattern))
-      for (const [, name] of names.matchAll(/(?:^|,)\s*(\w+)/g))
-        if (!indexes.has(name)) indexes.set(name, index);
-  return indexes;
+      for (const [, name = ""] of names.matchAll(/(?:^|,)\s*(\w+)/g))
+        yield [name, index];
 }
 
 /**
@@ -188,39 +178,34 @@ function variablesIn(code, patterns) {
  * @returns {void}
  */
 function noteSetup(main, entry) {
-  const code = readCode(main);
-  const names = projectValues(code);
-  const repeated = new Set(callsIn(readCode(entry)).map(({ name }) => name));
-  for (const { callee, name, index } of callsIn(code))
-    if (names.has(callee.split(".")[0]) && !repeated.has(name))
+  const code = readText(main);
+  const { staticImports } = parse(code, main).module;
+  const names = staticImports
+    .filter(({ moduleRequest }) => moduleRequest.value.startsWith("."))
+    .flatMap(({ entries }) => entries.map(({ localName }) => localName.value));
+  for (const [, instance = "", type = ""] of code.matchAll(
+    /(\w+) = new (\w+)/g,
+  ))
+    if (names.includes(type)) names.push(instance);
+  const repeated = new Set(callsIn(entry).map(({ path }) => path.at(-1)));
+  for (const { path, start } of callsIn(main))
+    if (names.includes(path[0] ?? "") && !repeated.has(path.at(-1)))
       console.warn(
-        `note: ${main}:${lineAt(code, index)}: only the gRPC server calls ${callee}(…). If the function depends on this call, make it in ${entry} or inside the function.`,
+        `note: ${main}:${lineAt(code, start)}: only the gRPC server calls ${path.join(".")}(…). If the function depends on this call, make it in ${entry} or inside the function.`,
       );
 }
 
 /**
- * @param {string} code
- * @returns {Set<string | undefined>} the names that it imports from the project, and those of their instances
+ * @param {string} file
+ * @returns {{ path: string[], start: number }[]} without logging, and constructors without arguments
  */
-function projectValues(code) {
-  const names = new Set();
-  for (const [, imported = ""] of code.matchAll(RELATIVE_IMPORT))
-    for (const [name] of imported.matchAll(/\w+/g)) names.add(name);
-  for (const [, instance, type] of code.matchAll(/(\w+) = new (\w+)/g))
-    if (names.has(type)) names.add(instance);
-  return names;
-}
-
-/**
- * @param {string} code
- * @returns {{ callee: string, name: string, index: number }[]} without logging, and constructors without arguments
- */
-function callsIn(code) {
-  return [...code.matchAll(/(?:\bnew )?\b((?:\w+\.)*(\w+))\(\)?/g)]
-    .filter(([call]) => !/^new .*\)$|^log(?:ger)?\./.test(call))
-    .map(({ 1: callee = "", 2: name = "", index }) => ({
-      callee,
-      name,
-      index,
-    }));
+function callsIn(file) {
+  const code = readText(file);
+  return nodesIn(parse(code, file).program)
+    .filter((node) => node.type === "CallExpression" || node.arguments?.length)
+    .map(({ callee: { start, end } }) => ({
+      path: code.slice(start, end).split(/\s*[?!]?\./),
+      start,
+    }))
+    .filter(({ path }) => !/^log(?:ger)?\./.test(path.join(".")));
 }

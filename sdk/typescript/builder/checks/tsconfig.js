@@ -18,6 +18,7 @@ import {
 } from "../project.js";
 
 /** @import { TsConfigResult } from "get-tsconfig" */
+/** @import { Section } from "../data-files/locations.js" */
 
 const TYPESCRIPT = /\.[cm]?tsx?$/;
 /** `tsc --project` may select one of these. */
@@ -37,11 +38,10 @@ const cache = new Map();
 
 /**
  * @param {import("esbuild").Metafile} metafile
- * @param {string} outfile the bundle
+ * @param {Section[]} bundle
  * @returns {void}
  */
-export function warnAboutCompilerOptions({ inputs }, outfile) {
-  const bundle = readText(outfile);
+export function warnAboutCompilerOptions({ inputs }, bundle) {
   const others = filesIn(".")
     .filter((name) => OTHER_CONFIG.test(name))
     .flatMap((name) => findConfig(".", name) ?? []);
@@ -61,7 +61,7 @@ export function warnAboutCompilerOptions({ inputs }, outfile) {
 }
 
 /**
- * @param {string} bundle
+ * @param {Section[]} bundle
  * @returns {void}
  */
 function warnAboutAmbientEnums(bundle) {
@@ -110,7 +110,7 @@ function mappedPaths(config, specifier) {
 
 /**
  * @param {string} file
- * @param {string} bundle
+ * @param {Section[]} bundle
  * @param {TsConfigResult[]} others the project's configurations that esbuild does not read
  * @returns {Generator<string>}
  */

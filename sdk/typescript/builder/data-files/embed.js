@@ -19,7 +19,7 @@ const MAX_MIB = 16;
  * @param {string} entry
  * @param {import("./locations.js").Section[]} sections
  * @param {import("../built-ins/plugin.js").Import[]} provided the imports that get a built-in module
- * @returns {{ code: string, data: string }} the bundle, and a function to append to it
+ * @returns {{ code: string, contents: unknown[] }} the bundle, and the entries for data-files.js
  * @throws {Error} if a file cannot or must not be included
  */
 export function embedDataFiles(entry, sections, provided) {
@@ -48,7 +48,7 @@ export function embedDataFiles(entry, sections, provided) {
     code: withLocations(sections, (file) =>
       located.has(file) ? pathOf(file) : undefined,
     ),
-    data: `function wasmfnDataFiles() { return ${JSON.stringify(contents)}; }\n`,
+    contents,
   };
 }
 

@@ -7,11 +7,10 @@
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
-import { parseSync } from "oxc-parser";
-
+import { childrenOf, parse } from "../syntax.js";
 import { isMarker, metaOf } from "./locations.js";
 
-/** @typedef {any} Node of the syntax tree */
+/** @import { Node } from "../syntax.js" */
 /**
  * @typedef {object} Reference
  * @property {string} source
@@ -54,7 +53,7 @@ const URL_PROPERTIES = {
 export function findReferences(sections) {
   const programs = sections.map(({ file, code }) => ({
     file,
-    program: parseSync("section.js", code, { preserveParens: false }).program,
+    program: parse(code).program,
   }));
   const evaluator = new Evaluator();
   const evaluateAll = () =>
@@ -127,15 +126,10 @@ class Evaluator {
    * @param {Node} node
    * @returns {string[]}
    */
-  #useChildren({ key, property, ...node }) {
+  #useChildren(node) {
     const hasScope = node.type.includes("Function");
     if (hasScope) this.#scopes.push(new Map());
-    const children = [
-      ...Object.values(node),
-      node.computed && (key ?? property),
-    ]
-      .flat()
-      .filter((child) => child?.type);
+    const children = childrenOf(node);
     for (const value of children.flatMap((child) => this.#evaluate(child))) {
       const target = targetOf(value);
       if (target !== undefined) this.#targets.add(target);

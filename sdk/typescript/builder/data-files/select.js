@@ -2,8 +2,8 @@
 import { existsSync, realpathSync } from "node:fs";
 import path from "node:path";
 
-import { readEntryExports } from "../entry-exports.js";
 import { filesIn, isOwnFile, packageOf, shortPath } from "../project.js";
+import { readEntryExports } from "../syntax.js";
 import { findReferences } from "./references.js";
 
 /** @import { Reference } from "./references.js" */
@@ -110,9 +110,7 @@ function listedPaths(entry) {
   const { files } = readEntryExports(entry);
   if (files === undefined) return undefined;
   /** @type {unknown[] | undefined} */
-  const paths = files["elements"]?.map(
-    (/** @type {any} */ each) => each?.value,
-  );
+  const paths = files.elements?.map((/** @type {any} */ each) => each?.value);
   if (paths?.every((each) => typeof each === "string")) return paths;
   throw new Error(
     `${entry}: files: expected a list of literal strings, as in: ${EXAMPLE}`,

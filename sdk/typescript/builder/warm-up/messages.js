@@ -2,9 +2,7 @@
 import { createRequire } from "node:module";
 import { compileFunction } from "node:vm";
 
-import * as esbuild from "esbuild";
-
-import { SDK } from "../resolve.js";
+import { buildInMemory, SDK } from "../resolve.js";
 
 /**
  * @typedef {object} Messages
@@ -39,22 +37,15 @@ export async function loadMessages() {
  * @returns {Promise<typeof import("@crossplane-org/function-sdk-typescript")>}
  */
 async function loadSdk() {
-  const { outputFiles } = await esbuild.build({
+  const { code } = await buildInMemory({
     stdin: {
       contents: `export { RunFunctionRequest, RunFunctionResponse, Severity } from "${SDK}";`,
       resolveDir: process.cwd(),
     },
-    bundle: true,
-    platform: "node",
-    write: false,
-    logLevel: "silent",
   });
   /** @type {{ exports?: any }} */
   const module = {};
-  const load = compileFunction(outputFiles[0]?.text ?? "", [
-    "module",
-    "require",
-  ]);
+  const load = compileFunction(code, ["module", "require"]);
   load(module, createRequire(import.meta.url));
   return module.exports;
 }

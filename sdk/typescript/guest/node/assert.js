@@ -1,4 +1,5 @@
 /** `node:assert`. */
+import { denyMembers } from "../unsupported.js";
 import {
   doesNotReject,
   doesNotThrow,
@@ -11,12 +12,7 @@ import {
   isDeepStrictEqual,
   isLooseEqual,
 } from "./internal/deep-equal.js";
-import {
-  codedError,
-  denyMembers,
-  invalidType,
-  unsupported,
-} from "./internal/errors.js";
+import { codedError, invalidType, unsupported } from "./internal/errors.js";
 
 export { AssertionError, doesNotReject, doesNotThrow, rejects, throws };
 

@@ -1,7 +1,7 @@
 /** The common functions of `node:util`. */
+import { denyMembers } from "../unsupported.js";
 import {
   codedError,
-  denyMembers,
   invalidType,
   unsupported,
   validateType,

@@ -12,29 +12,6 @@ export function unsupported(api, remedy = SUPPORTED_APIS) {
 }
 
 /**
- * Makes it a denial to read or assign the members.
- *
- * @template {object} T
- * @param {T} owner
- * @param {string} ownerName
- * @param {(string | symbol)[]} members
- * @returns {T}
- */
-export function denyMembers(owner, ownerName, members) {
-  for (const member of members) {
-    const refuse = () => {
-      throw unsupported(`${ownerName}.${String(member)}`);
-    };
-    Object.defineProperty(owner, member, {
-      get: refuse,
-      set: refuse,
-      configurable: true,
-    });
-  }
-  return owner;
-}
-
-/**
  * @param {ErrorConstructor} Class
  * @param {string} code
  * @param {string} message

@@ -1,7 +1,7 @@
 /** The synchronous functions of `fs` that read. The other two forms call them. */
 import { Buffer } from "buffer/index.js";
 
-import { defineUnsupported, refuse } from "../../unsupported.js";
+import { denyMembers, refuse } from "../../unsupported.js";
 import { join } from "../path.js";
 import { contentOf, systemError, toPath } from "./data-files.js";
 import { invalidValue } from "./errors.js";
@@ -100,8 +100,9 @@ export function statSync(file, { bigint, throwIfNoEntry } = {}) {
   if (throwIfNoEntry === false && !existsSync(path)) return undefined;
   const content = contentOf(path, "stat");
   const stats = withType(content, "stat");
-  for (const name of [...UNKNOWN_STATS, "size"])
-    defineUnsupported(stats, name, `fs.Stats.${name}`);
+  denyMembers(stats, "fs.Stats", [...UNKNOWN_STATS, "size"], {
+    enumerable: true,
+  });
   if ("size" in content) Object.assign(stats, { size: content.size });
   return stats;
 }

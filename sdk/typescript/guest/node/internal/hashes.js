@@ -11,10 +11,10 @@ import {
 } from "@noble/hashes/sha2.js";
 import { sha3_224, sha3_256, sha3_384, sha3_512 } from "@noble/hashes/sha3.js";
 
+import { denyMembers } from "../../unsupported.js";
 import { bytesOf, viewOf } from "./bytes.js";
 import {
   codedError,
-  denyMembers,
   invalidType,
   invalidValue,
   unsupported,
