@@ -11,6 +11,8 @@ import { fileOf } from "./stack.js";
 
 /** The engine throws this string, because it may be unable to allocate an Error. */
 const OUT_OF_MEMORY = "out of memory";
+/** The AWS SDK's signers reject with these strings. Their versions for Node.js read the variables instead. */
+const UNSET_AWS_OPTION = /^(?:Credential|Region) is missing$/;
 
 let ranOutOfMemory = false;
 
@@ -46,6 +48,11 @@ export function reportOutOfMemory() {
  */
 function examine(thrown, handler) {
   if (thrown === OUT_OF_MEMORY) ranOutOfMemory = true;
+  if (typeof thrown === "string" && UNSET_AWS_OPTION.test(thrown))
+    deny(
+      "env",
+      "an AWS signer ignores the AWS_* variables in a module: pass its region and credentials options",
+    );
   if (!(thrown instanceof Error)) return thrown;
   const denial = classify(thrown);
   if (denial === undefined) return thrown;

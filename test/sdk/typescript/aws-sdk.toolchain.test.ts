@@ -36,6 +36,20 @@ describe("an AWS SDK release that parses XML with the DOM", () => {
   });
 });
 
+describe("an AWS package that is not a client", () => {
+  it("keeps its browser configuration", async () => {
+    const file =
+      "node_modules/@aws-sdk/lib-storage/dist-es/runtimeConfig.browser.js";
+    const run = await projectWith(`import "./${file}";`, {
+      [file]: 'console.log("unpatched");',
+    });
+
+    expect(await run("node bundle.mjs && cat out/function.mjs")).toContain(
+      '"unpatched"',
+    );
+  });
+});
+
 describe("an AWS client that is older than the patches", () => {
   it("still builds, with a warning", async () => {
     const run = await projectWith('import "@aws-sdk/client-new";', {

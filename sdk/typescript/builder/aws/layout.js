@@ -16,7 +16,10 @@ const ENTRY_POINT =
 const LEGACY_FOLDER = "/dist/es/";
 
 export const REQUIRED = {
-  clientConfig: namedFile("runtimeConfig.browser"),
+  // Other packages, such as the signers, have a file of this name too.
+  clientConfig: sdkFile(
+    "(client-[\\w-]+|nested-clients)/dist-es/(.*/)?runtimeConfig.browser",
+  ),
   endpoint: namedFile("getEndpointFromConfig.browser"),
   retryRules: sdkFile("(.*/)?service-error-classification(/dist-es/index)?"),
   body: sdkFile(
