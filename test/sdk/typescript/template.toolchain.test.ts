@@ -28,6 +28,10 @@ import {
 import { tempDir } from "../../support/harness/workspace.js";
 
 const NAME = "team-labels";
+const BUILT_IN_MODULES =
+  "assert assert/strict buffer crypto events fs fs/promises path process timers/promises url util util/types".split(
+    " ",
+  );
 
 /** Installing and building takes half a minute on an idle machine. */
 const TIMEOUT_MS = 600_000;
@@ -241,11 +245,16 @@ describe("sdk/typescript/template", { timeout: TIMEOUT_MS }, () => {
     expect(module.includes("hunter2")).toBe(false);
   });
 
-  it("rebuilds from its cache with the edited code", async () => {
+  it("rebuilds from its cache with the edited code, and without a note for any built-in module", async () => {
     const source = await readFile(join(folder, "module.mjs"), "utf8");
+    const imports = BUILT_IN_MODULES.map(
+      (name, index) =>
+        `import * as builtIn${index} from "node:${name}"; globalThis.builtIn${index} = builtIn${index};`,
+    );
     await writeFile(
       join(folder, "edited.mjs"),
-      source.replace("(compose)", '(() => { throw new Error("edited"); })'),
+      `${imports.join("")} globalThis.keptInBundle = compose;` +
+        source.replace("(compose)", '(() => { throw new Error("edited"); })'),
     );
     const build = ["wasmfn/build.js", "edited.mjs", "out/edited.wasm"];
 

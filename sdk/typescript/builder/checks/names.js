@@ -4,7 +4,12 @@
  *
  * It relies on esbuild's layout. The identifiers are still the earlier names, and `__name` restores those of the source.
  */
-import { codeOfFiles, isOwnFile, packageOf } from "../project.js";
+import {
+  codeOfFiles,
+  isAdapterPackage,
+  isOwnFile,
+  packageOf,
+} from "../project.js";
 
 const DEFINITIONS = [
   /(?:(?<binding>[\w$]+) = |\b)class (?!\{|extends )(?<inner>[\w$]+) .*\n\s*static \{\s*__name\(this, "(?<name>.+?)"/g,
@@ -20,10 +25,8 @@ const MAY_READ_CLASS_NAME =
 /** As in `type.name` or `({ name })`, but not in `xr.metadata.name`. */
 const MAY_READ_FUNCTION_NAME =
   /(?:(?<![.\w$])(?!metadata|spec)[\w$]+|[\])])\??\.name\b|\{ name(?:: \w+)? \}\)? =/;
-/** The adapter brings these, and they only compare or log names. */
+/** The adapter's logger brings these from the project. Like its own packages, they only compare or log names. */
 const IGNORED_PACKAGES = [
-  "buffer",
-  "node-inspect-extracted",
   "pino",
   "pino-std-serializers",
   "quick-format-unescaped",
@@ -39,6 +42,7 @@ export function noteRestoredNames(bundle) {
     bundle,
     (file) =>
       !isOwnFile(file) &&
+      !isAdapterPackage(file) &&
       ![undefined, ...IGNORED_PACKAGES].includes(packageOf(file)),
   );
   const readsClasses = MAY_READ_CLASS_NAME.test(own);
