@@ -90,10 +90,14 @@ export class Logger {
       const first = hasFields ? args.shift() : undefined;
       const own = first instanceof Error ? { err: first } : Object(first);
       const [message = own.err?.message, ...values] = args;
-      writeLine(hostLevel, format(message, values), {
-        ...this.#bindings,
-        ...own,
-      });
+      const fields = { ...this.#bindings, ...own };
+      try {
+        writeLine(hostLevel, format(message, values), fields);
+      } catch (error) {
+        // A native server drops debug lines before it formats them.
+        if (hostLevel !== "debug") throw error;
+        writeLine(hostLevel, `${toText(message)} [${String(error)}]`, fields);
+      }
     };
   }
 }

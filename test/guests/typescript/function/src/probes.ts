@@ -87,6 +87,16 @@ export const probes: Record<string, Probe> = {
     child?.warn({ zones: ["a"], none: undefined }, "found %d of %s", 1, "two");
     return null;
   },
+  logUnformattable(_input, _req, logger) {
+    return (["debug", "info"] as const).filter((level) => {
+      try {
+        logger?.[level]("settings: %s", Object.create(null));
+        return true;
+      } catch {
+        return false;
+      }
+    });
+  },
   async fetch({ url }) {
     const response = await fetch(url, { method: "POST", body: "grüezi" });
     return `${response.status} ${await response.text()}`;
