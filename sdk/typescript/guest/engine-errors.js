@@ -19,14 +19,38 @@ const MISSING_VALUES = [
   /(?:^|[^\w$.])([\w$.]+) is not (?:defined|a function|a constructor)$/,
   /\b((?:globalThis|global|self|process(?:_default)?|performance|subtle|prototype|fs\d*)\.\w+) is undefined$/,
 ];
+const MISSING_METHOD = /\.(\w+) is (?:not a function|undefined)$/;
 const FAILED_IMPORT = /^Dynamic require of "(.*)" is not supported$/;
 const TOP_LEVEL_CALL = /^(.*) can only be used during request handling/;
-/** The browser versions of template libraries, such as LiquidJS and Nunjucks, load their files from a web page. */
+/** The browser versions of template libraries, such as EJS, LiquidJS and Nunjucks, load files from a web page, or not at all. */
 const MISSING_PAGE = /^(?:document|XMLHttpRequest) is not defined$/;
 const MISSING_LOADER =
-  /^WebLoader can only |\bFileSystemLoader is not a constructor$/;
+  /^WebLoader can only |\b(?:FileSystem|file)Loader is not a (?:constructor|function)$/;
 const OVERSIZED =
   /^(?:allocation size overflow|The value "\d+" is invalid for option "size")$/;
+
+/** @type {Map<string, string>} The reason for each missing method that the code has looked up. */
+const missedMethods = new Map();
+
+/**
+ * Makes it a denial to call methods that stay undefined. The engine's error has only a method's name, which any other
+ * object may lack too, so this records the lookups that reach the end of the prototype chain.
+ *
+ * @param {object} prototype
+ * @param {string[]} methods
+ * @param {(method: string) => string} reasonFor
+ * @returns {void}
+ */
+export function watchMissingMethods(prototype, methods, reasonFor) {
+  const watcher = new Proxy(Object.create(Object.getPrototypeOf(prototype)), {
+    get(target, name, receiver) {
+      if (typeof name === "string" && methods.includes(name))
+        missedMethods.set(name, reasonFor(name));
+      return Reflect.get(target, name, receiver);
+    },
+  });
+  Object.setPrototypeOf(prototype, watcher);
+}
 
 /**
  * @param {Error} error
@@ -55,6 +79,9 @@ export function classify(error) {
  * @returns {Denial | undefined}
  */
 function missingApi({ message }) {
+  const method = MISSING_METHOD.exec(message)?.[1] ?? "";
+  const reason = missedMethods.get(method);
+  if (reason !== undefined) return { feature: "apis", subject: method, reason };
   const expression = MISSING_VALUES.map(
     (pattern) => pattern.exec(message)?.[1],
   ).find(Boolean);

@@ -9,7 +9,8 @@
  * @property {boolean} [isProbed] whether libraries try it to detect their platform, and work equally without it
  */
 
-export const SUPPORTED_APIS = "use only the APIs in the TypeScript guide";
+export const SUPPORTED_APIS =
+  "use only the APIs in docs/typescript.md#built-in-modules";
 
 /** @type {MissingApi[]} */
 export const MISSING_APIS = [

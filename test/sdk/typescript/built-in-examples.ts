@@ -50,6 +50,12 @@ export const EXAMPLES: Record<string, string[]> = {
     "assert.deepEqual({}, new URL('a:b'))",
     "assert.rejects(() => 1)",
   ],
+  url: [
+    "new URL('a')",
+    "new url.URL('a', 'b')",
+    "url.fileURLToPath('a')",
+    "{ class Own extends URL {} return [new Own('a:b').href, new Own('a:b') instanceof url.URL, URL.name]; }",
+  ],
   events: [
     `{
       function Legacy() { events.call(this); }
@@ -104,6 +110,10 @@ export const DENIED: [expression: string, name: string, feature?: string][] = [
   ["path.relative('../a', 'b')", "path.relative", "files"],
   ["path.relative('/a', 'b')", "path.relative", "files"],
   ["path.posix.win32.join('a')", "path.win32"],
+  [
+    "{ const response = new Response(); if (!('clone' in response)) response.clone(); }",
+    "clone a Response",
+  ],
   ["url.pathToFileURL('a')", "url.pathToFileURL", "files"],
   ["url.fileURLToPath('file:///c:/a', { windows: true })", "windows"],
   ["url.fileURLToPath('file:////a')", "empty segment"],

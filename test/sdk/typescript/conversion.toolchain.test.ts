@@ -516,6 +516,12 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
     expect(text).not.toContain("none");
   });
 
+  it("continues after a debug line that it cannot format, but not after another", async () => {
+    expect(await probes.inModule({ probe: "logUnformattable" })).toEqual([
+      "debug",
+    ]);
+  });
+
   const probes = {
     inModule: (input: object, options?: CallOptions) =>
       callModule({ input }, options).then(valueOf),
@@ -602,7 +608,7 @@ export const compose: ComposeFunction = () => [execSync, net, addon];`,
 
     expect(code).toBe(1);
     expect(stderr.trim().split("\n")).toEqual([
-      'function.ts:1: unsupported import "node:child_process": a module lacks this Node.js built-in module; use only the APIs in the TypeScript guide',
+      'function.ts:1: unsupported import "node:child_process": a module lacks this Node.js built-in module; use only the APIs in docs/typescript.md#built-in-modules',
       'function.ts:2: unsupported import "net": a module lacks this Node.js built-in module; use fetch',
       'function.ts:3: unsupported import "hash.node": a module cannot load native addons',
       'lib/index.js:1: Could not resolve "unbuilt": its file ./dist/index.js is missing; if it is a workspace package, build it first',

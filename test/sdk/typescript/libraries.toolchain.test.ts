@@ -169,7 +169,7 @@ describe("a TypeScript function with cdk8s, zod, Handlebars, pino and the AWS SD
   });
 });
 
-describe("an AWS client that top-level code creates", () => {
+describe("the module's libraries, and AWS clients that top-level code creates", () => {
   let engine;
   let lease;
 
@@ -220,7 +220,7 @@ describe("an AWS client that top-level code creates", () => {
     },
   );
 
-  it.each(["iterateBody", "transformBody"])(
+  it.each(["iterateBody", "transformBody", "detectBody"])(
     "reads a streamed response as text: %s",
     async (probe) => {
       const { denials, text } = await callWithoutEgress(probe, {});
@@ -236,6 +236,34 @@ describe("an AWS client that top-level code creates", () => {
     expect(denials).toMatchObject([
       { reason: expect.stringContaining("transformToString()") },
     ]);
+  });
+
+  it.each([
+    ["signer", "db.example:5432/?Action"],
+    ["dateFns", "1970-02-01T00:00:00Z"],
+    ["dayjs", "1970-02-01T00:00:00Z"],
+    ["ejsText", "hello, shop"],
+    ["etaFile", "hello, shop"],
+    ["liquidText", "hello, shop"],
+    ["nunjucksText", "hello, shop"],
+    ["mistakeForBody", "TypeError"],
+  ])("runs %s without a denial", async (probe, result) => {
+    const { denials, text } = await callWithoutEgress(probe, KEYS);
+
+    expect(text).toContain(`vpc=${result}`);
+    expect(denials).toEqual([]);
+  });
+
+  it.each([
+    ["signerWithoutOptions", "env"],
+    ["ejsFile", "files"],
+    ["ejsInclude", "files"],
+    ["liquidFile", "files"],
+    ["nunjucksFile", "files"],
+  ])("reports the caught error of %s as a denial", async (probe, feature) => {
+    const { denials } = await callWithoutEgress(probe, { ...REGION, ...KEYS });
+
+    expect(denials).toMatchObject([{ feature }]);
   });
 
   it.each([

@@ -66,9 +66,7 @@ export function pathToFileURL(path, options) {
  * @returns {URL}
  */
 function parse(input) {
-  const url = URL.parse(input);
-  if (url === null)
-    throw codedError(TypeError, "ERR_INVALID_URL", "Invalid URL");
+  const url = new URL(input);
   const path = /^\s*file:(?:\/\/)?([^?#]*)/i.exec(input)?.[1] ?? "";
   if (AMBIGUOUS_PATH.test(path))
     throw unsupported(

@@ -1,7 +1,17 @@
 /** Adds the members of web classes that Node.js has and the engine lacks, or reports their use. */
-import { denialError, deny } from "../denials.js";
-import { wrap } from "./wrap.js";
+import { deny } from "../denials.js";
+import { watchMissingMethods } from "../engine-errors.js";
+import { wrap, wrapConstructor } from "./wrap.js";
 
+wrapConstructor("URL", (create, args) => {
+  try {
+    return create(args);
+  } catch (error) {
+    if (/ is not a valid URL/.test(Object(error).message))
+      Object.assign(Object(error), { code: "ERR_INVALID_URL" });
+    throw error;
+  }
+});
 URL.parse ??= (url, base) => {
   try {
     return base === undefined ? new URL(url) : new URL(url, base);
@@ -19,7 +29,13 @@ Object.defineProperty(URLSearchParams.prototype, "size", {
 });
 
 Object.assign(Request.prototype, { bytes });
-Object.assign(Response.prototype, { bytes, clone });
+Object.assign(Response.prototype, { bytes });
+watchMissingMethods(
+  Response.prototype,
+  ["clone"],
+  () =>
+    "a module cannot clone a Response: read its body once, and keep the result",
+);
 Object.assign(ReadableStream.prototype, {
   values,
   [Symbol.asyncIterator]: values,
@@ -52,14 +68,6 @@ wrap(SubtleCrypto.prototype, "importKey", (call, args) => {
  */
 async function bytes() {
   return new Uint8Array(await this.arrayBuffer());
-}
-
-/** @returns {never} */
-function clone() {
-  throw denialError(
-    "apis",
-    "a module cannot clone a Response: read its body once, and keep the result",
-  );
 }
 
 /**
