@@ -82,20 +82,17 @@ export async function bundle(entry, outfile, source = sourceFor(entry)) {
   const ownFiles = table.files.filter(isOwnFile);
   noteSilentDifferences(ownFiles, usesPaths(provided));
   const serverVariables = await checkServer(entry, sections, ownFiles);
-  /** @type {import("./origin.js").Project} */
-  const project = { ownFiles, probedImports, serverVariables };
-  // Functions are hoisted, so the code before them can call them.
-  const data = Object.entries({
-    wasmfnUnicodeProperties: properties,
-    wasmfnLineTable: table,
-    wasmfnDataFiles: embedded.contents,
-    wasmfnProject: project,
-  }).map(
-    ([name, value]) =>
-      `function ${name}() { return ${JSON.stringify(value)}; }\n`,
-  );
+  /** @type {import("./origin.js").BuildData} */
+  const data = {
+    project: { ownFiles, probedImports, serverVariables },
+    lineTable: table,
+    dataFiles: embedded.contents,
+    properties,
+  };
+  // It is hoisted, so the code before it can call it.
+  const appended = `function wasmfnBuildData() { return ${JSON.stringify(data)}; }\n`;
   const portable = withShortPaths(embedded.code, metafile);
-  await writeFile(outfile, instrumentTryBlocks(portable) + data.join(""));
+  await writeFile(outfile, instrumentTryBlocks(portable) + appended);
   return table;
 }
 

@@ -18,6 +18,7 @@ import * as componentizeJs from "@bytecodealliance/componentize-js";
 import { takeEvents } from "./build-events.js";
 // componentize-js has no options for this, and does not export its splicer. package.json pins its version.
 import { splicer } from "./node_modules/@bytecodealliance/componentize-js/lib/spidermonkey-embedding-splicer.js";
+import { attempt } from "./project.js";
 import { withoutState, withStateOf } from "./sections.js";
 import { takeSnapshot } from "./snapshot.js";
 
@@ -154,11 +155,7 @@ function cacheFile(input) {
  * @returns {any} undefined if the file is missing or truncated
  */
 function read(file) {
-  try {
-    return deserialize(fs.readFileSync(file));
-  } catch {
-    return undefined;
-  }
+  return attempt(() => deserialize(fs.readFileSync(file)), undefined);
 }
 
 /**

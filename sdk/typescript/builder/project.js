@@ -73,16 +73,13 @@ export function codeOfFiles(sections, isWanted) {
  * @returns {string[]} its files and links, without those in folders that cannot be read
  */
 export function filesIn(folder, options = {}) {
-  try {
-    return readdirSync(folder, { withFileTypes: true }).flatMap((entry) => {
-      const file = path.join(folder, entry.name);
-      if (entry.isFile() || entry.isSymbolicLink()) return file;
-      const descends = options.recursive && !options.skipped?.test(entry.name);
-      return descends ? filesIn(file, options) : [];
-    });
-  } catch {
-    return [];
-  }
+  const list = () => readdirSync(folder, { withFileTypes: true });
+  return attempt(list, []).flatMap((entry) => {
+    const file = path.join(folder, entry.name);
+    if (entry.isFile() || entry.isSymbolicLink()) return file;
+    const descends = options.recursive && !options.skipped?.test(entry.name);
+    return descends ? filesIn(file, options) : [];
+  });
 }
 
 /**
@@ -121,13 +118,9 @@ export function fallbackHint(feature) {
  * @returns {string} empty if the file cannot be read, such as one in Yarn's archives
  */
 export function readText(file) {
-  try {
-    const bytes = readFileSync(file);
-    const encoding = ENCODINGS_BY_BOM.get(bytes.toString("hex", 0, 2));
-    return new TextDecoder(encoding).decode(bytes);
-  } catch {
-    return "";
-  }
+  const bytes = attempt(() => readFileSync(file), Buffer.of());
+  const encoding = ENCODINGS_BY_BOM.get(bytes.toString("hex", 0, 2));
+  return new TextDecoder(encoding).decode(bytes);
 }
 
 /**
@@ -155,6 +148,20 @@ export function lineAt(text, index) {
 export function noteAffected(difference, names = []) {
   if (names.length > 0)
     console.warn(`note: ${difference}: ${[...new Set(names)].join(", ")}`);
+}
+
+/**
+ * @template Result
+ * @param {() => Result} action
+ * @param {Result} fallback the result if it throws
+ * @returns {Result}
+ */
+export function attempt(action, fallback) {
+  try {
+    return action();
+  } catch {
+    return fallback;
+  }
 }
 
 /** @returns {string[]} */

@@ -2,6 +2,7 @@
  * The engine has no Unicode data for `\p{…}` in regular expressions. This file adds the properties that a bundle
  * mentions, with the data of the Node.js that runs the build. parity/regexp.js uses them.
  */
+import { attempt } from "./project.js";
 import { nodesIn, parse } from "./syntax.js";
 
 const PROPERTY = /\\[pP]\{([\w=]+)\}/g;
@@ -75,11 +76,7 @@ function describeProperties(names) {
  * @returns {boolean} false for an unknown name, and for a property of strings, such as RGI_Emoji
  */
 function isCharacterProperty(name) {
-  try {
-    return new RegExp(`\\p{${name}}`, "u").unicode;
-  } catch {
-    return false;
-  }
+  return attempt(() => new RegExp(`\\p{${name}}`, "u").unicode, false);
 }
 
 /**
@@ -88,14 +85,10 @@ function isCharacterProperty(name) {
  * @returns {string}
  */
 function allCharacters(first, last) {
-  const chunks = [];
-  for (let start = first; start <= last; start += 0x1000) {
-    const codePoints = [];
-    for (let code = start; code < start + 0x1000 && code <= last; code++)
-      codePoints.push(code);
-    chunks.push(String.fromCodePoint(...codePoints));
-  }
-  return chunks.join("");
+  let text = "";
+  for (let code = first; code <= last; code++)
+    text += String.fromCodePoint(code);
+  return text;
 }
 
 /**

@@ -19,10 +19,13 @@ const REQUEST = {
   desired: tagOf(3),
   input: tagOf(4),
   context: tagOf(5),
-  extraResources: tagOf(6),
-  requiredResources: tagOf(8),
-  requiredSchemas: tagOf(9),
 };
+/** @type {Map<number, [field: "extraResources" | "requiredResources" | "requiredSchemas", ValueReader, kind: string]>} */
+const REQUEST_MAPS = new Map([
+  [tagOf(6), ["extraResources", readResources, "extra"]],
+  [tagOf(8), ["requiredResources", readResources, "required"]],
+  [tagOf(9), ["requiredSchemas", readSchema, "the schema of"]],
+]);
 const RESPONSE = { desired: tagOf(2), context: tagOf(4), output: tagOf(7) };
 const STATE = { composite: tagOf(1), resources: tagOf(2) };
 const ENTRY = { key: tagOf(1), value: tagOf(2) };
@@ -33,6 +36,7 @@ const SCHEMA_OPENAPI = tagOf(1);
 const UNKNOWN = Symbol("unknown fields");
 
 /** @typedef {State & { [UNKNOWN]?: Uint8Array }} DecodedState */
+/** @typedef {(reader: Reader, end: number, name: string) => unknown} ValueReader */
 
 /**
  * @param {Uint8Array} bytes
@@ -47,52 +51,21 @@ export function decodeRequest(bytes) {
   let others = new Uint8Array(0);
   while (reader.position < end) {
     const start = reader.position;
-    switch (reader.varint()) {
-      case REQUEST.observed:
-        request.observed = readState(reader, reader.enter(end), "observed");
-        break;
-      case REQUEST.desired:
-        request.desired = readState(reader, reader.enter(end), "desired");
-        break;
-      case REQUEST.input:
-        request.input = decodeStruct(reader.content(end), "the input");
-        break;
-      case REQUEST.context:
-        request.context = decodeStruct(reader.content(end), "the context");
-        break;
-      case REQUEST.extraResources:
-        request.extraResources ??= {};
-        readEntry(
-          reader,
-          reader.enter(end),
-          request.extraResources,
-          readResources,
-          "extra",
-        );
-        break;
-      case REQUEST.requiredResources:
-        request.requiredResources ??= {};
-        readEntry(
-          reader,
-          reader.enter(end),
-          request.requiredResources,
-          readResources,
-          "required",
-        );
-        break;
-      case REQUEST.requiredSchemas:
-        request.requiredSchemas ??= {};
-        readEntry(
-          reader,
-          reader.enter(end),
-          request.requiredSchemas,
-          readSchema,
-          "the schema of",
-        );
-        break;
-      default:
-        others = concat(others, reader.field(start, end));
-    }
+    const tag = reader.varint();
+    const map = REQUEST_MAPS.get(tag);
+    if (map !== undefined) {
+      const [field, readValue, kind] = map;
+      const entries = (request[field] ??= {});
+      readEntry(reader, reader.enter(end), entries, readValue, kind);
+    } else if (tag === REQUEST.observed)
+      request.observed = readState(reader, reader.enter(end), "observed");
+    else if (tag === REQUEST.desired)
+      request.desired = readState(reader, reader.enter(end), "desired");
+    else if (tag === REQUEST.input)
+      request.input = decodeStruct(reader.content(end), "the input");
+    else if (tag === REQUEST.context)
+      request.context = decodeStruct(reader.content(end), "the context");
+    else others = concat(others, reader.field(start, end));
   }
   return Object.assign(RunFunctionRequest.decode(others), request);
 }
@@ -173,11 +146,10 @@ function writeDesired(writer, { composite, resources, [UNKNOWN]: unknown }) {
 /**
  * Reads a map entry into `map`.
  *
- * @template Value
  * @param {Reader} reader
  * @param {number} end
- * @param {Record<string, Value>} map
- * @param {(reader: Reader, end: number, name: string) => Value} readValue
+ * @param {Record<string, unknown>} map
+ * @param {ValueReader} readValue
  * @param {string} kind precedes `resource "<key>"` in errors
  * @returns {void}
  */

@@ -6,15 +6,18 @@ import { callersIn, fileOf, mapStack } from "./stack.js";
  * @property {string[]} ownFiles the bundled files of the project and its local packages
  * @property {{ file: string, name: string }[]} probedImports optional imports whose failure is not a denial
  * @property {[name: string, location: string][]} serverVariables those that only the gRPC server reads
+ *
+ * @typedef {object} BuildData
+ * @property {Project} project
+ * @property {import("./stack.js").LineTable} lineTable
+ * @property {[path: string, import("./node/internal/data-files.js").Content][]} dataFiles
+ * @property {[name: string, { ranges: string, complement: string }][]} properties those of Unicode
  */
 
-/* global wasmfnLineTable, wasmfnProject */
-/** @type {Project} */
+/* global wasmfnBuildData */
+/** @type {BuildData} */
 // @ts-expect-error -- the build appends this function to the bundle
-export const project = wasmfnProject();
-/** @type {import("./stack.js").LineTable} */
-// @ts-expect-error -- the build appends this function to the bundle
-export const lineTable = wasmfnLineTable();
+export const { project, lineTable, dataFiles, properties } = wasmfnBuildData();
 
 /**
  * @param {Error} error

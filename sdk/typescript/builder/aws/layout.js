@@ -96,19 +96,11 @@ async function isPatched(entryPoint, files) {
     if (packages.test(name) && !own.some((file) => pattern.test(file)))
       return false;
   if (!name.includes("/client-")) return true;
-  const shared = await sharedFilesOf(folder, own);
-  return shared.every((pattern) => files.some((file) => pattern.test(file)));
-}
 
-/**
- * @param {string} folder of a client
- * @param {string[]} files its own
- * @returns {Promise<RegExp[]>} the files that it needs from other packages
- */
-async function sharedFilesOf(folder, files) {
+  // A client also needs files from other packages.
   const { version } = JSON.parse(await readSource(`${folder}package.json`));
   const configs = await Promise.all(
-    files.filter((file) => file.includes("/runtimeConfig")).map(readSource),
+    own.filter((file) => file.includes("/runtimeConfig")).map(readSource),
   );
   const shared = [REQUIRED.retryRules];
   if (Number(version.split(".")[1]) >= ENDPOINT_URL_RELEASE)
@@ -116,7 +108,7 @@ async function sharedFilesOf(folder, files) {
   // Only a client with streamed responses has this option.
   if (configs.some((code) => code.includes("sdkStreamMixin")))
     shared.push(REQUIRED.body);
-  return shared;
+  return shared.every((pattern) => files.some((file) => pattern.test(file)));
 }
 
 /**

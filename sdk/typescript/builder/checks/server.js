@@ -83,7 +83,8 @@ export async function checkServer(entry, sections, bundled) {
  * @returns {void}
  */
 function warnAboutLogFilters(files, entry, bundled) {
-  if (hasLoggerOption(entry)) return;
+  for (const { key } of readEntryExports(entry).options?.properties ?? [])
+    if ((key?.name ?? key?.value) === "logger") return;
   const serverOnly = files.filter((file) => !bundled.includes(file));
   const serverCode = serverOnly.map(readCode).join("\n");
   if (!PASSES_LOGGER.test(serverCode)) return;
@@ -94,16 +95,6 @@ function warnAboutLogFilters(files, entry, bundled) {
     console.warn(
       `warning: ${location}: if the gRPC server's logger has this option "${option}", the module logs what it redacts, because the function receives another logger. Pass the same one in the options of ${entry}, as { logger }.`,
     );
-}
-
-/**
- * @param {string} entry
- * @returns {boolean}
- */
-function hasLoggerOption(entry) {
-  /** @type {{ key?: { name?: string, value?: unknown } }[]} */
-  const properties = readEntryExports(entry).options?.properties ?? [];
-  return properties.some(({ key }) => (key?.name ?? key?.value) === "logger");
 }
 
 /**

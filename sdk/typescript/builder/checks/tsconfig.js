@@ -10,6 +10,7 @@ import {
 } from "get-tsconfig";
 
 import {
+  attempt,
   codeOfFiles,
   filesIn,
   isOwnFile,
@@ -85,27 +86,15 @@ function warnAboutAmbientEnums(bundle) {
 function* mappedImports(file, imports = []) {
   const nearest = findConfig(path.dirname(file));
   if (nearest === undefined || nearest.config.compilerOptions?.noEmit) return;
+  // esbuild reports an invalid pattern.
+  const mappedPaths = attempt(() => createPathsMatcher(nearest), null);
   const isMapped = imports.some(({ path: target, original = "." }) =>
-    mappedPaths(nearest, original).some((mapped) =>
+    mappedPaths?.(original).some((mapped) =>
       path.resolve(target).startsWith(mapped.replace(/\.[cm]?js$/, ".")),
     ),
   );
   if (isMapped)
     yield `the build resolves imports with "paths" and "baseUrl" in tsconfig.json, which Node.js ignores. If a package has the name of such an import, Node.js loads that instead.`;
-}
-
-/**
- * @param {TsConfigResult} config
- * @param {string} specifier
- * @returns {string[]}
- */
-function mappedPaths(config, specifier) {
-  try {
-    return createPathsMatcher(config)?.(specifier) ?? [];
-  } catch {
-    // esbuild reports an invalid pattern.
-    return [];
-  }
 }
 
 /**
@@ -151,12 +140,9 @@ function* differencesIn(file, bundle, others) {
  * @returns {TsConfigResult | undefined} with the options that it inherits or implies
  */
 function findConfig(folder, name) {
-  try {
-    return getTsconfig(path.resolve(folder), name, cache) ?? undefined;
-  } catch {
-    // esbuild reports a problem in a file that it reads.
-    return undefined;
-  }
+  // esbuild reports a problem in a file that it reads.
+  const read = () => getTsconfig(path.resolve(folder), name, cache);
+  return attempt(read, null) ?? undefined;
 }
 
 /**
@@ -173,10 +159,7 @@ function isCommonJs(file, module = "") {
 
 /** @returns {number} the project's major version, or NaN without TypeScript */
 function typeScriptVersion() {
-  try {
-    const require = createRequire(path.resolve("package.json"));
-    return Number.parseInt(require("typescript/package.json").version);
-  } catch {
-    return NaN;
-  }
+  const require = createRequire(path.resolve("package.json"));
+  const { version } = attempt(() => require("typescript/package.json"), {});
+  return Number.parseInt(version);
 }

@@ -5,7 +5,7 @@ import path from "node:path";
 
 import { moduleOf } from "../built-ins/plugin.js";
 import { refuseLocalDataFiles } from "../checks/local-files.js";
-import { isOwnFile, shortPath } from "../project.js";
+import { isOwnFile, noteAffected, shortPath } from "../project.js";
 import { withLocations } from "./locations.js";
 import { containsProject, isLeftover, selectDataFiles } from "./select.js";
 
@@ -19,7 +19,7 @@ const MAX_MIB = 16;
  * @param {string} entry
  * @param {import("./locations.js").Section[]} sections
  * @param {import("../built-ins/plugin.js").Import[]} provided the imports that get a built-in module
- * @returns {{ code: string, contents: unknown[] }} the bundle, and the entries for data-files.js
+ * @returns {{ code: string, contents: import("../origin.js").BuildData["dataFiles"] }} the bundle, and its files
  * @throws {Error} if a file cannot or must not be included
  */
 export function embedDataFiles(entry, sections, provided) {
@@ -27,13 +27,8 @@ export function embedDataFiles(entry, sections, provided) {
   const entries = readsFiles ? expand(selectDataFiles(entry, sections)) : [];
   const files = entries.filter(({ names }) => names === undefined);
   refuseLocalDataFiles(files);
-  if (files.length > 0)
-    console.warn(
-      `note: the module includes these data files: ${files
-        .map(({ file }) => shortPath(file))
-        .sort()
-        .join(", ")}`,
-    );
+  const listed = files.map(({ file }) => shortPath(file)).sort();
+  noteAffected("the module includes these data files", listed);
 
   // Other code may use `__dirname` to detect Node.js.
   const located = new Set([
@@ -43,12 +38,11 @@ export function embedDataFiles(entry, sections, provided) {
     ...provided.map(({ file }) => file),
   ]);
   const pathOf = modulePaths([...located, ...entries.map(({ file }) => file)]);
-  const contents = entries.map((each) => [pathOf(each.file), contentOf(each)]);
   return {
     code: withLocations(sections, (file) =>
       located.has(file) ? pathOf(file) : undefined,
     ),
-    contents,
+    contents: entries.map((each) => [pathOf(each.file), contentOf(each)]),
   };
 }
 

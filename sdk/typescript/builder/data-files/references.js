@@ -7,6 +7,7 @@
 import path from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 
+import { attempt } from "../project.js";
 import { childrenOf, parse } from "../syntax.js";
 import { isMarker, metaOf } from "./locations.js";
 
@@ -30,21 +31,21 @@ const MAX_PATH_LENGTH = 4096;
 const WRITES =
   /^(?:(?:write|append)File|createWriteStream|mkdir|rm|rmdir|unlink)(?:Sync)?\d*$/;
 
-/** @type {Record<string, (...args: string[]) => unknown>} */
-const PATH_FUNCTIONS = {
-  dirname: path.dirname,
-  fileURLToPath: (url) => fileURLToPath(url),
-  join: path.join,
-  normalize: path.normalize,
-  pathToFileURL: (file) => pathToFileURL(file),
-  resolve: path.resolve,
-  URL: (url, base) => new URL(url, base),
-};
-/** @type {Record<string, (url: string) => string>} */
-const URL_PROPERTIES = {
-  href: (url) => url,
-  pathname: (url) => fileURLToPath(url),
-};
+/** @type {Map<string, (...args: string[]) => string>} */
+const PATH_FUNCTIONS = new Map([
+  ["dirname", path.dirname],
+  ["fileURLToPath", (url) => fileURLToPath(url)],
+  ["join", path.join],
+  ["normalize", path.normalize],
+  ["pathToFileURL", (file) => pathToFileURL(file).href],
+  ["resolve", path.resolve],
+  ["URL", (url, base) => new URL(url, base).href],
+]);
+/** @type {Map<string, (url: string) => string>} */
+const URL_PROPERTIES = new Map([
+  ["href", (url) => url],
+  ["pathname", (url) => fileURLToPath(url)],
+]);
 
 /**
  * @param {import("./locations.js").Section[]} sections
@@ -66,8 +67,8 @@ export function findReferences(sections) {
 class Evaluator {
   /** @type {Map<string, string[]>[]} The possible values of the variables of each open scope. */
   #scopes = [new Map()];
-  /** @type {Record<string, string>} */
-  #meta = {};
+  /** @type {Map<string, string>} */
+  #meta = new Map();
   /** @type {Set<string>} */
   #targets = new Set();
 
@@ -77,7 +78,7 @@ class Evaluator {
    * @returns {Reference[]}
    */
   run(source, program) {
-    this.#meta = metaOf(ANCHOR + path.resolve(source));
+    this.#meta = new Map(Object.entries(metaOf(ANCHOR + path.resolve(source))));
     this.#targets.clear();
     this.#evaluate(program);
     return [...this.#targets].map((file) => toReference(source, file));
@@ -144,9 +145,8 @@ class Evaluator {
    */
   #member(node) {
     const { name } = node.property;
-    if (isMarker(node.object.name))
-      return [lookUp(this.#meta, name) ?? UNKNOWN];
-    const read = lookUp(URL_PROPERTIES, name);
+    if (isMarker(node.object.name)) return [this.#meta.get(name) ?? UNKNOWN];
+    const read = URL_PROPERTIES.get(name);
     return read ? this.#apply(read, [node.object]) : this.#useChildren(node);
   }
 
@@ -160,7 +160,7 @@ class Evaluator {
     const { name = "" } = callee.property ?? callee;
     if (WRITES.test(name))
       return this.#useChildren({ ...node, arguments: node.arguments.slice(1) });
-    const pathFunction = lookUp(PATH_FUNCTIONS, name.replace(/\d+$/, ""));
+    const pathFunction = PATH_FUNCTIONS.get(name.replace(/\d+$/, ""));
     if (pathFunction === undefined) return this.#useChildren(node);
     this.#evaluate(callee);
     const values = this.#apply(pathFunction, node.arguments);
@@ -210,7 +210,7 @@ class Evaluator {
   #destructureMeta({ properties = [] }) {
     for (const { key, value } of properties) {
       const scope = this.#scopeOf(value?.name) ?? this.#scopes.at(-1);
-      scope?.set(value?.name, [lookUp(this.#meta, key?.name) ?? UNKNOWN]);
+      scope?.set(value?.name, [this.#meta.get(key?.name) ?? UNKNOWN]);
     }
   }
 
@@ -223,7 +223,7 @@ class Evaluator {
   }
 
   /**
-   * @param {(...args: string[]) => unknown} operation
+   * @param {(...args: string[]) => string} operation
    * @param {Node[]} operands
    * @returns {string[]} its result for each combination of their values
    */
@@ -234,7 +234,10 @@ class Evaluator {
       combinations = combinations
         .flatMap((args) => values.map((value) => [...args, value]))
         .slice(0, MAX_VALUES);
-    return distinct(combinations.map((args) => attempt(operation, args)));
+    const results = combinations
+      .map((args) => attempt(() => operation(...args), UNKNOWN))
+      .map((result) => (result.length > MAX_PATH_LENGTH ? UNKNOWN : result));
+    return distinct(results);
   }
 
   /**
@@ -252,7 +255,7 @@ class Evaluator {
  */
 function targetOf(value) {
   const file = value.startsWith("file:")
-    ? attempt((url) => fileURLToPath(url), [value])
+    ? attempt(() => fileURLToPath(value), UNKNOWN)
     : value;
   return file.startsWith(`${ANCHOR}/`) ? file.slice(ANCHOR.length) : undefined;
 }
@@ -269,20 +272,6 @@ function toReference(source, file) {
   const nameAt = start.lastIndexOf("/") + 1;
   const target = path.resolve(start.slice(0, nameAt));
   return { source, target, prefix: start.slice(nameAt), suffix };
-}
-
-/**
- * @param {(...args: string[]) => unknown} operation
- * @param {string[]} args
- * @returns {string}
- */
-function attempt(operation, args) {
-  try {
-    const result = String(operation(...args));
-    return result.length > MAX_PATH_LENGTH ? UNKNOWN : result;
-  } catch {
-    return UNKNOWN;
-  }
 }
 
 /**
@@ -310,14 +299,4 @@ function concatenate(...parts) {
  */
 function distinct(values) {
   return [...new Set(values)].slice(0, MAX_VALUES);
-}
-
-/**
- * @template Value
- * @param {Record<string, Value>} table
- * @param {string} name may be that of an inherited member, such as `toString`
- * @returns {Value | undefined}
- */
-function lookUp(table, name) {
-  return Object.hasOwn(table, name) ? table[name] : undefined;
 }

@@ -1,6 +1,6 @@
 /** Makes `console` print errors with their source lines and causes. */
 import { wrap } from "../parity/wrap.js";
-import { codeOf, errorText } from "./error-text.js";
+import { codeOf, errorText, toText } from "./error-text.js";
 
 const INSPECT = Symbol.for("nodejs.util.inspect.custom");
 const INSPECT_DEPTH = 2;
@@ -44,18 +44,7 @@ function customView(error) {
   const inspect = Reflect.get(error, INSPECT);
   if (typeof inspect !== "function") return error;
   const options = { depth: INSPECT_DEPTH, stylize: String };
-  return inspect.call(error, INSPECT_DEPTH, options, toText);
-}
-
-/**
- * @param {unknown} value
- * @returns {string}
- */
-function toText(value) {
-  if (value instanceof Error) return errorText(value);
-  try {
-    return typeof value === "object" ? JSON.stringify(value) : String(value);
-  } catch {
-    return "[not serializable]";
-  }
+  const format = (/** @type {unknown} */ value) =>
+    value instanceof Error ? errorText(value) : toText(value);
+  return inspect.call(error, INSPECT_DEPTH, options, format);
 }

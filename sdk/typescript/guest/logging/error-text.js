@@ -1,4 +1,23 @@
-/** Formats errors for a log. Unlike in Node.js, the engine's `stack` has only the frames. */
+/** Formats errors and other values for a log. Unlike in Node.js, the engine's `stack` has only the frames. */
+
+/**
+ * @param {unknown} value
+ * @param {string} [field] as in pino, only `err` has a serializer
+ * @returns {string}
+ */
+export function toText(value, field) {
+  if (typeof value !== "object") return String(value);
+  try {
+    if (value instanceof Error) {
+      if (field === "err") return JSON.stringify(errorFields(value));
+      if (!("toJSON" in value)) return errorText(value);
+    }
+    // `toJSON` may return undefined, to keep the value out of a log.
+    return JSON.stringify(value) ?? "";
+  } catch (error) {
+    return `[not serializable: ${String(error)}]`;
+  }
+}
 
 /**
  * @param {Error} error
@@ -38,7 +57,7 @@ export function traceOf(error, seen = new Set()) {
  * @param {Error} error
  * @returns {object} as in pino, `stack` includes the causes
  */
-export function errorFields(error) {
+function errorFields(error) {
   return {
     type: error.constructor.name,
     message: String(error.message),

@@ -4,7 +4,7 @@ import format from "quick-format-unescaped";
 
 import { denialError } from "../denials.js";
 import { log } from "../host.js";
-import { errorFields, errorText } from "./error-text.js";
+import { toText } from "./error-text.js";
 
 /** @import * as pino from "pino" */
 /** @import { LogLevel } from "../host.js" */
@@ -114,23 +114,4 @@ export function writeLine(level, message, fields) {
   for (const [name, value] of Object.entries(fields))
     if (value !== undefined) pairs.push([name, toText(value, name)]);
   log(level, toText(message ?? ""), pairs);
-}
-
-/**
- * @param {unknown} value
- * @param {string} [field] as in pino, only `err` has a serializer
- * @returns {string}
- */
-function toText(value, field) {
-  if (typeof value !== "object") return String(value);
-  try {
-    if (value instanceof Error) {
-      if (field === "err") return JSON.stringify(errorFields(value));
-      if (!("toJSON" in value)) return errorText(value);
-    }
-    // `toJSON` may return undefined, to keep the value out of a log.
-    return JSON.stringify(value) ?? "";
-  } catch (error) {
-    return `[not serializable: ${String(error)}]`;
-  }
 }

@@ -3,12 +3,10 @@
  * build includes the properties that the bundle mentions; see ../unicode-properties.js.
  */
 import { deny } from "../denials.js";
+import { properties } from "../origin.js";
 import { wrapConstructor } from "./wrap.js";
 
-/* global wasmfnUnicodeProperties */
-/** @type {Map<string, { ranges: string, complement: string }>} */
-// @ts-expect-error -- the build appends this function to the bundle
-const PROPERTIES = new Map(wasmfnUnicodeProperties());
+const PROPERTIES = new Map(properties);
 const HAS_PROPERTY = /\\[pP]\{/;
 /** A property escape, any other escape, or a bracket. */
 const TOKEN = /\\([pP])\{([^}]*)\}|\\[^]|[[\]]/g;

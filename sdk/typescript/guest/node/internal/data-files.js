@@ -5,7 +5,7 @@
 import { Buffer } from "buffer/index.js";
 
 import { deny } from "../../denials.js";
-import { callersOf, isOwn } from "../../origin.js";
+import { callersOf, dataFiles, isOwn } from "../../origin.js";
 import { dirname, normalize } from "../path.js";
 import { fileURLToPath } from "../url.js";
 import { invalidType } from "./errors.js";
@@ -22,10 +22,7 @@ const SYSTEM_ERRORS = {
   ENOTDIR: { errno: -20, text: "not a directory" },
 };
 
-/* global wasmfnDataFiles */
-/** @type {Map<string, Content>} */
-// @ts-expect-error -- the build appends this function to the bundle
-const contents = new Map(wasmfnDataFiles());
+const contents = new Map(dataFiles);
 
 /**
  * @param {unknown} file
