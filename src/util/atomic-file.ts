@@ -5,13 +5,18 @@ import {
   constants,
   fsyncSync,
   linkSync,
+  lstatSync,
   openSync,
+  readdirSync,
   renameSync,
   rmSync,
   writeFileSync,
 } from "node:fs";
 import { link, open, rename, rm } from "node:fs/promises";
 import path from "node:path";
+
+import { errnoOf } from "../common/errors.js";
+import type { Logger } from "../common/ports.js";
 
 /** The last completed step of a write; tests pause there. */
 export type WriteStep = "created" | "written" | "synced" | "renamed";
@@ -166,6 +171,29 @@ export function isLeftover(
   nowMs: number,
 ): boolean {
   return isTemporary(name) && nowMs - mtimeMs > LEFTOVER_AGE_MS;
+}
+
+/** Removes the temporary files that earlier processes have left. Never throws. */
+export function removeLeftovers(
+  directory: string,
+  nowMs: number,
+  logger: Logger,
+): void {
+  try {
+    for (const name of readdirSync(directory).filter(isTemporary)) {
+      const filePath = path.join(directory, name);
+      const stats = lstatSync(filePath, { throwIfNoEntry: false });
+      if (stats === undefined || stats.isDirectory()) continue;
+      // `force`, because another process may have removed the file already.
+      if (isLeftover(name, stats.mtimeMs, nowMs))
+        rmSync(filePath, { force: true });
+    }
+  } catch (error) {
+    logger.debug(
+      { directory, reason: errnoOf(error) },
+      "cannot remove leftover temporary files",
+    );
+  }
 }
 
 async function syncDirectory(directory: string): Promise<void> {

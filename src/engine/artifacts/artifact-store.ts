@@ -1,11 +1,11 @@
-import { chmodSync, lstatSync, readdirSync, rmSync, type Stats } from "node:fs";
+import { chmodSync, lstatSync, type Stats } from "node:fs";
 import { rm } from "node:fs/promises";
 import { basename, dirname, join, resolve } from "node:path";
 
 import { errnoOf, errorText, escaped } from "../../common/errors.js";
 import type { Clock, Digest, Logger } from "../../common/ports.js";
 import { makePrivateDirs, ownerRemedy } from "../../util/private-dirs.js";
-import { isLeftover, temporaryName } from "../../util/atomic-file.js";
+import { removeLeftovers, temporaryName } from "../../util/atomic-file.js";
 import { fileNameOf } from "../../util/cache-names.js";
 import {
   createFallbackDirectory,
@@ -86,7 +86,7 @@ export function openArtifactStore(
     clock,
   );
   const directories = () => fallback.directories().toReversed();
-  sweep(directory, clock.nowMs(), logger);
+  removeLeftovers(directory, clock.nowMs(), logger);
 
   return {
     directory,
@@ -225,21 +225,4 @@ function requirePrivate(path: string, trusted: boolean): void {
     path,
     "is accessible to other users and its mode cannot be changed",
   );
-}
-
-/** Best effort: temporary files on a read-only disk must not prevent startup. */
-function sweep(directory: string, nowMs: number, logger: Logger): void {
-  for (const name of readdirSync(directory)) {
-    const path = join(directory, name);
-    try {
-      const stat = lstatSync(path, { throwIfNoEntry: false });
-      if (stat !== undefined && isLeftover(name, stat.mtimeMs, nowMs))
-        rmSync(path, { force: true });
-    } catch (thrown) {
-      logger.debug(
-        { path, reason: errorText(thrown) },
-        "cannot remove a stale file",
-      );
-    }
-  }
 }

@@ -6,11 +6,12 @@ import { type LoaderError, refuse, withDetail } from "../error.js";
 import {
   createTemporaryFile,
   type OnStep,
+  removeLeftovers,
   type TemporaryFile,
 } from "../../util/atomic-file.js";
 import { fileNameOf } from "../../util/cache-names.js";
 import { createFallbackDirectory } from "../../util/fallback-directory.js";
-import { openCacheDir, removeLeftovers } from "./cache-dir.js";
+import { openCacheDir } from "./cache-dir.js";
 import { verifyFile } from "./verified-file.js";
 
 /** A file on disk that has just been verified against its digest. */

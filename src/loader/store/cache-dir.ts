@@ -1,8 +1,6 @@
-import { chmodSync, lstatSync, readdirSync, rmSync, statSync } from "node:fs";
+import { chmodSync, lstatSync, statSync } from "node:fs";
 import path from "node:path";
 import { errnoOf, escaped } from "../../common/errors.js";
-import type { Logger } from "../../common/ports.js";
-import { isLeftover, isTemporary } from "../../util/atomic-file.js";
 import { makePrivateDirs, ownerRemedy } from "../../util/private-dirs.js";
 import { type LoaderError, refuse } from "../error.js";
 
@@ -35,29 +33,6 @@ export function openCacheDir(cacheDir: string, name: string): string {
     );
   if ((stats.mode & OTHERS_MODE_BITS) !== 0) makePrivate(directory, stats.mode);
   return directory;
-}
-
-/** Removes the temporary files that earlier processes have left. Never throws. */
-export function removeLeftovers(
-  directory: string,
-  nowMs: number,
-  logger: Logger,
-): void {
-  try {
-    for (const name of readdirSync(directory).filter(isTemporary)) {
-      const filePath = path.join(directory, name);
-      const stats = lstatSync(filePath, { throwIfNoEntry: false });
-      if (stats === undefined || stats.isDirectory()) continue;
-      // `force`, because another process may have removed the file already.
-      if (isLeftover(name, stats.mtimeMs, nowMs))
-        rmSync(filePath, { force: true });
-    }
-  } catch (error) {
-    logger.debug(
-      { directory, reason: errnoOf(error) },
-      "cannot remove leftover temporary files",
-    );
-  }
 }
 
 /**

@@ -5,10 +5,14 @@ import { LRUCache } from "lru-cache";
 
 import { errnoOf, errorText } from "../../common/errors.js";
 import type { Clock, Logger } from "../../common/ports.js";
-import { type WriteOptions, writeFileAtomic } from "../../util/atomic-file.js";
+import {
+  removeLeftovers,
+  type WriteOptions,
+  writeFileAtomic,
+} from "../../util/atomic-file.js";
 import { createLogReminder } from "../../util/log-once.js";
 import { entryLimit } from "../../util/lru.js";
-import { openCacheDir, removeLeftovers } from "./cache-dir.js";
+import { openCacheDir } from "./cache-dir.js";
 import { createKeyedQueue } from "./keyed-queue.js";
 import { readSmallFile } from "./record-file.js";
 import {

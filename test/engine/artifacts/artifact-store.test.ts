@@ -267,13 +267,7 @@ describe("engine/artifacts/artifact-store stale temporary files", () => {
 
     const { lines } = open();
 
-    expect(lines).toMatchObject([
-      {
-        level: "debug",
-        message: "cannot remove a stale file",
-        fields: { path: stuck },
-      },
-    ]);
+    expect([lines, existsSync(stuck)]).toEqual([[], true]);
   });
 });
 

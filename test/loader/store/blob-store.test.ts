@@ -207,6 +207,8 @@ describe("loader/store/blob-store on an unwritable disk", () => {
     const exist = () => stored.map(({ filePath }) => existsSync(filePath));
     expect(exist()).toEqual([true, true, true]);
 
+    for (const [index, { filePath }] of stored.entries())
+      setTime(filePath, clock.nowMs() - HOUR_MS + index * 1000);
     await store.find(stored[0].digest, null);
     await write(4);
 
