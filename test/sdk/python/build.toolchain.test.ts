@@ -19,6 +19,7 @@ import {
   skipBytecodePass,
 } from "../../support/python-project.js";
 import { CLI, shell } from "../../support/harness/command.js";
+import { codeBlock } from "../../support/code-blocks.js";
 import { missingTool } from "../../support/tools.js";
 import { templateDir } from "../../support/templates.js";
 import { SHARED_CACHE } from "../../support/shared-cache.js";
@@ -340,9 +341,9 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
         "lazy/src/pure/__init__.py": "SUFFIX = 's'",
         "fn/templates/bucket.yaml": "",
         "fn/requirements.txt":
-          "crossplane-function-sdk-python==0.3.0\nprotobuf==5.27.2\npydantic==2.9.2\nhttpx==0.27.0\n../lazy\n",
+          "crossplane-function-sdk-python==0.3.0\nprotobuf==5.27.2\npydantic==2.9.2\nhttpx==0.27.0\ncel-python\npyjwt\n../lazy\n",
         "fn/main.py": [
-          "import httpx, kubernetes, lazy, pydantic",
+          "import celpy, httpx, jwt, kubernetes, lazy, pydantic",
           "from crossplane.function import resource, response",
           "from .model.io import bucket",
           "client = httpx.Client()",
@@ -355,6 +356,10 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
           "    assert XR(**observed).spec.kind == 'A' and not hasattr(observed, 'get')",
           "    assert XR(**resource.struct_to_dict(observed)).items[0].kind == 'Bucket'",
           "    response.normal(rsp, bucket.Bucket().kind + lazy.suffix())",
+          "    cel = celpy.Environment()",
+          "    assert cel.program(cel.compile('1 + 2')).evaluate({}) == 3",
+          "    token = jwt.encode({'sub': 'a'}, 'k' * 32)",
+          "    assert jwt.decode(token, 'k' * 32, ['HS256']) == {'sub': 'a'}",
           // protobuf 5 accepts a boolean for an enum.
           "    rsp.desired.composite.ready = True",
           "    assert type(rsp.desired.composite)(ready=True).ready == 1",
@@ -369,7 +374,8 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
       expect(await shell(INIT, folder)).toMatchObject({ code: 0 });
       await appendFile(
         join(folder, "module.py"),
-        'UNUSED_EXTENSIONS = ["lazy._unused"]\nUNUSED_PACKAGES = ["matcher"]\n',
+        'UNUSED_EXTENSIONS = ["lazy._unused"]\nUNUSED_PACKAGES = ["matcher", "re2"]\n' +
+          codeBlock("docs/python.md", "python", "celpy"),
       );
       await skipBytecodePass(folder, ".venv-module");
       // A local package is the project's own code, so it may not just skip an extension.
@@ -397,6 +403,8 @@ describe("sdk/python/build", { timeout: TIMEOUT_MS }, () => {
         expect.stringContaining(
           "main.py uses Base64Str, which changed in pydantic 2.10",
         ),
+        expect.stringContaining("re2._re2 is a native extension of google-re2"),
+        expect.stringContaining("yaml._yaml is a native extension of pyyaml"),
         expect.stringContaining("rpds.rpds is a native extension of rpds-py"),
       ]);
       expect(
