@@ -34,8 +34,7 @@ export interface HttpResponse {
 const MAX_INTERIM_RESPONSES = 8;
 
 /**
- * Sends one request. If the server compresses the body despite `Accept-Encoding: identity`, it is
- * returned as is, with its Content-Encoding.
+ * Sends one request. A compressed body is returned as is, with its Content-Encoding.
  * @param body receives the response body, replacing its previous content
  * @param signal closes the connection on abort; any failure also closes it
  * @throws EgressFailure

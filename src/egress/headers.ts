@@ -19,8 +19,10 @@ const HOP_BY_HOP = [
   "transfer-encoding",
   "upgrade",
 ];
+/** wasi:http has no option to return a redirect to the module, so this header requests it. */
+const MANUAL_REDIRECT = "wasmfn-manual-redirect";
 /** Headers that the host controls. The module's values are dropped. */
-const HOST_CONTROLLED = ["host", "content-length", "expect", "accept-encoding"];
+const HOST_CONTROLLED = ["host", "content-length", "expect", MANUAL_REDIRECT];
 
 /** @throws EgressFailure if the header count or size exceeds the limit */
 export function checkHeaderLimits(headers: Headers, subject: string): void {
@@ -37,20 +39,18 @@ export function checkHeaderLimits(headers: Headers, subject: string): void {
 }
 
 /**
- * Builds the headers to send from a module's headers. Compression is disabled: decompressing on the
- * host would need its own limits, and small modules have no decompressor.
+ * Builds the headers to send from a module's headers. Compression is off by default: decompressing
+ * on the host would need its own limits, and small modules have no decompressor.
  */
 export function headersToSend(headers: Headers): Headers {
   const own = withoutHopByHop(headers).filter(
     ([name]) => !HOST_CONTROLLED.includes(name.toLowerCase()),
   );
-  return [
-    ...own,
+  const defaults: Headers = [
     ["accept-encoding", "identity"],
-    ...(hasHeader(own, "user-agent")
-      ? []
-      : [["user-agent", "function-wasm"] as const]),
+    ["user-agent", "function-wasm"],
   ];
+  return [...own, ...defaults.filter(([name]) => !hasHeader(own, name))];
 }
 
 /** Removes hop-by-hop headers, including those listed in `Connection`. */
@@ -68,6 +68,10 @@ export function withoutHeaders(
   names: readonly string[],
 ): Headers {
   return headers.filter(([name]) => !names.includes(name.toLowerCase()));
+}
+
+export function isManual(headers: Headers): boolean {
+  return hasHeader(headers, MANUAL_REDIRECT);
 }
 
 function hasHeader(headers: Headers, wanted: string): boolean {

@@ -31,7 +31,7 @@ import {
   overBudget,
   RedirectFailure,
 } from "./failure.js";
-import { checkHeaderLimits } from "./headers.js";
+import { checkHeaderLimits, isManual, withoutHeaders } from "./headers.js";
 import type { RateLimit } from "./rate-limit.js";
 import { type Hop, nextHop } from "./redirect.js";
 import { MAX_BODY_BYTES, ResponseBody } from "./response-body.js";
@@ -215,7 +215,9 @@ export function openRun(
     trace: Trace,
     signal: AbortSignal,
   ): Promise<HttpResponse> {
-    let hop = first;
+    // A module that leaves redirects to the runtime may have no decompressor either.
+    const headers = withoutHeaders(first.headers, ["accept-encoding"]);
+    let hop = { ...first, headers };
     let response = await send(hop, body, trace, signal);
     try {
       for (let redirects = 1; ; redirects += 1) {
@@ -271,8 +273,9 @@ export function openRun(
       const body = new ResponseBody(charge);
       try {
         const hop = await admit(request, trace, charge);
-        const perform =
-          request.followRedirects === false ? send : sendAndFollow;
+        const follows =
+          request.followRedirects !== false && !isManual(hop.headers);
+        const perform = follows ? sendAndFollow : send;
         const start = async (
           signal: AbortSignal,
           pauseTimeout: PauseTimeout,

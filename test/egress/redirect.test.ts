@@ -98,6 +98,26 @@ describe("egress/redirect", () => {
     expect(seen[1]?.headers["host"]).toBe("b.example.com");
   });
 
+  it.each([
+    { followRedirects: false, headers: [] },
+    { headers: [["Wasmfn-Manual-Redirect", "1"] as const] },
+  ])(
+    "returns the redirect, and sends the module's Accept-Encoding, for %j",
+    async (request) => {
+      const { rig, seen } = await redirecting("/next");
+      const headers = [
+        ...request.headers,
+        ["Accept-Encoding", "gzip"] as const,
+      ];
+
+      const result = await rig.send({ ...request, url: URL_, headers });
+
+      expect(result).toMatchObject({ status: 302 });
+      expect(seen).toMatchObject([{ headers: { "accept-encoding": "gzip" } }]);
+      expect(seen[0]?.headers).not.toHaveProperty("wasmfn-manual-redirect");
+    },
+  );
+
   it("keeps credential headers on a same-origin redirect", async () => {
     const { rig, seen } = await redirecting("next?q=1");
 

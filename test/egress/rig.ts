@@ -116,6 +116,15 @@ export function useRigs() {
   };
 }
 
+/** Opens a run that may reach a server of the test, such as `http://127.0.0.1:1234`. */
+export function openLoopback(rigs: ReturnType<typeof useRigs>, origin: string) {
+  const port = Number(new URL(origin).port);
+  return rigs.add(port).open({
+    rules: [rule({ host: "127.0.0.1", port })],
+    dial: { permit: [{ cidr: "127.0.0.1/32", rule: "loopback" }], forbid: [] },
+  });
+}
+
 /**
  * Always connects to 127.0.0.1, whichever address was requested, so no packet leaves the machine.
  */

@@ -2,7 +2,7 @@ import { writeFile } from "node:fs/promises";
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { createServer as createHttpsServer } from "node:https";
 import { join } from "node:path";
-import { gzipSync } from "node:zlib";
+import { brotliCompressSync, deflateSync, gzipSync } from "node:zlib";
 
 import { stringify } from "yaml";
 
@@ -27,6 +27,12 @@ export interface ReceivedRequest {
  * | `/echo`                     | the request's body; `X-Method`; two `Set-Cookie` headers         |
  * | `/json`                     | `{"greeting":"hello"}`                                           |
  * | `/gzip`                     | the same, compressed although the client did not ask for it      |
+ * | `/deflate`, `/br`           | the same, with those encodings                                   |
+ * | `/corrupt`                  | the same, labelled as gzip but not compressed                    |
+ * | `/negotiate`                | the same, compressed only if the client accepts gzip             |
+ * | `/text/<hex>?charset`       | those bytes, a Latin-1 `X-Text` header, and the reason `Fine`    |
+ * | `/drip`                     | six bytes, one every 200 ms                                      |
+ * | `/stall`                    | one byte of a body that never ends                               |
  * | `/status/<code>`            | that status                                                      |
  * | `/bytes/<count>`            | that many bytes                                                  |
  * | `/redirect?to=<url>&status` | a redirect, 302 by default, that sets the cookie `redirected=1`  |
@@ -147,6 +153,40 @@ function respond(request: ReceivedRequest, response: ServerResponse): void {
       return send(200, { "content-type": "application/json" }, JSON_BODY);
     case "gzip":
       return send(200, { "content-encoding": "gzip" }, gzipSync(JSON_BODY));
+    case "deflate":
+      return send(200, { "content-encoding": route }, deflateSync(JSON_BODY));
+    case "br":
+      return send(
+        200,
+        { "content-encoding": route },
+        brotliCompressSync(JSON_BODY),
+      );
+    case "corrupt":
+      return send(200, { "content-encoding": "gzip" }, JSON_BODY);
+    case "negotiate": {
+      const isAccepted = String(request.headers["accept-encoding"]).includes(
+        "gzip",
+      );
+      return respond(
+        { ...request, url: isAccepted ? "/gzip" : "/json" },
+        response,
+      );
+    }
+    case "text": {
+      const bytes = Buffer.from(argument ?? "", "hex");
+      const charset = searchParams.get("charset");
+      const type =
+        charset === null
+          ? "application/octet-stream"
+          : `text/plain; charset=${charset}`;
+      response.statusMessage = "Fine";
+      return send(200, { "content-type": type, "x-text": "\xe9" }, bytes);
+    }
+    case "drip":
+      return drip(response, 6);
+    case "stall":
+      response.write("x");
+      return;
     case "status":
       return send(Number(argument));
     case "bytes":
@@ -161,4 +201,10 @@ function respond(request: ReceivedRequest, response: ServerResponse): void {
     default:
       return send(404);
   }
+}
+
+function drip(response: ServerResponse, bytes: number): void {
+  response.write("x");
+  if (bytes === 1) response.end();
+  else setTimeout(() => drip(response, bytes - 1), 200);
 }
