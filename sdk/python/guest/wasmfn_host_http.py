@@ -1,62 +1,77 @@
 """Sends one HTTP request through the host, with wasi:http."""
 
-from contextlib import ExitStack
-from dataclasses import dataclass
-from typing import Any
+import asyncio
+from collections.abc import Iterator
+from contextlib import contextmanager
+from typing import Any, NamedTuple
 
 import wasmfn_denials
 import wasmfn_log
 from componentize_py_types import Err
-from wit_world.imports import monotonic_clock, outgoing_handler, poll, streams, types
+from wit_world.imports import outgoing_handler, streams, types
 
 Headers = list[tuple[str, bytes]]
 
 # The host sets these itself, and refuses some of them from a module.
 _HOST_HEADERS = frozenset(
-    "accept-encoding connection content-length expect host http2-settings keep-alive "
+    "connection content-length expect host http2-settings keep-alive "
     "proxy-authenticate proxy-authorization proxy-connection te transfer-encoding "
     "upgrade".split()
 )
 # The most that one blocking write accepts.
 _WRITE_BYTES = 4096
 _READ_BYTES = 65536
+_POLL_SECONDS = 0.002
+_TIMEOUTS = types.ErrorCode_ConnectionTimeout, types.ErrorCode_ConnectionReadTimeout
 _AT_BUILD_TIME = wasmfn_denials.Denial(
     "http",
     "top-level code sent an HTTP request, but it runs at build time: "
     "send the request in RunFunction",
 )
+_DOWNGRADE = wasmfn_denials.Denial("http", "a server redirected from https to http")
 
 
-@dataclass(frozen=True)
-class Request:
+class Request(NamedTuple):
     method: str
     scheme: str
     authority: str
     target: str
     headers: Headers
     body: bytes
+    timeout: float | None
 
 
-@dataclass(frozen=True)
-class Response:
+class Response(NamedTuple):
     status: int
     headers: Headers
     body: bytes
 
 
-def send(request: Request, timeout: float | None) -> Response:
+def send(request: Request) -> Response:
     """Raises OSError with the host's reason if there is no response."""
+    with _exchange(request) as (future, arrival):
+        arrival.block()
+        return _read(request, future)
+
+
+async def send_async(request: Request) -> Response:
+    """Like `send`, but other tasks and timers run meanwhile, and can cancel it."""
+    with _exchange(request) as (future, arrival):
+        while not arrival.ready():
+            await asyncio.sleep(_POLL_SECONDS)
+        return _read(request, future)
+
+
+@contextmanager
+def _exchange(request: Request) -> Iterator[tuple[Any, Any]]:
     if not wasmfn_log.is_connected():
         raise wasmfn_denials.refusal(_AT_BUILD_TIME)
     try:
-        with _start(request) as future:
-            _wait(future, timeout)
-            result = future.get().value
-            if isinstance(result, Err):
-                raise result
-            with result.value as response:
-                return _read(response)
+        with _start(request) as future, future.subscribe() as arrival:
+            yield future, arrival
     except Err as error:
+        if isinstance(error.value, _TIMEOUTS):
+            raise TimeoutError("timed out") from None
         reason = getattr(error.value, "value", None)
         if not isinstance(reason, str):
             reason = f"the HTTP request failed: {error.value!r}"
@@ -65,6 +80,8 @@ def send(request: Request, timeout: float | None) -> Response:
 
 def _start(request: Request) -> Any:
     fields = types.Fields()
+    # Each client follows redirects by its own rules.
+    fields.append("wasmfn-manual-redirect", b"1")
     for name, value in request.headers:
         if name.lower() not in _HOST_HEADERS:
             fields.append(name, value)
@@ -75,7 +92,13 @@ def _start(request: Request) -> Any:
     outgoing.set_authority(request.authority)
     outgoing.set_path_with_query(request.target)
     body = outgoing.body()
-    future = outgoing_handler.handle(outgoing, None)
+    options = types.RequestOptions()
+    if request.timeout is not None:
+        nanoseconds = int(min(request.timeout, 86400) * 1e9)
+        options.set_connect_timeout(nanoseconds)
+        options.set_first_byte_timeout(nanoseconds)
+        options.set_between_bytes_timeout(nanoseconds)
+    future = outgoing_handler.handle(outgoing, options)
     try:
         with body.write() as stream:
             for at in range(0, len(request.body), _WRITE_BYTES):
@@ -88,26 +111,21 @@ def _start(request: Request) -> Any:
     return future
 
 
-def _wait(future: Any, timeout: float | None) -> None:
-    with ExitStack() as stack:
-        events = [stack.enter_context(future.subscribe())]
-        if timeout is not None:
-            nanoseconds = int(min(timeout, 86400) * 1e9)
-            timer = monotonic_clock.subscribe_duration(nanoseconds)
-            events.append(stack.enter_context(timer))
-        if 0 not in poll.poll(events):
-            raise TimeoutError("timed out")
-
-
-def _read(response: Any) -> Response:
-    with response.headers() as fields:
-        headers = fields.entries()
+def _read(request: Request, future: Any) -> Response:
+    result = future.get().value
+    if isinstance(result, Err):
+        raise result
     chunks = []
-    with response.consume() as body, body.stream() as stream:
-        try:
-            while True:
-                chunks.append(stream.blocking_read(_READ_BYTES))
-        except Err as error:
-            if not isinstance(error.value, streams.StreamError_Closed):
-                raise OSError("the HTTP response is incomplete") from None
-    return Response(response.status(), headers, b"".join(chunks))
+    with result.value as response, response.headers() as fields:
+        status, headers = response.status(), fields.entries()
+        with response.consume() as body, body.stream() as stream:
+            try:
+                while True:
+                    chunks.append(stream.blocking_read(_READ_BYTES))
+            except Err as error:
+                if not isinstance(error.value, streams.StreamError_Closed):
+                    raise OSError("the HTTP response is incomplete") from None
+    schemes = [value[:5].lower() for key, value in headers if key.lower() == "location"]
+    if request.scheme == "https" and status // 100 == 3 and b"http:" in schemes:
+        raise wasmfn_denials.refusal(_DOWNGRADE)
+    return Response(status, headers, b"".join(chunks))

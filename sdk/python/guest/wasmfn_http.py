@@ -51,7 +51,7 @@ class _HostSocket:
 
     def makefile(self, _mode: str) -> io.BytesIO:
         try:
-            response = host.send(self._request(), self._timeout)
+            response = host.send(self._request())
         except TimeoutError:
             raise
         except OSError as error:
@@ -79,7 +79,7 @@ class _HostSocket:
         else:
             body = sent.read()
         return host.Request(
-            method, self._scheme, self._authority, target, headers, body
+            method, self._scheme, self._authority, target, headers, body, self._timeout
         )
 
 
@@ -87,11 +87,7 @@ def _serialize(response: host.Response) -> bytes:
     """As HTTP/1.0, so that the client opens a new connection for its next request."""
     reason = http.client.responses.get(response.status, "")
     lines = [f"HTTP/1.0 {response.status} {reason}".encode()]
-    lines += [
-        b"%s: %s" % (name.encode(), value)
-        for name, value in response.headers
-        if name.lower() not in ("connection", "keep-alive", "transfer-encoding")
-    ]
+    lines += [b"%s: %s" % (name.encode(), value) for name, value in response.headers]
     return b"\r\n".join([*lines, b"", response.body])
 
 

@@ -1,6 +1,7 @@
 """Connects httpx to the host. It has its own transports instead of http.client."""
 
 import contextlib
+from collections.abc import Iterator
 from typing import Any
 
 import wasmfn_denials
@@ -22,19 +23,6 @@ def install() -> None:
     wasmfn_patches.after_import("httpx", _adapt)
 
 
-class _NoPool:
-    """Replaces the connection pool, which a transport opens and closes."""
-
-    def close(self, *_arguments: object) -> None:
-        pass
-
-    async def aclose(self, *_arguments: object) -> None:
-        pass
-
-    __enter__ = __exit__ = close
-    __aenter__ = __aexit__ = aclose
-
-
 def _adapt(httpx: Any) -> None:
     def init(
         self: Any, verify: object = True, cert: object = None, **options: object
@@ -47,13 +35,17 @@ def _adapt(httpx: Any) -> None:
                     "the connection, with its --egress-ca and --egress-proxy"
                 )
                 raise wasmfn_denials.refusal(wasmfn_denials.Denial("http", reason))
-        self._pool = _NoPool()
+        # A transport only opens and closes its connection pool.
+        is_async = isinstance(self, httpx.AsyncHTTPTransport)
+        self._pool = contextlib.AsyncExitStack() if is_async else contextlib.ExitStack()
 
     def handle(_self: object, request: Any) -> Any:
-        return _send(httpx, request, request.read())
+        with _converted(httpx, request, request.read()) as sent:
+            return _response(httpx, host.send(sent))
 
     async def handle_async(_self: object, request: Any) -> Any:
-        return _send(httpx, request, await request.aread())
+        with _converted(httpx, request, await request.aread()) as sent:
+            return _response(httpx, await host.send_async(sent))
 
     httpx.HTTPTransport.__init__ = httpx.AsyncHTTPTransport.__init__ = init
     wasmfn_patches.replace(httpx.HTTPTransport, "handle_request", handle)
@@ -64,27 +56,25 @@ def _adapt(httpx: Any) -> None:
     httpx._transports.default.map_httpcore_exceptions = contextlib.nullcontext
 
 
-def _send(httpx: Any, request: Any, body: bytes) -> Any:
+@contextlib.contextmanager
+def _converted(httpx: Any, request: Any, body: bytes) -> Iterator[host.Request]:
+    """Yields the host's request, and converts the host's errors to those of httpx."""
     url = request.url
     if url.scheme not in ("http", "https"):
         raise httpx.UnsupportedProtocol("expected an http or https URL")
     headers = [(name.decode(), value) for name, value in request.headers.raw]
-    sent = host.Request(
-        request.method,
-        url.scheme,
-        url.netloc.decode(),
-        url.raw_path.decode(),
-        headers,
-        body,
-    )
+    authority, target = url.netloc.decode(), url.raw_path.decode()
+    timeout = request.extensions.get("timeout", {}).get("read")
     try:
-        response = host.send(sent, request.extensions.get("timeout", {}).get("read"))
+        yield host.Request(
+            request.method, url.scheme, authority, target, headers, body, timeout
+        )
     except TimeoutError as error:
         raise httpx.ReadTimeout(str(error)) from None
     except OSError as error:
         raise httpx.ConnectError(str(error)) from None
-    return httpx.Response(
-        response.status,
-        headers=response.headers,
-        stream=httpx.ByteStream(response.body),
-    )
+
+
+def _response(httpx: Any, response: host.Response) -> Any:
+    stream = httpx.ByteStream(response.body)
+    return httpx.Response(response.status, headers=response.headers, stream=stream)

@@ -15,7 +15,7 @@ import wasmfn_import_check
 # Parsing is slow, and most files have none of these words.
 _RELEVANT = re.compile(
     r"\b(?:open|Path|exists|isfile|isdir|listdir|glob|FileSystemLoader)\("
-    r"|_redirects\b|\b(?:env_file|secrets_dir)\b"
+    r"|\b(?:env_file|secrets_dir)\b"
     rf"|\b(?:import|from) .*\b(?:{'|'.join(wasmfn_import_check.KUBERNETES_CLIENTS)})\b"
 )
 _FILE_FUNCTIONS = re.compile(
@@ -71,14 +71,7 @@ def _calls(tree: ast.AST) -> Iterator[tuple[ast.Call, str]]:
 
 def _notes(call: ast.Call, name: str, scope: dict[str, Any]) -> Iterator[str]:
     paths = call.args[:1] if _FILE_FUNCTIONS.fullmatch(name) else []
-    for keyword in call.keywords:
-        match keyword:
-            case ast.keyword("env_file" | "secrets_dir"):
-                paths.append(keyword.value)
-            case ast.keyword(
-                "allow_redirects" | "follow_redirects", ast.Constant(False)
-            ):
-                yield f"the runtime follows redirects, despite {keyword.arg}=False"
+    paths += [k.value for k in call.keywords if k.arg in ("env_file", "secrets_dir")]
     for node in paths:
         path = _text(node, scope)
         is_in_package = wasmfn_frames.shown_path(path) != path

@@ -38,9 +38,13 @@ import {
   refusal,
   type TestEngine,
 } from "../../support/engine.js";
+import {
+  type EgressServers,
+  startEgressServers,
+} from "../../support/egress-server.js";
 import { missingPythonTools } from "../../support/python-project.js";
 import { CLI, shell } from "../../support/harness/command.js";
-import { rule, useRigs } from "../../egress/rig.js";
+import { openLoopback, rule, useRigs } from "../../egress/rig.js";
 import { createCertificateAuthorities } from "../../support/harness/certificates.js";
 import { PYTHON_CASES } from "../background-cases.js";
 import { DENIED_CASES, ORDINARY_CASES } from "./denial-cases.js";
@@ -528,6 +532,117 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
     expect(await probe("fetch_async", args, { egress: rig.open() })).toBe(
       "async",
     );
+  });
+
+  describe("a response", () => {
+    let servers: EgressServers;
+
+    beforeAll(async () => {
+      servers = await startEgressServers();
+      return () => servers.close();
+    });
+
+    /** Returns the result of a probe, which must be that of the native server. */
+    async function compare(path: string, args: JsonObject) {
+      const config = {
+        probe: "read_response",
+        url: servers.http + path,
+        ...args,
+      };
+      const [inModule, { context }] = await Promise.all([
+        callWithDenials(config, { egress: openLoopback(rigs, servers.http) }),
+        callNative(config),
+      ]);
+      expect(inModule).toEqual({ result: context?.["result"], denials: [] });
+      return inModule.result;
+    }
+
+    describe.each(["http.client", "urllib", "urllib3", "requests", "httpx"])(
+      "in %s",
+      (client) => {
+        it.each<[string, JsonObject]>([
+          ["/redirect", {}],
+          ["/redirect?to=/echo", { method: "HEAD" }],
+          ["/redirect?to=/echo", { method: "PUT" }],
+          ["/redirect?to=/echo&status=307", { method: "POST" }],
+          ["/gzip", {}],
+          ["/deflate", {}],
+          ["/br", {}],
+          ["/corrupt", {}],
+          ["/negotiate", {}],
+          ["/negotiate", { headers: { "Accept-Encoding": "gzip" } }],
+          ["/text/e480?charset=windows-1252", {}],
+          ["/text/93fa967b?charset=shift_jis", {}],
+          ["/text/fffee400?charset=utf-16", {}],
+          ["/text/efbbbf61ff?charset=utf-8", {}],
+          ["/text/61?charset=unknown", {}],
+          [
+            `/text/${Buffer.from("Grüße aus Köln und Zürich", "latin1").toString("hex")}`,
+            {},
+          ],
+          ["/hang", { timeout: 0.05 }],
+        ])("is the native one for %s with %j", async (path, args) => {
+          await compare(path, { client, ...args });
+        });
+      },
+    );
+
+    it.each([
+      ["httpx", {}, 302],
+      ["httpx", { follow_redirects: true }, 200],
+      ["requests", { allow_redirects: false }, 302],
+    ])(
+      "to a redirect in %s with %j has the status %i",
+      async (client, options, status) => {
+        expect(await compare("/redirect", { client, ...options })).toContain(
+          status,
+        );
+      },
+    );
+
+    it("may take longer than the timeout of each read", async () => {
+      expect(
+        await compare("/drip", { client: "requests", timeout: 0.9 }),
+      ).toContain("xxxxxx");
+    });
+
+    it("does not block other tasks, or asyncio.wait_for", async () => {
+      expect(await compare("", { probe: "wait_for_requests" })).toEqual([
+        200,
+        "timeout",
+        200,
+      ]);
+    });
+
+    it("that redirects from https to http is a denial", async () => {
+      const authorities = createCertificateAuthorities();
+      const ca = authorities.authority("api");
+      const leaf = authorities.leaf({
+        authority: "api",
+        altNames: "DNS:api.example.com",
+      });
+      const server = createServer(leaf, (_, response) =>
+        response.writeHead(302, { Location: "HTTP://api.example.com/" }).end(),
+      );
+      const rig = rigs.add(await rigs.servers.add(server), {
+        rules: [rule({ scheme: "https" }), rule()],
+        secureContext: createSecureContext({ ca }),
+      });
+
+      const { denials } = await callWithDenials(
+        {
+          probe: "read_response",
+          client: "requests",
+          url: "https://api.example.com/",
+        },
+        { egress: rig.open() },
+      );
+
+      expect(denials).toMatchObject([
+        { reason: expect.stringContaining("from https to http") },
+      ]);
+      expect(rig.outcomes).toEqual(["ok"]);
+    });
   });
 
   describe.each(["urllib", "requests", "httpx"])("HTTP with %s", (client) => {

@@ -116,9 +116,8 @@ const STARTUP = [
   'with suppress(OSError): open(os.path.dirname(__file__) + "/values.local.yaml")',
   "with suppress(ImportError): import fcntl",
   "asyncio.get_event_loop().create_task(asyncio.sleep(1))",
-  "def later(url):",
+  "def later():",
   "    with suppress(Exception): config.load_incluster_config()",
-  "    httpx.get(url, follow_redirects=False)",
 ];
 
 describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
@@ -265,9 +264,6 @@ describe.skipIf(missingPythonTools())("sdk/python/environment", () => {
         ":9: top-level code left an asyncio task",
         ":11: a module has no kubeconfig",
       ].map((text) => expect.stringContaining(text)),
-    );
-    expect(output).toContain(
-      "note: function/startup.py:12: the runtime follows redirects",
     );
     const fallbacks = "fallbacks: [apis, files, http, kubernetes, threads]";
     expect(output).toContain(fallbacks);

@@ -4,6 +4,7 @@ import argparse
 import asyncio
 import copy
 import datetime
+import http.client
 import importlib
 import importlib.resources
 import importlib.util
@@ -28,6 +29,7 @@ import pydantic
 import pytz
 import requests
 import structlog
+import urllib3
 import yaml
 from google.protobuf import struct_pb2
 from google.protobuf.internal import api_implementation
@@ -335,6 +337,61 @@ def fetch_async(url):
     async def main():
         async with httpx.AsyncClient() as client:
             return (await client.post(url, content="async")).text
+
+    return asyncio.run(main())
+
+
+def read_response(client, url, method="GET", timeout=None, headers=None, **options):
+    """Returns what a client makes of a response."""
+    headers = headers or {}
+    try:
+        if client in ("requests", "httpx"):
+            with (
+                requests.Session()
+                if client == "requests"
+                else httpx.Client() as session
+            ):
+                rsp = session.request(
+                    method, url, headers=headers, timeout=timeout, **options
+                )
+                history = [each.status_code for each in rsp.history]
+                details = [str(rsp.url), history, dict(session.cookies), rsp.text]
+                status = rsp.status_code
+        elif client == "urllib3":
+            rsp = urllib3.request(
+                method,
+                url,
+                headers=headers,
+                timeout=timeout,
+                retries=urllib3.Retry(read=False),
+            )
+            status, details = rsp.status, [rsp.url, rsp.data.hex()]
+        elif client == "urllib":
+            request = urllib.request.Request(url, headers=headers, method=method)
+            rsp = urllib.request.urlopen(request, timeout=timeout)
+            status, details = rsp.status, [rsp.url, rsp.read().hex()]
+        else:
+            _, _, authority, target = url.split("/", 3)
+            connection = http.client.HTTPConnection(authority, timeout=timeout)
+            connection.request(method, f"/{target}", headers=headers)
+            rsp = connection.getresponse()
+            status, details = rsp.status, [rsp.read().hex()]
+    except Exception as error:
+        return type(error).__name__
+    return [status, *details, *map(rsp.headers.get, ("content-encoding", "x-text"))]
+
+
+def wait_for_requests(url):
+    """Gives up on one request, while a later one succeeds."""
+
+    async def main():
+        async with httpx.AsyncClient(base_url=url, timeout=None) as client:
+            hanging = asyncio.create_task(client.get("/hang"))
+            status = (await client.get("/json")).status_code
+            try:
+                await asyncio.wait_for(hanging, 0.01)
+            except TimeoutError:
+                return [status, "timeout", (await client.get("/json")).status_code]
 
     return asyncio.run(main())
 
