@@ -21,6 +21,7 @@ import {
   RunFunctionResponseSchema,
   StateSchema,
 } from "../../../src/gen/run_function_pb.js";
+import { openLoopback, useRigs } from "../../egress/rig.js";
 import { root } from "../../support/committed-files.js";
 import { describeBackgroundWork } from "../../support/background-work.js";
 import {
@@ -531,6 +532,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
   describeFailures(probes);
 
   describe("fetch", () => {
+    const rigs = useRigs();
     let servers: EgressServers;
 
     beforeAll(async () => {
@@ -573,6 +575,53 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       expect(result.code).toBe(1);
       expect(result.stderr).toContain("add http to fallbacks");
       expect(servers.requests).toEqual([]);
+    });
+
+    it.each([
+      ["/redirect", {}],
+      ["/redirect", { redirect: "manual" }],
+      ["/redirect", { redirect: "error" }],
+      ["/echo", { redirect: "error", method: "POST", body: "grüezi" }],
+      ["/redirect?to=/echo&status=307", { method: "POST", body: "grüezi" }],
+      ["/gzip", {}],
+      ["/gzip", { method: "HEAD" }],
+      ["/deflate", { redirect: "manual" }],
+      ["/corrupt", {}],
+      ["/text/efbbbf61ff?charset=utf-8", {}],
+      ["/text/e4?charset=iso-8859-1", {}],
+      ["/text/e4", { charset: "latin1" }],
+      ["/text/93fa967b", { charset: "shift_jis" }],
+      ["/text/fffee400", { charset: "utf-16le" }],
+      ["/hang", { timeoutMs: 50, redirect: "manual" }],
+      ["/stall", { timeoutMs: 200 }],
+      ["/text/efbbbf22e422", { probe: "readJson" }],
+      ["/gzip", { probe: "readJson" }],
+      ["/gzip", { probe: "cancelBody" }],
+    ])("reads %s with %j as Node.js does", async (path, options) => {
+      const input = {
+        probe: "readResponse",
+        url: servers.http + path,
+        ...options,
+      };
+      const egress = openLoopback(rigs, servers.http);
+
+      expect(await probes.inModule(input, { egress })).toEqual(
+        await probes.inNode(input),
+      );
+    });
+
+    it("leaves a response compressed for the AWS SDK", async () => {
+      const input = { probe: "readAsAwsSdk", url: `${servers.http}/gzip` };
+      const egress = openLoopback(rigs, servers.http);
+
+      expect(await probes.inModule(input, { egress })).toBe("1f8b");
+    });
+
+    it("reports a denial for a response that it cannot decompress", async () => {
+      const result = await runProbe("caughtFetch", `${servers.http}/br`);
+
+      expect(result.code).toBe(1);
+      expect(result.stderr).toContain("cannot decompress br");
     });
 
     it("responds after a request has timed out", async () => {

@@ -1,8 +1,10 @@
-/** Makes `fetch` fail and abort as in Node.js. */
+/** Makes `fetch` redirect, decode, fail and abort as in Node.js. */
+import { denialError } from "../denials.js";
 import { addCallerStack } from "./errors.js";
 import { wrap } from "./wrap.js";
 
 const NETWORK_ERROR = "NetworkError when attempting to fetch resource";
+const REDIRECTS = [301, 302, 303, 307, 308];
 
 // Retry libraries recognize a network error by its message.
 wrap(globalThis, "fetch", (call, args) =>
@@ -20,18 +22,13 @@ wrap(globalThis, "fetch", (call, args) =>
 // Aborting a request that has no response yet leaves a dangling handle in the engine's event loop, and the next timer
 // or request traps. So this wrapper rejects the promise itself, and the engine only aborts response bodies.
 wrap(globalThis, "fetch", (call, args) => {
-  const [resource, options] = /** @type {[any, any]} */ (args);
-  const { signal = resource?.signal } = options ?? {};
+  const [request] = /** @type {[Request]} */ (args);
+  const { signal } = request;
   if (!(signal instanceof AbortSignal) || signal.aborted) return call(args);
 
   const body = new AbortController();
-  // Spreading would lose the properties of a Request that is passed as the options.
-  const engineOptions = new Proxy(
-    {},
-    { get: (_, name) => (name === "signal" ? body.signal : options?.[name]) },
-  );
   const pending = /** @type {Promise<Response>} */ (
-    call([resource, engineOptions])
+    call([request, { signal: body.signal }])
   );
   return new Promise((resolve, reject) => {
     signal.addEventListener("abort", () => reject(signal.reason));
@@ -42,4 +39,37 @@ wrap(globalThis, "fetch", (call, args) => {
   });
 });
 
+// This wrapper runs first, and passes a single Request to those above.
+wrap(globalThis, "fetch", async (call, args) => {
+  const [resource, options] = /** @type {[any, any]} */ (args);
+  const { redirect = "follow" } = options ?? {};
+  const request = new Request(resource, options);
+  if (redirect !== "follow") request.headers.set("wasmfn-manual-redirect", "1");
+  // In Node.js, the AWS SDK does not use `fetch`, and returns a body as it is stored.
+  const isAws = request.headers.has("amz-sdk-invocation-id");
+
+  const response = /** @type {Response} */ (await call([request]));
+  const { headers, status, url } = response;
+  if (redirect === "error" && REDIRECTS.includes(status))
+    throw new TypeError("fetch failed", { cause: "unexpected redirect" });
+
+  const coding = headers.get("content-encoding")?.toLowerCase() ?? "";
+  if (isAws || !/gzip|deflate|br/.test(coding) || !response.body)
+    return response;
+  if (coding !== "gzip" && coding !== "deflate")
+    throw denialError("http", `a module cannot decompress ${coding}`);
+  const body = response.body.pipeThrough(new DecompressionStream(coding));
+  const decoded = new Response(await new Response(body).bytes(), response);
+  return Object.defineProperty(decoded, "url", { value: url });
+});
+
+// The engine throws for invalid UTF-8, where Node.js substitutes U+FFFD.
+wrap(Response.prototype, "text", async (_call, _args, response) =>
+  new TextDecoder().decode(await response.arrayBuffer()),
+);
+wrap(Response.prototype, "json", (_call, _args, response) =>
+  response.text().then(JSON.parse),
+);
+
 addCallerStack(globalThis, "fetch");
+addCallerStack(Response.prototype, "json");

@@ -101,6 +101,34 @@ export const probes: Record<string, Probe> = {
     const response = await fetch(url, { method: "POST", body: "grüezi" });
     return `${response.status} ${await response.text()}`;
   },
+  /** Returns what `fetch` makes of a response. */
+  async readResponse({ url, charset, timeoutMs, ...options }) {
+    try {
+      const signal = AbortSignal.timeout(Number(timeoutMs ?? 3_600_000));
+      const response = await fetch(url, { ...options, signal });
+      const { headers, status } = response;
+      const text = charset
+        ? new TextDecoder(charset).decode(await response.arrayBuffer())
+        : await response.text();
+      const names = ["content-encoding", "location", "x-text"];
+      return [status, text, ...names.map((name) => headers.get(name))];
+    } catch (error) {
+      return (error as Error).name;
+    }
+  },
+  async readJson({ url }) {
+    return await (await fetch(url)).json();
+  },
+  async cancelBody({ url }) {
+    const response = await fetch(url);
+    await response.body?.cancel();
+    return response.url;
+  },
+  async readAsAwsSdk({ url }) {
+    const headers = { "amz-sdk-invocation-id": "1" };
+    const response = await fetch(new Request(url, { headers }));
+    return Buffer.from(await response.arrayBuffer()).toString("hex", 0, 2);
+  },
   async timedOutFetch({ url }) {
     const signal = AbortSignal.timeout(20);
     return await fetch(url, { signal }).catch(({ name }) => name);
