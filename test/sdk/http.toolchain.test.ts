@@ -13,7 +13,15 @@ import { promisify } from "node:util";
 
 import { fromBinary, type JsonObject } from "@bufbuild/protobuf";
 import fc from "fast-check";
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from "vitest";
+import {
+  afterAll,
+  beforeAll,
+  beforeEach,
+  describe,
+  expect,
+  it,
+  onTestFinished,
+} from "vitest";
 
 import {
   type ServerProcess,
@@ -32,6 +40,8 @@ import {
   type EgressServers,
   startEgressServers,
 } from "../support/egress-server.js";
+import { freePort } from "../support/harness/free-port.js";
+import { startNativeFunction } from "../support/native-function.js";
 import { missingTool } from "../support/tools.js";
 import { requestBytes } from "../function/fixtures.js";
 import { GO_CASES, RUST_CASES } from "./background-cases.js";
@@ -478,6 +488,64 @@ describe("sdk/http", () => {
       });
 
       expect(isTimeout, error).toBe(true);
+    });
+
+    it("reads responses as its native server does", async () => {
+      const port = await freePort();
+      const address = `127.0.0.1:${port}`;
+      const argv = [at("go", "out/server"), "--insecure", "--address", address];
+      await startNativeFunction(argv, {}, port);
+      const native = connectFunction(address);
+      onTestFinished(() => native.close());
+      const acceptGzip = { headers: { "Accept-Encoding": ["gzip"] } };
+      const cases: [string, JsonObject][] = [
+        ["/redirect", {}],
+        ["/redirect", { method: "HEAD" }],
+        ["/redirect", { noRedirects: true }],
+        ["/redirect?to=/echo", { method: "PUT", body: GREETING }],
+        ["/redirect?to=/echo&status=307", { method: "POST", body: GREETING }],
+        ["/gzip", {}],
+        ["/gzip", acceptGzip],
+        ["/negotiate", acceptGzip],
+        ["/deflate", {}],
+        ["/br", {}],
+        ["/corrupt", {}],
+        ["/text/e4?charset=iso-8859-1", {}],
+        ["/hang", { timeoutMs: 50 }],
+      ];
+      const summaryOf = ({ message }: { message: string }) => {
+        const { error, headers, ...outcome } = JSON.parse(message);
+        return {
+          ...outcome,
+          // A module knows the length of a chunked body.
+          contentLength: undefined,
+          hasError: !!error,
+          encoding: headers?.["Content-Encoding"],
+        };
+      };
+
+      for (const [path, options] of cases) {
+        const config = { url: servers.http + path, ...options };
+        const reply = await native.call(requestBytes({ input: config }));
+        const { results } = fromBinary(RunFunctionResponseSchema, reply);
+
+        expect
+          .soft((await call("go", config, "strict")).map(summaryOf), path)
+          .toEqual(results.map(summaryOf));
+      }
+    });
+
+    it("reports a denial for a request that times out behind those of other goroutines", async () => {
+      const config = {
+        url: `${servers.http}/hang`,
+        variant: "goroutines",
+        timeoutMs: 200,
+      };
+
+      expect((await call("go", config, "strict")).at(-1)).toMatchObject({
+        severity: Severity.FATAL,
+        message: expect.stringContaining("after it waited for others"),
+      });
     });
 
     it("passes a context's deadline to the runtime", async () => {

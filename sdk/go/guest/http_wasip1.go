@@ -74,9 +74,12 @@ func (hostTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 
 	// Not before the body is read, which may take another request.
-	inFlight.Lock()
+	isQueued := !inFlight.TryLock()
+	if isQueued {
+		inFlight.Lock()
+	}
 	defer inFlight.Unlock()
-	if err := contextError(req.Context()); err != nil {
+	if err := contextError(req.Context(), isQueued); err != nil {
 		return nil, err
 	}
 	document, err := encodeRequest(req, body)
@@ -85,7 +88,7 @@ func (hostTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 	sentRequests++
 	reply := callHost(document)
-	if err := contextError(req.Context()); err != nil {
+	if err := contextError(req.Context(), isQueued); err != nil {
 		return nil, err
 	}
 	return decodeResponse(req, reply)
@@ -207,9 +210,12 @@ func callHost(document []byte) []byte {
 }
 
 // contextError first runs the timers and goroutines that a host call held up, since they may cancel ctx.
-func contextError(ctx context.Context) error {
+func contextError(ctx context.Context, isQueued bool) error {
 	runtime.Gosched()
 	if deadline, ok := ctx.Deadline(); ok && !time.Now().Before(deadline) {
+		if isQueued {
+			deny("http", "a request timed out after it waited for others, because a module sends one at a time: raise its timeout")
+		}
 		<-ctx.Done()
 	}
 	return context.Cause(ctx)

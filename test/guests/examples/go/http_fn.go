@@ -155,7 +155,10 @@ func send(ctx context.Context, config Config, outcome *Outcome) error {
 		req.Header.Set("X-Name", "\xe9")
 	}
 	if config.NoRedirects {
-		client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
+		client = &http.Client{
+			Transport:     client.Transport,
+			CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+		}
 	}
 
 	rsp, err := client.Do(req)
