@@ -19,7 +19,6 @@ const RARITY = 10;
 /** What tells the lines of one kind apart, starting with the most important. */
 const KEYS: readonly KeyOf[] = [
   ({ subject, topic }) => `${subject} ${topic}`,
-  ({ change = "" }) => change,
   ({ outcome = "" }) => outcome,
   ({ text }) => text,
 ];

@@ -29,8 +29,6 @@ export interface Line {
   readonly message?: string;
   /** A field's new value, which XRs may share although their old values differ. */
   readonly outcome?: string;
-  /** Whether the field is added, changed or removed. */
-  readonly change?: string;
 }
 
 const HIDDEN = "(secret)";
@@ -125,11 +123,12 @@ function differenceLines(difference: Difference, isInFull: boolean): Line[] {
   const { change, field, old, new: next, reason } = withoutSecrets(difference);
   if (field === "") return [fieldLine(difference, reason ?? change)];
   const label = reason === undefined ? field : `${field}: ${reason}`;
-  if (reason !== undefined && old === undefined)
-    return [fieldLine(difference, label)];
+  const line = fieldLine(difference, label);
+  if (reason !== undefined && old === undefined) return [line];
   return valueLines({ old, new: next }, isInFull).map((values) => ({
-    ...fieldLine(difference, `${label}: ${values}`),
-    change,
+    ...line,
+    text: `${label}: ${values}`,
+    topic: `${line.topic} ${change}`,
     outcome: values.split(" → ").at(-1) ?? "",
   }));
 }
