@@ -43,6 +43,11 @@ class EventLoop(asyncio.BaseEventLoop):
         super().__init__()
         self._selector = self
         self._waiting_jobs = 0
+        self._overlap = 0.0
+
+    def time(self) -> float:
+        """Omits the time that threads would have saved, for the sake of timeouts."""
+        return super().time() - self._overlap
 
     def select(self, timeout: float | None) -> None:
         if timeout is None:
@@ -66,6 +71,7 @@ class EventLoop(asyncio.BaseEventLoop):
         self, _executor: object, function: Callable[..., Any], *arguments: Any
     ) -> asyncio.Future[Any]:
         future = self.create_future()
+        submitted_at = self.time()
 
         def call() -> None:
             self._waiting_jobs -= 1
@@ -73,12 +79,14 @@ class EventLoop(asyncio.BaseEventLoop):
                 return
             # As on another thread, the function sees no loop and may run its own.
             asyncio._set_running_loop(None)
+            started_at = self.time()
             try:
                 future.set_result(function(*arguments))
             except BaseException as error:
                 future.set_exception(error)
             finally:
                 asyncio._set_running_loop(self)
+            self._overlap += min(started_at - submitted_at, self.time() - started_at)
 
         self.call_soon(call)
         self._waiting_jobs += 1

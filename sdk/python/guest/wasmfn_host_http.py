@@ -38,7 +38,8 @@ class Request(NamedTuple):
     target: str
     headers: Headers
     body: bytes
-    timeout: float | None
+    connect_timeout: float | None
+    read_timeout: float | None
 
 
 class Response(NamedTuple):
@@ -93,11 +94,9 @@ def _start(request: Request) -> Any:
     outgoing.set_path_with_query(request.target)
     body = outgoing.body()
     options = types.RequestOptions()
-    if request.timeout is not None:
-        nanoseconds = int(min(request.timeout, 86400) * 1e9)
-        options.set_connect_timeout(nanoseconds)
-        options.set_first_byte_timeout(nanoseconds)
-        options.set_between_bytes_timeout(nanoseconds)
+    options.set_connect_timeout(_nanoseconds(request.connect_timeout))
+    options.set_first_byte_timeout(_nanoseconds(request.read_timeout))
+    options.set_between_bytes_timeout(_nanoseconds(request.read_timeout))
     future = outgoing_handler.handle(outgoing, options)
     try:
         with body.write() as stream:
@@ -109,6 +108,10 @@ def _start(request: Request) -> Any:
     else:
         types.OutgoingBody.finish(body, None)
     return future
+
+
+def _nanoseconds(seconds: float | None) -> int | None:
+    return None if seconds is None else int(min(seconds, 86400) * 1e9)
 
 
 def _read(request: Request, future: Any) -> Response:

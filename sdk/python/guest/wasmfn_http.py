@@ -42,6 +42,7 @@ class _HostSocket:
         self._scheme = "https" if connection.default_port == 443 else "http"
         self._sent = io.BytesIO()
         self.settimeout(connection.timeout)
+        self._connect_timeout = self._timeout
 
     def settimeout(self, timeout: object) -> None:
         self._timeout = timeout if isinstance(timeout, int | float) else None
@@ -78,8 +79,9 @@ class _HostSocket:
             body = b"".join(chunks)
         else:
             body = sent.read()
+        timeouts = self._connect_timeout, self._timeout
         return host.Request(
-            method, self._scheme, self._authority, target, headers, body, self._timeout
+            method, self._scheme, self._authority, target, headers, body, *timeouts
         )
 
 

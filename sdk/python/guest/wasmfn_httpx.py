@@ -64,10 +64,10 @@ def _converted(httpx: Any, request: Any, body: bytes) -> Iterator[host.Request]:
         raise httpx.UnsupportedProtocol("expected an http or https URL")
     headers = [(name.decode(), value) for name, value in request.headers.raw]
     authority, target = url.netloc.decode(), url.raw_path.decode()
-    timeout = request.extensions.get("timeout", {}).get("read")
+    timeouts = map(request.extensions.get("timeout", {}).get, ("connect", "read"))
     try:
         yield host.Request(
-            request.method, url.scheme, authority, target, headers, body, timeout
+            request.method, url.scheme, authority, target, headers, body, *timeouts
         )
     except TimeoutError as error:
         raise httpx.ReadTimeout(str(error)) from None

@@ -614,6 +614,10 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
       ]);
     });
 
+    it("in to_thread does not count the time of other jobs against a timeout", async () => {
+      expect(await probe("wait_for_threads", {})).toBe(25);
+    });
+
     it("that redirects from https to http is a denial", async () => {
       const authorities = createCertificateAuthorities();
       const ca = authorities.authority("api");

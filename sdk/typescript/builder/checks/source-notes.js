@@ -26,7 +26,7 @@ const DIFFERENCES = [
   [
     /\bredirect: *["'](?:manual|error)["']/,
     "http",
-    "fetch always follows redirects in a module",
+    "a module ignores redirect in new Request: pass it to fetch",
   ],
 ];
 

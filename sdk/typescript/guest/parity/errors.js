@@ -24,7 +24,6 @@ Error.captureStackTrace = function captureStackTrace(target, above) {
 wrapConstructor("DOMException", (create, args) =>
   withStackOf(new Error(), create(args)),
 );
-addCallerStack(Response.prototype, "json");
 
 /**
  * Gives the errors of an asynchronous method the stack of its call, if they have none.

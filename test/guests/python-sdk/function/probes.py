@@ -396,5 +396,15 @@ def wait_for_requests(url):
     return asyncio.run(main())
 
 
+def wait_for_threads():
+    """The jobs only meet the timeout together if they overlap."""
+
+    async def main():
+        jobs = [asyncio.to_thread(time.sleep, 0.1) for _ in range(25)]
+        return len(await asyncio.wait_for(asyncio.gather(*jobs), 2))
+
+    return asyncio.run(main())
+
+
 def _summary(status, headers, body):
     return {"status": status, "echo": headers.get("x-echo"), "body": body.decode()}
