@@ -394,6 +394,7 @@ describe("engine/engine run", () => {
     const full = new Error("the log is full");
     const logger: Logger = {
       ...request.logger,
+      child: () => logger,
       info: () => {
         throw full;
       },
