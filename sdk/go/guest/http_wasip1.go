@@ -74,9 +74,13 @@ func (hostTransport) RoundTrip(req *http.Request) (*http.Response, error) {
 	}
 
 	// Not before the body is read, which may take another request.
+	queuedAt := time.Now()
 	isQueued := !inFlight.TryLock()
 	if isQueued {
 		inFlight.Lock()
+		// A wait of under a tenth of the timeout is not the cause if the request times out.
+		deadline, _ := req.Context().Deadline()
+		isQueued = time.Since(queuedAt) > deadline.Sub(queuedAt)/10
 	}
 	defer inFlight.Unlock()
 	if err := contextError(req.Context(), isQueued); err != nil {

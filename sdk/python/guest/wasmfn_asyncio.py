@@ -9,6 +9,7 @@ from typing import Any, NoReturn
 
 import wasmfn_denials
 import wasmfn_frames
+import wasmfn_host_http
 import wasmfn_log
 from wasmfn_denials import Denial
 
@@ -109,6 +110,7 @@ class EventLoop(asyncio.BaseEventLoop):
             if not (self._ready or self._scheduled or self._stopping):  # type: ignore[attr-defined]
                 return
             await asyncio.sleep(0)
+        wasmfn_host_http.finish_requests()
 
 
 def install() -> None:

@@ -30,6 +30,8 @@ _AT_BUILD_TIME = wasmfn_denials.Denial(
 )
 _DOWNGRADE = wasmfn_denials.Denial("http", "a server redirected from https to http")
 
+_awaited: list[Any] = []
+
 
 class Request(NamedTuple):
     method: str
@@ -56,11 +58,21 @@ def send(request: Request) -> Response:
 
 
 async def send_async(request: Request) -> Response:
-    """Like `send`, but other tasks and timers run meanwhile, and can cancel it."""
+    """Like `send`, but other tasks run meanwhile. Cancelling only ends the wait."""
     with _exchange(request) as (future, arrival):
-        while not arrival.ready():
-            await asyncio.sleep(_POLL_SECONDS)
+        _awaited.append(arrival)
+        try:
+            while not arrival.ready():
+                await asyncio.sleep(_POLL_SECONDS)
+        finally:
+            _awaited.remove(arrival)
         return _read(request, future)
+
+
+def finish_requests() -> None:
+    """Waits for the requests of unfinished tasks, which the call's end would abort."""
+    for arrival in _awaited:
+        arrival.block()
 
 
 @contextmanager

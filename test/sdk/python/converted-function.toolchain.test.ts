@@ -618,6 +618,15 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
       expect(await probe("wait_for_threads", {})).toBe(25);
     });
 
+    it("that an unfinished task waits for is still requested", async () => {
+      const url = `${servers.http}/json?background`;
+      const egress = openLoopback(rigs, servers.http);
+
+      await probe("notify_in_background", { url }, { egress });
+
+      expect(servers.requests.at(-1)?.url).toBe("/json?background");
+    });
+
     it("that redirects from https to http is a denial", async () => {
       const authorities = createCertificateAuthorities();
       const ca = authorities.authority("api");

@@ -586,7 +586,7 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       ["/gzip", {}],
       ["/gzip", { method: "HEAD" }],
       ["/deflate", { redirect: "manual" }],
-      ["/corrupt", {}],
+      ["/br", { method: "HEAD" }],
       ["/text/efbbbf61ff?charset=utf-8", {}],
       ["/text/e4?charset=iso-8859-1", {}],
       ["/text/e4", { charset: "latin1" }],
@@ -617,12 +617,15 @@ describe("sdk/typescript/conversion: a function on the official SDK", () => {
       expect(await probes.inModule(input, { egress })).toBe("1f8b");
     });
 
-    it("reports a denial for a response that it cannot decompress", async () => {
-      const result = await runProbe("caughtFetch", `${servers.http}/br`);
+    it.each(["/br", "/corrupt"])(
+      "reports a denial for %s, which it cannot decompress",
+      async (path) => {
+        const result = await runProbe("caughtFetch", servers.http + path);
 
-      expect(result.code).toBe(1);
-      expect(result.stderr).toContain("cannot decompress br");
-    });
+        expect(result.code).toBe(1);
+        expect(result.stderr).toContain("cannot decompress this");
+      },
+    );
 
     it("responds after a request has timed out", async () => {
       const result = await runProbe("timedOutFetch", `${servers.http}/hang`);

@@ -26,7 +26,7 @@ const DIFFERENCES = [
   [
     /\bredirect: *["'](?:manual|error)["']/,
     "http",
-    "a module ignores redirect in new Request: pass it to fetch",
+    "a module applies redirect only as an option of fetch, not of new Request, which libraries such as ky use",
   ],
 ];
 

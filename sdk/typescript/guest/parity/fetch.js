@@ -45,6 +45,8 @@ wrap(globalThis, "fetch", async (call, args) => {
   const { redirect = "follow" } = options ?? {};
   const request = new Request(resource, options);
   if (redirect !== "follow") request.headers.set("wasmfn-manual-redirect", "1");
+  // The caller may accept Brotli.
+  request.headers.delete("accept-encoding");
   // In Node.js, the AWS SDK does not use `fetch`, and returns a body as it is stored.
   const isAws = request.headers.has("amz-sdk-invocation-id");
 
@@ -54,14 +56,27 @@ wrap(globalThis, "fetch", async (call, args) => {
     throw new TypeError("fetch failed", { cause: "unexpected redirect" });
 
   const coding = headers.get("content-encoding")?.toLowerCase() ?? "";
-  if (isAws || !/gzip|deflate|br/.test(coding) || !response.body)
-    return response;
-  if (coding !== "gzip" && coding !== "deflate")
-    throw denialError("http", `a module cannot decompress ${coding}`);
-  const body = response.body.pipeThrough(new DecompressionStream(coding));
-  const decoded = new Response(await new Response(body).bytes(), response);
+  const hasBody = response.body && request.method !== "HEAD";
+  if (isAws || !hasBody || !/gzip|deflate|br/.test(coding)) return response;
+  const decoded = new Response(await decompress(response, coding), response);
   return Object.defineProperty(decoded, "url", { value: url });
 });
+
+/**
+ * A failure is a denial, because Node.js knows more formats, and ignores a body that is not read.
+ *
+ * @param {Response} response
+ * @param {any} coding
+ * @returns {Promise<ArrayBuffer>}
+ */
+async function decompress({ body }, coding) {
+  try {
+    const stream = body?.pipeThrough(new DecompressionStream(coding));
+    return await new Response(stream).arrayBuffer();
+  } catch {
+    throw denialError("http", `a module cannot decompress this ${coding} body`);
+  }
+}
 
 // The engine throws for invalid UTF-8, where Node.js substitutes U+FFFD.
 wrap(Response.prototype, "text", async (_call, _args, response) =>

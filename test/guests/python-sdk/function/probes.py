@@ -396,6 +396,15 @@ def wait_for_requests(url):
     return asyncio.run(main())
 
 
+async def _notify(url):
+    async with httpx.AsyncClient() as client:
+        await client.post(url)
+
+
+def notify_in_background(url):
+    return bool(asyncio.get_event_loop().create_task(_notify(url)))
+
+
 def wait_for_threads():
     """The jobs only meet the timeout together if they overlap."""
 
