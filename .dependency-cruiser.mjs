@@ -126,6 +126,16 @@ const rules = [
     to: { path: "^src/engine/native\\.ts$" },
   },
   {
+    name: "the-commit-is-only-reported",
+    comment:
+      "Modules, cache keys and peers must not depend on it. Give the format its own version.",
+    from: {
+      path: "^src/",
+      pathNot: "^src/(cli/(program|serve)|function/metrics/metrics)\\.ts$",
+    },
+    to: { path: "^src/util/build-info\\.ts$" },
+  },
+  {
     name: "only-admission-imports-cedar",
     comment: "Policies are decided in src/admission.",
     from: { path: "^src/", pathNot: "^src/admission/" },

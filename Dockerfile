@@ -1,4 +1,5 @@
 # The image that runs the program: docker build --tag function-wasm .
+# It reports its commit as unknown, unless you pass --build-arg FUNCTION_WASM_COMMIT=$(git rev-parse HEAD)
 # Without Docker, node scripts/build-image.mjs makes one like it. All stages have one Debian, so that what
 # the first one links is there in the last. The release workflow uses that script, not this file.
 # To pin a base image by digest, pass --build-arg RUNTIME_IMAGE=…@sha256:…
@@ -28,13 +29,15 @@ COPY package.json package-lock.json ./
 RUN npm ci --ignore-scripts
 COPY tsconfig.json ./
 COPY scripts/bundle.mjs scripts/
-COPY scripts/lib/content.mjs scripts/lib/init-files.mjs scripts/lib/
+COPY scripts/lib/commit.mjs scripts/lib/content.mjs scripts/lib/init-files.mjs scripts/lib/
 COPY examples/database examples/database
 COPY examples/go examples/go
 COPY examples/python examples/python
 COPY examples/typescript examples/typescript
 COPY sdk sdk
 COPY src src
+# Declared late, because a new value invalidates the cache of every later RUN in its stage.
+ARG FUNCTION_WASM_COMMIT
 RUN node scripts/bundle.mjs dist \
   && npm ci --ignore-scripts --omit=dev
 

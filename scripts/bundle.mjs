@@ -7,6 +7,7 @@ import path from "node:path";
 
 import { build } from "esbuild";
 
+import { sourceCommit } from "./lib/commit.mjs";
 import { copyInitFiles } from "./lib/init-files.mjs";
 
 const root = path.dirname(import.meta.dirname);
@@ -51,6 +52,8 @@ await build({
   // Cedar loads its WebAssembly file by path.
   external: ["@cedar-policy/cedar-wasm"],
   plugins: [protoReaders],
+  // See src/util/build-info.ts.
+  define: { BUNDLED_COMMIT: JSON.stringify(sourceCommit(root, process.env)) },
   // Bundled CommonJS packages need `require`.
   banner: {
     js: 'import{createRequire as forPackages}from"node:module";const require=forPackages(import.meta.url);',

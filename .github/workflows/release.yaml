@@ -64,6 +64,8 @@ jobs:
     container: ${{ matrix.container }}
     env:
       FUNCTION_WASM_AUDITABLE: "1"
+      # In a container, Git can refuse the checkout because another user owns it.
+      FUNCTION_WASM_COMMIT: ${{ github.sha }}
     permissions:
       contents: read
     steps:

@@ -8,6 +8,7 @@ import {
 } from "node:fs";
 import path from "node:path";
 
+import { sourceCommit } from "./commit.mjs";
 import { hashFiles, readText, sha256 } from "./content.mjs";
 import { initFiles } from "./init-files.mjs";
 import { run } from "./run.mjs";
@@ -17,7 +18,7 @@ const BUNDLER = "scripts/bundle.mjs";
 const COPIER = "scripts/lib/init-files.mjs";
 
 /**
- * Rebuilds dist/ if the sources, dependencies, templates or build scripts have changed.
+ * Rebuilds dist/ if the commit, sources, dependencies, templates or build scripts have changed.
  *
  * @param {import("./setup.mjs").Machine} machine
  * @returns {Promise<void>} rejects with SetupError
@@ -25,7 +26,7 @@ const COPIER = "scripts/lib/init-files.mjs";
 export async function buildTypeScript(machine) {
   const stampFile = path.join(machine.root, "build/typescript.stamp");
   const program = path.join(machine.root, "dist/main.js");
-  const stamp = sourceStamp(machine.root);
+  const stamp = sourceStamp(machine);
   if (readText(stampFile) === stamp && existsSync(program)) {
     return;
   }
@@ -64,13 +65,14 @@ function remove(dir) {
 }
 
 /**
- * @param {string} root
+ * @param {import("./setup.mjs").Machine} machine
  * @returns {string}
  */
-function sourceStamp(root) {
+function sourceStamp({ root, env }) {
   const settings = ["tsconfig.json", "package-lock.json", BUNDLER, COPIER];
   return sha256(
     JSON.stringify([
+      sourceCommit(root, env),
       hashFiles(path.join(root, "src")),
       [...initFiles(root)],
       settings.map((file) => readText(path.join(root, file))),

@@ -1,5 +1,3 @@
-import { readFileSync } from "node:fs";
-
 import { Command, CommanderError } from "commander";
 
 import { refuseUnknownCommands } from "./unknown-command.js";
@@ -8,7 +6,7 @@ import { describeProgram } from "./outline.js";
 import { ConfigError } from "../config/config.js";
 import { errnoOf, errorText, WasmFunctionError } from "../common/errors.js";
 import { createSighupHandlers } from "./sighup.js";
-import { packageRoot } from "../util/package-root.js";
+import { buildInfo } from "../util/build-info.js";
 import type { Clock } from "../common/ports.js";
 
 const clock: Clock = {
@@ -22,7 +20,7 @@ process.stderr.on("error", () => undefined);
 const hangUps = createSighupHandlers();
 
 const program = describeProgram(new Command("function-wasm"))
-  .version(readVersion())
+  .version(`${buildInfo.version} (commit ${buildInfo.commit})`)
   .exitOverride();
 // The process must not exit with 0 if output was lost. EPIPE prints no error, because a reader such
 // as `head` may close the pipe early.
@@ -59,12 +57,4 @@ function reasonOf(thrown: unknown): string {
   return ["EMFILE", "ENFILE", "EAGAIN"].includes(errnoOf(thrown))
     ? `cannot start the sandbox: ${errorText(thrown)}`
     : (thrown.stack ?? thrown.message);
-}
-
-function readVersion(): string {
-  const file = new URL("package.json", packageRoot);
-  const manifest = JSON.parse(readFileSync(file, "utf8")) as {
-    version: string;
-  };
-  return manifest.version;
 }

@@ -29,6 +29,7 @@ import {
   requireModuleDir,
   type Settings,
 } from "../runtime/settings.js";
+import { buildInfo } from "../util/build-info.js";
 import { declare } from "./outline.js";
 import { requireAddressSpace } from "./serve/address-space.js";
 import { endpointAddressesOf, sharedCacheOf } from "./serve/outside-cluster.js";
@@ -162,6 +163,7 @@ async function serve(given: Settings, host: ServeHost): Promise<void> {
       healthAddress: healthServer?.address,
       peerAddress: peers?.address,
       insecure: tlsCertsDir === null,
+      ...buildInfo,
     },
     "listening",
   );

@@ -354,8 +354,8 @@ describe("docs/metrics.md", () => {
 });
 
 /**
- * Converts a metric to its expected table row. The values of gRPC and `module` labels are not
- * listed.
+ * Converts a metric to its expected table row. The values of gRPC, `module`, `holder` and build
+ * labels are not listed.
  */
 function expectedRow({ name, type, samples }: MetricFamily) {
   const labels = new Set(
@@ -371,7 +371,7 @@ function expectedRow({ name, type, samples }: MetricFamily) {
     type,
     labels: [...labels].map((label) => [
       label,
-      /^(?:grpc_|module$|holder$)/.test(label)
+      /^(?:grpc_|module$|holder$|version$|commit$)/.test(label)
         ? undefined
         : valuesOf(label).sort(),
     ]),

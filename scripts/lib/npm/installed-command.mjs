@@ -82,7 +82,7 @@ export async function checkCommand(command, dir) {
     }
   }
 
-  await check(["--version"], version());
+  await check(["--version"], `${version()} (commit `);
   await check(["--help"], "Usage: function-wasm");
   await check(["module", "init", "new", "--lang", "typescript"], "cd new");
   await check(["module", "init", "db", "--example", "database"], "cd db");

@@ -1,6 +1,7 @@
 import { spawnSync } from "node:child_process";
 import { randomUUID } from "node:crypto";
 
+import { COMMIT_VARIABLE, sourceCommit } from "../commit.mjs";
 import { run } from "../run.mjs";
 import { UsageError } from "../xpkg/command.mjs";
 import { XpkgError } from "../xpkg/xpkg-error.mjs";
@@ -100,6 +101,7 @@ export async function buildImage(machine, build, archive) {
     ...(hasBuildx ? ["--load"] : []),
     // The others cache layers by default.
     ...(builder === "buildah" ? ["--layers"] : []),
+    `--build-arg=${COMMIT_VARIABLE}=${sourceCommit(machine.root, machine.env)}`,
     ...buildArgs.map((value) => `--build-arg=${value}`),
   ];
   const output = { onOutputLine: machine.log };

@@ -10,6 +10,7 @@ import {
   THROTTLE_REASONS,
   UNCACHEABLE_REASONS,
 } from "../../common/ports.js";
+import { buildInfo } from "../../util/build-info.js";
 import { addGrpcMetrics, type GrpcMetrics } from "./grpc-metrics.js";
 import {
   metricFactories,
@@ -80,6 +81,7 @@ export function createMetrics(
   const metrics = addOwnMetrics(registry, options);
   const grpc = addGrpcMetrics(registry);
   addProcessMetrics(registry);
+  addBuildInfo(registry);
   return {
     metrics,
     grpc,
@@ -385,6 +387,15 @@ function addOwnMetrics(
       recorded({ outcome }),
     ),
   };
+}
+
+function addBuildInfo(registry: Registry): void {
+  const setBuildInfo = metricFactories(registry).gauge({
+    name: "function_wasm_build_info",
+    help: "Always 1, with the version and commit of this build as labels.",
+    labels: ["version", "commit"],
+  })(buildInfo);
+  setBuildInfo(1);
 }
 
 /** Adds a reload counter, and a gauge for whether the last reload succeeded. */

@@ -3,6 +3,7 @@ import { register } from "prom-client";
 import { describe, expect, it } from "vitest";
 
 import { createMetrics } from "../../../src/function/metrics/metrics.js";
+import { buildInfo } from "../../../src/util/build-info.js";
 import {
   keyOf,
   readMetricsPage,
@@ -156,6 +157,7 @@ const list: Readonly<Record<string, Listed>> = {
   grpc_server_handled_total: counter([]),
   grpc_server_msg_received_total: counter([]),
   grpc_server_msg_sent_total: counter([]),
+  function_wasm_build_info: gauge([buildInfo]),
   process_cpu_seconds_total: counter([{}]),
   process_start_time_seconds: gauge([{}]),
   process_resident_memory_bytes: gauge([{}]),
@@ -228,7 +230,7 @@ describe("function/metrics/metrics", () => {
       expect(help).toMatch(/^[A-Z].*\.$/);
   });
 
-  it("starts every series at 0, except the last-reload gauges", async () => {
+  it("starts every series at 0, except the last-reload gauges and build_info", async () => {
     const { exposition } = createMetrics();
 
     const ours = (await scrape(exposition)).filter(({ name }) =>
@@ -242,6 +244,7 @@ describe("function/metrics/metrics", () => {
       [
         ...reloadGauges,
         ...trustFiles.map(() => "trust_last_reload_successful"),
+        "build_info",
       ].map((name) => ({ name: `function_wasm_${name}`, value: 1 })),
     );
   });
@@ -541,13 +544,14 @@ function sorted(
   );
 }
 
-/** The non-zero function_wasm_ samples, without buckets, in exposition order. */
+/** The non-zero function_wasm_ samples, without buckets and build_info, in exposition order. */
 function countedOf(families: readonly MetricFamily[]): readonly string[] {
   return families
     .flatMap(({ samples }) => samples)
     .filter(
       ({ name, value }) =>
         name.startsWith("function_wasm_") &&
+        name !== "function_wasm_build_info" &&
         !name.endsWith("_bucket") &&
         value !== 0,
     )

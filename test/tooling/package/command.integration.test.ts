@@ -59,7 +59,7 @@ describe.skipIf(["docker-registry", "helm", "skopeo"].some(missingTool))(
       exec(
         process.execPath,
         ["scripts/package.mjs", `${registry.authority}/${name}`, ...args],
-        { PATH: dir, DOCKER_CONFIG: dir },
+        { PATH: dir, DOCKER_CONFIG: dir, FUNCTION_WASM_COMMIT: "c0ffee1" },
       );
     const built = () => readFileSync(join(dir, "built"), "utf8");
 
@@ -72,6 +72,7 @@ describe.skipIf(["docker-registry", "helm", "skopeo"].some(missingTool))(
 
         expect(status, stderr).toBe(0);
         expect(built()).toContain(`${builder} build --platform linux/amd64 `);
+        expect(built()).toContain(" --build-arg=FUNCTION_WASM_COMMIT=c0ffee1 ");
         const [, args, ref] =
           /^helm install (.* package=(\S+:v0.1.0@sha256:\w+))\n$/u.exec(stdout);
         expect(exec("helm", ["template", ...args.split(" ")]).stdout).toContain(

@@ -85,6 +85,15 @@ describe("Dockerfile", () => {
     expect(moved).toContain("mv /src/dist /src/node_modules .");
   });
 
+  it("takes the commit just before it bundles, so that a new commit reuses the native build", () => {
+    const steps = build.instructions.map(({ name, rest }) => `${name} ${rest}`);
+
+    const next = steps[steps.indexOf("ARG FUNCTION_WASM_COMMIT") + 1];
+
+    expect(next).toMatch(/^RUN node scripts\/bundle\.mjs /u);
+    expect(argumentsOf(native, "ARG")).toEqual([]);
+  });
+
   it("has no RUN in the final stage, so that it needs no shell", () => {
     const names = runtime?.instructions.map(({ name }) => name);
 
@@ -126,6 +135,7 @@ describe("Dockerfile", () => {
 
     expect(variables).toEqual([
       "CARGO_TARGET_DIR",
+      "FUNCTION_WASM_COMMIT",
       "NODE_ENV",
       "UV_THREADPOOL_SIZE",
     ]);

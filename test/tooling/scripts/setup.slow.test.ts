@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import {
   chmodSync,
   existsSync,
@@ -62,6 +63,22 @@ describe("scripts/setup", () => {
       expect(clone.calls()).toEqual(want);
     },
   );
+
+  it("bundles again after a new commit, without rebuilding the addon", async () => {
+    const clone = newClone("a");
+    const git = (...args: string[]) =>
+      execFileSync("git", ["-C", clone.machine.root, ...args]);
+    const author = ["-c", "user.name=test", "-c", "user.email=test@localhost"];
+    git("init", "--quiet");
+    git(...author, "commit", "--allow-empty", "--message", "first");
+    await setup(clone.machine, { install: true });
+    clone.calls();
+
+    git(...author, "commit", "--allow-empty", "--message", "second");
+    await setup(clone.machine, { install: true });
+
+    expect(clone.calls()).toEqual(["bundle"]);
+  });
 
   it.each(["node_modules", "dist", "build"])(
     "restores a deleted %s directory",
