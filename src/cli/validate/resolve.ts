@@ -99,7 +99,7 @@ export async function resolveModule(
   else if (pullError !== null)
     findings.warnings.push({
       code: "not-pulled",
-      message: `only the cached module was checked, so a new pod may be unable to pull it: ${reasonText(pullError.message, pullError)}`,
+      message: `only the cached module was checked, so a new pod may be unable to pull it: ${pullFailureText(pullError)}`,
     });
   if (findings.module !== null)
     findings.module = { ...findings.module, digest: digestOf(source, found) };
@@ -135,6 +135,15 @@ async function uncachedPullError(
     if (thrown instanceof LoaderError) return thrown;
     throw thrown;
   }
+}
+
+/**
+ * The detail of access-unproven is about permission to use the cached module, which is irrelevant to
+ * a new pod. Its cause has the outage's own detail.
+ */
+function pullFailureText(error: LoaderError): string {
+  const failure = error.code === "access-unproven" ? error.cause : error;
+  return reasonText(error.message, failure);
 }
 
 /** Whether a pull failed because of an outage, or for lack of a credential that the cluster has. */

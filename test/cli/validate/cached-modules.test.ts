@@ -113,6 +113,7 @@ describe("validate --resolve with a cached module", () => {
 
       expect(stdout).toContain("warning: only the cached module was checked");
       expect(stdout).toContain("not checked: whether each cached module");
+      expect(stdout).not.toContain("permission to pull");
       expect(code).toBe(0);
     },
   );
