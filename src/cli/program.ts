@@ -17,6 +17,7 @@ const clock: Clock = {
 // A failed write to stderr must not crash the process.
 process.stderr.on("error", () => undefined);
 
+const argv = process.argv.slice(2);
 const hangUps = createSighupHandlers();
 
 const program = describeProgram(new Command("function-wasm"))
@@ -35,7 +36,7 @@ process.stdout.on("error", (error: NodeJS.ErrnoException) => {
 
 try {
   const start = { clock, env: process.env, hangUps };
-  await addCommands(program, process.argv.slice(2), start);
+  await addCommands(program, argv, start);
   refuseUnknownCommands(program);
   await program.parseAsync();
 } catch (thrown) {
@@ -46,8 +47,12 @@ try {
 function reportStartupFailure(thrown: unknown): number {
   // Commander has already printed its message. Help and version are not failures.
   if (thrown instanceof CommanderError) return thrown.exitCode === 0 ? 0 : 2;
-  process.stderr.write(`function-wasm: ${reasonOf(thrown)}\n`);
-  return thrown instanceof ConfigError ? 2 : 1;
+  const isUsageError = thrown instanceof ConfigError;
+  // A newcomer who types only the program's name does not know that it runs `serve`.
+  const hint =
+    isUsageError && argv.length === 0 ? '; see "function-wasm --help"' : "";
+  process.stderr.write(`function-wasm: ${reasonOf(thrown)}${hint}\n`);
+  return isUsageError ? 2 : 1;
 }
 
 function reasonOf(thrown: unknown): string {

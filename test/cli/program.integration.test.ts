@@ -14,6 +14,27 @@ describe("cli/program", () => {
     });
   });
 
+  it.each([
+    { word: "build", want: "module build" },
+    { word: "sign", want: "manifest sign" },
+  ])("suggests $want for $word", async ({ word, want }) => {
+    expect(await run(word, ".")).toEqual({
+      code: 2,
+      stdout: "",
+      stderr: `error: unknown command '${word}'\n(Did you mean ${want}?)\n`,
+    });
+  });
+
+  it("points to --help only if it has no arguments", async () => {
+    const [bare, serve] = [await run(), await run("serve")];
+
+    expect(bare).toEqual({
+      code: 2,
+      stdout: "",
+      stderr: `${serve.stderr.trimEnd()}; see "function-wasm --help"\n`,
+    });
+  });
+
   it("refuses a positional argument to serve", async () => {
     expect(await run("serve", "extra")).toEqual({
       code: 2,
