@@ -43,6 +43,7 @@ RUN node scripts/bundle.mjs dist \
 
 WORKDIR /app
 COPY package.json LICENSE ./
+COPY docs docs
 COPY proto proto
 COPY wit wit
 COPY package package

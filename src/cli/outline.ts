@@ -1,5 +1,8 @@
+import { fileURLToPath } from "node:url";
+
 import { Option, type Command } from "commander";
 
+import { packageRoot } from "../util/package-root.js";
 import { formatHelp } from "./help-format.js";
 
 /** The summary appears in the command list, the description in the command's own help. */
@@ -40,6 +43,9 @@ const purposes = {
 const HELP = `
 Run "function-wasm <command> --help" for the options of a command.
 Flags without a command are passed to serve: see "function-wasm serve --help".
+
+Messages cite pages of the manual as docs/<page>.md. Its index is:
+  ${fileURLToPath(new URL("docs/README.md", packageRoot))}
 
 Examples:
   function-wasm module init my-function --lang typescript --minimal

@@ -72,6 +72,7 @@ export async function checkCommand(command, dir) {
   /**
    * @param {string[]} args
    * @param {string} expected
+   * @returns {Promise<string>} the output
    */
   async function check(args, expected) {
     const output = await outputOf(command, args, options);
@@ -80,10 +81,14 @@ export async function checkCommand(command, dir) {
         `function-wasm ${args.join(" ")}: expected "${expected}", found: ${output.trim()}`,
       );
     }
+    return output;
   }
 
   await check(["--version"], `${version()} (commit `);
-  await check(["--help"], "Usage: function-wasm");
+  const help = await check(["--help"], "Usage: function-wasm");
+  const manual = /^ +(?<file>.*\/docs\/README\.md)$/mu.exec(help)?.groups;
+  if (!existsSync(manual?.["file"] ?? ""))
+    throw new XpkgError("function-wasm --help: it names no installed manual");
   await check(["module", "init", "new", "--lang", "typescript"], "cd new");
   await check(["module", "init", "db", "--example", "database"], "cd db");
   for (const name of EASILY_OMITTED) {

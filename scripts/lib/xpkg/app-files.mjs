@@ -20,6 +20,9 @@ export const NATIVE_FILES = [
 /** npm's own metadata and command links, which the runtime does not use. */
 const SKIPPED = new Set([".bin", ".package-lock.json"]);
 
+/** It has only a link into charts/, which is not packaged. */
+const LINKED_DOCS = "/docs/observability";
+
 /**
  * Returns the runtime's files and production dependencies. All users can read them, and only root can
  * write them.
@@ -96,6 +99,7 @@ function above(name) {
  * @returns {TarEntry[]}
  */
 export function filesBelow(file, name) {
+  if (file.endsWith(LINKED_DOCS)) return [];
   const stat = lstatSync(file);
   if (stat.isDirectory()) {
     return readdirSync(file)

@@ -55,6 +55,7 @@ describe.skipIf(process.platform !== "linux" || missingTool("unshare"))(
         "THIRD-PARTY-LICENSES",
         "build",
         "dist",
+        "docs",
         "node_modules",
         "package",
         "package.json",
