@@ -146,7 +146,7 @@ export function prose(text: string): string {
   return text
     .replace(/\s+/gu, " ")
     .replace(
-      /`[^`]*`|(?<![\w-])--[a-z][a-z-]*(?:=\w*)?|[^\s(]*[<*$][^\s,;)]*(?<!\.)/gu,
+      /`[^`]*`|(?<![\w-])--[a-z][a-z-]*(?:=\w*)?|[^\s(]*[<*$][^\s,;)]*(?<![.:])/gu,
       (word) => (word.startsWith("`") ? word : `\`${word}\``),
     );
 }

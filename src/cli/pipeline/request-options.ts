@@ -88,7 +88,7 @@ export function addRequestOptions(command: Command): Command {
     .option("--extra-resources <path>", "alias of --required-resources", append)
     .option(
       "-s, --required-schemas <path>",
-      "directory of OpenAPI documents with schemas that functions may require, from kubectl get --raw /openapi/v3/<group-version>",
+      "directory of OpenAPI documents with schemas that functions may require, from `kubectl get --raw /openapi/v3/<group-version>`",
     )
     .option(
       "--context-values <key=value>",
