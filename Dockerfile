@@ -1,7 +1,8 @@
 # The image that runs the program: docker build --tag function-wasm .
 # It reports its commit as unknown, unless you pass --build-arg FUNCTION_WASM_COMMIT=$(git rev-parse HEAD)
-# Without Docker, node scripts/build-image.mjs makes one like it. All stages have one Debian, so that what
-# the first one links is there in the last. The release workflow uses that script, not this file.
+# Without Docker, node scripts/build-image.mjs builds an equivalent image. The release workflow uses
+# that script, not this file.
+# All stages use the same Debian release, so the runtime has the libraries that the build links.
 # To pin a base image by digest, pass --build-arg RUNTIME_IMAGE=…@sha256:…
 ARG RUST_IMAGE=docker.io/library/rust:1.95-slim-trixie
 ARG NODE_IMAGE=docker.io/library/node:24-trixie-slim
@@ -60,7 +61,7 @@ ENV UV_THREADPOOL_SIZE=16
 WORKDIR /app
 COPY --from=build /app /app
 EXPOSE 9443 8080 8081
-# Numeric, so that Kubernetes sees that it is not root; there need be no such user.
+# Numeric, so that Kubernetes sees that it is not root. The user need not exist.
 USER 65532:65532
 # Not CMD, which the args of a container replace.
 # The flag limits V8's young generation to 32 MB. By default, Node 24 lets it grow to 128 MB.

@@ -33,7 +33,10 @@ export const LOAD_ERROR_CAUSES = {
   internal: "transient",
 } as const satisfies Record<string, FailureCause>;
 
-/** Anchored, because a module can influence the rest of a reason. */
+/**
+ * These match messages of native/wasmtime-compile/src/artifact.rs and native/engine/src/snapshot/.
+ * They are anchored, because a module can influence the rest of a reason.
+ */
 const WRITE_FAILED = /^cannot write the (?:packed )?artifact/u;
 const HOST_FAILED = /^it does not start \(internal|\(os error \d+\)/u;
 

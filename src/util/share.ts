@@ -1,4 +1,10 @@
-/** The sharing rule for run slots, run memory and request memory. See decision 0025. */
+/**
+ * The sharing rule for run slots, run memory and request memory. See decision 0025.
+ *
+ * - A group is the calls of one platform step, or of one tenant.
+ * - A family is all steps of one version of a module, or all tenants.
+ * - A class is all platform steps, or all tenants.
+ */
 import { type Group, isTenant, TENANTS } from "../common/group.js";
 
 /** The part of what is available to a family that it leaves for other families. */
@@ -20,7 +26,7 @@ export interface ShareUsage {
   readonly group: number;
   /** What the other calls of its family hold. */
   readonly family: number;
-  /** What the other calls of its class hold. The two classes are platform steps and tenants. */
+  /** What the other calls of its class hold. */
   readonly class: number;
 }
 

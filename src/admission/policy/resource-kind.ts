@@ -38,8 +38,9 @@ export function spellingsOf(
   isList: boolean,
 ): ResourceKind[] {
   let folded = stated.toLowerCase();
-  const kinds = [stated, ...(literals.get(folded) ?? [])];
-  const isReal = !isList && kinds.includes(stated, 1);
+  const inPolicy = literals.get(folded) ?? [];
+  const isReal = !isList && inPolicy.includes(stated);
+  const kinds = [stated, ...inPolicy];
   while (!isReal && folded.endsWith("list")) {
     folded = folded.slice(0, -"list".length);
     kinds.push(...(literals.get(folded) ?? []));

@@ -439,7 +439,7 @@ function parseIncrementalReport({
   };
 }
 
-/** The messages of Rust's allocator and of wasmtime. */
+/** The messages of Rust's allocator and of wasmtime. Neither is defined in native/. */
 const OUT_OF_MEMORY = /memory allocation of|out.of.memory/iu;
 
 /** The signals that the compiler's own crash or CPU limit can raise. */

@@ -13,6 +13,9 @@ import {
 import type { FetchedModule } from "../artifacts/precompiled-modules.js";
 import type { CompileSnapshot } from "../artifacts/snapshots.js";
 
+/** The estimated size of a Go module with its snapshot, relative to its compiled artifact. */
+const GO_SNAPSHOT_SIZE_FACTOR = 1.3;
+
 /** Adds compiled artifacts to the module store and attaches their snapshots. */
 export interface ArtifactLoader {
   /** Memory-maps an artifact and stores it under `key`. Resolves to `null` on success. */
@@ -132,5 +135,6 @@ function usageOf(
   { tenant }: Demand,
 ) {
   const sizeBytes = statSync(filePath, { throwIfNoEntry: false })?.size ?? 0;
-  return { user: tenant, sizeBytes: Math.ceil(sizeBytes * (isGo ? 1.3 : 1)) };
+  const factor = isGo ? GO_SNAPSHOT_SIZE_FACTOR : 1;
+  return { user: tenant, sizeBytes: Math.ceil(sizeBytes * factor) };
 }
