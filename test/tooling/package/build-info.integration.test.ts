@@ -66,8 +66,9 @@ describe("tooling/package/build-info: builds of the Dockerfile's context, which 
     const keyFile = join(tempDir(), "key");
     writeFileSync(keyFile, randomBytes(32));
     const flags = [
-      ...["--module-dir", dir, "--artifact-key-file", keyFile],
-      ...["--peer-address", "127.0.0.1:0"],
+      `--module-dir=${dir}`,
+      `--artifact-key-file=${keyFile}`,
+      "--peer-address=127.0.0.1:0",
     ];
     const old = await serve("unknown", flags);
     await callHello(old.address);
