@@ -31,18 +31,13 @@ export async function readAdapterFiles(
   return files;
 }
 
-/** Returns the changelog's newest version or, before the first tag, the newest released commit. */
+/** The newest build that users received before 0.1.0. See docs/contributing/releasing.md. */
+export const NEWEST_UNTAGGED_BUILD = "0fbd0e59";
+
+/** Returns the changelog's newest version or, before the first tag, the newest untagged build. */
 export function newestRelease(root: string): string {
-  const firstMatch = (file: string, pattern: RegExp): string | undefined =>
-    pattern.exec(readText(join(root, file)) ?? "")?.[1];
-  const release =
-    firstMatch("CHANGELOG.md", /^## \[(\d.*?)\]/mu) ??
-    firstMatch("docs/upgrading.md", /^## From `(\w+)`/mu);
-  if (release === undefined)
-    throw new Error(
-      "neither CHANGELOG.md nor docs/upgrading.md has a section for a release",
-    );
-  return release;
+  const changelog = readText(join(root, "CHANGELOG.md")) ?? "";
+  return /^## \[(\d.*?)\]/mu.exec(changelog)?.[1] ?? NEWEST_UNTAGGED_BUILD;
 }
 
 export interface Change {

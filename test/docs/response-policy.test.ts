@@ -40,10 +40,6 @@ const [GATE, TEAMS] = ["gate", "per-team"].map(
       textOf(`examples/cookbook/${recipe}/composition.yaml`),
     ).spec.pipeline.at(-1).input.compositionPolicy,
 );
-// The upgrade guide's Cedar block starts with a condition for an existing permit, so prepend such
-// a permit.
-const UPGRADED = `permit (principal, action == Action::"composeResource", resource == Kind::"core/ConfigMap")
-  when { context.change == "add" } ${blocks(textOf("docs/upgrading.md"), "cedar")[0]}`;
 
 describe("the response fields of docs/cedar-policy.md", () => {
   /** Messages whose fields are not listed separately. A selector is evaluated as a whole. */
@@ -227,12 +223,6 @@ describe("the documented policies", () => {
   ];
 
   describe.each([
-    {
-      name: "the rules in the upgrade guide",
-      policy: UPGRADED,
-      isComplete: true,
-      ...addOnly("v1", "ConfigMap"),
-    },
     {
       name: "only add PodDisruptionBudgets",
       policy: BUDGETS,

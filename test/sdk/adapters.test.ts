@@ -1,6 +1,7 @@
 import { describe, expect, it } from "vitest";
 
 import {
+  NEWEST_UNTAGGED_BUILD,
   newestRelease,
   readAdapterFiles,
   updatedRecord,
@@ -74,16 +75,13 @@ describe("sdk/adapters", () => {
   });
 
   it.each([
-    { changelog: "## [Unreleased]\n", want: "bbbbbbb" },
+    { changelog: "## [Unreleased]\n", want: NEWEST_UNTAGGED_BUILD },
     {
       changelog: "## [Unreleased]\n## [0.2.0] - date\n## [0.1.0]\n",
       want: "0.2.0",
     },
   ])("finds the newest release, $want", ({ changelog, want }) => {
-    const dir = dirOf({
-      "CHANGELOG.md": changelog,
-      "docs/upgrading.md": "## From `bbbbbbb`\n## From `aaaaaaa`\n",
-    });
+    const dir = dirOf({ "CHANGELOG.md": changelog });
 
     expect(newestRelease(dir)).toBe(want);
   });
