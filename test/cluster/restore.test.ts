@@ -1,4 +1,4 @@
-/** Follows the restore of docs/operating.md. Like Velero, the test drops UIDs, owners and status. */
+/** Follows the restore of docs/backup.md. Like Velero, the test drops UIDs, owners and status. */
 import { expect, it, onTestFinished } from "vitest";
 
 import { codeBlock } from "../support/code-blocks.js";
@@ -35,7 +35,7 @@ const annotate = (text: string) =>
 
 /** Other test files leave their XRs and Compositions in the cluster. */
 function follow(text: string, edit = (script: string) => script): string {
-  const block = codeBlock("docs/operating.md", "sh", text)
+  const block = codeBlock("docs/backup.md", "sh", text)
     .replaceAll("--all-namespaces", `--namespace ${NAMESPACE}`)
     .replace("compositions --all", "composition restoredapp");
   // An interactive shell continues after an error.

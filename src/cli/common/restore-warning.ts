@@ -8,6 +8,6 @@ export function restoreWarning(
   path: readonly (string | number)[],
 ): string | null {
   return path[0] === "status"
-    ? "module.from reads the XR's status, which a restore from a backup usually drops. module.allowEmpty then skips the step, and Crossplane deletes the resources that it composed: use a field of spec, or keep the XRs paused until their status is restored (see docs/operating.md#restore)"
+    ? "module.from reads the XR's status, which a restore from a backup usually drops. module.allowEmpty then skips the step, and Crossplane deletes the resources that it composed: use a field of spec, or keep the XRs paused until their status is restored (see docs/backup.md#restore)"
     : null;
 }
