@@ -1,5 +1,5 @@
 # Install this chart into Crossplane's namespace; README.md has the command and the common values.
-# docs/install.md explains how to change values, and which settings an upgrade cannot remove.
+# docs/restarts.md explains how to change values, and which settings an upgrade cannot remove.
 #
 # null selects a value's default, with these exceptions:
 # - It removes resources or one of its CPU or memory entries, an ID in podSecurityContext,

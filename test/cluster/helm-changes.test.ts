@@ -1,4 +1,4 @@
-/** Changes values and rolls back with the commands of docs/install.md, and checks what the XRs then do. */
+/** Changes values and rolls back with the commands of docs/restarts.md, and checks what the XRs then do. */
 import { generateKeyPairSync, randomUUID } from "node:crypto";
 import { readFileSync, writeFileSync } from "node:fs";
 
@@ -42,7 +42,7 @@ let base;
 
 /** Runs the page's code block that contains this text. */
 function follow(text: string, edit = (script: string) => script): string {
-  const script = codeBlock("docs/install.md", "sh", text)
+  const script = codeBlock("docs/restarts.md", "sh", text)
     .replaceAll(/(?<=^helm [a-z ]+)function-wasm/gmu, RELEASE)
     .replace("charts/", `${root}/charts/`);
   return run("sh", ["-ec", edit(script)], {

@@ -76,7 +76,7 @@ describe.skipIf(missingTool("helm"))("chart: upgrade", () => {
     }).pod;
     const after = render().pod;
     const [section] =
-      /### Settings that remain\n.*?\n#/su.exec(textOf("docs/install.md")) ??
+      /### Settings that remain\n.*?\n#/su.exec(textOf("docs/restarts.md")) ??
       [];
 
     const leftovers = Object.entries(mergePatch(before, after))
