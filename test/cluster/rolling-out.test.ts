@@ -112,9 +112,9 @@ function changedInCluster(): string[] {
 function fetchAndCompare(
   inputs = "--requests recorded.jsonl --live-xrs xrs.yaml",
 ) {
-  const fetch = ["> xrs.yaml", "module recorded"]
-    .map((text) => codeBlock("docs/rolling-out.md", "sh", text))
-    .join("");
+  const fetch =
+    codeBlock("docs/rolling-out.md", "sh", "> xrs.yaml") +
+    codeBlock("docs/module-compare.md", "sh", "module recorded");
   run("sh", ["-ec", fetch], { cwd: inWorkspace(), env: kubectlEnv() });
   const { stdout, stderr } = spawnSync(
     process.execPath,

@@ -64,6 +64,21 @@ used      time … ms of 30000 ms, memory … MiB of 512 MiB
 time      input … ms, source … ms, resolve … ms, grant … ms, load … ms, run … ms, answer … ms
 outcome   ok`;
 
+/** The guide, with the sections of other pages that make and replay a recording. */
+function procedure(): string {
+  const section = (page: string, heading: string) =>
+    textOf(page)
+      .split(/^## /mu)
+      .find((text) => text.startsWith(`${heading}\n`));
+  const [compare, release] = textOf("docs/rolling-out.md").split("\n## 3. ");
+  return [
+    compare,
+    section("docs/module-compare.md", "From a recording"),
+    release,
+    section("docs/troubleshooting.md", "Debug one request"),
+  ].join("\n");
+}
+
 describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
   "docs/rolling-out.md",
   () => {
@@ -123,7 +138,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         })
         .toEqual(XRS.map(() => ".json"));
 
-      const page = textOf("docs/rolling-out.md")
+      const page = procedure()
         .replaceAll("ghcr.io", registry.authority)
         .replaceAll("\\\n", "");
       const codes: unknown[] = [];

@@ -22,7 +22,7 @@ import type { CacheOutcome } from "../response-cache/response-cache.js";
 
 /**
  * The trace of one request. A field is null if the request ended before its stage.
- * `docs/rolling-out.md` documents the fields as stable.
+ * `docs/troubleshooting.md` documents the fields as stable.
  */
 export interface Explanation extends RequestResult {
   /** The module source, formatted as in error messages. */

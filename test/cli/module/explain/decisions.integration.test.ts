@@ -246,7 +246,7 @@ describe("cli/module/explain/decisions explain", () => {
       cache: "compiled",
     });
     for (const field of Object.keys(first))
-      expect(textOf("docs/rolling-out.md")).toContain(`\`${field}\``);
+      expect(textOf("docs/troubleshooting.md")).toContain(`\`${field}\``);
   });
 
   it.each([

@@ -116,7 +116,7 @@ function textReport(comparison: Comparison): string {
     .join("");
 }
 
-/** These fields are a public interface, documented in `docs/rolling-out.md`. */
+/** These fields are a public interface, documented in `docs/module-compare.md`. */
 function jsonReport({
   findings,
   notes,
