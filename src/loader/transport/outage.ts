@@ -1,7 +1,7 @@
 /**
  * Decides whether a response means an outage, which alone allows the use of stale data.
- * `docs/registries.md` has the same rule as a table. See `failure.ts` for requests that get no
- * response.
+ * `docs/failure-handling.md` has the same rule as a table. See `failure.ts` for requests that get
+ * no response.
  */
 import { isUnreachable, refuse } from "../error.js";
 import { peek, readStart } from "./bounded-body.js";

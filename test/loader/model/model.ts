@@ -1,6 +1,7 @@
 /**
  * The manual's promise: which release a call must run, or that it must be refused. It imports nothing
- * from src/. Headings in comments are those of docs/registries.md, unless they name another page.
+ * from src/. Headings in comments are those of docs/registries.md and docs/failure-handling.md,
+ * unless they name another page.
  *
  * A restart or a new pod makes no difference (docs/restarts.md), except on a full volume or cache.
  */
