@@ -117,8 +117,8 @@ describe("the memory budget in docs/sandbox.md", () => {
   });
 });
 
-describe("the shares in decision 0025", () => {
-  const page = "docs/decisions/0025-one-sharing-rule.md";
+describe("the shares in docs/sandbox.md", () => {
+  const page = "docs/sandbox.md";
   const [concurrency] = documentedTables(page, "Concurrent runs");
   const [stuck] = documentedTables(page, "Stuck steps");
 

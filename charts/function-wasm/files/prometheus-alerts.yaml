@@ -52,6 +52,9 @@ groups:
 
       # A reconcile ends at its first failure, so with four calls per reconcile only 25% of them fail.
       # With its retries, one bad Operation among twenty causes 21%, and one bad XR 10% at the default TTL.
+      # Crossplane retries a failing XR every 30 s, and may call a healthy one only once per response TTL. One
+      # bad XR therefore raises the alert if its module has up to eight XRs at a TTL of one minute, or up to
+      # 36 at five minutes.
       # `for` outlasts a cold start, during which calls fail until their module is compiled.
       #
       # The part after `or` keeps the alert active between the runs of a schedule. It requires that:
@@ -59,6 +62,10 @@ groups:
       #    scraped at different times, so those may cover only a part of the run.
       # 2. There were two separate periods of failures.
       # 3. Five calls failed within five minutes, like an Operation's five attempts, or no call succeeded.
+      #    Five is an Operation's default `retryLimit`.
+      # A failed call counts even if its retry succeeds. So a rarely called module also raises the alert after
+      # two bursts of five failures within about two hours, such as two cold starts that outlast Crossplane's
+      # deadline.
       - alert: FunctionWasmModuleFails
         expr: |
           job_module:function_wasm_failures:ratio5m{job=~".+"} > 0.22
