@@ -64,7 +64,7 @@ function flagsPage(
       "[memory budget](sandbox.md#memory-budget) lists the values for 1Gi, 2Gi and 4Gi.",
     ...sections,
     "## Flags of other commands",
-    "Other commands accept some of these flags, with the same defaults; the [CLI reference](cli.md) lists them. They also read " +
+    "Other commands accept some of these flags, with the same defaults except for `--cache-dir`; the [CLI reference](cli.md) lists them. They also read " +
       "the flags' environment variables, except in two cases:",
     [
       `- ${ignoringEnv("cosign-key")} take the signature and signed-manifest flags from the command line only. In a CI job, \`COSIGN_KEY\` is often a private signing key.`,
