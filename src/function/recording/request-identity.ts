@@ -33,7 +33,10 @@ const COMPOSITE_FIELDS = ["kind", "metadata"];
 const METADATA_FIELDS = ["namespace", "name", "generation"];
 const inputHashes = new WeakMap<AdmittedStep, Promise<string>>();
 
-/** A short hash of the Input that does not depend on map order. */
+/**
+ * A short hash of the Input that does not depend on map order. A request has no step name, so a
+ * step's id is this hash, plus the number of resources that earlier steps desire.
+ */
 export function hashInput(
   step: AdmittedStep,
   { bytes, input }: ScannedRequest,

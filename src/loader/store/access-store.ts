@@ -26,7 +26,10 @@ interface AccessRecord {
   /** The file name. */
   readonly name: string;
   readonly provedAtMs: number;
-  /** The file names of the tags' records. Earlier releases ignore this field. */
+  /**
+   * The file names of the tags' records. Earlier releases ignore this field, so it does not cover a
+   * refusal that one of them stored and that has not recurred.
+   */
   readonly tags: readonly string[];
 }
 
