@@ -274,7 +274,7 @@ describe("docs/install.md and docs/contributing/releasing.md", () => {
     (name) => {
       const text = textOf(`docs/${name}.md`);
       const named = [
-        ...text.matchAll(/\b(?:examples\/package|scripts)\/[\w.-]+\w/g),
+        ...text.matchAll(/\b(?:examples\/package|scripts)\/[\w./-]+\w/g),
       ].map(([file]) => file);
 
       expect(named.length).toBeGreaterThan(2);
