@@ -14,7 +14,7 @@ describe("docs/documented-options", () => {
         // Its value is another program's command line.
         .replaceAll(/--native '[^'\n]*'/g, "--native")
         .matchAll(
-          /^[^`\n]*(?<!\b(?:of|install|uninstall|upgrade) )\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
+          /^[^`\n]*(?<!\b(?:of|install|template|uninstall|upgrade) )\bfunction-wasm ((?:module |manifest )?[a-z]+)\b(?!:)([^\n|#]*)$/gm,
         ))
         for (const [option] of rest.matchAll(/--[a-z][a-z-]*/g))
           options.set(command, (options.get(command) ?? new Set()).add(option));
