@@ -14,7 +14,7 @@ import { withRetries, sleep } from "./transport/retries.js";
 import type { HttpResponse, Send } from "./transport/transport.js";
 import { createTransport } from "./transport/undici-transport.js";
 import { COMMAND_BUDGET_MS } from "./limits.js";
-import { type LoaderError, withErrorPrefix } from "./error.js";
+import { isRefusal, type LoaderError, withErrorPrefix } from "./error.js";
 import { buildArtifact, type PublishedModule } from "./oci/images/artifact.js";
 import {
   createAuthorizer,
@@ -104,6 +104,15 @@ export interface Publisher {
    */
   digestOf(ref: TaggedReference, scope: RequestScope): Promise<Digest>;
   /**
+   * Whether the registry refuses this OCI manifest to a client without a credential. Never
+   * rejects: any other failure, such as an outage, returns false.
+   */
+  refusesAnonymousPull(
+    ref: OciReference,
+    digest: Digest,
+    scope: RequestScope,
+  ): Promise<boolean>;
+  /**
    * Returns the entries of `wanted` for which the module has no precompiled code signed by one of
    * `keys`.
    * @throws LoaderError whose message begins with `cannot inspect`
@@ -150,8 +159,8 @@ export interface CodePublication {
 }
 
 /**
- * Registry connection and credential settings. Mirrors apply to `inspect`, `digestOf` and
- * `listCode`.
+ * Registry connection and credential settings. Mirrors apply to `inspect`, `digestOf`,
+ * `refusesAnonymousPull` and `listCode`.
  */
 export interface PublisherOptions extends SchemeOptions, MirrorOptions {
   /** The path returned by `dockerConfigFileOf`, or null. */
@@ -280,6 +289,12 @@ export function createPublisher(
           digestOfTag(ref.tag, registry, puller, scope),
         ),
       ),
+
+    refusesAnonymousPull: (ref, digest, scope) =>
+      readMirrored(ref, scope, ({ puller: { at } }) => {
+        const anonymous = { at, credential: null, identity: identityOf(null) };
+        return registry.manifest(digest, anonymous, scope);
+      }).then(() => false, isRefusal),
 
     missingCode: (ref, subject, wanted, keys, scope) =>
       withErrorPrefix(`cannot inspect ${ref.text}`, async () => {

@@ -4,7 +4,7 @@ import { join } from "node:path";
 
 import type { JsonObject } from "@bufbuild/protobuf";
 import { afterAll, beforeAll, describe, expect, it } from "vitest";
-import { parse } from "yaml";
+import { parse, stringify } from "yaml";
 
 import {
   DOCKER_REGISTRY_LOGIN,
@@ -87,7 +87,10 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       });
       expect(written.code, written.stderr).toBe(0);
       const [pinned = "", ...blocks] = written.stdout.split("\n\n");
-      const { module } = parse(blocks.join("\n\n")) as { module: JsonObject };
+      // With --replace, the command prints no block.
+      const { module } = (parse(blocks.join("\n\n")) ?? {}) as {
+        module: JsonObject;
+      };
       return { ref: pinned, digest: pinned.split("@")[1] ?? "", module };
     }
 
@@ -109,6 +112,39 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       const { messages } = await program.call({
         module: step.input.module,
         credentials: Object.fromEntries(named),
+      });
+
+      expect(messages).toEqual([GREETING]);
+    });
+
+    it("runs a private module with the step that --replace and --pull-secret write", async () => {
+      const file = join(programs.dir(), "composition.yaml");
+      const pipeline = [{ step: "greet", functionRef: { name: "hello" } }];
+      await writeFile(
+        file,
+        stringify({
+          apiVersion: "apiextensions.crossplane.io/v1",
+          kind: "Composition",
+          spec: { pipeline },
+        }),
+      );
+
+      await push(
+        "v1/hello",
+        "switched",
+        `--pin=${file}`,
+        "--replace=hello",
+        "--pull-secret=crossplane-system/registry",
+      );
+      const [step] = parse(readFileSync(file, "utf8")).spec.pipeline;
+      const { messages } = await program.call({
+        module: step.input.module,
+        compositionPolicy: step.input.compositionPolicy,
+        credentials: {
+          [step.credentials[0].name]: {
+            ".dockerconfigjson": dockerConfigFor(registry.authority),
+          },
+        },
       });
 
       expect(messages).toEqual([GREETING]);

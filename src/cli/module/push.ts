@@ -43,11 +43,17 @@ import { progressText } from "./shared/progress-text.js";
 import { findManifestMismatch } from "./shared/stale-manifest.js";
 import { envOption } from "../common/env-option.js";
 import { functionNameOption } from "./shared/function-name.js";
+import {
+  privateModuleNote,
+  pullSecretOption,
+  type SecretReference,
+} from "./shared/pull-secret.js";
 import { operatorPolicyFor } from "./shared/grant-rules.js";
 import { addAction, type CommandContext } from "./shared/action.js";
 import {
   checkReplacement,
   findReplacement,
+  lacksPullCredential,
   type Replacement,
   writeReplacement,
 } from "./push/replace.js";
@@ -105,6 +111,11 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
         "with --replace: name of function-wasm's Function object in the cluster",
       ),
     )
+    .addOption(
+      pullSecretOption(
+        "with --replace: Secret with which the runtime pulls the module from a private repository",
+      ),
+    )
     .addOption(excludeOption())
     .addOption(outputOption("output format; json prints one object"))
     .addHelpText("after", HELP);
@@ -120,6 +131,7 @@ Nothing is published if wasmfn.yaml was edited after the build copied it to out/
 With --pin, nothing is published if no step uses the reference or a file is not writable.
 --replace moves each step's input to config, and keeps the rest of the file, in YAML or JSON.
 It refuses a Helm template, and warns about each Kustomize overlay that it affects.
+Without --pull-secret, it prints a note if the module cannot be pulled anonymously.
 An export from kubectl loses resourceVersion and the other fields that the API server sets. Do not
 apply it: run the printed kubectl patch commands, which cannot overwrite a later change. Their files
 are in <file>.patches, and --replace saves the old objects in <file>.before-<function>.
@@ -144,6 +156,7 @@ interface Options extends CodeOptions {
   readonly replace?: string;
   readonly env?: readonly Pair[];
   readonly functionName: string;
+  readonly pullSecret?: SecretReference;
   readonly output: "text" | "json";
 }
 
@@ -237,6 +250,15 @@ async function push(
         await writeReplacement(replacement, manifest, digest, print);
         await pinSteps(digest);
       }
+      if (replacement !== null && lacksPullCredential(replacement)) {
+        const note = await privateModuleNote(
+          publisher,
+          ref,
+          digest,
+          "restore the Composition and switch it again",
+        );
+        if (note !== null) print(note);
+      }
     });
   } finally {
     await precompiler?.close();
@@ -266,6 +288,11 @@ async function replacementOf(
     throw new ConfigError(
       "flag-invalid",
       "--env and --function-name require --replace",
+    );
+  if (options.pullSecret !== undefined)
+    throw new ConfigError(
+      "flag-invalid",
+      "--pull-secret requires --replace; for a new step, pass it to module step",
     );
   return null;
 }

@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError } from "commander";
 
 import { parseFieldPath } from "../../admission/index.js";
+import { ConfigError } from "../../config/config.js";
 import { outputOption } from "../common/options.js";
 import { jsonLine } from "../common/json-line.js";
 import { schemeOptions } from "../../runtime/settings.js";
@@ -18,8 +19,10 @@ import {
   type ModuleStep,
   stepFor,
   stepObject,
+  type StepOptions,
 } from "./step/module-step.js";
 import { functionNameOption } from "./shared/function-name.js";
+import { privateModuleNote, pullSecretOption } from "./shared/pull-secret.js";
 import { addAction, type CommandContext } from "./shared/action.js";
 import { stepText } from "./step/step-text.js";
 
@@ -36,6 +39,11 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
       "OCI reference: registry/repository with a tag or digest",
     )
     .addOption(functionNameOption("name of the Function object in the cluster"))
+    .addOption(
+      pullSecretOption(
+        "Secret with which the runtime pulls the module from a private repository",
+      ),
+    )
     .option(
       "--from <field>",
       "print a tenant hook: a step with the restricted profile whose module the XR chooses in this field, such as spec.hook",
@@ -57,6 +65,7 @@ export function addStepCommand(group: Command, host: ModuleHost): void {
 
 const HELP = `
 Registry credentials come from the Docker config (DOCKER_CONFIG).
+Without --pull-secret or --from, a note reports a module that cannot be pulled anonymously.
 
 Examples:
   function-wasm module step ghcr.io/acme/greeter:v1
@@ -68,11 +77,8 @@ Exit codes:
   1  the module or its manifest was refused
   2  any other error`;
 
-interface Options {
+interface Options extends StepOptions {
   readonly output: "text" | "json";
-  readonly functionName: string;
-  readonly responseCache?: string;
-  readonly from?: string;
 }
 
 function readFrom(text: string): string {
@@ -93,21 +99,36 @@ function readMaxAge(text: string): string {
 async function step(
   { config, host, print }: CommandContext,
   refText: string,
-  { from, functionName, output, responseCache }: Options,
+  options: Options,
 ): Promise<void> {
+  const { from, output, pullSecret } = options;
+  if (from !== undefined && pullSecret !== undefined)
+    throw new ConfigError(
+      "flag-invalid",
+      "--pull-secret cannot be used with --from, because the XR that chooses a module also chooses its pull credential",
+    );
   const ref = readFullReference(refText, schemeOptions(config));
   const publisher = openPublisher(config, host, print);
   try {
     const found = await readArtifact(ref, publisher, config.maxModuleBytes);
     if (found.manifest !== null)
       requireRuntime(found.manifest, `OCI ${ref.text}`);
-    const moduleStep = stepFor(ref, found, functionName, responseCache, from);
+    const moduleStep = stepFor(ref, found, options);
     process.stdout.write(
       output === "json"
         ? jsonLine({ ...jsonOf(moduleStep), configSchema: found.configSchema })
         : stepText(moduleStep),
     );
     if (from !== undefined) warnAboutRestore(from, print);
+    else if (pullSecret === undefined) {
+      const note = await privateModuleNote(
+        publisher,
+        ref,
+        found.artifact.digest,
+        "repeat the command",
+      );
+      if (note !== null) print(note);
+    }
   } finally {
     await publisher.close();
   }

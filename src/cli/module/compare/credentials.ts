@@ -15,7 +15,7 @@ import {
 } from "../shared/grant-rules.js";
 import type { Needs } from "./advice/needs.js";
 import type { Sample } from "./samples/samples.js";
-import { pullCredentialOf } from "./samples/side-requests.js";
+import { pullCredentialOf } from "../shared/pull-secret.js";
 import { SIDES } from "./sides.js";
 import { isServer, type Version, type Versions } from "./versions.js";
 

@@ -39,6 +39,11 @@ import {
 import { matchesFunction } from "../../pipeline/functions.js";
 import { compositionPolicyFor } from "../shared/composition-policy.js";
 import { requiredCredentials } from "../shared/grant-rules.js";
+import {
+  pullCredentialName,
+  pullCredentialOf,
+  type SecretReference,
+} from "../shared/pull-secret.js";
 import { switchWarnings } from "../shared/switch-warnings.js";
 import {
   literalVariables,
@@ -46,9 +51,10 @@ import {
   unknownFunctionText,
 } from "../shared/switched-input.js";
 import { moduleObject } from "../shared/yaml-snippets.js";
-import { credentialsExample } from "../step/module-step.js";
+import { credentialObject, credentialsExample } from "../step/module-step.js";
 import { isHelmTemplate } from "./helm-template.js";
 import { overlayWarnings } from "./overlays.js";
+import type { StepChange } from "./step-edits.js";
 import { beforeFileOf, switchFilesOf } from "./switch-export.js";
 import {
   readStepsFile,
@@ -61,6 +67,7 @@ export interface ReplaceOptions {
   readonly pin: readonly string[];
   readonly replace: string;
   readonly functionName: string;
+  readonly pullSecret?: SecretReference;
   readonly env?: readonly Pair[];
   readonly exclude?: readonly string[];
 }
@@ -136,10 +143,10 @@ export function checkReplacement(
   admit: (input: JsonObject) => void,
 ): void {
   const { env = [], exports, files, functionName, ref, switched } = replacement;
-  const inputOf = inputFactory(replacement, manifest, ANY_DIGEST);
+  const changeOf = changeFactory(replacement, manifest, ANY_DIGEST);
   for (const step of files.flatMap((file) => file.steps)) {
     try {
-      admit(inputOf(step));
+      admit(changeOf(step).input);
       if (manifest !== null)
         checkRuntimeAndConfig(
           manifest,
@@ -155,11 +162,27 @@ export function checkReplacement(
     if (manifest !== null)
       for (const step of file.steps)
         requireCredentials(step, manifest, exports.has(file));
-    switchedText(file, functionName, inputOf);
+    switchedText(file, functionName, changeOf);
   }
-  if (files.length === 0)
-    for (const step of switched)
-      requireVariables(step, literalVariables(env, manifest));
+  if (files.length > 0) return;
+  for (const step of switched) {
+    requireVariables(step, literalVariables(env, manifest));
+    if (replacement.pullSecret !== undefined)
+      requirePullSecret(step, replacement.pullSecret);
+  }
+}
+
+/** Whether a step will pull the module without a credential of its own. */
+export function lacksPullCredential({
+  files,
+  pullSecret,
+  switched,
+}: Replacement): boolean {
+  if (pullSecret !== undefined) return false;
+  return (
+    files.length > 0 ||
+    switched.some(({ input }) => pullCredentialOf(input ?? {}) === "")
+  );
 }
 
 /** @throws FileError if a file has changed since it was read; none is written in that case */
@@ -183,10 +206,10 @@ export async function writeReplacement(
     );
     return;
   }
-  const inputOf = inputFactory(replacement, manifest, digest);
+  const changeOf = changeFactory(replacement, manifest, digest);
   const rewritten = files.map((file) => ({
     file,
-    text: switchedText(file, functionName, inputOf),
+    text: switchedText(file, functionName, changeOf),
   }));
   const edits = rewritten
     .filter(({ file }) => exports.has(file))
@@ -205,6 +228,9 @@ export async function writeReplacement(
     const changes = [
       `switched from ${escaped(replace)} to ${functionName}`,
       "added the module and its compositionPolicy",
+      ...(replacement.pullSecret === undefined
+        ? []
+        : [`added the pull Secret ${secretText(replacement.pullSecret)}`]),
       ...(names.length === 0
         ? []
         : [`set ${listed(names)} in env, as plain text`]),
@@ -288,13 +314,29 @@ function usesReference(step: WrittenStep, ref: OciReference): boolean {
   return `${referenceOf(step)}@${ANY_DIGEST}` === pinnedText(ref, ANY_DIGEST);
 }
 
-function inputFactory(
-  { env, ref }: Replacement,
+function changeFactory(
+  { env, pullSecret, ref }: Replacement,
   manifest: ModuleManifest | null,
   digest: Digest,
-): (step: WrittenStep) => JsonObject {
-  const source = moduleObject(pinnedText(ref, digest));
-  return ({ input }) => switchedInput(input, { manifest, source }, env);
+): (step: WrittenStep) => StepChange {
+  return (step) => {
+    const own = credentialEntries(step);
+    const pull = pullSecret && {
+      name: pullCredentialName(own.map(({ name }) => textOrEmpty(name))),
+      secret: pullSecret,
+    };
+    const source = moduleObject(pinnedText(ref, digest), pull?.name);
+    return {
+      input: switchedInput(step.input, { manifest, source }, env),
+      ...(pull && { credentials: [...own, credentialObject(pull)] }),
+    };
+  };
+}
+
+/** Includes those with `source: None`, because Crossplane requires distinct names of all. */
+function credentialEntries({ object }: WrittenStep): JsonObject[] {
+  const { credentials } = object;
+  return Array.isArray(credentials) ? credentials.map(objectOrEmpty) : [];
 }
 
 /** Only the user knows the name of the Secret, so a missing credential is not added. */
@@ -331,6 +373,20 @@ function requireVariables(
       throw refusal(
         `${where} is switched already, without this value of ${variable[0]}: edit its env`,
       );
+}
+
+/** A second run must not seem to have added the pull Secret. */
+function requirePullSecret(step: WrittenStep, secret: SecretReference): void {
+  const name = pullCredentialOf(step.input ?? {});
+  const entry = credentialEntries(step).find((one) => one["name"] === name);
+  if (isDeepStrictEqual(entry?.["secretRef"], secret)) return;
+  throw refusal(
+    `${step.where} is switched already, without --pull-secret ${secretText(secret)}: restore the Composition and switch it again`,
+  );
+}
+
+function secretText({ name, namespace }: SecretReference): string {
+  return `${namespace}/${name}`;
 }
 
 function refusal(problem: string): FileError {

@@ -3,7 +3,7 @@
  * `config`, and its lines are indented, so its comments, anchors and scalars stay as they are.
  */
 import type { JsonObject } from "@bufbuild/protobuf";
-import { isMap } from "yaml";
+import { isMap, isSeq } from "yaml";
 
 import { without } from "../../files/objects/fields.js";
 import {
@@ -19,6 +19,13 @@ import {
 import { writeYaml } from "../../files/yaml/write-yaml.js";
 import type { ObjectSource } from "../../files/yaml/yaml.js";
 import { escapeUnits } from "../../common/json-line.js";
+
+/** The new values of a step's fields. */
+export interface StepChange {
+  readonly input: JsonObject;
+  /** The step's own credentials, followed by the new ones. Absent if they do not change. */
+  readonly credentials?: JsonObject[];
+}
 
 /** How the file writes the fields of a step. */
 interface Style {
@@ -37,7 +44,7 @@ export function stepEdits(
   text: string,
   step: ObjectSource,
   functionName: string,
-  input: JsonObject,
+  { credentials, input }: StepChange,
 ): Edit[] {
   const last = lastField(step);
   const style = styleOf(text, step, last);
@@ -52,6 +59,9 @@ export function stepEdits(
     ...(call === null
       ? []
       : [functionEdit(text, step, call, functionName, style)]),
+    ...(credentials === undefined
+      ? []
+      : [credentialsEdit(text, step, credentials, style)]),
     ...(own === null ? [] : inputEdits(text, own, input, style)),
     ...(Object.keys(added).length === 0
       ? []
@@ -95,6 +105,33 @@ function functionEdit(
     end: valueEnd(text, field),
     text: quote + name + quote,
   };
+}
+
+/** A block list keeps its lines and comments. Any other value is written again. */
+function credentialsEdit(
+  text: string,
+  step: ObjectSource,
+  credentials: JsonObject[],
+  style: Style,
+): Edit {
+  const own = fieldOf(step, "credentials");
+  const fields = fieldsText({ credentials }, style);
+  if (own === null) {
+    // The end of the last field may be part of the edit of `input`.
+    const { start } = (fieldOf(step, "input") ?? lastField(step)).key;
+    const separator = (style.isFlow ? "," : "") + style.newLine;
+    return { start, end: start, text: fields + separator };
+  }
+  const list: unknown = step.map.get("credentials");
+  if (!isSeq(list) || list.flow === true)
+    return { start: own.key.start, end: valueEnd(text, own), text: fields };
+  const { at, lineBreak } = lineEnd(text, own.value.end);
+  const newLine = lineBreak + indentation(text, { ...own, key: own.value });
+  const itemStyle = { ...style, newLine: `${newLine}  ` };
+  const items = credentials
+    .slice(list.items.length)
+    .map((item) => `${newLine}- ${fieldsText(item, itemStyle)}`);
+  return { start: at, end: at, text: items.join("") };
 }
 
 function inputEdits(

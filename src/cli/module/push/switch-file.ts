@@ -20,7 +20,7 @@ import { type ObjectSource, readYaml } from "../../files/yaml/yaml.js";
 import { withoutServerFields } from "../../pin/exports.js";
 import { locationText } from "../../pin/named-modules.js";
 import type { SwitchedStep } from "../shared/switch-warnings.js";
-import { stepEdits } from "./step-edits.js";
+import { type StepChange, stepEdits } from "./step-edits.js";
 
 export interface StepsFile {
   readonly name: string;
@@ -102,10 +102,10 @@ function describe({ kind, metadata }: JsonObject): string {
 export function switchedText(
   { documents, name, steps, text }: StepsFile,
   functionName: string,
-  inputOf: (step: WrittenStep) => JsonObject,
+  changeOf: (step: WrittenStep) => StepChange,
 ): string {
   const edits = steps.flatMap((step) =>
-    stepEdits(text, step.source, functionName, inputOf(step)),
+    stepEdits(text, step.source, functionName, changeOf(step)),
   );
   const result = applyEdits(text, edits);
   const functionRef = { name: functionName };
@@ -115,7 +115,7 @@ export function switchedText(
       {
         ...without(step.object, "function"),
         functionRef,
-        input: inputOf(step),
+        ...changeOf(step),
       },
     ]),
   );

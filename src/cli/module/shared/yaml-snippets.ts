@@ -39,9 +39,15 @@ export function requiresBlock(requires: RequiresObject | null): string {
     : writeYaml({ requires });
 }
 
-/** The Input's `module` field for a pinned reference. */
-export function moduleObject(ref: string) {
-  return { type: "OCI", oci: { ref } };
+/**
+ * The Input's `module` field for a pinned reference.
+ * @param credentials the name of the step's pull credential
+ */
+export function moduleObject(ref: string, credentials?: string) {
+  return {
+    type: "OCI",
+    oci: { ref, ...(credentials !== undefined && { credentials }) },
+  };
 }
 
 /** The YAML block `module:` to paste into an Input. */

@@ -9,6 +9,10 @@ import {
   operatorPolicyFor,
   requiredCredentials,
 } from "../shared/grant-rules.js";
+import {
+  pullCredentialName,
+  type SecretReference,
+} from "../shared/pull-secret.js";
 import type { ModuleArtifact } from "../shared/read-artifact.js";
 import { pinnedText } from "../../common/references.js";
 import {
@@ -36,6 +40,8 @@ export interface ModuleStep {
   readonly credentials: readonly StepCredential[];
   /** The pull credential. It has a distinct name, because the module never receives it. */
   readonly pullCredential: StepCredential;
+  /** Whether the step uses `pullCredential`. Otherwise that is only an example. */
+  readonly hasPullSecret: boolean;
   /** null = the module has no config schema. */
   readonly configFields: readonly ConfigField[] | null;
   /** Values for the required config fields; null = none. */
@@ -46,22 +52,29 @@ export interface ModuleStep {
   readonly cacheMaxAge: string | null;
 }
 
-/** A step credential, backed by a Secret that is named after the credential. */
+/** A step credential, backed by a Secret. */
 export interface StepCredential {
   readonly name: string;
-  readonly secretName: string;
+  readonly secret: SecretReference;
   /** The Secret keys that the module's environment variables need. */
   readonly keys: readonly string[];
+}
+
+/** The flags of `module step` that shape the step. */
+export interface StepOptions {
+  readonly functionName: string;
+  readonly responseCache?: string;
+  readonly from?: string;
+  readonly pullSecret?: SecretReference;
 }
 
 /** Generates the step for a module. */
 export function stepFor(
   ref: OciReference,
   { artifact, configSchema, manifest }: ModuleArtifact,
-  functionName: string,
-  cacheMaxAge: string | null = null,
-  from: string | null = null,
+  options: StepOptions,
 ): ModuleStep {
+  const { from = null, functionName, pullSecret, responseCache } = options;
   const names = manifest === null ? [] : requiredCredentials(manifest);
   const fields = configSchema === null ? null : configFields(configSchema);
   const config = requiredValues(fields ?? []);
@@ -80,25 +93,20 @@ export function stepFor(
         : hookPolicyFor(manifest, ref.location),
     operatorPolicy: operatorPolicyFor(manifest),
     credentials: names.map((name) => credentialOf(name, keysOf(name))),
-    pullCredential: credentialOf(freeName("registry", names), []),
+    pullCredential: credentialOf(pullCredentialName(names), [], pullSecret),
+    hasPullSecret: pullSecret !== undefined,
     configFields: fields,
     config: Object.keys(config).length === 0 ? null : config,
     configProblem: manifest?.configSchema?.check(config) ?? null,
-    cacheMaxAge,
+    cacheMaxAge: responseCache ?? null,
   };
 }
 
 /** The step as an entry of a Composition's `pipeline`. */
 export function stepObject(step: ModuleStep) {
-  const {
-    cacheMaxAge,
-    compositionPolicy,
-    config,
-    credentials,
-    from,
-    name,
-    ref,
-  } = step;
+  const { cacheMaxAge, compositionPolicy, config, from, name, ref } = step;
+  const pull = step.hasPullSecret ? step.pullCredential : null;
+  const credentials = [...step.credentials, ...(pull === null ? [] : [pull])];
   return {
     step: name,
     functionRef: { name: step.functionName },
@@ -106,7 +114,7 @@ export function stepObject(step: ModuleStep) {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",
       ...(from === null
-        ? { module: moduleObject(ref) }
+        ? { module: moduleObject(ref, pull?.name) }
         : {
             module: { type: "OCI", from, allowEmpty: true },
             profile: "restricted",
@@ -124,10 +132,9 @@ export function stepObject(step: ModuleStep) {
 /** An entry of a step's `credentials`. */
 export function credentialObject({
   name,
-  secretName,
-}: StepCredential): JsonObject {
-  const secretRef = { namespace: SECRET_NAMESPACE, name: secretName };
-  return { name, source: "Secret", secretRef };
+  secret,
+}: Pick<StepCredential, "name" | "secret">) {
+  return { name, source: "Secret", secretRef: { ...secret } };
 }
 
 /** The entries of a step's `credentials` for these names, as one line of YAML. */
@@ -138,15 +145,19 @@ export function credentialsExample(names: readonly string[]): string {
 
 const SECRET_NAMESPACE = "crossplane-system";
 
-function credentialOf(name: string, keys: readonly string[]): StepCredential {
+function credentialOf(
+  name: string,
+  keys: readonly string[],
+  secret = secretNamedAfter(name),
+): StepCredential {
+  return { name, secret, keys: [...new Set(keys)] };
+}
+
+function secretNamedAfter(credential: string): SecretReference {
   // A credential name is not always a valid Secret name.
-  const secretName = name
+  const name = credential
     .toLowerCase()
     .replace(/[^a-z0-9.-]+/gu, "-")
     .replace(/^[.-]+|[.-]+$/gu, "");
-  return { name, secretName: secretName || "secret", keys: [...new Set(keys)] };
-}
-
-function freeName(wanted: string, taken: readonly string[]): string {
-  return taken.includes(wanted) ? freeName(`${wanted}-pull`, taken) : wanted;
+  return { namespace: SECRET_NAMESPACE, name: name || "secret" };
 }

@@ -27,7 +27,7 @@ export function stepText(step: ModuleStep): string {
     // This YAML ends with the `module` field, so the following lines can add fields under it.
     ...linesOf(writeYaml(start, "given")),
     ...(step.from === null
-      ? indented(6, pullLines(step.pullCredential))
+      ? indented(6, pullLines(step))
       : indented(2, hookLines(step.from, step.ref))),
     ...indented(2, policyLines(step)),
     ...indented(2, responseCache ? linesOf(writeYaml({ responseCache })) : []),
@@ -38,7 +38,11 @@ export function stepText(step: ModuleStep): string {
   return lines.map((line) => `${line}\n`).join("");
 }
 
-function pullLines({ name }: StepCredential): readonly string[] {
+function pullLines({
+  hasPullSecret,
+  pullCredential: { name },
+}: ModuleStep): readonly string[] {
+  if (hasPullSecret) return [];
   return commented([
     `credentials: ${name} # for a private registry, with the credential below`,
   ]);
@@ -82,17 +86,19 @@ function fieldLines({
 function credentialLines({
   credentials,
   from,
+  hasPullSecret,
   pullCredential,
 }: ModuleStep): readonly string[] {
+  const pullItem = itemLines(pullCredential);
   // In a tenant hook, the XR chooses the pull credential, which needs a spendCredential rule.
   const toPull =
     from !== null
       ? []
       : [
           "# Pull credential; the module never receives it.",
-          ...commented(itemLines(pullCredential)),
+          ...(hasPullSecret ? pullItem : commented(pullItem)),
         ];
-  if (credentials.length === 0)
+  if (credentials.length === 0 && !hasPullSecret)
     return from !== null
       ? []
       : [...commented(["credentials:"]), ...indented(2, toPull)];

@@ -1,4 +1,11 @@
-import { chmod, link, readdir, readFile, stat } from "node:fs/promises";
+import {
+  chmod,
+  link,
+  readdir,
+  readFile,
+  stat,
+  writeFile,
+} from "node:fs/promises";
 import { join } from "node:path";
 
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -234,6 +241,7 @@ describe("cli/module/push --replace", () => {
     expect(await read("a.yaml")).toEqual(written);
     await expect(read("a.yaml.before-hello")).rejects.toThrow("ENOENT");
     expect(stderr).not.toContain("kubectl");
+    expect(stderr).not.toContain("anonymously");
   });
 
   it("saves a rollback file for each function that it replaces in an export", async () => {
@@ -301,6 +309,62 @@ describe("cli/module/push --replace", () => {
           .map((item) => ({ ...item, metadata: { name: "shop" } })),
       ),
     );
+  });
+
+  it("adds the pull Secret to the file and to both patches, under a free name", async () => {
+    const step = {
+      ...STEP,
+      credentials: [...credentials, { name: "registry", source: "None" }],
+    };
+    const { read, replace } = setUp({
+      "apis/a.yaml": { ...of(step), metadata: EXPORTED },
+    });
+
+    const { stderr } = await replace(`${ARGS} --pull-secret team/pull`);
+
+    const [switched] = JSON.parse(await read("a.yaml")).spec.pipeline;
+    const secretRef = { namespace: "team", name: "pull" };
+    expect(switched.credentials).toEqual([
+      ...step.credentials,
+      { name: "registry-pull", source: "Secret", secretRef },
+    ]);
+    expect(switched.input.module.oci.credentials).toBe("registry-pull");
+    const values = async (action) =>
+      (await printedPatches(stderr, action))[0].map(({ value }) => value);
+    expect(await values("switch")).toEqual([step, switched]);
+    expect(await values("roll back")).toEqual([switched, step]);
+    expect(stderr).toContain("added the pull Secret team/pull");
+    expect((await replace(`${ARGS} --pull-secret team/pull`)).code).toBe(0);
+    expect((await replace(`${ARGS} --pull-secret team/other`)).code).toBe(2);
+  });
+
+  it("prints a note for a private repository, until its advice is followed", async () => {
+    const exported = { ...of(STEP), metadata: EXPORTED };
+    const { dir, read, replace } = setUp({ "apis/a.yaml": exported });
+    registry.override = ({ method, target }) =>
+      method === "GET" && target.includes("/manifests/sha256:")
+        ? { status: 403 }
+        : null;
+    const withSecret = `${ARGS} --pull-secret team/pull`;
+
+    expect(await replace(ARGS)).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(
+        /note: .* cannot be pulled anonymously: .* restore .* --pull-secret/u,
+      ),
+    });
+    expect(await replace(withSecret)).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("without --pull-secret team/pull"),
+    });
+    await writeFile(join(dir, "apis/a.yaml"), JSON.stringify(exported));
+    const { stderr } = await replace(withSecret);
+
+    const [switched] = JSON.parse(await read("a.yaml")).spec.pipeline;
+    const [[, { value }]] = await printedPatches(stderr, "switch");
+    expect(value).toEqual(switched);
+    expect(switched.input.module.oci.credentials).toBe("registry");
+    expect(stderr + (await replace(ARGS)).stderr).not.toContain("anonymously");
   });
 
   it("tests a null in a list on its own, because the API server cannot compare that list", async () => {
@@ -533,6 +597,8 @@ describe("cli/module/push --replace", () => {
     ['expected "hello", "ready"', "--pin apis --replace helo"],
     ["requires --pin", "--replace hello"],
     ["require --replace", "--pin apis --env A=1"],
+    ["--pull-secret requires --replace", "--pull-secret a/b"],
+    ["namespace and name of a Secret", `${ARGS} --pull-secret registry`],
     ["TOKEN", `${ARGS} --env TOKEN=hunter2`],
     ["lacks a credential", ARGS, of({ ...STEP, credentials: [] })],
     [

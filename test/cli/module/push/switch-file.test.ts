@@ -13,15 +13,17 @@ const TYPE = {
   kind: "Composition",
 };
 const START = `${stringify(TYPE)}spec:\n  pipeline:\n`;
+const PULL = { name: "pull", source: "Secret" };
 const policy = "a;\n\nb;\n";
 
-function switched(text, fields = {}) {
+function switched(text, fields = {}, credential?: object) {
   const file = readStepsFile("a.yaml", text);
   const steps = file.steps.filter((one) => one.functionName === "old");
-  return switchedText({ ...file, steps }, "wasm", ({ input }) => ({
-    policy,
-    ...fields,
-    ...(input && { config: input }),
+  return switchedText({ ...file, steps }, "wasm", ({ input, object }) => ({
+    input: { policy, ...fields, ...(input && { config: input }) },
+    ...(credential && {
+      credentials: [...(object.credentials ?? []), credential],
+    }),
   }));
 }
 
@@ -67,6 +69,42 @@ describe("switching a step", () => {
       functionName: "wasm",
       input: { policy },
     });
+  });
+
+  it("appends a credential to a list, and keeps its comments and line breaks", () => {
+    const windows = (steps) => (START + steps).replaceAll("\n", "\r\n");
+    const own = "  - credentials:\n    # The API.\n    - name: api # ours\n";
+    const added = "    - name: pull\n      source: Secret\n";
+    const rest = "    functionRef: {name: old}\n";
+
+    expect(switched(windows(own + rest), {}, PULL)).toContain(
+      windows(`${own}${added}    functionRef`),
+    );
+  });
+
+  it.each([
+    "- functionRef: {name: old}",
+    "- input:\n      a: |\n        b\n    functionRef: {name: old}",
+    "- functionRef: {name: old}\n    input:\n      a: 1\n",
+    "- {functionRef: {name: old}, input: , step: a}",
+    "- {functionRef: {name: old}, credentials: []}",
+    "- functionRef: {name: old}\n    credentials: # none\n  - step: b",
+    "- functionRef: {name: old}\n    credentials: [{name: a}] # one",
+    "- functionRef: {name: old}\n    credentials:\n      - name: a",
+    "- functionRef: {name: old}\n    credentials:\n      - name: a\n      # end\n\n  - step: b",
+    "- functionRef: {name: old}\n    credentials: &c\n      - name: a\n  - functionRef: {name: old}\n    credentials: *c",
+  ])("adds a credential to %j", (steps) => {
+    const text = switched(`${START}  ${steps}`, {}, PULL);
+
+    const [step] = readStepsFile("a.yaml", text).steps;
+    expect(step.object.credentials.at(-1)).toEqual(PULL);
+  });
+
+  it("refuses a credential that another function's step would get too", () => {
+    const steps =
+      "  - functionRef: {name: old}\n    credentials: &c\n      - name: a\n  - credentials: *c";
+
+    expect(() => switched(START + steps, {}, PULL)).toThrow("anchor");
   });
 
   it("refuses an edit that another step would inherit", () => {

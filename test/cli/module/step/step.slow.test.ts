@@ -81,6 +81,90 @@ describe("cli/module/step --function-name", () => {
   });
 });
 
+describe("cli/module/step --pull-secret", () => {
+  const LOGIN = { username: "me", password: "hunter2" };
+  const FLAG = "--pull-secret=team/pull";
+
+  /** Runs `module step` with a Docker login. */
+  function loggedInStep(...flags: string[]) {
+    registry.addModule("team/greeter", { wasm: WASM, tag: "v1" });
+    const auths = { [registry.authority]: LOGIN };
+    const dir = dirOf({ "config.json": JSON.stringify({ auths }) });
+    return runModule(
+      ["step", `${registry.authority}/team/greeter:v1`, ...flags],
+      { env: { DOCKER_CONFIG: dir } },
+    );
+  }
+
+  it.each([
+    { required: [], want: "registry" },
+    { required: ["registry"], want: "registry-pull" },
+  ])("adds the credential $want", async ({ required, want }) => {
+    const manifest = { requires: { credentials: required } };
+
+    const text = await step(manifest, FLAG);
+    const json = await step(manifest, FLAG, "--output=json");
+
+    const [printed] = parse(text.stdout);
+    expect(printed).toEqual(JSON.parse(json.stdout).step);
+    expect(printed.input.module.oci.credentials).toBe(want);
+    expect(printed.credentials.slice(required.length)).toEqual([
+      {
+        name: want,
+        source: "Secret",
+        secretRef: { namespace: "team", name: "pull" },
+      },
+    ]);
+  });
+
+  it.each(["requireBasic", "requireBearer"] as const)(
+    "is advised in a note if the registry refuses an anonymous pull: %s",
+    async (requireLogin) => {
+      registry[requireLogin](LOGIN);
+
+      expect(await loggedInStep()).toMatchObject({
+        code: 0,
+        stderr: expect.stringMatching(
+          /^module step: note: .* cannot be pulled anonymously: .* --pull-secret <namespace>\/<name>.*\n$/u,
+        ),
+      });
+      expect(await loggedInStep(FLAG)).toMatchObject({ code: 0, stderr: "" });
+    },
+  );
+
+  it("is not advised if the registry issues tokens to anyone", async () => {
+    registry.requireBearer(null);
+
+    expect(await loggedInStep()).toMatchObject({ code: 0, stderr: "" });
+  });
+
+  it("is not advised, and the command succeeds, if the check gets no response", async () => {
+    registry.intercept(({ path }) =>
+      path.includes("/manifests/sha256:") ? "hang" : "pass",
+    );
+
+    expect(await loggedInStep()).toMatchObject({ code: 0, stderr: "" });
+  }, 20_000);
+
+  it.each(["pull", "/pull", "team/", "a/b/c", "a.b/pull", "team/Pull"])(
+    "refuses %j",
+    async (value) => {
+      const { code, stderr } = await step(null, `--pull-secret=${value}`);
+
+      expect(code).toBe(2);
+      expect(stderr).toMatch(/--pull-secret.* expected the namespace and/u);
+      expect(stderr).toContain(value);
+    },
+  );
+
+  it("is refused for a tenant hook", async () => {
+    expect(await step(null, FLAG, "--from=spec.hook")).toMatchObject({
+      code: 2,
+      stderr: expect.stringContaining("cannot be used with --from"),
+    });
+  });
+});
+
 describe("cli/module/step --from", () => {
   it("prints the cookbook's tenant hook, which passes validate without a policy warning", async () => {
     const text = await step(null, "--from=spec.hook");

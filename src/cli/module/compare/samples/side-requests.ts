@@ -14,9 +14,9 @@ import { isJsonObject } from "../../../../util/formats/json.js";
 import { envFields } from "../../../common/env-option.js";
 import type { FoundModule } from "../../../common/find-module.js";
 import type { Pair } from "../../../common/options.js";
-import { objectOrEmpty, textOrEmpty } from "../../../files/objects/fields.js";
 import { isWasmInput } from "../../../files/objects/steps.js";
 import { convertedInput } from "../../../pipeline/function-modules.js";
+import { pullCredentialOf } from "../../shared/pull-secret.js";
 import {
   literalVariables,
   switchedInput,
@@ -71,12 +71,6 @@ export function serverRequest(
       ),
     ),
   };
-}
-
-/** The name of the credential that only pulls an Input's module, or "". */
-export function pullCredentialOf(input: JsonObject): string {
-  const { oci } = objectOrEmpty(input["module"]);
-  return textOrEmpty(objectOrEmpty(oci)["credentials"]);
 }
 
 /** A warm-up request's Input names no module. */

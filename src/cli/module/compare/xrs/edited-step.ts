@@ -11,7 +11,7 @@ import type { Step } from "../../../pipeline/composition.js";
 import type { RenderInputs } from "../../../pipeline/inputs.js";
 import { firstRequest } from "../../../pipeline/pipeline.js";
 import { findCredentials } from "../../../pipeline/secrets.js";
-import { pullCredentialOf } from "../samples/side-requests.js";
+import { pullCredentialOf } from "../../shared/pull-secret.js";
 import { type Both, mapSides } from "../sides.js";
 
 /**
