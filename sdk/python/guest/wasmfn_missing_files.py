@@ -31,6 +31,11 @@ _NO_TMP = Denial(
     "a module has /tmp only during a call, and only if wasmfn.yaml requires "
     "filesystem.privateTmp",
 )
+_NO_RESOLVER = Denial(
+    "files",
+    "a module has no /etc/resolv.conf, and cannot send DNS queries: use an HTTP API, "
+    "or keep the function in its container",
+)
 
 
 def in_project(error: OSError) -> Denial | None:
@@ -42,6 +47,8 @@ def in_project(error: OSError) -> Denial | None:
         return None
     if "/run/secrets/kubernetes.io" in path:
         return wasmfn_denials.KUBERNETES
+    if path == "/etc/resolv.conf":
+        return _NO_RESOLVER
     if _is_below(path, ["/tmp"]):
         return None if os.path.isdir("/tmp") else _NO_TMP
     shown = wasmfn_frames.shown_path(path)

@@ -10,6 +10,7 @@ export const DENIED_CASES = [
   ["an asyncio subprocess", "processes", "cannot start processes"],
   ["a socket", "sockets", "no sockets"],
   ["a DNS lookup", "sockets", "no sockets"],
+  ["a DNS library", "files", "cannot send DNS queries"],
   ["a gRPC channel", "sockets", "no sockets"],
   ["ssl", "sockets", "no sockets"],
   ["a request without a grant", "http", "egress"],

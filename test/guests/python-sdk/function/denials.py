@@ -71,6 +71,7 @@ CASES = {
     ),
     "a socket": lambda: import_module("socket").socket(),
     "a DNS lookup": lambda: import_module("socket").gethostbyname("localhost"),
+    "a DNS library": lambda: pathlib.Path("/etc/resolv.conf").read_text(),
     "a gRPC channel": lambda: grpc.aio.insecure_channel(""),
     "ssl": lambda: import_module("ssl"),
     "a request without a grant": lambda: requests.get("http://api.example.com/"),
