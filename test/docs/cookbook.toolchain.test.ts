@@ -15,7 +15,6 @@ import {
 import { parse } from "yaml";
 
 import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
-import { unindented } from "../support/code-blocks.js";
 import {
   committedFiles,
   patternOf,
@@ -42,6 +41,12 @@ const SECTIONS = new Map(
       text.slice(0, text.indexOf("\n")),
       text.replace(/^### In a cluster\n.*/msu, ""),
     ]),
+);
+
+/** This guide stands for the cookbook's section of the same title. The migration recipes' tests run its Go and Python. */
+const GUIDE = textOf("docs/call-an-api.md").replaceAll(
+  /```(?:go|python|rust)\n.*?```/gsu,
+  "",
 );
 
 /** Matches what a reader acts on: code blocks, edits, and the instruction to copy a reference. */
@@ -137,7 +142,13 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
     "calls the API only if the policy grants both egress and the credential",
     async () => {
       apiPort = await freePort();
-      expect(await follow("Call an API with a credential")).toEqual([0]);
+      // The guide creates its own project.
+      const cookbookProject = project;
+      onTestFinished(() => {
+        project = cookbookProject;
+      });
+      project = dir;
+      expect(await follow("Call an API with a credential", GUIDE)).toEqual([0]);
       expectAdmitted();
       const render = `${RENDER} --function-credentials secret.yaml --sandbox-policy-file policy.cedar`;
 
@@ -237,13 +248,16 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
    * Makes a section's edits, runs its commands, and checks their output and its excerpts.
    * @returns the exit code of each command whose output the section shows
    */
-  async function follow(title: string): Promise<(number | null)[]> {
+  async function follow(
+    title: string,
+    markdown = SECTIONS.get(title) ?? "",
+  ): Promise<(number | null)[]> {
     followed.add(title);
     for (const file of FILES) {
       mkdirSync(dirname(join(dir, file)), { recursive: true });
       writeFileSync(join(dir, file), withTestServers(textOf(file)));
     }
-    const section = withTestServers(SECTIONS.get(title) ?? "");
+    const section = withTestServers(markdown);
     const codes: (number | null)[] = [];
     let last: Result = { status: 0, output: "" };
     for (const { groups: part = {} } of section.matchAll(PARTS)) {
@@ -262,7 +276,8 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
         expect(last.output).toMatch(patternOf(text));
         codes.push(last.status);
       } else {
-        expect(unindented(FILES.map(textOf).join(""))).toContain(text);
+        const sources = withTestServers(FILES.map(textOf).join(""));
+        expect(inOneLine(sources)).toContain(inOneLine(text));
       }
     }
     return codes;
@@ -351,6 +366,11 @@ describe.skipIf(!haveDockerRegistry())("docs/cookbook", () => {
 interface Result {
   readonly status: number | null;
   readonly output: string;
+}
+
+/** Prettier wraps an excerpt differently from its more indented source. */
+function inOneLine(code: string): string {
+  return code.replaceAll(/\s+/gu, " ");
 }
 
 /** The first reference with a digest in a text. */

@@ -1,4 +1,4 @@
-/** The parts of docs/migration-recipes.md that do not depend on the function's language. */
+/** The parts of docs/migration-recipes.md and docs/call-an-api.md that do not depend on the function's language. */
 import { expect } from "vitest";
 import { parse } from "yaml";
 
@@ -8,6 +8,10 @@ import { CLI } from "./harness/command.js";
 /** The page's first code block that contains the text. */
 export const recipe = (language: string, text: string) =>
   codeBlock("docs/migration-recipes.md", language, text);
+
+/** The same for the guide that reads a credential. */
+export const credentialGuide = (language: string, text: string) =>
+  codeBlock("docs/call-an-api.md", language, text);
 
 const list = (...items: object[]) => ({
   apiVersion: "v1",
@@ -49,7 +53,7 @@ export const RECIPE_FILES = {
     storageClass("ssd", "fast"),
   ),
   "secrets.yaml": list(
-    secret("api-token", { token: "hunter2" }),
+    secret("cmdb", { token: "hunter2" }),
     secret("aws", { accessKeyId: "AKIDEXAMPLE", secretAccessKey: "hunter2" }),
   ),
   "policy.cedar": `
@@ -60,12 +64,12 @@ permit (principal, action == Action::"dialAddress", resource) when { context.ip.
 export const RECIPE_FLAGS =
   "--required-resources required.yaml --function-credentials secrets.yaml --sandbox-policy-file policy.cedar";
 
-/** A Composition whose step has the page's credential, and runs the module in `out/`. */
+/** A Composition whose step has the guide's credential, and runs the module in `out/`. */
 export function recipeComposition(path: string) {
   const step = {
     step: "recipes",
     functionRef: { name: "function-wasm" },
-    ...parse(recipe("yaml", "secretRef")),
+    ...parse(credentialGuide("yaml", "secretRef")),
     input: {
       apiVersion: "wasm.fn.crossplane.io/v1",
       kind: "Input",

@@ -146,6 +146,15 @@ The request is built as for render. Each Secret in --function-credentials become
 credential of the same name.
 Module logs, the run's time and memory, and render's warnings go to stderr, and so does a plan if
 the request has observed resources. Warnings and the plan assume that the module is the last step.
+The output is the whole response, except the values of connection details. A last document of kind
+Response has the conditions, readiness, output and TTL.
+For scripts, --output json prints fatal (null if the pipeline continues), results, composite,
+resources, requirements, context and log. If the response has them, it also prints connectionDetails
+(only the keys), conditions, ready, output and ttl.
+--native appends --insecure --address 127.0.0.1:<port>, which the servers of Crossplane's function
+templates accept, and stops the command after the response. The runtime still validates the config,
+passes only the granted credentials, sets the variables of --env, resolves required resources, and
+applies the step's policy and profile to the response.
 Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 
 Examples:

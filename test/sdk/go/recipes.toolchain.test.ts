@@ -9,6 +9,7 @@ import { codeBlock } from "../../support/code-blocks.js";
 import { textOf } from "../../support/committed-files.js";
 import { freePort } from "../../support/harness/free-port.js";
 import {
+  credentialGuide,
   expectReads,
   recipe,
   RECIPE_FILES,
@@ -58,7 +59,7 @@ func (*Function) RunFunction(ctx context.Context, req *fnv1.RunFunctionRequest) 
 		return rsp, nil
 	}
 	${recipe("go", "rsp.Requirements")}
-	${recipe("go", "GetCredentials")}
+	${credentialGuide("go", "GetCredentials")}
 	response.Normalf(rsp, "owner=%s classes=%d tokenLength=%d", namespace.GetLabels()["owner"], len(classes), len(token))
 
 	settings, err := config.LoadDefaultConfig(ctx)
@@ -102,7 +103,7 @@ async function startSts() {
 /** The page's manifests and step, with the local endpoint in place of AWS. */
 function settingsFor(port: number) {
   const requires = {
-    ...parse(recipe("yaml", "credentials: [api]")).requires,
+    ...parse(credentialGuide("yaml", "requires:")).requires,
     ...parse(recipe("yaml", "AWS_ACCESS_KEY_ID")).requires,
   };
   Object.assign(requires.egress.http[0], { host: "127.0.0.1", port });

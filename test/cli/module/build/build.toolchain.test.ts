@@ -2,12 +2,16 @@ import { cpSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
 import { describe, expect, it } from "vitest";
+import { parseAllDocuments } from "yaml";
 
-import { root } from "../../../support/committed-files.js";
+import { codeBlock } from "../../../support/code-blocks.js";
+import { root, textOf } from "../../../support/committed-files.js";
 import {
+  credentialGuide,
   expectReads,
   recipe,
   RECIPE_FILES,
+  RECIPE_FLAGS,
   recipeComposition,
 } from "../../../support/migration-recipes.js";
 import {
@@ -108,18 +112,41 @@ describe("module build: TypeScript", () => {
 
 const inMethod = (code: string) => code.replaceAll(/^(?=.)/gmu, " ".repeat(8));
 
-const PYTHON_RECIPES = `from crossplane.function import request, resource, response
+const PYTHON_RECIPES = `import base64, os, secrets
+from crossplane.function import request, resource, response
 
 class FunctionRunner:
+    def __init__(self):
+        self.cluster = os.environ["CLUSTER"]
+
     async def RunFunction(self, req, _):
         rsp = response.to(req)
         xr = resource.struct_to_dict(req.observed.composite.resource)
 ${inMethod(recipe("python", "require_resources"))}
-${inMethod(recipe("python", "get_credentials"))}
+${inMethod(credentialGuide("python", "get_credentials"))}
+${inMethod(recipe("python", "token_urlsafe"))}
         owner = namespace["metadata"]["labels"]["owner"]
         response.normal(rsp, f"owner={owner} classes={len(classes)} tokenLength={len(token)}")
+        response.normal(rsp, f"cluster={self.cluster}")
         return rsp
 `;
+
+const PYTHON_ENTRY =
+  codeBlock("docs/python.md", "python", "runner = FunctionRunner()").replace(
+    /^runner = .*\n/mu,
+    "",
+  ) + codeBlock("docs/python.md", "python", "class Runner");
+
+/** An Upbound embedded function with a relative import, and the server that docs/python.md names. */
+const EMBEDDED_FILES = {
+  "embedded-server.py": textOf("examples/embedded-server.py"),
+  "embedded/model.py": 'KIND = "Bucket"\n',
+  "embedded/main.py": `from .model import KIND
+
+def compose(req, rsp):
+    rsp.desired.resources["a"].resource.update({"apiVersion": "a.example.org/v1", "kind": KIND})
+`,
+};
 
 describe.skipIf(missingPythonTools())("module build: Python", () => {
   it("builds the function of a Crossplane project, with its models, and then the migration recipes", async () => {
@@ -147,14 +174,43 @@ describe.skipIf(missingPythonTools())("module build: Python", () => {
     ).toContain("retentionDays: 30");
 
     // The recipes reuse this project, because installing its dependencies takes most of the time.
+    const composition = recipeComposition("compose-app.wasm");
+    composition.spec.pipeline[0].input.env = [{ name: "CLUSTER", value: "eu" }];
     write({
       ...RECIPE_FILES,
-      "composition.yaml": recipeComposition("compose-app.wasm"),
+      "composition.yaml": composition,
+      "functions/compose-app/module.py": PYTHON_ENTRY,
       "functions/compose-app/function/fn.py": PYTHON_RECIPES,
-      "functions/compose-app/wasmfn.yaml": `abi: 2\n${recipe("yaml", "credentials: [api]")}`,
+      "functions/compose-app/wasmfn.yaml": credentialGuide(
+        "yaml",
+        "requires:",
+      ).replace("name: recipe", "name: compose-app"),
     });
     await run(`${BUILD} && cp -R functions/compose-app/out out`);
-    await expectReads(run);
+    expect(await expectReads(run)).toContain("cluster=eu");
+
+    async function renderSecret(flags = "") {
+      const rendered = await run(
+        `${CLI} render xr.yaml composition.yaml --module-dir out ${RECIPE_FLAGS} ${flags} 2>/dev/null`,
+      );
+      return parseAllDocuments(rendered)
+        .map((document) => document.toJS())
+        .find(({ kind }) => kind === "Secret");
+    }
+    const secret = await renderSecret();
+    write({ "observed.yaml": secret });
+    expect((await renderSecret()).data).not.toEqual(secret.data);
+    expect((await renderSecret("-o observed.yaml")).data).toEqual(secret.data);
+
+    write(EMBEDDED_FILES);
+    const [native] = /--native '[^']*embedded-server\.py'/u.exec(
+      textOf("docs/python.md"),
+    );
+    expect(
+      await run(
+        `cd embedded && ln -s ../functions/compose-app/out . && ${CLI} module run ${native}`,
+      ),
+    ).toContain("kind: Bucket");
   }, 900_000);
 });
 
