@@ -75,7 +75,10 @@ describe.skipIf(!haveDockerRegistry())("cli/module/commands", () => {
     expect(inspected).toMatchObject({ code: 0, stderr: "" });
     expect(inspected.stdout).toContain(`artifact: ${pinned}\n`);
     expect(inspected.stdout).toContain("\nabi: 2\nname: greeter\n");
-    expect(step).toMatchObject({ code: 0, stderr: "" });
+    expect(step).toMatchObject({
+      code: 0,
+      stderr: expect.stringMatching(/^.* cannot be pulled anonymously: .*\n$/u),
+    });
     expect(step.stdout).toContain(`\n        ref: ${pinned}\n`);
     expect(step.stdout).toContain("\n  credentials:\n    - name: cmdb\n");
     expect(pulled).toMatchObject({ code: 0 });
