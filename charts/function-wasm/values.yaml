@@ -121,7 +121,7 @@ compiledCode: {}
 #   reservedAliases: []
 signedManifests: {}
 
-# Records requests for `module compare`; see docs/rolling-out.md.
+# Records requests for `module compare`; see docs/module-compare.md.
 recording:
   enabled: false
   # In MB.
