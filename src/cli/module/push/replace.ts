@@ -164,9 +164,9 @@ export function checkReplacement(
         requireCredentials(step, manifest, exports.has(file));
     switchedText(file, functionName, changeOf);
   }
-  if (files.length > 0) return;
   for (const step of switched) {
-    requireVariables(step, literalVariables(env, manifest));
+    if (files.length === 0)
+      requireVariables(step, literalVariables(env, manifest));
     if (replacement.pullSecret !== undefined)
       requirePullSecret(step, replacement.pullSecret);
   }

@@ -125,7 +125,7 @@ function credentialsEdit(
   const list: unknown = step.map.get("credentials");
   if (!isSeq(list) || list.flow === true)
     return { start: own.key.start, end: valueEnd(text, own), text: fields };
-  const { at, lineBreak } = lineEnd(text, own.value.end);
+  const { at, lineBreak } = lineEnd(text, valueEnd(text, own));
   const newLine = lineBreak + indentation(text, { ...own, key: own.value });
   const itemStyle = { ...style, newLine: `${newLine}  ` };
   const items = credentials

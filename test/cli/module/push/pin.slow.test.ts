@@ -357,6 +357,8 @@ describe("cli/module/push --replace", () => {
       code: 2,
       stderr: expect.stringContaining("without --pull-secret team/pull"),
     });
+    await writeFile(join(dir, "apis/b.yaml"), JSON.stringify(of(STEP)));
+    expect((await replace(withSecret)).code).toBe(2);
     await writeFile(join(dir, "apis/a.yaml"), JSON.stringify(exported));
     const { stderr } = await replace(withSecret);
 

@@ -92,6 +92,7 @@ describe("switching a step", () => {
     "- functionRef: {name: old}\n    credentials: [{name: a}] # one",
     "- functionRef: {name: old}\n    credentials:\n      - name: a",
     "- functionRef: {name: old}\n    credentials:\n      - name: a\n      # end\n\n  - step: b",
+    "- functionRef: {name: old}\n    credentials:\n    - name: a\n      # end\n    input:\n      a: 1\n",
     "- functionRef: {name: old}\n    credentials: &c\n      - name: a\n  - functionRef: {name: old}\n    credentials: *c",
   ])("adds a credential to %j", (steps) => {
     const text = switched(`${START}  ${steps}`, {}, PULL);
