@@ -7,7 +7,7 @@ const DENIED_METHODS = `addListener compose drop every filter find flatMap forEa
   pause pipe prependListener read reduce removeAllListeners removeListener resume setEncoding setTimeout some take
   toArray unpipe unshift`;
 
-class Body extends ReadableStream {
+class Body extends /** @type {new () => ReadableStream} */ (ReadableStream) {
   /**
    * The SDK calls this method, if there is one, to discard a body.
    *
