@@ -56,7 +56,8 @@ export function runSecretsOf(
     redact(text) {
       try {
         if (!isWithheld) {
-          matcher ??= limitedMatcher(find().filter(isPrivate), MARKER);
+          if (matcher === undefined)
+            matcher = limitedMatcher(find().filter(isPrivate), MARKER);
           return matcher?.redact(text) ?? text;
         }
       } catch (thrown) {
