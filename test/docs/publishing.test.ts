@@ -42,3 +42,18 @@ describe("the CLI reference that docs/publishing.md links to", () => {
     expect(flags?.filter((flag) => !CLI.includes(flag))).toEqual([]);
   });
 });
+
+describe("the advice to use a printed step", () => {
+  it.each(["rolling-out", "upgrading", "publishing"])(
+    "in docs/%s.md copies only the policy, and names what the step must keep",
+    (page) => {
+      const advice = textOf(`docs/${page}.md`)
+        .split("\n")
+        .filter((line) => /copy.* `compositionPolicy`/iu.test(line));
+
+      expect(advice).toEqual([
+        expect.stringContaining("`config`, `env` and `credentials`"),
+      ]);
+    },
+  );
+});

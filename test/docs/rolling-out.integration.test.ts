@@ -173,7 +173,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
       }
 
       expect(codes).toEqual([
-        0, 1, 1, 0, 1, 0, 1, 0, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0,
+        0, 1, 1, 0, 1, 0, 1, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0,
       ]);
       expect(outputs.join("")).toMatch(patternOf(REFUSAL));
       expect(outputs.join("")).toMatch(patternOf(EXPLANATION));
