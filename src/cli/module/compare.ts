@@ -9,23 +9,23 @@ import { readSettings, type Settings } from "../../runtime/settings.js";
 import { silentLogger } from "../../runtime/noop.js";
 import { WORKLOADS } from "../../runtime/profiles.js";
 import { openRunRuntime } from "../common/open-runtime.js";
-import { compositionSamples } from "./compare/xrs/composite-resources.js";
+import { compositionSamples } from "./compare/inputs/xrs/composite-resources.js";
 import {
   createComparer,
   type VerdictOptions,
-} from "./compare/compare-sample.js";
-import { type Finding, notCompared } from "./compare/finding.js";
-import { rollbackNotes } from "./compare/advice/rollback.js";
-import { checkFailures } from "./compare/blind-spots.js";
+} from "./compare/verdict/compare-sample.js";
+import { type Finding, notCompared } from "./compare/verdict/finding.js";
+import { rollbackNotes } from "./compare/report/advice/rollback.js";
+import { checkFailures } from "./compare/verdict/blind-spots.js";
 import {
   trackReplacedPaths,
   unusableFile,
-} from "./compare/samples/unread-inputs.js";
+} from "./compare/inputs/unread-inputs.js";
 import { exitCodeOf, REPORTS } from "./compare/report/report.js";
-import type { CompareContext } from "./compare/rounds.js";
-import { recordedSamples } from "./compare/samples/recorded-samples.js";
-import type { Sample, Samples } from "./compare/samples/samples.js";
-import { withheldCredentials } from "./compare/samples/placeholders.js";
+import type { CompareContext } from "./compare/run/rounds.js";
+import { recordedSamples } from "./compare/inputs/recorded-samples.js";
+import type { Sample, Samples } from "./compare/samples.js";
+import { withheldCredentials } from "./compare/run/placeholders.js";
 import {
   compileVersions,
   discardedWarmUp,
@@ -33,23 +33,23 @@ import {
   newlyRequired,
   modulesOf,
 } from "./compare/versions.js";
-import { adviceFor, printAdvice } from "./compare/advice/advice.js";
-import { printAfterPass } from "./compare/advice/passed.js";
+import { adviceFor, printAdvice } from "./compare/report/advice/advice.js";
+import { printAfterPass } from "./compare/report/advice/passed.js";
 import { startupRedactor } from "./compare/redaction.js";
 import { looksSecret } from "../common/likely-secrets.js";
 import {
   addCompareOptions,
   type Options,
   readSides,
-} from "./compare/options.js";
-import { openNativeServer } from "./compare/server/native.js";
+} from "./compare/inputs/options.js";
+import { openNativeServer } from "./compare/run/native.js";
 import { literalVariables } from "./shared/switched-input.js";
 import type { Side } from "./compare/sides.js";
 import {
   type FunctionServer,
   isServerAddress,
   openFunctionServer,
-} from "./compare/server/function-server.js";
+} from "./compare/run/function-server.js";
 import {
   runCommandWithExitCode,
   type ExitCode,

@@ -11,9 +11,9 @@ import type { KubernetesObject } from "../../files/objects/kubernetes-object.js"
 import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Selector } from "../../pipeline/composition.js";
 import type { FieldLocation } from "./diff/differences.js";
-import type { Finding } from "./finding.js";
-import type { CompareContext, Round, Run } from "./rounds.js";
-import type { Sample } from "./samples/samples.js";
+import type { Finding } from "./verdict/finding.js";
+import type { CompareContext, Round, Run } from "./run/rounds.js";
+import type { Sample } from "./samples.js";
 
 export type Redact = (text: string) => string;
 

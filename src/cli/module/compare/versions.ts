@@ -13,7 +13,7 @@ import { unboundedScope } from "../../common/scope.js";
 import { discardedWarmUpText } from "../../pipeline/save-request.js";
 import { readWarmUpMarker } from "../inspect/adapter-marker.js";
 import { literalVariables } from "../shared/switched-input.js";
-import type { FunctionServer } from "./server/function-server.js";
+import type { FunctionServer } from "./run/function-server.js";
 import type { Both } from "./sides.js";
 
 /** One side of a comparison: a module, or a function's own server. */

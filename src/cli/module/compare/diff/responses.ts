@@ -18,20 +18,20 @@ import {
   type Difference,
   READY,
 } from "./differences.js";
-import { type Member, membersOf } from "../variation/alignment.js";
+import { type Member, membersOf } from "./variation/alignment.js";
 import {
   compareField,
   compareNames,
   type Found,
   hasVaryingPresence,
   type Location,
-} from "../variation/fields.js";
+} from "./variation/fields.js";
 import {
   allValues,
   mapValues,
   type Observations,
   valuesOf,
-} from "../variation/observations.js";
+} from "./variation/observations.js";
 
 /** Lists every difference: composed resources sorted by name, then the rest of the response. */
 export function differencesOf(

@@ -6,8 +6,8 @@ import {
   isFailing,
   isHarmful,
   isOnlyUnstable,
-} from "../finding.js";
-import type { Unaffected } from "../xrs/unaffected.js";
+} from "../verdict/finding.js";
+import type { Unaffected } from "../inputs/xrs/unaffected.js";
 import { groupLines } from "./groups.js";
 import { type Line, linesOf, messageLine, RANKS } from "./lines.js";
 

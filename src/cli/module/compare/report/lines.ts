@@ -8,7 +8,11 @@ import {
   subjectLabel,
   type UnstableField,
 } from "../diff/differences.js";
-import { type Effect, type Finding, isDestructive } from "../finding.js";
+import {
+  type Effect,
+  type Finding,
+  isDestructive,
+} from "../verdict/finding.js";
 import { valueLines } from "./value-lines.js";
 
 /** The order of a report. */

@@ -5,14 +5,14 @@ import { groupBy } from "../../../common/group-by.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
 import { jsonLine } from "../../../common/json-line.js";
 import type { UnstableField } from "../diff/differences.js";
-import { type Finding, isHarmful, isOnlyUnstable } from "../finding.js";
+import { type Finding, isHarmful, isOnlyUnstable } from "../verdict/finding.js";
 import {
   isServer,
   serverOf,
   type Version,
   type Versions,
 } from "../versions.js";
-import type { Unaffected } from "../xrs/unaffected.js";
+import type { Unaffected } from "../inputs/xrs/unaffected.js";
 import {
   type Entry,
   fleetEntries,

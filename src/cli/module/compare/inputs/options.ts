@@ -1,0 +1,211 @@
+/** The arguments and options of `module compare`. */
+import { type Command, Option } from "commander";
+
+import { ConfigError } from "../../../../config/config.js";
+import { envOption } from "../../../common/env-option.js";
+import { append, outputOption, type Pair } from "../../../common/options.js";
+import {
+  addRequestOptions,
+  functionModuleOption,
+  REQUEST_CONTENT_OPTIONS,
+  type RequestOptions,
+  targetOption,
+} from "../../../pipeline/request-options.js";
+import type { VerdictOptions } from "../verdict/compare-sample.js";
+import type { REPORTS } from "../report/report.js";
+import type { RecordingOptions } from "./recorded-samples.js";
+import type { Unusable } from "../samples.js";
+import { isServerAddress } from "../run/function-server.js";
+import type { Both } from "../sides.js";
+import type { CompositionOptions } from "./xrs/composite-resources.js";
+
+export interface Options
+  extends
+    RequestOptions,
+    VerdictOptions,
+    Partial<CompositionOptions & RecordingOptions> {
+  readonly native?: string;
+  readonly env?: readonly Pair[];
+  readonly allowChanges?: true;
+  readonly allowEgress?: true;
+  readonly allowUnmatched?: true;
+  readonly replacedPaths: readonly Unusable[];
+  readonly oldManifest?: string;
+  readonly newManifest?: string;
+  readonly output: keyof typeof REPORTS;
+}
+
+export function addCompareOptions(command: Command): void {
+  command
+    .argument(
+      "[old]",
+      "current version: a module file, registry/repository with a tag or digest, or a function's server as grpc://host:port; omit it with --native",
+    )
+    .argument("[new]", "new version: a file, a reference or a server")
+    .option(
+      "--only <kind/namespace/name>",
+      "compare only this XR and show all its differences; repeatable",
+      append,
+    )
+    .option(
+      "--step <name>",
+      "step to compare if several run <old>: its name with --xrs, its ID with --requests",
+    )
+    .addOption(
+      envOption(
+        command,
+        "variable for the modules and --native, as in the container; replaces the step's env",
+      ),
+    )
+    .option(
+      "--allow-changes",
+      "exit with 1 only if an XR fails, or a resource is deleted or left behind",
+    )
+    .addOption(
+      outputOption(
+        "output format; json prints one object, markdown prints a pull request comment",
+        ["markdown"],
+      ),
+    );
+  addModuleOptions(command.optionsGroup("Comparing modules:"));
+  addServerOptions(command.optionsGroup("Comparing with a function's server:"));
+  addRecordingOptions(command.optionsGroup("On recorded requests:"));
+  addExportOptions(command.optionsGroup(EXPORT_HEADING));
+  addRequestOptions(command.optionsGroup("On either kind of input:"));
+  for (const option of command.options)
+    if (REQUEST_CONTENT_OPTIONS.some((name) => name === option.attributeName()))
+      option.helpGroup(EXPORT_HEADING);
+  addToleranceOptions(command.optionsGroup("Accepting inconclusive results:"));
+}
+
+const EXPORT_HEADING = "On exported XRs, instead of --requests:";
+
+function addModuleOptions(command: Command): void {
+  command
+    .option(
+      "--old-manifest <file>",
+      "manifest of <old>, if it is a file (default: wasmfn.yaml next to it, if present)",
+    )
+    .option(
+      "--new-manifest <file>",
+      "manifest of <new>, if it is a file (default: wasmfn.yaml next to it, if present)",
+    )
+    .option(
+      "--module <location>",
+      "use the requests that ran any version of this module, such as ghcr.io/acme/greeter, instead of those that ran <old>",
+    )
+    .option(
+      "--allow-egress",
+      "really send the modules' HTTP requests that their manifests list, unless --sandbox-policy-file denies them; each is repeated many times",
+    );
+}
+
+function addServerOptions(command: Command): void {
+  command
+    .addOption(
+      new Option(
+        "--native <command>",
+        "start the function's own gRPC server as <old>, outside the sandbox; the shell command gets --insecure, --address and the --env variables",
+      ).conflicts("oldManifest"),
+    )
+    .option(
+      "--function <name>",
+      "with --xrs: the function that the server runs, as in functionRef.name; every step that calls it is compared",
+    );
+}
+
+function addRecordingOptions(command: Command): void {
+  command
+    .addOption(
+      new Option(
+        "--requests <path>",
+        "file or directory of recorded requests (see `module recorded`), or of RunFunctionRequests in JSON; repeatable",
+      )
+        .argParser(append)
+        .conflicts([
+          "xrs",
+          "composition",
+          "function",
+          "functions",
+          "functionModule",
+          "includeCreation",
+          "newComposition",
+          "target",
+          ...REQUEST_CONTENT_OPTIONS,
+        ]),
+    )
+    .addOption(
+      new Option(
+        "--live-xrs <paths...>",
+        "the XRs that exist now, from kubectl get -o yaml; finds those that are paused, deleted or missing from the recording",
+      ).conflicts("xrs"),
+    );
+}
+
+function addExportOptions(command: Command): void {
+  command
+    .option(
+      "--xrs <paths...>",
+      "YAML files or directories of XRs, from kubectl get -o yaml",
+    )
+    .option("--composition <file>", "YAML file or directory of Compositions")
+    .option(
+      "--new-composition <file>",
+      "the edited Compositions; <new> runs with their step, and <old> with that of --composition",
+    )
+    .option(
+      "--include-creation",
+      "also compare each XR without its status and existing resources",
+    )
+    .option(
+      "--functions <path>",
+      "YAML file or directory of Functions, for earlier steps that have a development target",
+    )
+    .addOption(targetOption())
+    .addOption(functionModuleOption());
+}
+
+function addToleranceOptions(command: Command): void {
+  command
+    .option(
+      "--allow-generated",
+      "accept values that both versions generate, such as passwords, and list their fields",
+    )
+    .option(
+      "--allow-redacted",
+      "accept an unchanged result even if part of the XR's spec or the config was redacted",
+    )
+    .option(
+      "--allow-unmatched",
+      "treat a required resource or schema as nonexistent if no file contains it",
+    );
+}
+
+/**
+ * Returns the argument for each side. With `--native`, the old one is its command.
+ * @throws ConfigError flag-invalid, also for options that do not fit these sides
+ */
+export function readSides(
+  args: readonly string[],
+  options: Options,
+): Both<string> {
+  const { env, native, newComposition } = options;
+  const refuse = (problem: string) => new ConfigError("flag-invalid", problem);
+  const [old, next, surplus] = native === undefined ? args : [native, ...args];
+  if (old === undefined || next === undefined || surplus !== undefined)
+    throw refuse(
+      `expected two arguments, <old> and <new>, or only <new> with --native, got ${args.length}`,
+    );
+  if (native?.trim() === "")
+    throw refuse(`--native: expected a command, such as 'go run .', got ""`);
+  if (native !== undefined) return { old, new: next };
+  if (options.function !== undefined && !args.some(isServerAddress))
+    throw refuse(
+      "--function: expected --native, or <old> or <new> to be grpc://host:port; for two modules, use --function-module",
+    );
+  if (env !== undefined && newComposition !== undefined)
+    throw refuse(
+      "--env cannot be used with --new-composition, because it would hide a variable that the new step lacks: move the variable into that step's env",
+    );
+  return { old, new: next };
+}

@@ -1,0 +1,115 @@
+/** Finds the XRs that a Composition change does not affect. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import { printable } from "../../../../../common/errors.js";
+import {
+  objectOrEmpty,
+  textOrEmpty,
+} from "../../../../files/objects/fields.js";
+import type { KubernetesObject } from "../../../../files/objects/kubernetes-object.js";
+import { unmatchedLabel } from "../../../../crossplane/selection.js";
+import {
+  type FoundXr,
+  ownFieldsOf,
+  type XrStyle,
+} from "../../../../crossplane/xr/own-fields.js";
+import { idleState } from "../../../../crossplane/xr/stored-xr.js";
+
+/** An XR that is listed in the report but not compared. */
+export interface Unaffected {
+  readonly name: string;
+  readonly reason: string;
+}
+
+/**
+ * Why a rollout does not affect the XR, or null if it does. Mirrors Crossplane's
+ * `APIRevisionFetcher`.
+ * @param input the Input of the step that runs the module
+ * @param composition the Composition, if known; its revision inherits its labels
+ */
+export function whyUnaffected(
+  xr: JsonObject,
+  input: JsonObject,
+  composition: KubernetesObject | null,
+  style?: XrStyle,
+): string | null {
+  const state = idleState(xr, composition, style);
+  if (state !== null) return state === "paused" ? "paused" : "being deleted";
+  if (!isChosenByRevision(input)) return null;
+  const fields = ownFieldsOf(xr, style);
+  const revision = revisionOf(xr, style);
+  if (fields["compositionUpdatePolicy"] === "Manual")
+    return revision === ""
+      ? null
+      : `stays on revision ${printable(revision, 300)} (compositionUpdatePolicy: Manual)`;
+  if (composition === null) return null;
+  const labels = new Map([
+    ...composition.labels,
+    ["crossplane.io/composition-name", composition.name],
+  ]);
+  const unmatched = unmatchedLabel(
+    objectOrEmpty(fields["compositionRevisionSelector"]),
+    labels,
+  );
+  return unmatched === null
+    ? null
+    : `selects revisions with ${printable(`${unmatched.name}=${unmatched.value}`, 400)}, a label that the Composition lacks`;
+}
+
+/** Whether an XR's state in the cluster counts as the result of its Composition's current revision. */
+export type IsCurrent = (
+  found: FoundXr,
+  composition: KubernetesObject,
+) => boolean;
+
+/**
+ * The exported XRs that follow a Composition show its current revision. Without one, only a Manual
+ * XR counts as held back, because a promotion moves the others with no further check.
+ */
+export function createRevisionCheck(exported: readonly FoundXr[]): IsCurrent {
+  const byComposition = new Map<KubernetesObject, ReadonlySet<string>>();
+  return (found, composition) => {
+    const current =
+      byComposition.get(composition) ?? currentRevisions(exported, composition);
+    byComposition.set(composition, current);
+    const { object } = found.xr;
+    return current.size > 0
+      ? current.has(revisionOf(object, found))
+      : ownFieldsOf(object, found)["compositionUpdatePolicy"] !== "Manual";
+  };
+}
+
+function currentRevisions(
+  exported: readonly FoundXr[],
+  composition: KubernetesObject,
+): Set<string> {
+  const revisions = new Set<string>();
+  for (const found of exported) {
+    const { object } = found.xr;
+    const reference = objectOrEmpty(
+      ownFieldsOf(object, found)["compositionRef"],
+    );
+    if ((reference["name"] ?? composition.name) !== composition.name) continue;
+    if (whyUnaffected(object, {}, composition, found) === null)
+      revisions.add(revisionOf(object, found));
+  }
+  revisions.delete("");
+  return revisions;
+}
+
+function revisionOf(xr: JsonObject, style?: XrStyle): string {
+  const reference = ownFieldsOf(xr, style)["compositionRevisionRef"];
+  return textOrEmpty(objectOrEmpty(reference)["name"]);
+}
+
+/** With `module.from` or an unpinned tag, the module changes without a new revision. */
+function isChosenByRevision(input: JsonObject): boolean {
+  const { from, oci } = objectOrEmpty(input["module"]);
+  if (from) return false;
+  const { ref, expectedDigest } = objectOrEmpty(oci);
+  return (
+    ref === undefined ||
+    textOrEmpty(ref).includes("@") ||
+    textOrEmpty(expectedDigest).trim() !== ""
+  );
+}

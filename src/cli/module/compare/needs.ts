@@ -1,0 +1,42 @@
+/** What a comparison lacks. Each request adds its own, and the command names them together. */
+import { printable, quoted } from "../../../common/errors.js";
+import type { EgressRule } from "../../../common/ports.js";
+import type { TypeMeta } from "../../files/objects/kubernetes-object.js";
+import type { Selector, StepCredential } from "../../pipeline/composition.js";
+
+export interface Needs {
+  readonly observed?: readonly TypeMeta[];
+  readonly connectionSecrets?: boolean;
+  readonly required?: readonly Selector[];
+  /** The step's credentials whose Secrets no file has. */
+  readonly secrets?: readonly StepCredential[];
+  /** The step's credentials that the new module's manifest does not list. */
+  readonly withheld?: readonly string[];
+  /** The credentials of that manifest that the step lacks. */
+  readonly undeclared?: readonly string[];
+  /** The rules that the manifest lacks for the new module's HTTP requests. */
+  readonly egress?: readonly EgressRule[];
+  readonly sendsRequests?: boolean;
+}
+
+/** For example `"limits" (v1 ResourceQuota team-a/compute)`. A schema has no selector. */
+export function requirementText(name: string, selector?: Selector): string {
+  if (selector === undefined) return quoted(name);
+  const { apiVersion, kind } = selector;
+  return `${quoted(name)} (${printable(`${apiVersion} ${kind} ${matchText(selector)}`, 400)})`;
+}
+
+function matchText({ match, namespace }: Selector): string {
+  if (match.kind === "name")
+    return namespace === "" ? match.name : `${namespace}/${match.name}`;
+  const labels =
+    match.kind === "labels" ? `with ${labelSelector(match.labels)} ` : "";
+  return `${labels}in ${namespace || "any namespace"}`;
+}
+
+export function labelSelector(labels: ReadonlyMap<string, string>): string {
+  return [...labels]
+    .map((label) => label.join("="))
+    .sort()
+    .join(",");
+}

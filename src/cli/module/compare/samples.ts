@@ -1,0 +1,105 @@
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
+import type { Reconcile } from "../../crossplane/reconcile.js";
+import type { XrStyle } from "../../crossplane/xr/own-fields.js";
+import type { Recording } from "../../files/requests/recorded-requests.js";
+import type { SwitchedStep } from "../shared/switch-warnings.js";
+import type { ComparedResponse } from "./diff/differences.js";
+import type { Unaffected } from "./inputs/xrs/unaffected.js";
+
+/** A request that is sent to both versions. */
+export interface Sample {
+  /** The name of its XR, or the file of a plain request. */
+  readonly name: string;
+  /** The step's ID or name, if several steps of the XR run the module. */
+  readonly step?: string | undefined;
+  /** Whether it is the request with which the XR would be created. */
+  readonly isCreation?: boolean | undefined;
+  /** At creation, the identities of the XR's exported objects. */
+  readonly absent?: ReadonlySet<string> | undefined;
+  /** The file location that the request was read from. */
+  readonly where: string;
+  /** The values of `--xr` and `--xr-name` that select its XR, if that is from `--xrs`. */
+  readonly exportedXr?: { readonly file: string; readonly name: string };
+  /** The request in protojson. */
+  readonly request: JsonObject;
+  /** The request of the new version, if its step is edited. */
+  readonly newRequest?: JsonObject | undefined;
+  /** The credentials and required resources of the earlier steps, for redaction. */
+  readonly suppliedEarlier?: readonly RunFunctionRequest[];
+  /** Equal for the requests of one step of one Composition. Undefined if the step is unknown. */
+  readonly stepKey?: string | undefined;
+  /** Whether the exported XR shows that its pipeline succeeds in the cluster. */
+  readonly isSynced?: boolean;
+  /** Why the XR may run another revision. Its state in the cluster then shows nothing about this one. */
+  readonly heldReason?: string | undefined;
+  /** Undefined if the pipeline is unknown, or if an earlier step lacked data. */
+  readonly laterSteps?: LaterSteps | undefined;
+  /** Undefined if only the request is known. */
+  readonly reconcile?: Reconcile;
+  readonly style: XrStyle;
+  readonly atUnixMs: number;
+  /** Paths in `request` whose values are redacted or missing. */
+  readonly leftOut: readonly string[];
+  /**
+   * One message for each other kind of data that the request lacks, compared with the request in
+   * the cluster.
+   */
+  readonly missing: readonly string[];
+  /** The outcome in the cluster; null = the request was built locally. */
+  readonly outcome: Recording["outcome"] | null;
+  /** Whether the request stands for one call instead of an XR, so its requirements may stay unmet. */
+  readonly isSingleCall?: true;
+}
+
+/** The steps after the compared one. */
+export interface LaterSteps {
+  readonly check: CheckLaterSteps;
+  /** Whether any of them may change a resource that the compared step returns. */
+  readonly mayChange: (resourceName: string) => boolean;
+}
+
+/** Finds out which of the named resources the later steps compose. */
+type CheckLaterSteps = (
+  names: readonly string[],
+  response: ComparedResponse,
+) => Promise<{
+  /** The resources that no later step accounts for, and why. */
+  readonly absent: readonly string[];
+  readonly reason: string;
+  /** The resources that a step which cannot run here may compose. */
+  readonly unknown: readonly string[];
+}>;
+
+/** A request that should be compared but cannot be. */
+export interface Unusable extends Pick<Sample, "isCreation" | "name" | "step"> {
+  readonly reason: string;
+}
+
+/** The requests selected for a comparison. */
+export interface Samples {
+  /** Sorted by name. */
+  readonly samples: readonly Sample[];
+  readonly unusable: readonly Unusable[];
+  readonly unaffected: readonly Unaffected[];
+  /** One-line notes that apply to the whole comparison. */
+  readonly notes: readonly string[];
+  readonly replacement?: ReplacedSteps | undefined;
+}
+
+/** The steps that `module push --replace` would switch. */
+export interface ReplacedSteps {
+  readonly functionName: string;
+  readonly steps: readonly SwitchedStep[];
+  /** Those of Compositions without a sample, as `<Composition>/<step>`. */
+  readonly notCompared: readonly string[];
+}
+
+/** The options that select requests. */
+export interface SampleChoice {
+  readonly function?: string;
+  readonly module?: string;
+  readonly only?: readonly string[];
+  readonly step?: string;
+}
