@@ -10,6 +10,10 @@ const mayImport = {
   util: ["common"],
 };
 
+const COMPARE = "src/cli/module/compare";
+/** The stages of `module compare`, in order. Its shared files are below all of them. */
+const compareStages = ["inputs", "run", "diff", "verdict", "report"];
+
 /** The import rules of the house: `npm run lint:deps`. */
 const rules = [
   {
@@ -96,6 +100,15 @@ const rules = [
     from: { path: "^src/", pathNot: "^src/cli/render(/|\\.ts$)" },
     to: { path: "^src/cli/render/" },
   },
+  ...compareStages.map((stage, at) => ({
+    name: `only-later-stages-of-compare-import-${stage}`,
+    comment: `Move the code to an earlier stage, or a shared type to ${COMPARE}/.`,
+    from: {
+      path: `^${COMPARE}/`,
+      pathNot: `^${COMPARE}/(${compareStages.slice(at).join("|")})/`,
+    },
+    to: { path: `^${COMPARE}/${stage}/` },
+  })),
   {
     name: "crossplane-rules-import-no-command",
     comment: "Pass what the rule needs in a Reconcile (reconcile.ts).",

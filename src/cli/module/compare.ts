@@ -4,59 +4,20 @@ import pLimit from "p-limit";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import type { RuntimeHost } from "../../runtime/create.js";
-import { findModule } from "../common/find-module.js";
-import { readSettings, type Settings } from "../../runtime/settings.js";
 import { silentLogger } from "../../runtime/noop.js";
 import { WORKLOADS } from "../../runtime/profiles.js";
-import { openRunRuntime } from "../common/open-runtime.js";
-import { compositionSamples } from "./compare/inputs/xrs/composite-resources.js";
+import { readSettings, type Settings } from "../../runtime/settings.js";
+import { createDiagnostics } from "../common/diagnostics.js";
 import {
-  createComparer,
-  type VerdictOptions,
-} from "./compare/verdict/compare-sample.js";
-import { type Finding, notCompared } from "./compare/verdict/finding.js";
-import { rollbackNotes } from "./compare/report/advice/rollback.js";
-import { checkFailures } from "./compare/verdict/blind-spots.js";
-import {
-  trackReplacedPaths,
-  unusableFile,
-} from "./compare/inputs/unread-inputs.js";
-import { exitCodeOf, REPORTS } from "./compare/report/report.js";
-import type { CompareContext } from "./compare/run/rounds.js";
-import { recordedSamples } from "./compare/inputs/recorded-samples.js";
-import type { Sample, Samples } from "./compare/samples.js";
-import { withheldCredentials } from "./compare/run/placeholders.js";
-import {
-  compileVersions,
-  discardedWarmUp,
-  isServer,
-  newlyRequired,
-  modulesOf,
-} from "./compare/versions.js";
-import { adviceFor, printAdvice } from "./compare/report/advice/advice.js";
-import { printAfterPass } from "./compare/report/advice/passed.js";
-import { startupRedactor } from "./compare/redaction.js";
-import { looksSecret } from "../common/likely-secrets.js";
-import {
-  addCompareOptions,
-  type Options,
-  readSides,
-} from "./compare/inputs/options.js";
-import { openNativeServer } from "./compare/run/native.js";
-import { literalVariables } from "./shared/switched-input.js";
-import type { Side } from "./compare/sides.js";
-import {
-  type FunctionServer,
-  isServerAddress,
-  openFunctionServer,
-} from "./compare/run/function-server.js";
-import {
-  runCommandWithExitCode,
   type ExitCode,
   type Print,
+  runCommandWithExitCode,
 } from "../common/exit-code.js";
-import { createDiagnostics } from "../common/diagnostics.js";
+import { findModule } from "../common/find-module.js";
 import { withProgress } from "../common/guest-log.js";
+import { looksSecret } from "../common/likely-secrets.js";
+import { openRunRuntime } from "../common/open-runtime.js";
+import type { Search } from "../files/directories/input-files.js";
 import { findFunctionModules } from "../pipeline/function-modules.js";
 import { readKinds } from "../pipeline/known-kinds.js";
 import {
@@ -65,7 +26,45 @@ import {
 } from "../pipeline/request-files.js";
 import { hasRequired } from "../pipeline/request-options.js";
 import { credentialsByName } from "../pipeline/secrets.js";
-import type { Search } from "../files/directories/input-files.js";
+import type { CompareContext } from "./compare/context.js";
+import {
+  addCompareOptions,
+  type Options,
+  readSides,
+  type VerdictOptions,
+} from "./compare/inputs/options.js";
+import { recordedSamples } from "./compare/inputs/recorded-samples.js";
+import {
+  trackReplacedPaths,
+  unusableFile,
+} from "./compare/inputs/unread-inputs.js";
+import { compositionSamples } from "./compare/inputs/xrs/composite-resources.js";
+import { startupRedactor } from "./compare/redaction.js";
+import { adviceFor, printAdvice } from "./compare/report/advice/advice.js";
+import { printAfterPass } from "./compare/report/advice/passed.js";
+import { rollbackNotes } from "./compare/report/advice/rollback.js";
+import { REPORTS } from "./compare/report/report.js";
+import { openFunctionServer } from "./compare/run/function-server.js";
+import { compileVersions, discardedWarmUp } from "./compare/run/modules.js";
+import { openNativeServer } from "./compare/run/native.js";
+import { withheldCredentials } from "./compare/run/placeholders.js";
+import type { Sample, Samples } from "./compare/samples.js";
+import type { Side } from "./compare/sides.js";
+import { checkFailures } from "./compare/verdict/blind-spots.js";
+import { createComparer } from "./compare/verdict/compare-sample.js";
+import {
+  exitCodeOf,
+  type Finding,
+  notCompared,
+} from "./compare/verdict/finding.js";
+import {
+  type FunctionServer,
+  isServer,
+  isServerAddress,
+  modulesOf,
+  newlyRequired,
+} from "./compare/versions.js";
+import { literalVariables } from "./shared/switched-input.js";
 
 /** Adds `module compare`, which reports how a new module version would change each XR. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {

@@ -10,9 +10,7 @@ import type { Pair } from "../../common/options.js";
 import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Selector } from "../../pipeline/composition.js";
-import type { FieldLocation } from "./diff/differences.js";
-import type { Finding } from "./verdict/finding.js";
-import type { CompareContext, Round, Run } from "./run/rounds.js";
+import type { CompareContext } from "./context.js";
 import type { Sample } from "./samples.js";
 
 export type Redact = (text: string) => string;
@@ -66,9 +64,9 @@ export function startupRedactor(
 /** @param runs the sample's runs, which may have required Secrets */
 export function sampleRedactor(
   { newRequest, request, suppliedEarlier = [], where }: Sample,
-  runs: readonly Pick<Run, "lastRequest">[],
+  runs: readonly { readonly lastRequest: RunFunctionRequest }[],
   compareContext: CompareContext,
-  encoded?: Round["requests"],
+  encoded?: ReadonlySet<Uint8Array>,
 ): Redact {
   return requestRedactor(
     () => [
@@ -106,51 +104,6 @@ function redactMatch(
       return { ...match, labels: new Map(labels) };
     }
   }
-}
-
-export function redactFinding(finding: Finding, redact: Redact): Finding {
-  const {
-    differences,
-    effects = [],
-    failure,
-    generated,
-    notes,
-    reason,
-    unstable,
-  } = finding;
-  const hasSecret = (value: unknown): boolean =>
-    typeof value === "string"
-      ? redact(value) !== value
-      : Object.entries(value ?? {})
-          .flat()
-          .some(hasSecret);
-  const redactLocation = <T extends FieldLocation>(one: T): T => ({
-    ...one,
-    name: one.name && redact(one.name),
-    kind: one.kind && redact(one.kind),
-    field: one.field && redact(one.field),
-  });
-  return {
-    ...finding,
-    reason: reason === null ? null : redact(reason),
-    failure: typeof failure === "string" ? redact(failure) : null,
-    notes: notes.map((note) => redact(note)),
-    differences: differences.map((one) => ({
-      ...redactLocation(one),
-      ...(one.reason !== undefined && { reason: redact(one.reason) }),
-      ...(one.reorderedList && { reorderedList: redact(one.reorderedList) }),
-      isSecret: one.isSecret || hasSecret(one.old) || hasSecret(one.new),
-    })),
-    effects: effects.map(({ action, detail, kind, name, object }) => ({
-      action,
-      name: redact(name),
-      kind: redact(kind),
-      object: redact(object),
-      detail: redact(detail),
-    })),
-    ...(unstable && { unstable: unstable.map(redactLocation) }),
-    ...(generated && { generated: generated.map(redactLocation) }),
-  };
 }
 
 function parsed(

@@ -1,12 +1,13 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import type { RunFunctionRequest } from "../../../gen/run_function_pb.js";
+import type {
+  RunFunctionRequest,
+  RunFunctionResponse,
+} from "../../../gen/run_function_pb.js";
 import type { Reconcile } from "../../crossplane/reconcile.js";
 import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../files/requests/recorded-requests.js";
 import type { SwitchedStep } from "../shared/switch-warnings.js";
-import type { ComparedResponse } from "./diff/differences.js";
-import type { Unaffected } from "./inputs/xrs/unaffected.js";
 
 /** A request that is sent to both versions. */
 export interface Sample {
@@ -103,3 +104,26 @@ export interface SampleChoice {
   readonly only?: readonly string[];
   readonly step?: string;
 }
+
+/** An XR that is listed in the report but not compared. */
+export interface Unaffected {
+  readonly name: string;
+  readonly reason: string;
+}
+
+/**
+ * The fields of a response that are compared. A request's desired state and context also fit this
+ * type.
+ */
+export type ComparedResponse = Partial<
+  Pick<
+    RunFunctionResponse,
+    | "conditions"
+    | "context"
+    | "desired"
+    | "meta"
+    | "output"
+    | "requirements"
+    | "results"
+  >
+>;

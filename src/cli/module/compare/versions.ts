@@ -1,19 +1,6 @@
-import {
-  ANY_CREDENTIAL,
-  readStepEnv,
-  requirementsOf,
-} from "../../../admission/index.js";
-import type { EnvVariable } from "../../../common/ports.js";
-import type { Engine, ModuleLease } from "../../../engine/index.js";
-import type { Runtime } from "../../../runtime/create.js";
+import { ANY_CREDENTIAL, requirementsOf } from "../../../admission/index.js";
+import type { RunFunctionResponse } from "../../../gen/run_function_pb.js";
 import type { FoundModule } from "../../common/find-module.js";
-import { envFields } from "../../common/env-option.js";
-import type { Pair } from "../../common/options.js";
-import { unboundedScope } from "../../common/scope.js";
-import { discardedWarmUpText } from "../../pipeline/save-request.js";
-import { readWarmUpMarker } from "../inspect/adapter-marker.js";
-import { literalVariables } from "../shared/switched-input.js";
-import type { FunctionServer } from "./run/function-server.js";
 import type { Both } from "./sides.js";
 
 /** One side of a comparison: a module, or a function's own server. */
@@ -35,69 +22,6 @@ export function modulesOf(versions: Versions): FoundModule[] {
 /** The first side that is a server, if any. */
 export function serverOf(versions: Versions): FunctionServer | undefined {
   return [versions.old, versions.new].find(isServer);
-}
-
-const scope = unboundedScope();
-
-/**
- * Loads the modules, and waits for their snapshots.
- * @throws EngineError, LoaderError
- */
-export async function compileVersions(
-  versions: Versions,
-  { engine }: Runtime,
-): Promise<void> {
-  // Load the new module first, because it is more likely to be refused.
-  for (const { found, manifest } of modulesOf(versions).reverse())
-    (await engine().load(found.module, scope, manifest?.snapshot)).release();
-  await engine().snapshotsSettled();
-}
-
-/** Notes that the build or the runtime discards the warm-up request of a module that replaces a server. */
-export async function discardedWarmUp(
-  { old, new: next }: Versions,
-  env: readonly Pair[],
-  { engine }: Runtime,
-): Promise<string[]> {
-  if (!isServer(old) || isServer(next)) return [];
-  if ((await warmUpOfBuild(next)) === "discarded")
-    return [
-      "the module's build discarded its warm-up request, and printed the reason (see docs/typescript.md#warm-up-request)",
-    ];
-  const reason = await diagnose(next, env, engine(), (lease, stepEnv) =>
-    engine().whyNoWarmUp(lease, stepEnv),
-  );
-  return reason === null ? [] : [discardedWarmUpText(reason)];
-}
-
-export async function lacksWarmUp(
-  module: FoundModule,
-  env: readonly Pair[],
-  { engine }: Runtime,
-): Promise<boolean> {
-  const warmUp = await warmUpOfBuild(module);
-  if (warmUp !== null) return warmUp === "none";
-  return await diagnose(module, env, engine(), (lease, stepEnv) =>
-    engine().lacksWarmUpRequest(lease, stepEnv),
-  );
-}
-
-async function warmUpOfBuild({ found }: FoundModule): Promise<string | null> {
-  const { filePath } = await found.module.locate();
-  return await readWarmUpMarker(filePath);
-}
-
-async function diagnose<T>(
-  { found, manifest }: FoundModule,
-  env: readonly Pair[],
-  engine: Engine,
-  query: (lease: ModuleLease, stepEnv: readonly EnvVariable[]) => Promise<T>,
-): Promise<T> {
-  const stepEnv = readStepEnv(
-    envFields(literalVariables(env, manifest))["env"],
-  );
-  const lease = await engine.load(found.module, scope, manifest?.snapshot);
-  return await query(lease, stepEnv).finally(() => lease.release());
 }
 
 /**
@@ -122,5 +46,32 @@ export function newlyRequired(versions: Versions): string[] {
   return added.map(
     (description) =>
       `only the new module requires ${description}: give --sandbox-policy-file to see whether the operator grants it`,
+  );
+}
+
+export interface FunctionServer {
+  /** The command-line argument, escaped for messages. */
+  readonly name: string;
+  /** The gRPC target. */
+  readonly target: string;
+  /**
+   * Sends RunFunctionRequest bytes. After a crash, it first waits for the server to restart.
+   * @param label names the request in later messages, if it crashes the server
+   * @throws ServerFailure; ConfigError flag-invalid if the server is not a function's
+   */
+  call(
+    request: Uint8Array,
+    label: string,
+    onResponse: (durationMs: number) => void,
+  ): Promise<RunFunctionResponse>;
+  close(): Promise<void> | void;
+}
+
+export const SCHEME = "grpc://";
+
+/** An IP address or `localhost` with a port counts too, so that it is not pulled from Docker Hub. */
+export function isServerAddress(text: string): boolean {
+  return (
+    text.startsWith(SCHEME) || /^(?:localhost|\d+(?:\.\d+){3}):\d+$/u.test(text)
   );
 }

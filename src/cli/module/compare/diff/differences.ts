@@ -1,7 +1,6 @@
 import type { JsonValue } from "@bufbuild/protobuf";
 
 import { printable } from "../../../../common/errors.js";
-import type { RunFunctionResponse } from "../../../../gen/run_function_pb.js";
 import type { Side } from "../sides.js";
 
 /** One difference between two responses. */
@@ -56,23 +55,6 @@ export interface UnstableField
 export type FieldLocation = Pick<
   Difference,
   "field" | "kind" | "name" | "part"
->;
-
-/**
- * The fields of a response that are compared. A request's desired state and context also fit this
- * type.
- */
-export type ComparedResponse = Partial<
-  Pick<
-    RunFunctionResponse,
-    | "conditions"
-    | "context"
-    | "desired"
-    | "meta"
-    | "output"
-    | "requirements"
-    | "results"
-  >
 >;
 
 /**

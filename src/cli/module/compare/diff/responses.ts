@@ -12,12 +12,8 @@ import {
 import { appendFieldPath } from "../../../../util/formats/field-path.js";
 import { textOrEmpty } from "../../../files/objects/fields.js";
 import { severityName } from "../../../pipeline/pipeline.js";
-import {
-  type ComparedResponse,
-  CONNECTION_DETAILS,
-  type Difference,
-  READY,
-} from "./differences.js";
+import type { ComparedResponse } from "../samples.js";
+import { CONNECTION_DETAILS, type Difference, READY } from "./differences.js";
 import { type Member, membersOf } from "./variation/alignment.js";
 import {
   compareField,

@@ -11,12 +11,10 @@ import {
   type RequestOptions,
   targetOption,
 } from "../../../pipeline/request-options.js";
-import type { VerdictOptions } from "../verdict/compare-sample.js";
-import type { REPORTS } from "../report/report.js";
-import type { RecordingOptions } from "./recorded-samples.js";
 import type { Unusable } from "../samples.js";
-import { isServerAddress } from "../run/function-server.js";
 import type { Both } from "../sides.js";
+import { isServerAddress } from "../versions.js";
+import type { RecordingOptions } from "./recorded-samples.js";
 import type { CompositionOptions } from "./xrs/composite-resources.js";
 
 export interface Options
@@ -32,7 +30,7 @@ export interface Options
   readonly replacedPaths: readonly Unusable[];
   readonly oldManifest?: string;
   readonly newManifest?: string;
-  readonly output: keyof typeof REPORTS;
+  readonly output: "json" | "markdown" | "text";
 }
 
 export function addCompareOptions(command: Command): void {
@@ -208,4 +206,9 @@ export function readSides(
       "--env cannot be used with --new-composition, because it would hide a variable that the new step lacks: move the variable into that step's env",
     );
   return { old, new: next };
+}
+
+export interface VerdictOptions {
+  readonly allowGenerated?: true;
+  readonly allowRedacted?: true;
 }

@@ -2,40 +2,40 @@ import type { JsonObject } from "@bufbuild/protobuf";
 
 import { locationOf } from "../../../../common/describe-source.js";
 import { escaped, listed } from "../../../../common/errors.js";
+import type { Diagnostics } from "../../../common/diagnostics.js";
+import { ownFieldsOf, styleOf } from "../../../crossplane/xr/own-fields.js";
+import type { Search } from "../../../files/directories/input-files.js";
+import { OBJECTS } from "../../../files/directories/wanted.js";
+import { FileError } from "../../../files/error.js";
+import { withFlagPrefix } from "../../../files/flag-prefix.js";
+import {
+  objectOrEmpty,
+  textOrEmpty,
+  without,
+} from "../../../files/objects/fields.js";
 import {
   currentOf,
   type Gap,
   gapText,
   isGap,
 } from "../../../files/requests/current-requests.js";
-import type { Diagnostics } from "../../../common/diagnostics.js";
-import { ownFieldsOf, styleOf } from "../../../crossplane/xr/own-fields.js";
-import { FileError } from "../../../files/error.js";
 import {
-  objectOrEmpty,
-  textOrEmpty,
-  without,
-} from "../../../files/objects/fields.js";
-import { withFlagPrefix } from "../../../files/flag-prefix.js";
-import {
-  isOfModule,
   filterByModule,
   filterByStep,
   filterByXr,
+  isOfModule,
   readRecordingsOrPlain,
   type Recording,
   type Recordings,
 } from "../../../files/requests/recorded-requests.js";
-import { OBJECTS } from "../../../files/directories/wanted.js";
-import type { Search } from "../../../files/directories/input-files.js";
-import { restoreCredentials } from "./credentials.js";
-import { sourceOf } from "./xrs/find-step.js";
-import { type PlainOptions, plainSamples } from "./plain-samples.js";
-import type { CompareContext } from "../run/rounds.js";
-import type { Sample, Samples, Unusable } from "../samples.js";
-import { type Unaffected, whyUnaffected } from "./xrs/unaffected.js";
+import type { CompareContext } from "../context.js";
+import type { Sample, Samples, Unaffected, Unusable } from "../samples.js";
 import { modulesOf, type Versions } from "../versions.js";
+import { restoreCredentials } from "./credentials.js";
+import { type PlainOptions, plainSamples } from "./plain-samples.js";
 import { reportUnreadRequests } from "./unread-inputs.js";
+import { sourceOf } from "./xrs/find-step.js";
+import { whyUnaffected } from "./xrs/unaffected.js";
 import { type NamedXr, readXrs } from "./xrs/xr-files.js";
 
 export interface RecordingOptions extends PlainOptions {

@@ -4,19 +4,19 @@ import { basename } from "node:path";
 import type { Command } from "commander";
 
 import { GAP_FILE } from "../../../../function/recording/index.js";
-import { regularFileSize } from "../../../files/text.js";
 import {
   excluder,
   noteSkipped,
   type Search,
 } from "../../../files/directories/input-files.js";
+import { listFiles } from "../../../files/directories/list-files.js";
 import {
   OBJECTS,
   REQUESTS,
   type Wanted,
 } from "../../../files/directories/wanted.js";
-import { listFiles } from "../../../files/directories/list-files.js";
 import { fileLabel } from "../../../files/stdin.js";
+import { regularFileSize } from "../../../files/text.js";
 import type { Unusable } from "../samples.js";
 
 const SINGLE_PATH_OPTIONS = [

@@ -1,13 +1,13 @@
 /** The body of a human-readable report: each XR by name, or the changes of a fleet. */
 import { listed, printable } from "../../../../common/errors.js";
 import { isFatalResult } from "../diff/responses.js";
+import type { Unaffected } from "../samples.js";
 import {
   type Finding,
   isFailing,
   isHarmful,
   isOnlyUnstable,
 } from "../verdict/finding.js";
-import type { Unaffected } from "../inputs/xrs/unaffected.js";
 import { groupLines } from "./groups.js";
 import { type Line, linesOf, messageLine, RANKS } from "./lines.js";
 

@@ -1,18 +1,17 @@
 import { printable } from "../../../../common/errors.js";
 import { noteText } from "../../../common/diagnostics.js";
-import type { ExitCode } from "../../../common/exit-code.js";
 import { groupBy } from "../../../common/group-by.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
 import { jsonLine } from "../../../common/json-line.js";
 import type { UnstableField } from "../diff/differences.js";
-import { type Finding, isHarmful, isOnlyUnstable } from "../verdict/finding.js";
+import type { Unaffected } from "../samples.js";
+import { type Finding, isOnlyUnstable } from "../verdict/finding.js";
 import {
   isServer,
   serverOf,
   type Version,
   type Versions,
 } from "../versions.js";
-import type { Unaffected } from "../inputs/xrs/unaffected.js";
 import {
   type Entry,
   fleetEntries,
@@ -37,24 +36,6 @@ export const REPORTS = {
   json: jsonReport,
   markdown: markdownReport,
 };
-
-/**
- * Returns 1 if any XR is known to change, or with `allowsChanges`, to fail or lose a resource.
- * Otherwise returns 0 if at least one XR was compared and no result is inconclusive, and else 2.
- */
-export function exitCodeOf(
-  findings: readonly Finding[],
-  allowsChanges = false,
-): ExitCode {
-  const known = findings.filter(({ verdict }) => verdict !== "unknown");
-  if (
-    known.some((one) =>
-      allowsChanges ? isHarmful(one) : one.verdict !== "same",
-    )
-  )
-    return 1;
-  return known.length < findings.length || findings.length === 0 ? 2 : 0;
-}
 
 /** One screen, apart from the summary, the headings and the line that reports a cut. */
 const MAX_LINES = 45;

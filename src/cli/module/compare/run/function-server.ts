@@ -28,24 +28,7 @@ import {
   createGrpcClient,
 } from "../../../pipeline/function-client.js";
 import { parseTarget } from "../../../pipeline/functions.js";
-
-export interface FunctionServer {
-  /** The command-line argument, escaped for messages. */
-  readonly name: string;
-  /** The gRPC target. */
-  readonly target: string;
-  /**
-   * Sends RunFunctionRequest bytes. After a crash, it first waits for the server to restart.
-   * @param label names the request in later messages, if it crashes the server
-   * @throws ServerFailure; ConfigError flag-invalid if the server is not a function's
-   */
-  call(
-    request: Uint8Array,
-    label: string,
-    onResponse: (durationMs: number) => void,
-  ): Promise<RunFunctionResponse>;
-  close(): Promise<void> | void;
-}
+import { type FunctionServer, SCHEME } from "../versions.js";
 
 /** A call that returned no response. */
 export class ServerFailure extends RenderError {
@@ -58,18 +41,10 @@ export class ServerFailure extends RenderError {
   }
 }
 
-const SCHEME = "grpc://";
 const CALL_TIMEOUT_SECONDS = 60;
 const CONNECT_TIMEOUT_MS = 10_000;
 const RESTART_TIMEOUT_MS = 10_000;
 const RECONNECT_DELAY_MS = 200;
-
-/** An IP address or `localhost` with a port counts too, so that it is not pulled from Docker Hub. */
-export function isServerAddress(text: string): boolean {
-  return (
-    text.startsWith(SCHEME) || /^(?:localhost|\d+(?:\.\d+){3}):\d+$/u.test(text)
-  );
-}
 
 /**
  * Connects to the server at `grpc://host:port`.

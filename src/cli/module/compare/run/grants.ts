@@ -4,16 +4,12 @@
  */
 import { missingRules } from "../../../../runtime/replay.js";
 import { objectOrEmpty } from "../../../files/objects/fields.js";
+import type { CompareContext } from "../context.js";
 import { credentialNeeds } from "../inputs/credentials.js";
 import { redactSelector, sampleRedactor } from "../redaction.js";
-import {
-  type CompareContext,
-  probeModule,
-  type Round,
-  type Run,
-} from "./rounds.js";
 import type { Sample } from "../samples.js";
 import { isServer } from "../versions.js";
+import { probeModule, type Round, type Run } from "./rounds.js";
 
 /**
  * Runs the module alone, as if its manifest listed the credentials that the server gets, and records

@@ -8,7 +8,8 @@ import {
   startNativeServer,
 } from "../../run/native-server.js";
 import type { Redact } from "../redaction.js";
-import { type FunctionServer, openFunctionServer } from "./function-server.js";
+import type { FunctionServer } from "../versions.js";
+import { openFunctionServer } from "./function-server.js";
 
 /** @throws ConfigError flag-invalid if the server does not start */
 export async function openNativeServer(

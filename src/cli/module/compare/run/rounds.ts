@@ -3,68 +3,31 @@ import { createHash } from "node:crypto";
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
 import {
+  ResponseMetaSchema,
   type Result,
   ResultSchema,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
   type RunFunctionResponse,
-  ResponseMetaSchema,
   Severity,
 } from "../../../../gen/run_function_pb.js";
-import type { Kinds } from "../../../crossplane/kinds.js";
-import { requestOf } from "../../../files/requests/recorded-requests.js";
-import type { Runtime } from "../../../../runtime/create.js";
-import { callUntilStable, type Pool } from "../../../pipeline/requirements.js";
 import {
   replay,
   type ReplayOptions,
   type ReplayResult,
 } from "../../../../runtime/replay.js";
 import type { FoundModule } from "../../../common/find-module.js";
-import type { Pair } from "../../../common/options.js";
+import { requestOf } from "../../../files/requests/recorded-requests.js";
+import { callUntilStable, type Pool } from "../../../pipeline/requirements.js";
 import { TOOL_FAILURES } from "../../../validate/validation-errors.js";
 import { fatalMessage } from "../../run/report.js";
-import {
-  type ComparedResponse,
-  type Difference,
-  except,
-} from "../diff/differences.js";
-import {
-  type EffectiveChanges,
-  effectiveChanges,
-} from "../diff/ignored-changes.js";
-import { differencesOf } from "../diff/responses.js";
-import type { Sample } from "../samples.js";
-import { type FunctionServer, ServerFailure } from "./function-server.js";
-import { moduleRequest, serverRequest } from "./side-requests.js";
+import type { CompareContext } from "../context.js";
+import type { ComparedResponse, Sample } from "../samples.js";
 import type { Both, Side } from "../sides.js";
-import type { Needs } from "../needs.js";
+import { type FunctionServer, isServer, serverOf } from "../versions.js";
+import { ServerFailure } from "./function-server.js";
+import { moduleRequest, serverRequest } from "./side-requests.js";
 import { findUnmet, type Unmet } from "./unmet.js";
-import type { Call } from "../diff/variation/observations.js";
-import { isServer, serverOf, type Versions } from "../versions.js";
-
-/** The two versions, and the runtime that runs modules. */
-export interface CompareContext {
-  readonly versions: Versions;
-  readonly parts: Runtime;
-  /** The resources that modules can require; null = the cluster's resources are unknown. */
-  readonly pool: Pool | null;
-  readonly kinds: Kinds;
-  /** Whether `--allow-changes` is given. */
-  readonly allowsChanges: boolean;
-  /** Whether calls reach outside this process, so that they get the real clock and random numbers. */
-  readonly isLive: boolean;
-  readonly allowsEgress: boolean;
-  readonly hasOperatorPolicy: boolean;
-  /** The variables of `--env`, if they apply to the modules. */
-  readonly env: readonly Pair[] | undefined;
-  /** The variables of `--env` that a module gets from a credential, or that look secret. */
-  readonly secretEnv: readonly Pair[];
-  /** Collects what the requests lack. */
-  readonly needs: Needs[];
-  /** Collects the duration of each call that ran as it would in the cluster. */
-  readonly durationsMs: Both<number[]>;
-}
 
 /** The result of running one version on a request. */
 export interface Run
@@ -213,33 +176,6 @@ function contextOf({ absent }: Sample, shared: CompareContext): CompareContext {
 function encode(json: JsonObject, where: string): EncodedRequest {
   const request = requestOf(json, where);
   return { request, bytes: toBinary(RunFunctionRequestSchema, request) };
-}
-
-/** A round with the differences between its two responses. */
-export type ComparedRound = Round & EffectiveChanges;
-
-export function compareRound(round: Round, { style }: Sample): ComparedRound {
-  const { observed, old, new: next } = round;
-  const isAlike = (old.failure === null) === (next.failure === null);
-  const differences = differencesOf(
-    isAlike ? old.response : failureOf(old.failure),
-    isAlike ? next.response : failureOf(next.failure),
-  );
-  return {
-    ...round,
-    ...effectiveChanges(differences, observed, style),
-  };
-}
-
-/**
- * The differences between one module's responses in two rounds, except values that the module only
- * copied from the requests.
- */
-export function driftOf(side: Side, a: Round, b: Round): Difference[] {
-  const drift = differencesOf(a[side].response, b[side].response);
-  return drift.length === 0
-    ? []
-    : except(drift, differencesOf(a.given, b.given));
 }
 
 interface EncodedRequest {
@@ -392,10 +328,18 @@ function appliedOnFailure(
   };
 }
 
-function failureOf(message: string | null): ComparedResponse {
+export function failureOf(message: string | null): ComparedResponse {
   return message === null ? {} : { results: [fatalResult(message)] };
 }
 
 function fatalResult(message: string): Result {
   return create(ResultSchema, { severity: Severity.FATAL, message });
+}
+
+export interface Call {
+  /** The earliest and latest time that the function's clock can have shown. */
+  readonly startUnixMs: number;
+  readonly endUnixMs: number;
+  /** Whether a module initialized again for this call, instead of using its snapshot. */
+  readonly isRestart: boolean;
 }

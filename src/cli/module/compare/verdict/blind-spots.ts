@@ -1,19 +1,19 @@
 /** Checks for equal responses that prove nothing, because both versions lack what the pod has. */
 import type { Feature } from "../../../../common/denials.js";
 import { listed, quoted } from "../../../../common/errors.js";
+import { isDeleting } from "../../../crossplane/xr/deletion.js";
+import { heldNote } from "../inputs/xrs/unaffected.js";
+import type { Round } from "../run/rounds.js";
+import type { Sample } from "../samples.js";
+import { SIDES } from "../sides.js";
 import {
   type Finding,
   hasFailure,
-  heldNote,
   isUnchanged,
   notCompared,
   unproven,
   withNotes,
 } from "./finding.js";
-import type { Round } from "../run/rounds.js";
-import type { Sample } from "../samples.js";
-import { SIDES } from "../sides.js";
-import { isDeleting } from "../../../crossplane/xr/deletion.js";
 
 /** What a pod may have, and a server on this machine may lack just as the module does. */
 const POD_FEATURES: readonly Feature[] = [

@@ -3,8 +3,16 @@ import { AdmissionError } from "../../../../admission/index.js";
 import { RenderError } from "../../../crossplane/error.js";
 import { FileError } from "../../../files/error.js";
 import { pathsText } from "../../../files/requests/recorded-requests.js";
-import { checkDenials, checkExistingResources } from "./blind-spots.js";
+import type { CompareContext } from "../context.js";
+import { compareRound } from "../diff/compared-round.js";
 import { withheldNotes } from "../inputs/credentials.js";
+import type { VerdictOptions } from "../inputs/options.js";
+import { redactSelector, sampleRedactor } from "../redaction.js";
+import { lacksGrant, probeGrants } from "../run/grants.js";
+import { missingCredentials } from "../run/placeholders.js";
+import { createRoundRunner, type Round } from "../run/rounds.js";
+import type { Sample } from "../samples.js";
+import { checkDenials, checkExistingResources } from "./blind-spots.js";
 import { withEffects } from "./effects.js";
 import {
   acceptGenerated,
@@ -17,24 +25,10 @@ import {
   unlessInconclusive,
   withNotes,
 } from "./finding.js";
-import { missingCredentials } from "../run/placeholders.js";
-import { lacksGrant, probeGrants } from "../run/grants.js";
-import { redactFinding, redactSelector, sampleRedactor } from "../redaction.js";
-import {
-  type CompareContext,
-  compareRound,
-  createRoundRunner,
-  type Round,
-} from "../run/rounds.js";
-import type { Sample } from "../samples.js";
-import { createSeededComparer } from "./seeded-comparer.js";
-import { createSamplingComparer } from "./sampling-comparer.js";
+import { redactFinding } from "./redact-finding.js";
 import { roundsPerRequest } from "./sampler.js";
-
-export interface VerdictOptions {
-  readonly allowGenerated?: true;
-  readonly allowRedacted?: true;
-}
+import { createSamplingComparer } from "./sampling-comparer.js";
+import { createSeededComparer } from "./seeded-comparer.js";
 
 const NOT_SENT =
   "not sent, because the module was refused or lacked a grant for an earlier request";

@@ -1,12 +1,15 @@
 /** The verdict for one request. */
 import { listed } from "../../../../common/errors.js";
 import { LAST_APPLIED } from "../../../../function/recording/index.js";
+import type { ExitCode } from "../../../common/exit-code.js";
 import {
   pathsText,
   redactedSettings,
 } from "../../../files/requests/recorded-requests.js";
+import type { ComparedRound } from "../diff/compared-round.js";
 import type { Difference, UnstableField } from "../diff/differences.js";
-import type { ComparedRound, Round } from "../run/rounds.js";
+import { heldNote } from "../inputs/xrs/unaffected.js";
+import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { SIDES } from "../sides.js";
 
@@ -126,11 +129,6 @@ export function unlessInconclusive(
     finding,
     `the XR is Synced in the cluster, and both versions fail here: ${finding.failure}`,
   );
-}
-
-/** Describes a problem that an XR has only once it moves to the compared Composition. */
-export function heldNote(heldReason: string, problem: string): string {
-  return `${heldReason}. Resolve this before you move it to this Composition's revision: ${problem}`;
 }
 
 /** Applies `--allow-generated`. */
@@ -256,4 +254,22 @@ export function findingOf(
     differences,
     ...(unmet.length > 0 && !isSingleCall && { doubt: lack }),
   };
+}
+
+/**
+ * Returns 1 if any XR is known to change, or with `allowsChanges`, to fail or lose a resource.
+ * Otherwise returns 0 if at least one XR was compared and no result is inconclusive, and else 2.
+ */
+export function exitCodeOf(
+  findings: readonly Finding[],
+  allowsChanges = false,
+): ExitCode {
+  const known = findings.filter(({ verdict }) => verdict !== "unknown");
+  if (
+    known.some((one) =>
+      allowsChanges ? isHarmful(one) : one.verdict !== "same",
+    )
+  )
+    return 1;
+  return known.length < findings.length || findings.length === 0 ? 2 : 0;
 }

@@ -1,15 +1,15 @@
 /** Decides how often both versions are called: until chance no longer explains what differs. */
 import type {
-  ComparedResponse,
   Difference,
   FieldLocation,
   UnstableField,
 } from "../diff/differences.js";
-import { SIDES } from "../sides.js";
 import type {
   Observation,
   Observations,
 } from "../diff/variation/observations.js";
+import type { ComparedResponse } from "../samples.js";
+import { SIDES } from "../sides.js";
 
 /**
  * The rounds that are spread over the requests of a comparison. A Go map with two entries keeps its

@@ -3,12 +3,18 @@ import { setTimeout as sleep } from "node:timers/promises";
 
 import { listed } from "../../../../common/errors.js";
 import { RenderError } from "../../../crossplane/error.js";
-import {
-  type ComparedResponse,
-  except,
-  fieldLabel,
-  type UnstableField,
-} from "../diff/differences.js";
+import type { CompareContext } from "../context.js";
+import { compareRound } from "../diff/compared-round.js";
+import { except, fieldLabel, type UnstableField } from "../diff/differences.js";
+import { effectiveChanges, isIgnored } from "../diff/ignored-changes.js";
+import { compareResponses, differencesOf } from "../diff/responses.js";
+import type { Found } from "../diff/variation/fields.js";
+import type { Observation } from "../diff/variation/observations.js";
+import { narrowDown, replacePlaceholders } from "../run/placeholders.js";
+import type { Round, Run, RunRound } from "../run/rounds.js";
+import type { ComparedResponse, Sample } from "../samples.js";
+import { mapSides, SIDES } from "../sides.js";
+import { isServer, modulesOf } from "../versions.js";
 import {
   type Finding,
   findingOf,
@@ -18,21 +24,6 @@ import {
   notCompared,
   unproven,
 } from "./finding.js";
-import { effectiveChanges, isIgnored } from "../diff/ignored-changes.js";
-import { narrowDown, replacePlaceholders } from "../run/placeholders.js";
-import { compareResponses, differencesOf } from "../diff/responses.js";
-import {
-  type CompareContext,
-  compareRound,
-  type Round,
-  type Run,
-  type RunRound,
-} from "../run/rounds.js";
-import type { Sample } from "../samples.js";
-import { mapSides, SIDES } from "../sides.js";
-import { isServer, modulesOf } from "../versions.js";
-import type { Found } from "../diff/variation/fields.js";
-import type { Observation } from "../diff/variation/observations.js";
 import { createSampler } from "./sampler.js";
 
 /** @throws RenderError if a round cannot be compared */

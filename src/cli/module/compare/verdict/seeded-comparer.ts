@@ -1,6 +1,21 @@
 /** Compares two modules, which get the same clock and random numbers. */
 import { listed } from "../../../../common/errors.js";
+import type { CompareContext } from "../context.js";
+import {
+  type ComparedRound,
+  compareRound,
+  driftOf,
+} from "../diff/compared-round.js";
 import { type Difference, except, fieldLabel } from "../diff/differences.js";
+import {
+  isPlaceholder,
+  missingCredentials,
+  narrowDown,
+  replacePlaceholders,
+} from "../run/placeholders.js";
+import type { Round, RunRound } from "../run/rounds.js";
+import type { Sample } from "../samples.js";
+import { SIDES } from "../sides.js";
 import {
   callsText,
   COMPARE_EXPORTS,
@@ -12,22 +27,6 @@ import {
   notCompared,
   secretsIn,
 } from "./finding.js";
-import {
-  isPlaceholder,
-  missingCredentials,
-  narrowDown,
-  replacePlaceholders,
-} from "../run/placeholders.js";
-import {
-  type CompareContext,
-  type ComparedRound,
-  compareRound,
-  driftOf,
-  type Round,
-  type RunRound,
-} from "../run/rounds.js";
-import type { Sample } from "../samples.js";
-import { SIDES } from "../sides.js";
 import { type Comparer, createSamplingComparer } from "./sampling-comparer.js";
 
 /** The random seeds with which a new difference must persist. A small Go map has few orders. */

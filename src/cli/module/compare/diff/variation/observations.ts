@@ -1,15 +1,8 @@
 /** The values that one field has in repeated calls of both versions. */
 import { isDeepStrictEqual } from "node:util";
 
+import type { Call } from "../../run/rounds.js";
 import { type Both, mapSides, type Side, SIDES } from "../../sides.js";
-
-export interface Call {
-  /** The earliest and latest time that the function's clock can have shown. */
-  readonly startUnixMs: number;
-  readonly endUnixMs: number;
-  /** Whether a module initialized again for this call, instead of using its snapshot. */
-  readonly isRestart: boolean;
-}
 
 export interface Observation<T> {
   readonly value: T;

@@ -6,7 +6,10 @@ import { candidateOf } from "../../../../crossplane/selection.js";
 import { isDeleting } from "../../../../crossplane/xr/deletion.js";
 import { storedReferences } from "../../../../crossplane/xr/identity.js";
 import { idleState } from "../../../../crossplane/xr/stored-xr.js";
+import type { Search } from "../../../../files/directories/input-files.js";
+import { FUNCTIONS, xrsOfKinds } from "../../../../files/directories/wanted.js";
 import { FileError } from "../../../../files/error.js";
+import { withFlagPrefix } from "../../../../files/flag-prefix.js";
 import { list, path } from "../../../../files/objects/fields.js";
 import {
   findObjects,
@@ -14,11 +17,8 @@ import {
   namesOf,
   type TypeMeta,
 } from "../../../../files/objects/kubernetes-object.js";
-import { withFlagPrefix } from "../../../../files/flag-prefix.js";
-import { filterByXr } from "../../../../files/requests/recorded-requests.js";
 import { isWasmInput } from "../../../../files/objects/steps.js";
-import { FUNCTIONS, xrsOfKinds } from "../../../../files/directories/wanted.js";
-import type { Search } from "../../../../files/directories/input-files.js";
+import { filterByXr } from "../../../../files/requests/recorded-requests.js";
 import {
   chooseComposition,
   readPipeline,
@@ -47,22 +47,15 @@ import {
   withDefinition,
 } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
-import { heldNote } from "../../verdict/finding.js";
-import type { CompareContext } from "../../run/rounds.js";
+import type { CompareContext } from "../../context.js";
 import type {
   ReplacedSteps,
   Sample,
   SampleChoice,
   Samples,
+  Unaffected,
   Unusable,
 } from "../../samples.js";
-import { findServerFunction } from "./server-function.js";
-import {
-  createRevisionCheck,
-  type IsCurrent,
-  type Unaffected,
-  whyUnaffected,
-} from "./unaffected.js";
 import { isServer, modulesOf, serverOf } from "../../versions.js";
 import {
   type CompositionFiles,
@@ -71,7 +64,14 @@ import {
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { type CheckPinned, createPinnedCheck } from "./pinned-module.js";
+import { findServerFunction } from "./server-function.js";
 import { sampleOf, stepKeyOf } from "./step-sample.js";
+import {
+  createRevisionCheck,
+  heldNote,
+  type IsCurrent,
+  whyUnaffected,
+} from "./unaffected.js";
 import {
   missingXrOfClaim,
   type NamedXr,

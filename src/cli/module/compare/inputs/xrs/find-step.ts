@@ -16,7 +16,7 @@ import type { KubernetesObject } from "../../../../files/objects/kubernetes-obje
 import { packageName } from "../../../../files/objects/package-name.js";
 import { isWasmInput } from "../../../../files/objects/steps.js";
 import type { Step } from "../../../../pipeline/composition.js";
-import type { CompareContext } from "../../run/rounds.js";
+import type { CompareContext } from "../../context.js";
 import type { SampleChoice } from "../../samples.js";
 import { modulesOf } from "../../versions.js";
 

@@ -25,9 +25,9 @@ import {
   runPipeline,
 } from "../../../../pipeline/pipeline.js";
 import { createRoutedClient } from "../../../../pipeline/routed-client.js";
-import type { ComparedResponse } from "../../diff/differences.js";
+import type { CompareContext } from "../../context.js";
 import { type Redact, requestRedactor } from "../../redaction.js";
-import type { CompareContext } from "../../run/rounds.js";
+import type { ComparedResponse } from "../../samples.js";
 
 export interface Routing {
   readonly compareContext: CompareContext;

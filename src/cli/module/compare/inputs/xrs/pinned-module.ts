@@ -15,7 +15,7 @@ import type { Print } from "../../../../common/exit-code.js";
 import type { FoundModule } from "../../../../common/find-module.js";
 import type { KubernetesObject } from "../../../../files/objects/kubernetes-object.js";
 import type { Step } from "../../../../pipeline/composition.js";
-import type { CompareContext } from "../../run/rounds.js";
+import type { CompareContext } from "../../context.js";
 import { matchesModule, sourceOf } from "./find-step.js";
 
 interface Pinned {

@@ -15,12 +15,6 @@ import {
 } from "../../../../crossplane/xr/own-fields.js";
 import { idleState } from "../../../../crossplane/xr/stored-xr.js";
 
-/** An XR that is listed in the report but not compared. */
-export interface Unaffected {
-  readonly name: string;
-  readonly reason: string;
-}
-
 /**
  * Why a rollout does not affect the XR, or null if it does. Mirrors Crossplane's
  * `APIRevisionFetcher`.
@@ -112,4 +106,9 @@ function isChosenByRevision(input: JsonObject): boolean {
     textOrEmpty(ref).includes("@") ||
     textOrEmpty(expectedDigest).trim() !== ""
   );
+}
+
+/** Describes a problem that an XR has only once it moves to the compared Composition. */
+export function heldNote(heldReason: string, problem: string): string {
+  return `${heldReason}. Resolve this before you move it to this Composition's revision: ${problem}`;
 }

@@ -3,10 +3,11 @@ import { warningText } from "../../../../common/diagnostics.js";
 import type { Print } from "../../../../common/exit-code.js";
 import { escapeForTerminal } from "../../../../common/guest-log.js";
 import { switchWarnings } from "../../../shared/switch-warnings.js";
+import type { CompareContext } from "../../context.js";
 import type { Options } from "../../inputs/options.js";
-import type { CompareContext } from "../../run/rounds.js";
+import { lacksWarmUp } from "../../run/modules.js";
 import type { ReplacedSteps, Sample } from "../../samples.js";
-import { isServer, lacksWarmUp } from "../../versions.js";
+import { isServer } from "../../versions.js";
 import { printAdvice, pushAdvice } from "./advice.js";
 import { medianTimes, warmUpAdvice } from "./speed.js";
 
