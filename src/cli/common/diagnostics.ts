@@ -41,8 +41,18 @@ export interface Warning<Code extends string = WarningCode> {
   readonly code: Code;
   /** One line, escaped. */
   readonly message: string;
-  /** Whether it certainly keeps the XR from being synced, although its code does not imply that. */
-  readonly isFailure?: boolean;
+  /** Set if it certainly keeps the XR from being synced. */
+  readonly failure?: SyncFailure;
+}
+
+/** The part of a desired state that Crossplane or the API server rejects. */
+export interface SyncFailure {
+  /** The resources' names in the pipeline. Empty for the XR. */
+  readonly resources: readonly string[];
+  /** An empty path stands for the whole resource. */
+  readonly fields: readonly string[];
+  /** Whether Crossplane stops before it deletes or applies any resource. */
+  readonly isBeforeApply: boolean;
 }
 
 /** Prints each distinct line once. */

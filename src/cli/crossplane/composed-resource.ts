@@ -23,7 +23,7 @@ import type { Reconcile, ResourcesByName } from "./reconcile.js";
 export function sentResources(
   reconcile: Reconcile,
   { resources }: State,
-  onInvalid?: (error: RenderError) => void,
+  onInvalid?: (error: RenderError, name: string) => void,
 ): ResourcesByName {
   const prepare = reconcile.isOperation ? appliedResource : composedResource;
   const sent = new Map<string, JsonObject>();
@@ -34,7 +34,7 @@ export function sentResources(
       sent.set(name, prepare(name, returned, reconcile));
     } catch (thrown) {
       if (!(thrown instanceof RenderError) || !onInvalid) throw thrown;
-      onInvalid(thrown);
+      onInvalid(thrown, name);
       sent.set(name, returned);
     }
   }

@@ -1,4 +1,6 @@
 /** The composed resources that Crossplane observes for an XR, and whether an export shows them all. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
 import { escaped, listed, quoted } from "../../common/errors.js";
 import type { Diagnostics, Warning } from "../common/diagnostics.js";
 import { FileError } from "../files/error.js";
@@ -11,8 +13,12 @@ import {
   withNamespace,
 } from "../files/objects/kubernetes-object.js";
 import { connectionSecretOf } from "./connection-secret.js";
-import { describeReference, storedUid } from "./kinds.js";
-import { isControllableBy, RESOURCE_NAME_ANNOTATION } from "./ownership.js";
+import { describeReference, groupOf, storedUid } from "./kinds.js";
+import {
+  isComposed,
+  isControllableBy,
+  RESOURCE_NAME_ANNOTATION,
+} from "./ownership.js";
 import { referenceableVersion } from "./xr/definition.js";
 import {
   createReferenceLookup,
@@ -35,6 +41,21 @@ export interface Observation {
   /** The composed resources, by their names in the pipeline. */
   readonly observed: ReadonlyMap<string, KubernetesObject>;
   readonly gaps: readonly Gap[];
+  /** Names the referenced objects that count as nonexistent, if there are any. */
+  readonly absentNote?: string;
+}
+
+/** The kinds of an export's composed resources, as `kindKey` formats them. */
+export type ExportedKinds = ReadonlySet<string>;
+
+export function exportedKindsOf(
+  objects: readonly KubernetesObject[],
+): ExportedKinds {
+  return new Set(objects.filter(isComposed).map(kindKey));
+}
+
+function kindKey({ apiVersion, kind }: TypeMeta): string {
+  return `${groupOf(apiVersion)}/${kind}`;
 }
 
 /**
@@ -44,15 +65,27 @@ export interface Observation {
 export function observe(
   found: FoundXr,
   assigned: readonly KubernetesObject[],
+  exportedKinds: ExportedKinds,
   { warn }: Diagnostics,
 ): Observation {
   const { xr } = found;
-  const gaps: Gap[] = [];
   const references = storedReferences(found);
-  const candidates =
-    references === null
-      ? assigned
-      : resolveReferences(xr, references, assigned, gaps);
+  const { gaps, missing, resolved } = resolveReferences(
+    xr,
+    references ?? [],
+    assigned,
+  );
+  // Crossplane stores a reference before it applies the resource, so a rejected one never exists.
+  const isAbsent = (reference: ResourceReference) =>
+    isFailingToSync(xr) && exportedKinds.has(kindKey(reference));
+  const absent = missing.filter(isAbsent);
+  gaps.push(
+    ...missingObjectGaps(
+      xr,
+      missing.filter((one) => !isAbsent(one)),
+    ),
+  );
+  const candidates = references === null ? assigned : resolved;
   const resources: KubernetesObject[] = [];
   for (const object of candidates) {
     const ignoring = `${object.root.where}: ignoring ${namesOf([object])}, as Crossplane would`;
@@ -75,7 +108,12 @@ export function observe(
         code: "object-ignored",
         message: `${root.where}: an observed resource in a cluster always has metadata.name, and crossplane render ignores one without it`,
       });
-  return { observed: byResourceName(resources), gaps };
+  const absentNote = `assumed that ${referenceList(absent)} does not exist, because the XR is not Synced, and the export has others of that kind`;
+  return {
+    observed: byResourceName(resources),
+    gaps,
+    ...(absent.length > 0 && { absentNote }),
+  };
 }
 
 /**
@@ -86,10 +124,11 @@ export function requestGaps(
   found: FoundXr,
   observed: Observation["observed"],
 ): Gap[] {
-  const gaps: Gap[] = [];
   const references = storedReferences(found) ?? [];
-  resolveReferences(found.xr, references, [...observed.values()], gaps);
-  return gaps;
+  const { gaps, missing } = resolveReferences(found.xr, references, [
+    ...observed.values(),
+  ]);
+  return [...gaps, ...missingObjectGaps(found.xr, missing)];
 }
 
 /**
@@ -141,17 +180,28 @@ function hasPublishedDetails(object: KubernetesObject): boolean {
   );
 }
 
-/** In a handwritten file, the status may be an unquoted `True`, which is a boolean. */
 export function hasTrueCondition(
-  { object }: KubernetesObject,
-  wanted: string,
+  object: KubernetesObject,
+  type: string,
 ): boolean {
+  return hasStatus(conditionOf(object, type), "True");
+}
+
+/** Whether the last reconcile of an exported XR failed. A paused XR is not Synced either. */
+export function isFailingToSync(xr: KubernetesObject): boolean {
+  const synced = conditionOf(xr, "Synced");
+  return hasStatus(synced, "False") && synced["reason"] !== "ReconcilePaused";
+}
+
+function conditionOf({ object }: KubernetesObject, type: string): JsonObject {
   const { conditions } = objectOrEmpty(object["status"]);
-  if (!Array.isArray(conditions)) return false;
-  return conditions.some((condition) => {
-    const { status, type } = objectOrEmpty(condition);
-    return type === wanted && (status === "True" || status === true);
-  });
+  const all = Array.isArray(conditions) ? conditions.map(objectOrEmpty) : [];
+  return all.find((one) => one["type"] === type) ?? {};
+}
+
+/** In a handwritten file, the status may be unquoted, which makes it a boolean. */
+function hasStatus({ status }: JsonObject, wanted: "True" | "False"): boolean {
+  return status === wanted || status === (wanted === "True");
 }
 
 /** @param wanted the apiVersion in which Crossplane reads the object */
@@ -176,13 +226,19 @@ export function kubectlType({ apiVersion, kind }: TypeMeta): string {
   return [kind.toLowerCase(), ...qualifiers].join(".");
 }
 
-/** Returns the object of each reference, and adds a gap for those that are missing or in another version. */
+interface Resolution {
+  readonly resolved: readonly KubernetesObject[];
+  readonly missing: readonly ResourceReference[];
+  /** About the objects that are in another version than their reference. */
+  readonly gaps: Gap[];
+}
+
 function resolveReferences(
   xr: KubernetesObject,
   references: readonly ResourceReference[],
   objects: readonly KubernetesObject[],
-  gaps: Gap[],
-): KubernetesObject[] {
+): Resolution {
+  const gaps: Gap[] = [];
   const objectsOf = createReferenceLookup(objects);
   const resolved = new Set<KubernetesObject>();
   const missing: ResourceReference[] = [];
@@ -202,13 +258,20 @@ function resolveReferences(
     if (object.apiVersion !== reference.apiVersion)
       gaps.push(versionGap(object, reference.apiVersion));
   }
-  if (missing.length > 0)
-    gaps.push({
-      code: "export-incomplete",
-      missingTypes: missing,
-      message: `${xr.root.where}: the XR's resourceRefs list ${listed(missing.map((one) => describeReference({ ...one })))}, which the observed resources lack, so a deletion may be missed: export every referenced kind, or remove the reference to an object that does not exist`,
-    });
-  return [...resolved];
+  return { resolved: [...resolved], missing, gaps };
+}
+
+function missingObjectGaps(
+  xr: KubernetesObject,
+  missing: readonly ResourceReference[],
+): Gap[] {
+  if (missing.length === 0) return [];
+  const message = `${xr.root.where}: the XR's resourceRefs list ${referenceList(missing)}, which the observed resources lack, so a deletion may be missed: export every referenced kind, or remove the reference to an object that does not exist`;
+  return [{ code: "export-incomplete", missingTypes: missing, message }];
+}
+
+function referenceList(references: readonly ResourceReference[]): string {
+  return listed(references.map((one) => describeReference({ ...one })));
 }
 
 /** A handwritten file may omit the namespace, which Crossplane sets. */

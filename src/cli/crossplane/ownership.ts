@@ -111,7 +111,7 @@ function withoutKnownObjects(
   });
 }
 
-function isComposed({ annotations }: KubernetesObject): boolean {
+export function isComposed({ annotations }: KubernetesObject): boolean {
   return annotations.has(RESOURCE_NAME_ANNOTATION);
 }
 

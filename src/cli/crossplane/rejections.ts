@@ -1,47 +1,60 @@
 /** Whether Crossplane and the API server accept a desired state. */
 import type { State } from "../../gen/run_function_pb.js";
-import type { Diagnostics } from "../common/diagnostics.js";
+import type { Diagnostics, SyncFailure } from "../common/diagnostics.js";
 import { sentResources } from "./composed-resource.js";
 import type { Kinds } from "./kinds.js";
 import type { Reconcile } from "./reconcile.js";
 import { warnAboutComposite } from "./warnings/composite.js";
 import { warnAboutResources } from "./warnings/resources.js";
 
-const FAILURES = ["resource-invalid", "resource-rejected", "status-rejected"];
-
-export interface Rejection {
+export interface Rejection extends SyncFailure {
   readonly message: string;
-  /** Whether Crossplane stops before it deletes or applies any resource. */
-  readonly isBeforeApply: boolean;
 }
 
-/**
- * Returns those errors and warnings of `render` that keep the XR from being synced.
- * @param previous an earlier desired state, whose own rejections are omitted
- */
+/** Returns those errors and warnings of `render` that keep the XR from being synced. */
 export function rejectionsOf(
   reconcile: Reconcile,
   desired: State,
   kinds: Kinds,
-  previous?: State,
 ): Rejection[] {
   const rejections: Rejection[] = [];
-  const sent = sentResources(reconcile, desired, ({ message }) =>
-    rejections.push({ message, isBeforeApply: true }),
+  const sent = sentResources(reconcile, desired, ({ message }, name) =>
+    rejections.push({
+      resources: [name],
+      fields: [""],
+      isBeforeApply: true,
+      message,
+    }),
   );
   const diagnostics: Diagnostics = {
-    warn({ code, isFailure = FAILURES.includes(code), message }) {
-      const isBeforeApply = code === "scope-mismatch";
-      if (isFailure) rejections.push({ message, isBeforeApply });
+    warn({ failure, message }) {
+      if (failure !== undefined) rejections.push({ ...failure, message });
     },
     note: () => undefined,
     codes: new Set(),
   };
   warnAboutResources(desired, sent, reconcile, kinds, diagnostics);
   warnAboutComposite(desired.composite, reconcile, diagnostics);
-  if (previous === undefined || rejections.length === 0) return rejections;
-  const known = rejectionsOf(reconcile, previous, kinds).map(
-    (one) => one.message,
+  return rejections;
+}
+
+/** Returns the rejections that concern a field which was not rejected before, whatever its value. */
+export function newRejections(
+  current: readonly Rejection[],
+  previous: readonly Rejection[],
+): Rejection[] {
+  const known = new Set(previous.flatMap(rejectedFields));
+  return current.filter((one) =>
+    rejectedFields(one).some((field) => !known.has(field)),
   );
-  return rejections.filter(({ message }) => !known.includes(message));
+}
+
+function rejectedFields({
+  fields,
+  isBeforeApply,
+  resources,
+}: Rejection): string[] {
+  return fields.map((field) =>
+    JSON.stringify([resources, field, isBeforeApply]),
+  );
 }

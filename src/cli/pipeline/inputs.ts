@@ -36,8 +36,15 @@ export function inputsOf(
 ): RenderInputs {
   const { context, definition, pool, secrets } = files;
   const { xr } = found;
-  const observation = observe(found, assigned, pool.diagnostics);
-  const { observed } = observation;
+  const observation = observe(
+    found,
+    assigned,
+    files.exportedKinds,
+    pool.diagnostics,
+  );
+  const { absentNote, observed } = observation;
+  if (absentNote !== undefined)
+    pool.diagnostics.note(`${xr.root.where}: ${absentNote}`);
   const withDetails = [...(found.isLegacy ? [xr] : []), ...observed.values()];
   const exportGaps = [
     ...observation.gaps,
@@ -51,7 +58,7 @@ export function inputsOf(
     ...(files.observed === null ? [] : exportGaps),
   ];
   gaps.forEach(pool.diagnostics.warn);
-  const state = { ...found, composition, observed, gaps };
+  const state = { ...found, ...observation, composition, gaps };
   const object = observedXr(state);
   return {
     ...state,

@@ -9,11 +9,11 @@ import {
 } from "../common/diagnostics.js";
 import type { Print } from "../common/exit-code.js";
 import { append } from "../common/options.js";
+import { consequenceText, isNested } from "../crossplane/consequences.js";
 import { RenderError } from "../crossplane/error.js";
 import {
   ACTIONS,
   describeEntry,
-  isNested,
   observedResources,
   type PlanEntry,
   planOf,
@@ -27,8 +27,8 @@ import type {
 import { warnAboutComposite } from "../crossplane/warnings/composite.js";
 import { warnAboutResources } from "../crossplane/warnings/resources.js";
 import { warnAboutResponses } from "../crossplane/warnings/responses.js";
-import { storedReferences } from "../crossplane/xr/identity.js";
 import { isDeleting } from "../crossplane/xr/deletion.js";
+import { storedReferences } from "../crossplane/xr/identity.js";
 import { FileError } from "../files/error.js";
 import type { KindOptions, KnownKinds } from "./known-kinds.js";
 import {
@@ -176,7 +176,9 @@ function printPlan(
 ): void {
   for (const entry of plan) {
     const cause = entry.action === "delete" ? whyDeleted(entry.name) : null;
-    const detail = [cause, entry.detail].filter(Boolean).join("; ");
+    const detail = [cause, consequenceText(entry.consequence)]
+      .filter(Boolean)
+      .join("; ");
     print(
       `plan: ${entry.action} ${describeEntry(entry)}${detail && `: ${detail}`}`,
     );

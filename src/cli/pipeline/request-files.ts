@@ -2,21 +2,25 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
+import type { FindKind } from "../crossplane/kinds.js";
+import {
+  type ExportedKinds,
+  exportedKindsOf,
+  type Gap,
+} from "../crossplane/observed.js";
+import { readInputs, type Search } from "../files/directories/input-files.js";
+import { RESOURCES, XRDS } from "../files/directories/wanted.js";
 import { FileError } from "../files/error.js";
+import { withFlagPrefix } from "../files/flag-prefix.js";
 import {
   findObjects,
   type KubernetesObject,
   onlyOne,
   readObjects,
 } from "../files/objects/kubernetes-object.js";
-import { withFlagPrefix } from "../files/flag-prefix.js";
+import { fileLabel, nameOfFile, refuseSecondStdin } from "../files/stdin.js";
 import { readFileText } from "../files/text.js";
 import { readYaml } from "../files/yaml/yaml.js";
-import { readInputs, type Search } from "../files/directories/input-files.js";
-import { RESOURCES, XRDS } from "../files/directories/wanted.js";
-import { fileLabel, nameOfFile, refuseSecondStdin } from "../files/stdin.js";
-import type { FindKind } from "../crossplane/kinds.js";
-import type { Gap } from "../crossplane/observed.js";
 import { asStored, withoutDuplicates } from "./object-store.js";
 import {
   hasObserved,
@@ -34,6 +38,7 @@ export interface RequestFiles {
   readonly definition: KubernetesObject | null;
   /** Null without `--observed-resources`. */
   readonly observed: readonly KubernetesObject[] | null;
+  readonly exportedKinds: ExportedKinds;
   /** The objects of all files. */
   readonly pool: Pool;
   /** Looks up a kind in `--required-schemas`. */
@@ -104,6 +109,7 @@ export async function readRequestFiles(
   return {
     definition,
     observed: hasObserved(options) ? observed : null,
+    exportedKinds: exportedKindsOf(observed),
     context,
     credentials,
     findOpenApiKind: findKind,

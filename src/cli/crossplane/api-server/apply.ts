@@ -17,6 +17,7 @@ import {
   withoutEmptyEnums,
 } from "./built-in-kinds.js";
 import { allErrors } from "./embedded-resource.js";
+import { type FieldError, fieldError } from "./field-error.js";
 import { applyTo, fieldsOfOthers } from "./field-ownership.js";
 import {
   emptyVersionErrors,
@@ -51,12 +52,11 @@ export interface Apply {
   readonly isPatch: boolean;
 }
 
-/** Each error starts with the path of its field. */
 export interface Prediction {
   /** The API server rejects the resource for these. */
-  readonly errors: readonly string[];
+  readonly errors: readonly FieldError[];
   /** It rejects the resource for these too, unless the stored object has fields of other writers. */
-  readonly possibleErrors: readonly string[];
+  readonly possibleErrors: readonly FieldError[];
   /** The paths of unknown fields that it accepts, and does not store. */
   readonly dropped: readonly string[];
   /** The paths of fields with a rule that cannot be evaluated. */
@@ -73,7 +73,12 @@ export function predictApply(apply: Apply): Prediction {
       ...requestErrors(apply),
       ...(unknown.length === 0
         ? []
-        : [`its schema does not declare ${fieldList(unknown)}`]),
+        : [
+            {
+              fields: unknown,
+              message: `its schema does not declare ${fieldList(unknown)}`,
+            },
+          ]),
       ...errors,
       ...status.errors,
     ],
@@ -99,7 +104,7 @@ function contentErrors(
     const errors = own.filter((error) => !possibleErrors.includes(error));
     return { errors, possibleErrors };
   }
-  const errorsBeside = (remaining: JsonObject): string[] => {
+  const errorsBeside = (remaining: JsonObject): FieldError[] => {
     const schema = definition?.schema ?? {};
     const merged = objectOrEmpty(applyTo(remaining, sent, schema));
     return [
@@ -111,16 +116,19 @@ function contentErrors(
   if (isPatch && isSameVersion)
     return { errors: errorsBeside(existing), possibleErrors: [] };
   const others = isSameVersion ? fieldsOfOthers(existing) : null;
-  const persistent = new Set(errorsBeside(others ?? existing));
+  const beside = new Set(
+    errorsBeside(others ?? existing).map(({ message }) => message),
+  );
+  const persists = ({ message }: FieldError) => beside.has(message);
   return {
-    errors: own.filter((error) => persistent.has(error)),
+    errors: own.filter(persists),
     possibleErrors:
-      others === null ? own.filter((error) => !persistent.has(error)) : [],
+      others === null ? own.filter((error) => !persists(error)) : [],
   };
 }
 
-function isAboutMissingField(error: string): boolean {
-  return /: (?:missing propert|expected the key)/u.test(error);
+function isAboutMissingField({ message }: FieldError): boolean {
+  return /: (?:missing propert|expected the key)/u.test(message);
 }
 
 /** The errors that do not depend on the other fields of the stored object. */
@@ -129,7 +137,7 @@ function requestErrors({
   existing,
   isPatch,
   sent,
-}: Apply): string[] {
+}: Apply): FieldError[] {
   const apiVersion = textOrEmpty(sent["apiVersion"]);
   const kind = textOrEmpty(sent["kind"]);
   const metadata = objectOrEmpty(sent["metadata"]);
@@ -146,19 +154,30 @@ function requestErrors({
     errors.push(...emptyVersionErrors(metadata));
   if (!API_VERSION.test(apiVersion))
     errors.push(
-      `apiVersion: expected a version or group/version, got ${quoted(apiVersion)}`,
+      fieldError(
+        "apiVersion",
+        `expected a version or group/version, got ${quoted(apiVersion)}`,
+      ),
     );
   if (!KIND.test(kind))
-    errors.push(`kind: expected letters and digits, got ${quoted(kind)}`);
+    errors.push(
+      fieldError("kind", `expected letters and digits, got ${quoted(kind)}`),
+    );
   const maxNameChars = valueAt(definition?.schema, NAME_LIMIT_PATH);
   const { length } = textOrEmpty(metadata["name"]);
   if (typeof maxNameChars === "number" && length > maxNameChars)
     errors.push(
-      `metadata.name: expected at most ${maxNameChars} characters, got ${length}`,
+      fieldError(
+        "metadata.name",
+        `expected at most ${maxNameChars} characters, got ${length}`,
+      ),
     );
   const bytes = Buffer.byteLength(JSON.stringify(sent));
   if (bytes > MAX_OBJECT_BYTES)
-    errors.push(`expected at most ${MAX_OBJECT_BYTES} bytes, got ${bytes}`);
+    errors.push({
+      fields: [""],
+      message: `expected at most ${MAX_OBJECT_BYTES} bytes, got ${bytes}`,
+    });
   return errors;
 }
 

@@ -9,6 +9,7 @@ import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
 import type { TypeMeta } from "../../files/objects/kubernetes-object.js";
 import { groupOf, isBuiltInGroup, type KindDefinition } from "../kinds.js";
 import { pathText, unmetPaths, valueAt } from "../overrides.js";
+import { type FieldError, fieldError } from "./field-error.js";
 import {
   DNS_SUBDOMAIN,
   isDnsLabel,
@@ -115,7 +116,7 @@ export function withoutEmptyEnums(
 export function builtInErrors(
   resource: JsonObject,
   existing: JsonObject | undefined,
-): string[] {
+): FieldError[] {
   const group = groupOf(textOrEmpty(resource["apiVersion"]));
   const kind = textOrEmpty(resource["kind"]);
   const errors = group === "" ? dataErrors(resource, existing) : [];
@@ -123,7 +124,10 @@ export function builtInErrors(
   if (group === "" && ["Namespace", "Service"].includes(kind))
     if (!isDnsLabel(name))
       errors.push(
-        `metadata.name: expected at most 63 lowercase letters, digits and hyphens, got ${quoted(name)}`,
+        fieldError(
+          "metadata.name",
+          `expected at most 63 lowercase letters, digits and hyphens, got ${quoted(name)}`,
+        ),
       );
   const path = IMMUTABLE_FIELDS.get(`${group}/${kind}`);
   const stored = path && valueAt(existing, path);
@@ -132,7 +136,7 @@ export function builtInErrors(
       unmetPaths(valueAt(withImmutableDefaults(resource), path), stored, "")
         .length > 0
     )
-      errors.push(`${pathText(path)}: the field is immutable`);
+      errors.push(fieldError(pathText(path), "the field is immutable"));
   return errors;
 }
 
@@ -157,20 +161,20 @@ export function dataKeyErrors(key: string): string[] {
 function dataErrors(
   resource: JsonObject,
   existing: JsonObject | undefined,
-): string[] {
+): FieldError[] {
   const fields = DATA_FIELDS.get(textOrEmpty(resource["kind"]));
   if (fields === undefined) return [];
-  const errors: string[] = [];
+  const errors: FieldError[] = [];
   for (const [field, encoding] of Object.entries(fields)) {
     const at = (key: string): string => `${field}[${quoted(key)}]`;
     for (const key of nonStringKeys(resource[field]))
-      errors.push(`${at(key)}: expected a string`);
+      errors.push(fieldError(at(key), "expected a string"));
     for (const [key, value] of Object.entries(objectOrEmpty(resource[field]))) {
-      errors.push(...dataKeyErrors(key).map((one) => `${at(key)}: ${one}`));
+      errors.push(...dataKeyErrors(key).map((one) => fieldError(at(key), one)));
       if (encoding === "base64" && !isBase64(textOrEmpty(value)))
-        errors.push(`${at(key)}: expected base64`);
+        errors.push(fieldError(at(key), "expected base64"));
       if (field === "binaryData" && valueAt(resource, ["data", key]))
-        errors.push(`${at(key)}: the key is in data too`);
+        errors.push(fieldError(at(key), "the key is in data too"));
     }
   }
 
@@ -178,15 +182,25 @@ function dataErrors(
   const data = decodedData(resource, fields);
   const bytes = [...data.values()].reduce((sum, one) => sum + one.length, 0);
   if (bytes > MAX_DATA_BYTES)
-    errors.push(`data: expected at most ${MAX_DATA_BYTES} bytes, got ${bytes}`);
+    errors.push(
+      fieldError(
+        "data",
+        `expected at most ${MAX_DATA_BYTES} bytes, got ${bytes}`,
+      ),
+    );
   const type = textOrEmpty(resource["type"]);
   for (const key of REQUIRED_KEYS.get(type) ?? [])
     if (!data.has(key))
-      errors.push(`data: expected the key ${quoted(key)} for the type ${type}`);
+      errors.push(
+        fieldError(
+          "data",
+          `expected the key ${quoted(key)} for the type ${type}`,
+        ),
+      );
   const isChanged =
     resource["immutable"] !== true || !isDeepStrictEqual(data, stored);
   if (existing?.["immutable"] === true && isChanged)
-    errors.push("data: the existing object is immutable");
+    errors.push(fieldError("data", "the existing object is immutable"));
   return errors;
 }
 

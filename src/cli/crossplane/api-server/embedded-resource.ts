@@ -2,6 +2,7 @@
 import { quoted } from "../../../common/errors.js";
 import { isJsonObject } from "../../../util/formats/json.js";
 import { textOrEmpty } from "../../files/objects/fields.js";
+import { type FieldError, fieldError } from "./field-error.js";
 import {
   finalizerErrors,
   metadataErrors,
@@ -15,20 +16,28 @@ const KIND = /^(?=.{1,63}$)[a-z](?:[a-z0-9-]*[a-z0-9])?$/iu;
 const API_VERSION = /^[^/]+$|^[^/]*\/[^/]*$/u;
 
 /** Returns a value's errors, including those of its embedded resources. */
-export function allErrors({ embedded, errors }: Checked): string[] {
+export function allErrors({ embedded, errors }: Checked): FieldError[] {
   return [
     ...errors,
     ...embedded.flatMap(({ at, resource }) => {
       const apiVersion = textOrEmpty(resource["apiVersion"]);
       const kind = textOrEmpty(resource["kind"]);
       const metadata = resource["metadata"] ?? {};
-      const own: string[] = [];
+      const own: FieldError[] = [];
       if (!API_VERSION.test(apiVersion))
         own.push(
-          `apiVersion: expected a version or group/version, got ${quoted(apiVersion)}`,
+          fieldError(
+            "apiVersion",
+            `expected a version or group/version, got ${quoted(apiVersion)}`,
+          ),
         );
       if (!KIND.test(kind))
-        own.push(`kind: expected letters and digits, got ${quoted(kind)}`);
+        own.push(
+          fieldError(
+            "kind",
+            `expected letters and digits, got ${quoted(kind)}`,
+          ),
+        );
       if (isJsonObject(metadata))
         own.push(
           ...nameErrors(metadata, PATH_SEGMENT),
@@ -36,8 +45,11 @@ export function allErrors({ embedded, errors }: Checked): string[] {
           ...metadataFieldErrors(metadata),
           ...finalizerErrors(metadata, false),
         );
-      else own.push("metadata: expected an object");
-      return own.map((error) => `${at}.${error}`);
+      else own.push(fieldError("metadata", "expected an object"));
+      return own.map(({ fields, message }) => ({
+        fields: fields.map((field) => `${at}.${field}`),
+        message: `${at}.${message}`,
+      }));
     }),
   ];
 }

@@ -8,6 +8,7 @@ import {
   textOrEmpty,
 } from "../../files/objects/fields.js";
 import { isName, NAME_RULE } from "../xr/identity.js";
+import { type FieldError, fieldError } from "./field-error.js";
 import { check, OPEN, withDefaults } from "./structural-schema.js";
 
 const LABEL = /^(?=.{1,63}$)[a-z0-9](?:[\w.-]*[a-z0-9])?$/iu;
@@ -78,28 +79,37 @@ export const PATH_SEGMENT: NameRule = {
 export function nameErrors(
   metadata: JsonObject,
   { expected, isValid }: NameRule,
-): string[] {
-  const errors: string[] = [];
+): FieldError[] {
+  const errors: FieldError[] = [];
   const name = textOrEmpty(metadata["name"]);
   if (name !== "" && !isValid(name))
     errors.push(
-      `metadata.name: expected ${expected}, got ${quoted(name, 260)}`,
+      fieldError(
+        "metadata.name",
+        `expected ${expected}, got ${quoted(name, 260)}`,
+      ),
     );
   const prefix = textOrEmpty(metadata["generateName"]);
   if (prefix !== "" && !isValid(prefix.replace(/-$/u, "a")))
     errors.push(
-      `metadata.generateName: expected the start of a valid name, got ${quoted(prefix)}`,
+      fieldError(
+        "metadata.generateName",
+        `expected the start of a valid name, got ${quoted(prefix)}`,
+      ),
     );
   return errors;
 }
 
 /** Returns the errors for unknown fields and for values of the wrong type. */
-export function metadataFieldErrors(metadata: JsonObject): string[] {
+export function metadataFieldErrors(metadata: JsonObject): FieldError[] {
   const filled = withDefaults(metadata, OBJECT_META);
   const { errors, unknown } = check(filled, OBJECT_META, "metadata");
   return unknown.length === 0
     ? [...errors]
-    : [`${fieldList(unknown)}: unknown field`, ...errors];
+    : [
+        { fields: unknown, message: `${fieldList(unknown)}: unknown field` },
+        ...errors,
+      ];
 }
 
 /**
@@ -110,7 +120,7 @@ export function metadataFieldErrors(metadata: JsonObject): string[] {
 export function preconditionErrors(
   metadata: JsonObject,
   stored: JsonObject,
-): string[] {
+): FieldError[] {
   const changed = [
     "deletionGracePeriodSeconds",
     "deletionTimestamp",
@@ -122,17 +132,24 @@ export function preconditionErrors(
   });
   if ((metadata["managedFields"] ?? null) !== null)
     changed.push("managedFields");
-  return changed.map(
-    (field) =>
-      `metadata.${field}: only the API server sets it; do not copy it from an observed resource`,
+  return changed.map((field) =>
+    fieldError(
+      `metadata.${field}`,
+      "only the API server sets it; do not copy it from an observed resource",
+    ),
   );
 }
 
 /** Returns the error for an update of a custom resource, which needs a version if it has the key. */
-export function emptyVersionErrors({ resourceVersion }: JsonObject): string[] {
+export function emptyVersionErrors({
+  resourceVersion,
+}: JsonObject): FieldError[] {
   return resourceVersion === "" || resourceVersion === null
     ? [
-        "metadata.resourceVersion: an empty value fails every update; omit the field",
+        fieldError(
+          "metadata.resourceVersion",
+          "an empty value fails every update; omit the field",
+        ),
       ]
     : [];
 }
@@ -141,7 +158,7 @@ export function emptyVersionErrors({ resourceVersion }: JsonObject): string[] {
 export function finalizerErrors(
   { finalizers }: JsonObject,
   needsPrefix: boolean,
-): string[] {
+): FieldError[] {
   const names = Array.isArray(finalizers) ? finalizers.map(textOrEmpty) : [];
   const errors = names
     .filter(
@@ -151,13 +168,18 @@ export function finalizerErrors(
           !name.includes("/") &&
           !STANDARD_FINALIZERS.includes(name)),
     )
-    .map(
-      (name) =>
-        `metadata.finalizers: expected a name such as example.org/cleanup, got ${quoted(name)}`,
+    .map((name) =>
+      fieldError(
+        "metadata.finalizers",
+        `expected a name such as example.org/cleanup, got ${quoted(name)}`,
+      ),
     );
   if (names.includes("orphan") && names.includes("foregroundDeletion"))
     errors.push(
-      "metadata.finalizers: expected orphan or foregroundDeletion, got both",
+      fieldError(
+        "metadata.finalizers",
+        "expected orphan or foregroundDeletion, got both",
+      ),
     );
   return errors;
 }
@@ -166,12 +188,15 @@ export function finalizerErrors(
  * Returns one error for each invalid namespace, label and annotation. The values of the last
  * two are omitted, because they may be secret.
  */
-export function metadataErrors(metadata: JsonObject): string[] {
-  const errors: string[] = [];
+export function metadataErrors(metadata: JsonObject): FieldError[] {
+  const errors: FieldError[] = [];
   const namespace = textOrEmpty(metadata["namespace"]);
   if (namespace !== "" && !isDnsLabel(namespace))
     errors.push(
-      `metadata.namespace: expected at most 63 lowercase letters, digits and hyphens, got ${quoted(namespace)}`,
+      fieldError(
+        "metadata.namespace",
+        `expected at most 63 lowercase letters, digits and hyphens, got ${quoted(namespace)}`,
+      ),
     );
   let annotationBytes = 0;
   for (const field of ["labels", "annotations"]) {
@@ -181,17 +206,24 @@ export function metadataErrors(metadata: JsonObject): string[] {
       const text = textOrEmpty(value);
       if (!isKey(isLabel ? key : key.toLowerCase()))
         errors.push(
-          `${at}: expected a key with an optional DNS prefix and ${LABEL_RULE}`,
+          fieldError(
+            at,
+            `expected a key with an optional DNS prefix and ${LABEL_RULE}`,
+          ),
         );
-      if (!isStringOrNull(value)) errors.push(`${at}: expected a string`);
+      if (!isStringOrNull(value))
+        errors.push(fieldError(at, "expected a string"));
       else if (isLabel && text !== "" && !LABEL.test(text))
-        errors.push(`${at}: expected ${LABEL_RULE}`);
+        errors.push(fieldError(at, `expected ${LABEL_RULE}`));
       if (!isLabel) annotationBytes += Buffer.byteLength(key + text);
     }
   }
   if (annotationBytes > MAX_ANNOTATION_BYTES)
     errors.push(
-      `metadata.annotations: expected at most ${MAX_ANNOTATION_BYTES} bytes, got ${annotationBytes}`,
+      fieldError(
+        "metadata.annotations",
+        `expected at most ${MAX_ANNOTATION_BYTES} bytes, got ${annotationBytes}`,
+      ),
     );
   return errors;
 }

@@ -7,6 +7,7 @@ import { appendFieldPath } from "../../../util/formats/field-path.js";
 import { isJsonObject } from "../../../util/formats/json.js";
 import { fieldList, objectOrEmpty } from "../../files/objects/fields.js";
 import { valueAt } from "../overrides.js";
+import { type FieldError, fieldError } from "./field-error.js";
 import { itemKeyOf, validateValue } from "./value-validation.js";
 
 /**
@@ -58,8 +59,8 @@ export interface Checked {
   readonly unknown: readonly string[];
   /** The paths of the unknown fields that it accepts, and that the API server then prunes. */
   readonly dropped: readonly string[];
-  /** Validation errors, each starting with a path. CEL rules and formats are not checked. */
-  readonly errors: readonly string[];
+  /** CEL rules and formats are not checked. */
+  readonly errors: readonly FieldError[];
   /** The paths of the values with another rule that could not be evaluated. */
   readonly unchecked: readonly string[];
   /** The embedded resources, whose type and metadata have rules of their own. */
@@ -88,7 +89,8 @@ export function check(
 ): Checked {
   const unknown = new Set<string>();
   const dropped = new Set<string>();
-  const errors = new Set<string>();
+  // The items of a list share a path, so their errors may be equal.
+  const errors = new Map<string, FieldError>();
   const unchecked = new Set<string>();
   const embedded: { at: string; resource: JsonObject }[] = [];
 
@@ -105,7 +107,10 @@ export function check(
     if (isDeepStrictEqual(pruned, position.accepted)) return pruned;
     const label = position.at || "the object";
     const validation = validateValue(pruned, schema);
-    if (validation.kind === "invalid") errors.add(label + validation.message);
+    if (validation.kind === "invalid") {
+      const message = label + validation.message;
+      errors.set(message, { fields: [position.at], message });
+    }
     if (validation.kind === "unchecked") unchecked.add(label);
     return pruned;
   }
@@ -158,7 +163,7 @@ export function check(
     pruned,
     unknown: [...unknown],
     dropped: [...dropped],
-    errors: [...errors],
+    errors: [...errors.values()],
     unchecked: [...unchecked],
     embedded,
   };
@@ -212,9 +217,11 @@ export function checkApplied(
   const filled = withDefaults(value, schema, true);
   const accepted = stored.isAccepted ? stored.value : undefined;
   const checked = check(filled, schema, at, accepted);
-  const emptied = emptiedObjects(filled, stored.value, schema, at).map(
-    (path) =>
-      `${path}: removing the last field of an object makes it null; omit the object, or keep one field`,
+  const emptied = emptiedObjects(filled, stored.value, schema, at).map((path) =>
+    fieldError(
+      path,
+      "removing the last field of an object makes it null; omit the object, or keep one field",
+    ),
   );
   return { ...checked, errors: [...checked.errors, ...emptied] };
 }

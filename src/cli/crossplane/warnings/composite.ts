@@ -17,18 +17,19 @@ import {
   objectOrEmpty,
   without,
 } from "../../files/objects/fields.js";
-import { allErrors } from "../api-server/embedded-resource.js";
-import { uncheckedNote } from "../api-server/structural-schema.js";
-import { unmetPaths, valueAt } from "../overrides.js";
-import type { Reconcile } from "../reconcile.js";
-import { connectionSecretOf } from "../connection-secret.js";
-import { checkStatus } from "../xr/definition.js";
 import { dataKeyErrors } from "../api-server/built-in-kinds.js";
+import { allErrors } from "../api-server/embedded-resource.js";
+import { type FieldError, fieldError } from "../api-server/field-error.js";
 import {
   emptyVersionErrors,
   metadataFieldErrors,
   preconditionErrors,
 } from "../api-server/metadata.js";
+import { uncheckedNote } from "../api-server/structural-schema.js";
+import { connectionSecretOf } from "../connection-secret.js";
+import { unmetPaths, valueAt } from "../overrides.js";
+import type { Reconcile } from "../reconcile.js";
+import { checkStatus } from "../xr/definition.js";
 
 export function warnAboutComposite(
   composite: Resource | undefined,
@@ -79,11 +80,16 @@ function fieldWarnings(desired: JsonObject, observed: JsonObject): Warning[] {
   return [...withCode("field-ignored", warnings), ...errors.map(rejection)];
 }
 
-function rejection(error: string): Warning {
-  return {
-    code: "status-rejected",
-    message: `the API server rejects the XR's ${printable(error, 600)}`,
-  };
+function rejection({ fields, message }: FieldError): Warning {
+  return statusRejected(
+    fields,
+    `the API server rejects the XR's ${printable(message, 600)}`,
+  );
+}
+
+function statusRejected(fields: readonly string[], message: string): Warning {
+  const failure = { resources: [], fields, isBeforeApply: false };
+  return { code: "status-rejected", message, failure };
 }
 
 function warnAboutStatus(
@@ -92,7 +98,7 @@ function warnAboutStatus(
   { note, warn }: Diagnostics,
 ): void {
   if (!isJsonObject(status)) {
-    warn(rejection("status: expected an object"));
+    warn(rejection(fieldError("status", "expected an object")));
     return;
   }
   const stored = objectOrEmpty(observedXr["status"]);
@@ -106,10 +112,12 @@ function warnAboutStatus(
   const checked = checkStatus(status, stored, xr, definition);
   const { dropped, unchecked, unknown } = checked;
   if (unknown.length > 0)
-    warn({
-      code: "status-rejected",
-      message: `the XRD does not declare ${fieldList(unknown)}, so the API server rejects the XR's status: add the missing fields to its schema`,
-    });
+    warn(
+      statusRejected(
+        unknown,
+        `the XRD does not declare ${fieldList(unknown)}, so the API server rejects the XR's status: add the missing fields to its schema`,
+      ),
+    );
   if (dropped.length > 0)
     warn({
       code: "field-pruned",
@@ -160,7 +168,7 @@ function connectionWarnings(
   );
   const warnings = keys.flatMap((key) =>
     dataKeyErrors(key).map((error) =>
-      rejection(`connection detail ${quoted(key)}: ${error}`),
+      rejection(fieldError(`connection detail ${quoted(key)}`, error)),
     ),
   );
   if (filtered.length > 0)

@@ -14,6 +14,7 @@ import {
 } from "../../files/objects/fields.js";
 import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 import { isWasmInput } from "../../files/objects/steps.js";
+import { fieldError } from "../api-server/field-error.js";
 import {
   DNS_SUBDOMAIN,
   metadataErrors,
@@ -39,12 +40,15 @@ export function warnAboutXr(xr: KubernetesObject, { warn }: Diagnostics): void {
   ];
   if (xr.name.length > MAX_XR_NAME_CHARS)
     errors.push(
-      `metadata.name: expected at most ${MAX_XR_NAME_CHARS} characters, got ${xr.name.length}`,
+      fieldError(
+        "metadata.name",
+        `expected at most ${MAX_XR_NAME_CHARS} characters, got ${xr.name.length}`,
+      ),
     );
   for (const error of errors)
     warn({
       code: "xr-invalid",
-      message: `${xr.root.where}: the API server rejects ${error}`,
+      message: `${xr.root.where}: the API server rejects ${error.message}`,
     });
 }
 

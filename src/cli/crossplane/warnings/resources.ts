@@ -22,6 +22,7 @@ import {
   type KubernetesObject,
 } from "../../files/objects/kubernetes-object.js";
 import { type Apply, predictApply } from "../api-server/apply.js";
+import type { FieldError } from "../api-server/field-error.js";
 import { nonStringKeys } from "../api-server/metadata.js";
 import { uncheckedNote } from "../api-server/structural-schema.js";
 import {
@@ -89,10 +90,13 @@ export function warnAboutResources(
     const first = firstNames.get(identity);
     if (first === undefined) firstNames.set(identity, name);
     else
-      warnings.push({
-        code: "resource-invalid",
-        message: `the resources ${quoted(first)} and ${quoted(name)} are both ${describeResource(resource)}, and overwrite each other on every reconcile: give them different names`,
-      });
+      warnings.push(
+        invalid(
+          [first, name],
+          "metadata.name",
+          `the resources ${quoted(first)} and ${quoted(name)} are both ${describeResource(resource)}, and overwrite each other on every reconcile: give them different names`,
+        ),
+      );
     warnings.forEach(diagnostics.warn);
     warnAboutApply(subject, diagnostics);
   }
@@ -101,8 +105,10 @@ export function warnAboutResources(
 function warnAboutApply(subject: Subject, { note, warn }: Diagnostics): void {
   const { dropped, errors, possibleErrors, unchecked } = predictApply(subject);
   const resource = `the resource ${quoted(subject.name)}`;
-  for (const error of errors) warn(rejection(subject, printable(error, 1_000)));
-  for (const error of possibleErrors.map((one) => printable(one, 1_000))) {
+  for (const error of errors) warn(rejection(subject, error));
+  for (const error of possibleErrors.map((one) =>
+    printable(one.message, 1_000),
+  )) {
     if (subject.existing === undefined)
       warn({
         code: "resource-missing",
@@ -121,11 +127,24 @@ function warnAboutApply(subject: Subject, { note, warn }: Diagnostics): void {
   if (unchecked.length > 0) note(uncheckedNote(resource, unchecked));
 }
 
-function rejection({ name }: Subject, reason: string): Warning {
+function rejection(
+  { name }: Subject,
+  { fields, message }: FieldError,
+): Warning {
   return {
     code: "resource-rejected",
-    message: `the API server rejects the resource ${quoted(name)}: ${reason}`,
+    message: `the API server rejects the resource ${quoted(name)}: ${printable(message, 1_000)}`,
+    failure: { resources: [name], fields, isBeforeApply: false },
   };
+}
+
+function invalid(
+  resources: readonly string[],
+  field: string,
+  message: string,
+): Warning {
+  const failure = { resources, fields: [field], isBeforeApply: false };
+  return { code: "resource-invalid", message, failure };
 }
 
 /** The warnings that do not apply to an Operation's resources. */
@@ -136,12 +155,13 @@ function composedWarnings(
 ): Warning[] {
   const warnings = [
     ...metadataWarnings(subject),
-    ...withCode("resource-invalid", connectionSecretWarnings(subject)),
+    ...connectionSecretWarnings(subject),
   ];
   if (existing === undefined || isControllableBy(existing, xr)) return warnings;
   const controller = describeReference({ ...controllerOf(existing) });
-  const reason = `${describeResource(subject.sent)} exists, and its controller is ${controller}`;
-  return [...warnings, rejection(subject, reason)];
+  const message = `${describeResource(subject.sent)} exists, and its controller is ${controller}`;
+  const fields = ["metadata.ownerReferences"];
+  return [...warnings, rejection(subject, { fields, message })];
 }
 
 function ignoredFieldWarnings(
@@ -194,16 +214,18 @@ function metadataWarnings({ name, returned }: Subject): Warning[] {
     });
   };
   if (name === "")
-    warnings.push({
-      code: "resource-invalid",
-      message:
+    warnings.push(
+      invalid(
+        [name],
+        "",
         "a resource has an empty name in the pipeline, so every reconcile after its creation fails",
-    });
+      ),
+    );
   const metadata = returned?.resource?.["metadata"];
   if (metadata === undefined) return warnings;
   if (!isJsonObject(metadata)) {
     const message = `Crossplane cannot set the metadata of the resource ${quoted(name)}, because it is not an object`;
-    return [...warnings, { code: "resource-invalid", message }];
+    return [...warnings, invalid([name], "metadata", message)];
   }
   for (const field of ["name", "namespace", "generateName"])
     if (typeof (metadata[field] ?? "") !== "string")
@@ -221,18 +243,16 @@ function metadataWarnings({ name, returned }: Subject): Warning[] {
 }
 
 /** Crossplane reads the connection Secret of every composed resource that refers to one. */
-function connectionSecretWarnings({ name, sent }: Subject): string[] {
+function connectionSecretWarnings({ name, sent }: Subject): Warning[] {
   const reference = valueAt(sent, ["spec", "writeConnectionSecretToRef"]);
   if (reference !== null && !isJsonObject(reference)) return [];
   const needed = valueAt(sent, ["metadata", "namespace"])
     ? ["name"]
     : ["name", "namespace"];
   const missing = needed.filter((field) => !valueAt(reference, [field]));
-  return missing.length === 0
-    ? []
-    : [
-        `spec.writeConnectionSecretToRef of the resource ${quoted(name)} has no ${missing.join(" or ")}, so every reconcile after its creation fails: complete or omit it`,
-      ];
+  if (missing.length === 0) return [];
+  const message = `spec.writeConnectionSecretToRef of the resource ${quoted(name)} has no ${missing.join(" or ")}, so every reconcile after its creation fails: complete or omit it`;
+  return [invalid([name], "spec.writeConnectionSecretToRef", message)];
 }
 
 function scopeWarnings(
@@ -244,19 +264,24 @@ function scopeWarnings(
   const scope = scopeOfKind(textOrEmpty(sent["apiVersion"]), kind, definition);
   const namespace = textOrEmpty(valueAt(sent, ["metadata", "namespace"]));
   const subject = `the resource ${quoted(name)}`;
+  const failure = {
+    resources: [name],
+    fields: ["metadata.namespace"],
+    isBeforeApply: true,
+  };
   if (scope === "namespaced" && namespace === "") {
     const isGuess = xrd === null && !isOperation;
     const message = `${subject} is a ${escaped(kind)} without metadata.namespace, so Crossplane cannot apply it: set the namespace${isGuess ? ", or pass --xrd if the XR is namespaced" : ""}`;
     // Only a handwritten XR may omit its namespace.
     const isFailure = !isGuess || storedUid(xr.object) !== "";
-    return [{ code, message, isFailure }];
+    return [{ code, message, ...(isFailure && { failure }) }];
   }
   if (scope !== "cluster" || namespace === "") return [];
   const isFailure = xr.namespace !== "" && !isOperation;
   const message = isFailure
     ? `${subject} is a cluster-scoped ${escaped(kind)}, which a namespaced XR cannot compose`
     : `${subject} is a cluster-scoped ${escaped(kind)}, so the API server ignores its metadata.namespace`;
-  return [{ code, message, isFailure }];
+  return [{ code, message, ...(isFailure && { failure }) }];
 }
 
 /** @param uids those of all objects in the files */

@@ -81,7 +81,7 @@ export function applyDefinition(
   const proviso =
     storedUid(xr.object) === "" ? "" : ", unless that value is already stored";
   for (const error of allErrors(checked))
-    warn(`the API server rejects ${printable(error, 600)}${proviso}`);
+    warn(`the API server rejects ${printable(error.message, 600)}${proviso}`);
   if (checked.unchecked.length > 0)
     diagnostics.note(uncheckedNote("the XR", checked.unchecked));
   return withObject(xr, {

@@ -3,18 +3,19 @@ import { create } from "@bufbuild/protobuf";
 
 import { type State, StateSchema } from "../../../../gen/run_function_pb.js";
 import { sentResources } from "../../../crossplane/composed-resource.js";
+import { consequenceText } from "../../../crossplane/consequences.js";
 import { type Kinds, objectName } from "../../../crossplane/kinds.js";
 import { observedResources, planOf } from "../../../crossplane/plan.js";
 import type { Reconcile } from "../../../crossplane/reconcile.js";
-import { rejectionsOf } from "../../../crossplane/rejections.js";
+import { newRejections, rejectionsOf } from "../../../crossplane/rejections.js";
 import { textOrEmpty } from "../../../files/objects/fields.js";
 import { requestReconcile } from "../../../pipeline/request-reconcile.js";
 import { type Difference, READY } from "../diff/differences.js";
 import { differencesOf } from "../diff/responses.js";
-import { type Effect, type Finding, unproven, withNotes } from "./finding.js";
 import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { type Both, mapSides } from "../sides.js";
+import { type Effect, type Finding, unproven, withNotes } from "./finding.js";
 
 /** Adds the effects of the new response, and fails the XR if Crossplane would reject that response. */
 export function withEffects(
@@ -34,7 +35,11 @@ export function withEffects(
   const hasEffects = !reconcile.isOperation && !sample.isCreation;
   const effects = hasEffects ? effectsOf(differences, desired, reconcile) : [];
   const planned = { ...finding, effects };
-  const [any] = rejectionsOf(reconcile, desired.new, kinds, desired.old);
+  const known = rejectionsOf(reconcile, desired.old, kinds);
+  const [any] = newRejections(
+    rejectionsOf(reconcile, desired.new, kinds),
+    known,
+  );
   if (any === undefined || finding.verdict === "unknown") return planned;
 
   const note = `unless a later step completes the response, it fails: ${any.message}`;
@@ -46,7 +51,7 @@ export function withEffects(
     ),
   );
   const final = { ...desired.new, resources };
-  const certain = rejectionsOf(reconcile, final, kinds, desired.old);
+  const certain = newRejections(rejectionsOf(reconcile, final, kinds), known);
   const reason = certain[0]?.message;
   // A later step may well add a missing field, but rarely corrects a value.
   const open = any.isBeforeApply ? planned : unproven(planned, note);
@@ -103,12 +108,12 @@ function effectsOf(
   );
   return planOf(before, after, sent.old)
     .filter(({ name }) => changed.has(name))
-    .map(({ action, detail, name, resource }) => ({
+    .map(({ action, consequence, name, resource }) => ({
       action: action === "keep" ? "update" : action,
       name,
       kind: textOrEmpty(resource["kind"]),
       object:
         action === "create" || observed.has(name) ? objectName(resource) : "",
-      detail: detail ?? "",
+      detail: consequenceText(consequence),
     }));
 }
