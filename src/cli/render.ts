@@ -1,20 +1,35 @@
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { type Command, Option } from "commander";
 
-import { addFlags, type Environment } from "../config/config.js";
 import { errorText, quoted } from "../common/errors.js";
-import { parseTimeoutMs } from "../config/flag-values.js";
-import { commandFlags } from "../config/flag-groups.js";
 import type { Clock } from "../common/ports.js";
+import { addFlags, type Environment } from "../config/config.js";
+import { commandFlags } from "../config/flag-groups.js";
 import type { RuntimeHost } from "../runtime/create.js";
-import { FileError } from "./files/error.js";
+import { createDiagnostics, type Diagnostics } from "./common/diagnostics.js";
+import { type Print, stderrPrinter } from "./common/exit-code.js";
+import { sentResources } from "./crossplane/composed-resource.js";
 import { RenderError, type RenderErrorCode } from "./crossplane/error.js";
+import { idleXr } from "./crossplane/xr/stored-xr.js";
+import { FileError } from "./files/error.js";
+import { fieldList } from "./files/objects/fields.js";
+import { declare } from "./outline.js";
 import {
   checkFunctionModules,
   checkTargets,
   findRoutes,
   type Route,
-  type Target,
 } from "./pipeline/functions.js";
+import { encodeSorted } from "./pipeline/key-order.js";
+import { addPipelineOptions } from "./pipeline/pipeline-options.js";
+import { type PipelineOutcome, runPipeline } from "./pipeline/pipeline.js";
+import {
+  addPreviewOptions,
+  enforceFailOnWarning,
+  reportPreview,
+} from "./pipeline/preview.js";
+import { addRequestOptions, requestFiles } from "./pipeline/request-options.js";
+import { createRoutedClient } from "./pipeline/routed-client.js";
+import { requestOutput, saveStepRequest } from "./pipeline/save-request.js";
 import type { LocalClient } from "./render/local-client.js";
 import {
   formatOutput,
@@ -23,33 +38,12 @@ import {
   type OutputOptions,
   withComment,
 } from "./render/output.js";
-import { type PipelineOutcome, runPipeline } from "./pipeline/pipeline.js";
 import {
   readRender,
   type RenderArguments,
   type RenderFileOptions,
   type RenderFiles,
 } from "./render/read-render.js";
-import { createDiagnostics, type Diagnostics } from "./common/diagnostics.js";
-import { sentResources } from "./crossplane/composed-resource.js";
-import { fieldList } from "./files/objects/fields.js";
-import {
-  addPreviewOptions,
-  enforceFailOnWarning,
-  reportPreview,
-} from "./pipeline/preview.js";
-import { requestOutput, saveStepRequest } from "./pipeline/save-request.js";
-import {
-  addRequestOptions,
-  functionModuleOption,
-  targetOption,
-  requestFiles,
-} from "./pipeline/request-options.js";
-import { createRoutedClient, type Timeout } from "./pipeline/routed-client.js";
-import { idleXr } from "./crossplane/xr/stored-xr.js";
-import { declare } from "./outline.js";
-import { type Print, stderrPrinter } from "./common/exit-code.js";
-import { append, appendPair, type Pair } from "./common/options.js";
 
 /** The process dependencies of `render`. */
 export interface RenderHost {
@@ -81,23 +75,11 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
     "-w, --watched-resource <file>",
     "YAML file of the resource that triggered a WatchOperation",
   );
-  addPreviewOptions(command)
-    .option(
-      "--save-request <file>",
-      "write the request of the failing step, or else of the last step, as JSON with its secrets redacted, for module run --request",
-    )
-    .option(
-      "--skip-function <name>",
-      "skip a function's steps, which makes the output partial; repeatable",
-      append,
-    )
-    .addOption(functionModuleOption())
-    .option(
-      "-a, --function-annotations <key=value>",
-      "set or override an annotation on every Function; repeatable",
-      appendPairs,
-    )
-    .addOption(targetOption())
+  addPreviewOptions(command).option(
+    "--save-request <file>",
+    "write the request of the failing step, or else of the last step, as JSON with its secrets redacted, for module run --request",
+  );
+  addPipelineOptions(command)
     .option(
       "-r, --include-function-results",
       "print the results that functions return",
@@ -107,15 +89,7 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
       "print the whole composite resource or Operation",
     )
     .option("-c, --include-context", "print the pipeline context")
-    .option("-q, --quiet", "print nothing on stderr except a fatal error")
-    .addOption(
-      new Option(
-        "--timeout <duration>",
-        "total time limit for calls to functions that run as servers",
-      )
-        .argParser(timeout)
-        .default(timeout("1m"), "1m"),
-    );
+    .option("-q, --quiet", "print nothing on stderr except a fatal error");
   command.addOption(
     new Option("--include-full-operation")
       .implies({ includeFullXr: true })
@@ -232,7 +206,9 @@ async function render(
   const client = createRoutedClient(routes, local, options.timeout, host.clock);
   try {
     const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
-    const outcome = await runPipeline({ ...inputs, steps }, client);
+    const outcome = await runPipeline(inputs, steps, (step, request) =>
+      client.call(step.functionName, encodeSorted(request)),
+    );
     const last = outcome.requests.at(-1);
     if (saved !== null && last !== undefined)
       await saveStepRequest(last, saved, print);
@@ -325,20 +301,5 @@ const EXIT = {
 
 interface Options extends RenderFileOptions, OutputOptions {
   readonly saveRequest?: string;
-  readonly target?: readonly Target[];
   readonly quiet?: true;
-  readonly timeout: Timeout;
-}
-
-/** Accepts comma-separated pairs, as `crossplane render` does. */
-function appendPairs(text: string, previous: readonly Pair[] = []): Pair[] {
-  return text
-    .split(",")
-    .reduce<Pair[]>((pairs, pair) => appendPair(pair, pairs), [...previous]);
-}
-
-function timeout(text: string): Timeout {
-  const parsed = parseTimeoutMs(text);
-  if (parsed.kind === "ok") return parsed.value;
-  throw new InvalidArgumentError(`expected ${parsed.expected}`);
 }

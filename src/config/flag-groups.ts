@@ -70,7 +70,7 @@ export const commandFlags = {
     commandLineOnly: [...SIGNATURES, "debug"],
   },
   "module compare": {
-    names: [...PULL, "module-dir", POLICY, PROFILE, ...LIMITS, ...EGRESS],
+    names: [...PULL, ...SOURCES, POLICY, PROFILE, ...LIMITS, ...EGRESS],
     commandLineOnly: SIGNATURES,
   },
   "module run": {

@@ -49,6 +49,8 @@ export interface ReplayOptions extends Replay {
 export interface ReplayResult {
   readonly response: RunFunctionResponse;
   readonly explanation: Explanation;
+  /** The module as the runtime's results name it. Null if it was not resolved. */
+  readonly description: string | null;
   /** The hosts that the module tried to send requests to, without `allowsEgress`. */
   readonly calls: readonly string[];
   /** The first HTTP requests that the module attempted. */
@@ -87,6 +89,7 @@ export async function replay(
     keepsCrashText = false,
   } = options;
   const requests: AttemptedRequest[] = [];
+  let description: string | null = null;
   let usage: RunUsage | null = null;
   const explanations: Explanation[] = [];
   const denials: Denial[] = [];
@@ -103,12 +106,16 @@ export async function replay(
           : admission.readInput(input),
     },
     loader: {
-      resolve: async (source, ...rest) =>
-        module?.found ??
-        (await loader().resolve(
-          source.type === "OCI" ? { ...source, credentials: null } : source,
-          ...rest,
-        )),
+      async resolve(source, ...rest) {
+        const found =
+          module?.found ??
+          (await loader().resolve(
+            source.type === "OCI" ? { ...source, credentials: null } : source,
+            ...rest,
+          ));
+        description = found.module.description;
+        return found;
+      },
     },
     engine: {
       load: (found, scope, maySnapshot = true) =>
@@ -165,6 +172,7 @@ export async function replay(
   return {
     response,
     explanation,
+    description,
     calls,
     requests,
     usage,

@@ -18,6 +18,7 @@ import { withProgress } from "../common/guest-log.js";
 import { looksSecret } from "../common/likely-secrets.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import type { Search } from "../files/directories/input-files.js";
+import { fileLabel } from "../files/stdin.js";
 import { findFunctionModules } from "../pipeline/function-modules.js";
 import { readKinds } from "../pipeline/known-kinds.js";
 import {
@@ -29,6 +30,7 @@ import { credentialsByName } from "../pipeline/secrets.js";
 import type { CompareContext } from "./compare/context.js";
 import {
   addCompareOptions,
+  checkAllowDelete,
   type Options,
   readSides,
   type VerdictOptions,
@@ -44,25 +46,24 @@ import { adviceFor, printAdvice } from "./compare/report/advice/advice.js";
 import { printAfterPass } from "./compare/report/advice/passed.js";
 import { rollbackNotes } from "./compare/report/advice/rollback.js";
 import { REPORTS } from "./compare/report/report.js";
+import { runEarlierSteps } from "./compare/run/earlier-steps.js";
 import { openFunctionServer } from "./compare/run/function-server.js";
 import { compileVersions, discardedWarmUp } from "./compare/run/modules.js";
 import { openNativeServer } from "./compare/run/native.js";
 import { withheldCredentials } from "./compare/run/placeholders.js";
 import type { Sample, Samples } from "./compare/samples.js";
 import type { Side } from "./compare/sides.js";
-import { checkFailures } from "./compare/verdict/blind-spots.js";
+import { unusedPatternNotes } from "./compare/verdict/allow-delete.js";
 import { createComparer } from "./compare/verdict/compare-sample.js";
-import {
-  exitCodeOf,
-  type Finding,
-  notCompared,
-} from "./compare/verdict/finding.js";
+import { type Finding, notCompared } from "./compare/verdict/finding.js";
+import { checkFailures, exitCodeOf } from "./compare/verdict/verdict.js";
 import {
   type FunctionServer,
-  isServer,
   isServerAddress,
+  manifestOf,
   modulesOf,
   newlyRequired,
+  type Version,
 } from "./compare/versions.js";
 import { literalVariables } from "./shared/switched-input.js";
 
@@ -122,11 +123,13 @@ async function compare(
   print: Print,
 ): Promise<ExitCode> {
   const sides = readSides(command.args, options);
+  checkAllowDelete(options);
   const readSamples = chooseSampleReader(options);
   const given = readSettings(command, host.env);
   const settings = {
     ...given,
-    allowUnpinnedTags: true,
+    // The arguments may be bare tags, but a Composition's tag is refused as in the cluster.
+    allowUnpinnedTags: sides !== null || given.allowUnpinnedTags,
     moduleDir: given.moduleDir ?? process.cwd(),
   };
   const allowsEgress = options.allowEgress ?? false;
@@ -142,6 +145,7 @@ async function compare(
       options.functions,
       options.oldManifest,
       options.newManifest,
+      options.crds,
     ].flat(),
   );
   const unread = [...options.replacedPaths];
@@ -167,7 +171,12 @@ async function compare(
     servers.push(server);
     return server;
   }
-  async function findVersion(side: Side, text: string, file?: string) {
+  async function findVersion(side: Side, file?: string): Promise<Version> {
+    if (sides === null) {
+      const paths = { old: options.composition, new: options.newComposition };
+      return { name: fileLabel(paths[side] ?? "") };
+    }
+    const text = sides[side];
     const label = `<${side}>`;
     const flag = `--${side}-manifest`;
     if (!isServerAddress(text))
@@ -186,8 +195,8 @@ async function compare(
   try {
     const { env = [], native } = options;
     // A wrong module path should not wait for the native build.
-    const next = await findVersion("new", sides.new, options.newManifest);
-    const manifest = isServer(next) ? null : next.manifest;
+    const next = await findVersion("new", options.newManifest);
+    const manifest = manifestOf(next);
     const literal = literalVariables(env, manifest);
     const secretEnv = env.filter(
       (one) => !literal.includes(one) || looksSecret(one),
@@ -195,17 +204,19 @@ async function compare(
     const redact = startupRedactor(secretEnv, files.credentials);
     const old =
       native === undefined
-        ? await findVersion("old", sides.old, options.oldManifest)
+        ? await findVersion("old", options.oldManifest)
         : await track(openNativeServer(native, env, redact, host, print));
+    const kinds = await readKinds(options, files);
     const compareContext: CompareContext = {
       versions: { old, new: next },
       parts,
       pool,
-      kinds: await readKinds(options, files),
+      kinds,
       allowsChanges: options.allowChanges ?? false,
       allowsEgress,
       isLive: allowsEgress || servers.length > 0,
       hasOperatorPolicy: settings.sandboxPolicyFile !== null,
+      remoteTimeout: options.timeout,
       env: options.newComposition === undefined ? options.env : undefined,
       secretEnv,
       durationsMs: { old: [], new: [] },
@@ -240,14 +251,16 @@ async function compare(
           ...(await discardedWarmUp(compareContext.versions, env, parts)),
           ...policyNotes(compareContext),
           ...rollbackNotes(findings),
+          ...unusedPatternNotes(findings, options.allowDelete ?? []),
         ],
         isInFull: options.only !== undefined,
       }),
     );
+    kinds.reportUnchecked(files.pool.diagnostics);
     const code = exitCodeOf(findings);
     if (code === 0) {
       const sample = samples[compared.findIndex(({ failure }) => !failure)];
-      const passed = { file: sides.new, sample, replacement };
+      const passed = { file: sides?.new ?? "", sample, replacement };
       await printAfterPass(passed, compareContext, options, print);
     } else {
       for (const advice of adviceFor(compareContext.needs, manifest, options))
@@ -263,10 +276,18 @@ async function compare(
 function policyNotes({
   allowsEgress,
   hasOperatorPolicy,
+  needs,
   versions,
 }: CompareContext): string[] {
   if (hasOperatorPolicy) return [];
-  const notes = newlyRequired(versions);
+  const capabilities = new Set([
+    ...newlyRequired(versions),
+    ...needs.flatMap((one) => one.capabilities ?? []),
+  ]);
+  const notes = [...capabilities].map(
+    (description) =>
+      `only the new module requires ${description}: give --sandbox-policy-file to see whether the operator grants it`,
+  );
   if (allowsEgress)
     notes.push(
       "--allow-egress allowed what the module manifest lists. The cluster will need an operator policy for that, with a dialAddress rule for a private address (see docs/egress.md)",
@@ -298,17 +319,20 @@ function chooseSampleReader(
       return { ...found, unusable: [...found.unusable, ...unread] };
     };
   if (xrs !== undefined && composition !== undefined)
-    return async (compareContext, files, settings) =>
-      await compositionSamples(
+    return async (compareContext, files, settings) => {
+      const modules = await findFunctionModules(
+        functionModule,
+        settings,
+        compareContext.parts,
+      );
+      const pending = await compositionSamples(
         { ...options, composition, xrs },
         files,
-        await findFunctionModules(
-          functionModule,
-          settings,
-          compareContext.parts,
-        ),
+        modules,
         compareContext,
       );
+      return await runEarlierSteps(pending, compareContext);
+    };
   throw new ConfigError(
     "flag-invalid",
     "no requests to compare: pass --requests with a recording, or both --xrs and --composition",

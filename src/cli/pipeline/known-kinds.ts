@@ -1,21 +1,23 @@
 /** Looks up the kinds of a pipeline's resources in all schemas that a command was given. */
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
+import { Option } from "commander";
 
 import { escaped, listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
-import { textOrEmpty } from "../files/objects/fields.js";
-import { withFlagPrefix } from "../files/flag-prefix.js";
-import type { TypeMeta } from "../files/objects/kubernetes-object.js";
-import { findDefinition, isDefinition, readCrds } from "./crds.js";
+import { append } from "../common/options.js";
+import { builtInDefinition } from "../crossplane/api-server/built-in-kinds.js";
+import { mapSchema, OPEN } from "../crossplane/api-server/structural-schema.js";
 import {
   isBuiltInGroup,
   type KindDefinition,
   type Kinds,
   scopeOfKind,
 } from "../crossplane/kinds.js";
+import { withFlagPrefix } from "../files/flag-prefix.js";
+import { textOrEmpty } from "../files/objects/fields.js";
+import type { TypeMeta } from "../files/objects/kubernetes-object.js";
+import { findDefinition, isDefinition, readCrds } from "./crds.js";
 import type { RequestFiles } from "./request-files.js";
-import { mapSchema, OPEN } from "../crossplane/api-server/structural-schema.js";
-import { builtInDefinition } from "../crossplane/api-server/built-in-kinds.js";
 
 export interface KindOptions {
   readonly crds?: readonly string[];
@@ -25,6 +27,13 @@ export interface KindOptions {
 export interface KnownKinds extends Kinds {
   /** Reports what could not be checked, of the kinds that were looked up. */
   reportUnchecked(diagnostics: Diagnostics): void;
+}
+
+export function crdsOption(): Option {
+  return new Option(
+    "--crds <path>",
+    "YAML file or directory of the CRDs and XRDs to check the desired resources against; repeatable",
+  ).argParser(append);
 }
 
 /** @throws FileError file-unreadable, file-invalid */

@@ -11,27 +11,28 @@ import {
   type Result,
   type RunFunctionRequest,
   RunFunctionRequestSchema,
+  type RunFunctionResponse,
   Severity,
   type State,
   StateSchema,
 } from "../../gen/run_function_pb.js";
-import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
-import type { Step } from "./composition.js";
 import { connectionSecretOf } from "../crossplane/connection-secret.js";
+import { RenderError } from "../crossplane/error.js";
 import type {
   PipelineOutput,
   StepResponse,
   StepResult,
 } from "../crossplane/reconcile.js";
-import { RenderError } from "../crossplane/error.js";
-import type { FunctionClient } from "./function-client.js";
+import type { KubernetesObject } from "../files/objects/kubernetes-object.js";
+import type { Step } from "./composition.js";
 import type { RenderInputs } from "./inputs.js";
+import { encodeSorted } from "./key-order.js";
 import {
   callUntilStable,
   find,
+  schemaFor,
   unmetRequirements,
   warnAboutRounding,
-  schemaFor,
 } from "./requirements.js";
 import { type SecretData, secretData } from "./secrets.js";
 
@@ -54,6 +55,12 @@ export interface StepRequest {
   readonly request: RunFunctionRequest;
 }
 
+/** What one step passes to the next. */
+export interface PipelineState {
+  readonly desired?: State | undefined;
+  readonly context?: JsonObject | undefined;
+}
+
 const CAPABILITIES = [
   Capability.CAPABILITIES,
   Capability.REQUIRED_RESOURCES,
@@ -65,10 +72,13 @@ const CAPABILITIES = [
 /**
  * Runs the steps in order, passing each the previous step's output. The first fatal result or
  * failed call stops the pipeline and becomes the outcome's `failure`.
+ * @param start the output of earlier steps, if there are any
  */
-export async function runPipeline(
+export async function runPipeline<S extends Step>(
   inputs: RenderInputs,
-  client: FunctionClient,
+  steps: readonly S[],
+  call: (step: S, request: RunFunctionRequest) => Promise<RunFunctionResponse>,
+  start: PipelineState = initialState(inputs),
 ): Promise<PipelineOutcome> {
   const { pool } = inputs;
   const observed = observedState(inputs);
@@ -77,16 +87,15 @@ export async function runPipeline(
   const responses: StepResponse[] = [];
   const unmet: string[] = [];
   const requests: StepRequest[] = [];
-  let desired: State | undefined = create(StateSchema);
-  let context: JsonObject | undefined = inputs.context;
+  let { context, desired } = start;
   let failure: RenderError | null = null;
 
-  for (const step of inputs.steps) {
+  for (const step of steps) {
     const request = stepRequest(inputs, step, { observed, desired, context });
     requests.push({ step: step.name, request });
     try {
       const response = await callUntilStable(
-        (next) => client.call(step.functionName, encode(next)),
+        (next) => call(step, next),
         request,
         pool,
       );
@@ -97,9 +106,7 @@ export async function runPipeline(
       conditions.push(...response.conditions);
       responses.push({ step: step.name, response });
       unmet.push(
-        ...[...step.requiredResources.keys()].filter(
-          (name) => request.requiredResources[name]?.items.length === 0,
-        ),
+        ...unmatchedDeclarations(step, request),
         ...unmetRequirements(
           create(RunFunctionRequestSchema),
           response,
@@ -128,18 +135,28 @@ export async function runPipeline(
   };
 }
 
-/** Builds the request that a step would receive as the first step of a pipeline. */
+/** Builds a step's first request. By default, no step has run before it. */
 export function firstRequest(
   inputs: RenderInputs,
   step: Step,
+  { context, desired }: PipelineState = initialState(inputs),
 ): RunFunctionRequest {
   const observed = observedState(inputs);
-  const desired = create(StateSchema);
-  return stepRequest(inputs, step, {
-    observed,
-    desired,
-    context: inputs.context,
-  });
+  return stepRequest(inputs, step, { observed, desired, context });
+}
+
+/** The names of the resources that a step declares, and that nothing in the files matches. */
+export function unmatchedDeclarations(
+  step: Step,
+  request: RunFunctionRequest,
+): string[] {
+  return [...step.requiredResources.keys()].filter(
+    (name) => request.requiredResources[name]?.items.length === 0,
+  );
+}
+
+function initialState({ context }: RenderInputs): PipelineState {
+  return { context, desired: create(StateSchema) };
 }
 
 function observedState(inputs: RenderInputs): State | undefined {
@@ -173,11 +190,7 @@ function observedState(inputs: RenderInputs): State | undefined {
 function stepRequest(
   inputs: RenderInputs,
   step: Step,
-  state: {
-    readonly observed: State | undefined;
-    readonly desired: State | undefined;
-    readonly context: JsonObject | undefined;
-  },
+  state: PipelineState & { readonly observed: State | undefined },
 ): RunFunctionRequest {
   const { observed, desired, context } = state;
   const request = create(RunFunctionRequestSchema, {
@@ -207,34 +220,12 @@ function stepRequest(
     ),
   });
   // All calls of a step share one `meta.tag`: the hash of the request without its `meta`.
-  const tag = createHash("sha256").update(encode(request)).digest("hex");
+  const tag = createHash("sha256").update(encodeSorted(request)).digest("hex");
   request.meta = create(RequestMetaSchema, {
     tag,
     capabilities: CAPABILITIES,
   });
   return request;
-}
-
-/** Encodes with sorted map keys, so that equal requests produce equal bytes. */
-function encode(request: RunFunctionRequest): Uint8Array {
-  return toBinary(RunFunctionRequestSchema, inKeyOrder(request));
-}
-
-function inKeyOrder<T>(value: T): T {
-  if (Array.isArray(value)) return value.map(inKeyOrder) as T;
-  if (
-    typeof value !== "object" ||
-    value === null ||
-    value instanceof Uint8Array
-  ) {
-    return value;
-  }
-  const entries = Object.entries(value).toSorted(([a], [b]) =>
-    a < b ? -1 : 1,
-  );
-  return Object.fromEntries(
-    entries.map(([key, item]) => [key, inKeyOrder<unknown>(item)]),
-  ) as T;
 }
 
 /** Collects results up to the first fatal result, which is returned as an error. */

@@ -8,7 +8,6 @@ import {
   type WarningCode,
 } from "../common/diagnostics.js";
 import type { Print } from "../common/exit-code.js";
-import { append } from "../common/options.js";
 import { consequenceText, isNested } from "../crossplane/consequences.js";
 import { RenderError } from "../crossplane/error.js";
 import {
@@ -30,7 +29,11 @@ import { warnAboutResponses } from "../crossplane/warnings/responses.js";
 import { isDeleting } from "../crossplane/xr/deletion.js";
 import { storedReferences } from "../crossplane/xr/identity.js";
 import { FileError } from "../files/error.js";
-import type { KindOptions, KnownKinds } from "./known-kinds.js";
+import {
+  crdsOption,
+  type KindOptions,
+  type KnownKinds,
+} from "./known-kinds.js";
 import {
   hasObserved,
   hasRequired,
@@ -58,11 +61,7 @@ export interface Preview {
 
 export function addPreviewOptions(command: Command): Command {
   return command
-    .option(
-      "--crds <path>",
-      "YAML file or directory of the CRDs and XRDs to check the desired resources against; repeatable",
-      append,
-    )
+    .addOption(crdsOption())
     .option(
       "--fail-on-delete",
       "exit with 1 if Crossplane would delete an observed resource, and with 2 if the files cannot tell",

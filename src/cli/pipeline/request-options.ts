@@ -1,9 +1,8 @@
 /** The options that describe a request. `render`, `module run` and `module compare` all take them. */
-import { type Command, InvalidArgumentError, Option } from "commander";
+import type { Command } from "commander";
 
 import { append, appendPair, type Pair } from "../common/options.js";
 import { excludeOption } from "../files/directories/input-files.js";
-import { parseTarget, type Target } from "./functions.js";
 
 export interface XrOptions {
   readonly xrName?: string;
@@ -107,32 +106,4 @@ export function addRequestOptions(command: Command): Command {
       append,
     )
     .addOption(excludeOption());
-}
-
-export function functionModuleOption(): Option {
-  return new Option(
-    "--function-module <name=module>",
-    "run another function's steps with its converted module, a file or an OCI reference; repeatable",
-  ).argParser(appendPair);
-}
-
-export function targetOption(): Option {
-  return new Option(
-    "--target <[name=]host:port>",
-    "call one function, or else every function, at this address, overriding the Functions file; repeatable",
-  ).argParser(appendTarget);
-}
-
-function appendTarget(
-  text: string,
-  previous: readonly Target[] = [],
-): Target[] {
-  const separator = text.lastIndexOf("=");
-  const address = parseTarget(text.slice(separator + 1));
-  if (address === null || separator === 0)
-    throw new InvalidArgumentError(
-      "expected host:port or dns:///host:port, after an optional function name and =",
-    );
-  const name = separator === -1 ? null : text.slice(0, separator);
-  return [...previous, { name, address }];
 }

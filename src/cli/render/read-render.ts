@@ -2,6 +2,14 @@
 import { guestfnConfigWarning } from "../../admission/index.js";
 import { escaped, quoted } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
+import { warnAboutSteps, warnAboutXr } from "../crossplane/warnings/inputs.js";
+import { isName, NAME_RULE } from "../crossplane/xr/identity.js";
+import type { Search } from "../files/directories/input-files.js";
+import {
+  COMPOSITIONS,
+  FUNCTIONS,
+  OBJECTS,
+} from "../files/directories/wanted.js";
 import { FileError } from "../files/error.js";
 import { path, text } from "../files/objects/fields.js";
 import {
@@ -11,12 +19,6 @@ import {
 } from "../files/objects/kubernetes-object.js";
 import { findPipeline } from "../files/objects/pipeline.js";
 import { isWasmInput } from "../files/objects/steps.js";
-import {
-  COMPOSITIONS,
-  FUNCTIONS,
-  OBJECTS,
-} from "../files/directories/wanted.js";
-import type { Search } from "../files/directories/input-files.js";
 import { fileLabel } from "../files/stdin.js";
 import {
   chooseComposition,
@@ -24,16 +26,15 @@ import {
   readPipeline,
 } from "../pipeline/composition.js";
 import { type FunctionsFile, functionsFile } from "../pipeline/functions.js";
-import { isName, NAME_RULE } from "../crossplane/xr/identity.js";
-import { warnAboutSteps, warnAboutXr } from "../crossplane/warnings/inputs.js";
 import { inputsOf, type RenderInputs } from "../pipeline/inputs.js";
+import { type KnownKinds, readKinds } from "../pipeline/known-kinds.js";
 import { asStored } from "../pipeline/object-store.js";
+import type { PipelineOptions } from "../pipeline/pipeline-options.js";
+import { type PreviewOptions, requireObserved } from "../pipeline/preview.js";
 import { chooseXr, exportedXr, isNamed } from "../pipeline/read-xr.js";
 import { readRequestFiles } from "../pipeline/request-files.js";
 import { requireCredentials } from "../pipeline/secrets.js";
-import { type PreviewOptions, requireObserved } from "../pipeline/preview.js";
-import { type KnownKinds, readKinds } from "../pipeline/known-kinds.js";
-import { selectSteps, type SkipOptions } from "./skipped-functions.js";
+import { selectSteps } from "../pipeline/skipped-functions.js";
 
 /** The files on the command line: XR, Composition and Functions; or Operation and Functions. */
 export type RenderArguments = readonly [
@@ -42,9 +43,8 @@ export type RenderArguments = readonly [
   third: string | undefined,
 ];
 
-export interface RenderFileOptions extends PreviewOptions, SkipOptions {
+export interface RenderFileOptions extends PreviewOptions, PipelineOptions {
   readonly watchedResource?: string;
-  readonly functionAnnotations?: readonly (readonly [string, string])[];
 }
 
 /** The content of the files. */

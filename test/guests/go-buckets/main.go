@@ -61,7 +61,7 @@ func answer(request []byte) []byte {
 			return fatal("no key")
 		}
 	case "given":
-		bucket["v"+version] = fmt.Sprint(decode(at(request, 4))["config"], " ", string(at(request, 3, 2, 1)), " ", string(at(request, 2, 2, 1)), " ", decode(at(request, 5)))
+		bucket["v"+version] = fmt.Sprint(decode(at(request, 4))["config"], " ", map[bool]string{true: "acl"}[strings.Contains(string(at(request, 3)), "acl")], " ", string(at(request, 2, 2, 1)), " ", decode(at(request, 5)))
 	case "require", "require-new":
 		if isNew || spec["does"] == "require" {
 			rest = field(5, field(2, field(1, "settings")+field(2, field(1, "v1")+field(2, "ConfigMap")+field(3, "settings"))))

@@ -3,6 +3,7 @@ import type { Runtime } from "../../../runtime/create.js";
 import type { Pair } from "../../common/options.js";
 import type { Kinds } from "../../crossplane/kinds.js";
 import type { Pool } from "../../pipeline/requirements.js";
+import type { Timeout } from "../../pipeline/routed-client.js";
 import type { Needs } from "./needs.js";
 import type { Both } from "./sides.js";
 import type { Versions } from "./versions.js";
@@ -20,6 +21,8 @@ export interface CompareContext {
   readonly isLive: boolean;
   readonly allowsEgress: boolean;
   readonly hasOperatorPolicy: boolean;
+  /** For the calls of one pipeline to the functions of `--target`. */
+  readonly remoteTimeout: Timeout;
   /** The variables of `--env`, if they apply to the modules. */
   readonly env: readonly Pair[] | undefined;
   /** The variables of `--env` that a module gets from a credential, or that look secret. */

@@ -17,6 +17,8 @@ export interface Needs {
   /** The rules that the manifest lacks for the new module's HTTP requests. */
   readonly egress?: readonly EgressRule[];
   readonly sendsRequests?: boolean;
+  /** The capabilities that a step's module requires only in the new pipeline. */
+  readonly capabilities?: readonly string[];
 }
 
 /** For example `"limits" (v1 ResourceQuota team-a/compute)`. A schema has no selector. */

@@ -64,7 +64,7 @@ export function startupRedactor(
 /** @param runs the sample's runs, which may have required Secrets */
 export function sampleRedactor(
   { newRequest, request, suppliedEarlier = [], where }: Sample,
-  runs: readonly { readonly lastRequest: RunFunctionRequest }[],
+  runs: readonly { readonly stepRequests: readonly RunFunctionRequest[] }[],
   compareContext: CompareContext,
   encoded?: ReadonlySet<Uint8Array>,
 ): Redact {
@@ -73,7 +73,7 @@ export function sampleRedactor(
       ...(encoded ??
         [request, newRequest].flatMap((one) => parsed(one, where))),
       ...suppliedEarlier,
-      ...runs.map(({ lastRequest }) => suppliedPart(lastRequest)),
+      ...runs.flatMap(({ stepRequests }) => stepRequests.map(suppliedPart)),
     ],
     compareContext,
   );

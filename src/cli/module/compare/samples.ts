@@ -4,10 +4,10 @@ import type {
   RunFunctionRequest,
   RunFunctionResponse,
 } from "../../../gen/run_function_pb.js";
-import type { Reconcile } from "../../crossplane/reconcile.js";
 import type { XrStyle } from "../../crossplane/xr/own-fields.js";
 import type { Recording } from "../../files/requests/recorded-requests.js";
 import type { SwitchedStep } from "../shared/switch-warnings.js";
+import type { Pipelines } from "./pipelines.js";
 
 /** A request that is sent to both versions. */
 export interface Sample {
@@ -23,7 +23,7 @@ export interface Sample {
   readonly where: string;
   /** The values of `--xr` and `--xr-name` that select its XR, if that is from `--xrs`. */
   readonly exportedXr?: { readonly file: string; readonly name: string };
-  /** The request in protojson. */
+  /** The request in protojson. Without a compared step, it has the output of the shared steps. */
   readonly request: JsonObject;
   /** The request of the new version, if its step is edited. */
   readonly newRequest?: JsonObject | undefined;
@@ -33,12 +33,12 @@ export interface Sample {
   readonly stepKey?: string | undefined;
   /** Whether the exported XR shows that its pipeline succeeds in the cluster. */
   readonly isSynced?: boolean;
+  /** Whether the exported XR shows that it already fails in the cluster. */
+  readonly isBroken?: boolean;
   /** Why the XR may run another revision. Its state in the cluster then shows nothing about this one. */
   readonly heldReason?: string | undefined;
-  /** Undefined if the pipeline is unknown, or if an earlier step lacked data. */
-  readonly laterSteps?: LaterSteps | undefined;
   /** Undefined if only the request is known. */
-  readonly reconcile?: Reconcile;
+  readonly pipelines?: Pipelines;
   readonly style: XrStyle;
   readonly atUnixMs: number;
   /** Paths in `request` whose values are redacted or missing. */
@@ -54,24 +54,17 @@ export interface Sample {
   readonly isSingleCall?: true;
 }
 
-/** The steps after the compared one. */
-export interface LaterSteps {
-  readonly check: CheckLaterSteps;
-  /** Whether any of them may change a resource that the compared step returns. */
-  readonly mayChange: (resourceName: string) => boolean;
+/** A sample of an exported XR, before its earlier steps have run. */
+export interface PendingSample extends Omit<
+  Sample,
+  "newRequest" | "request" | "suppliedEarlier"
+> {
+  readonly pipelines: Pipelines;
+  /** Whether `--new-composition` has its own version of the compared step. */
+  readonly hasEditedStep: boolean;
+  /** Whether the user has selected the XR by name. */
+  readonly isSelected: boolean;
 }
-
-/** Finds out which of the named resources the later steps compose. */
-type CheckLaterSteps = (
-  names: readonly string[],
-  response: ComparedResponse,
-) => Promise<{
-  /** The resources that no later step accounts for, and why. */
-  readonly absent: readonly string[];
-  readonly reason: string;
-  /** The resources that a step which cannot run here may compose. */
-  readonly unknown: readonly string[];
-}>;
 
 /** A request that should be compared but cannot be. */
 export interface Unusable extends Pick<Sample, "isCreation" | "name" | "step"> {
@@ -79,9 +72,9 @@ export interface Unusable extends Pick<Sample, "isCreation" | "name" | "step"> {
 }
 
 /** The requests selected for a comparison. */
-export interface Samples {
+export interface Samples<T = Sample> {
   /** Sorted by name. */
-  readonly samples: readonly Sample[];
+  readonly samples: readonly T[];
   readonly unusable: readonly Unusable[];
   readonly unaffected: readonly Unaffected[];
   /** One-line notes that apply to the whole comparison. */

@@ -1,10 +1,20 @@
-import { ANY_CREDENTIAL, requirementsOf } from "../../../admission/index.js";
+import {
+  ANY_CREDENTIAL,
+  type ModuleManifest,
+  requirementsOf,
+} from "../../../admission/index.js";
 import type { RunFunctionResponse } from "../../../gen/run_function_pb.js";
 import type { FoundModule } from "../../common/find-module.js";
 import type { Both } from "./sides.js";
 
-/** One side of a comparison: a module, or a function's own server. */
-export type Version = FoundModule | FunctionServer;
+/** One side of a comparison. */
+export type Version = FoundModule | FunctionServer | CompositionVersion;
+
+/** A side that runs whichever modules its Compositions name. */
+interface CompositionVersion {
+  /** The path of the Compositions, escaped for messages. */
+  readonly name: string;
+}
 
 export type Versions = Both<Version>;
 
@@ -12,11 +22,22 @@ export function isServer(version: Version): version is FunctionServer {
   return "target" in version;
 }
 
+export function isModule(version: Version): version is FoundModule {
+  return "found" in version;
+}
+
+/** Whether no `<old>` and `<new>` are given. */
+export function comparesCompositions({ old }: Versions): boolean {
+  return !isModule(old) && !isServer(old);
+}
+
+export function manifestOf(version: Version): ModuleManifest | null {
+  return isModule(version) ? version.manifest : null;
+}
+
 /** The sides that are modules, the old one first. */
 export function modulesOf(versions: Versions): FoundModule[] {
-  return [versions.old, versions.new].flatMap((one) =>
-    isServer(one) ? [] : [one],
-  );
+  return [versions.old, versions.new].filter(isModule);
 }
 
 /** The first side that is a server, if any. */
@@ -24,11 +45,8 @@ export function serverOf(versions: Versions): FunctionServer | undefined {
   return [versions.old, versions.new].find(isServer);
 }
 
-/**
- * One note for each capability that only the new module requires, and that the operator must grant.
- */
+/** The capabilities that only the new module requires, and that the operator must grant. */
 export function newlyRequired(versions: Versions): string[] {
-  const manifestOf = (one: Version) => (isServer(one) ? null : one.manifest);
   const requiredBy = (one: Version) => {
     const manifest = manifestOf(one);
     return manifest === null ? [] : requirementsOf(manifest.requires);
@@ -43,10 +61,7 @@ export function newlyRequired(versions: Versions): string[] {
     manifestOf(one)?.requires.credentials.includes(ANY_CREDENTIAL) === true;
   if (takesAny(versions.new) && !takesAny(versions.old))
     added.push('every permitted step credential ("*")');
-  return added.map(
-    (description) =>
-      `only the new module requires ${description}: give --sandbox-policy-file to see whether the operator grants it`,
-  );
+  return added;
 }
 
 export interface FunctionServer {

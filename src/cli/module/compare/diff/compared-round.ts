@@ -1,5 +1,6 @@
 /** The differences within one round, and between two rounds. */
-import { failureOf, type Round } from "../run/rounds.js";
+import { failureOf } from "../run/responses.js";
+import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import type { Side } from "../sides.js";
 import { type Difference, except } from "./differences.js";

@@ -35,6 +35,8 @@ export interface Difference {
   readonly reason?: string;
   /** The list that contains the field, if both versions have its items in different orders. */
   readonly reorderedList?: string;
+  /** The compared step, if only its own response has the difference, and the pipeline's does not. */
+  readonly step?: string;
   /** What could still show that the difference is due to chance. */
   readonly needs?: "calls" | "restarts" | undefined;
 }

@@ -7,17 +7,19 @@ import {
   CredentialsSchema,
 } from "../../../../gen/run_function_pb.js";
 import { appendFieldPath } from "../../../../util/formats/field-path.js";
-import { objectOrEmpty } from "../../../files/objects/fields.js";
 import type { FoundModule } from "../../../common/find-module.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
+import type { Step, StepCredential } from "../../../pipeline/composition.js";
+import type { RenderInputs } from "../../../pipeline/inputs.js";
 import {
   receivesCredential,
   requiredCredentials,
 } from "../../shared/grant-rules.js";
+import { pullCredentialOf } from "../../shared/pull-secret.js";
 import type { Needs } from "../needs.js";
 import type { Sample } from "../samples.js";
-import { pullCredentialOf } from "../../shared/pull-secret.js";
 import { SIDES } from "../sides.js";
-import { isServer, type Version, type Versions } from "../versions.js";
+import { isModule, type Version, type Versions } from "../versions.js";
 
 export type NamedCredentials = ReadonlyMap<string, Credentials>;
 
@@ -83,9 +85,27 @@ export function credentialNeeds(
 }
 
 function receives(version: Version, name: string): boolean {
-  return isServer(version) || receivesCredential(version.manifest, name);
+  return !isModule(version) || receivesCredential(version.manifest, name);
 }
 
 function credentialNames(request: JsonObject): string[] {
   return Object.keys(objectOrEmpty(request["credentials"]));
+}
+
+/** The credentials that a step passes to its function, and whose Secrets no file has. */
+export function credentialsWithoutSecret(
+  { credentials, input }: Step,
+  { credentialData }: RenderInputs,
+): StepCredential[] {
+  const pullCredential = pullCredentialOf(input ?? {});
+  return credentials.filter(
+    (one) => !credentialData.has(one) && one.name !== pullCredential,
+  );
+}
+
+export function needsSecretText({
+  secretName,
+  secretNamespace,
+}: StepCredential): string {
+  return `needs the Secret ${quoted(`${secretNamespace}/${secretName}`)}: pass it with --function-credentials`;
 }

@@ -4,27 +4,34 @@ import { type Command, Option } from "commander";
 import { ConfigError } from "../../../../config/config.js";
 import { envOption } from "../../../common/env-option.js";
 import { append, outputOption, type Pair } from "../../../common/options.js";
+import { crdsOption, type KindOptions } from "../../../pipeline/known-kinds.js";
+import {
+  addPipelineOptions,
+  PIPELINE_OPTIONS,
+  type PipelineOptions,
+} from "../../../pipeline/pipeline-options.js";
 import {
   addRequestOptions,
-  functionModuleOption,
   REQUEST_CONTENT_OPTIONS,
   type RequestOptions,
-  targetOption,
 } from "../../../pipeline/request-options.js";
 import type { Unusable } from "../samples.js";
 import type { Both } from "../sides.js";
 import { isServerAddress } from "../versions.js";
 import type { RecordingOptions } from "./recorded-samples.js";
-import type { CompositionOptions } from "./xrs/composite-resources.js";
+import type { CompositionOptions } from "./xrs/selection.js";
 
 export interface Options
   extends
     RequestOptions,
     VerdictOptions,
-    Partial<CompositionOptions & RecordingOptions> {
+    KindOptions,
+    PipelineOptions,
+    Partial<
+      Omit<CompositionOptions, keyof PipelineOptions> & RecordingOptions
+    > {
   readonly native?: string;
   readonly env?: readonly Pair[];
-  readonly allowChanges?: true;
   readonly allowEgress?: true;
   readonly allowUnmatched?: true;
   readonly replacedPaths: readonly Unusable[];
@@ -33,13 +40,23 @@ export interface Options
   readonly output: "json" | "markdown" | "text";
 }
 
+export interface VerdictOptions {
+  readonly allowChanges?: true;
+  readonly allowDelete?: readonly string[];
+  readonly allowGenerated?: true;
+  readonly allowRedacted?: true;
+}
+
 export function addCompareOptions(command: Command): void {
   command
     .argument(
       "[old]",
       "current version: a module file, registry/repository with a tag or digest, or a function's server as grpc://host:port; omit it with --native",
     )
-    .argument("[new]", "new version: a file, a reference or a server")
+    .argument(
+      "[new]",
+      "new version: a file, a reference or a server; omit both to compare --composition with --new-composition",
+    )
     .option(
       "--only <kind/namespace/name>",
       "compare only this XR and show all its differences; repeatable",
@@ -59,6 +76,11 @@ export function addCompareOptions(command: Command): void {
       "--allow-changes",
       "exit with 1 only if an XR fails, or a resource is deleted or left behind",
     )
+    .option(
+      "--allow-delete <pattern>",
+      "with --allow-changes: accept the loss of resources with this name in the pipeline, in which * matches any text; repeatable",
+      append,
+    )
     .addOption(
       outputOption(
         "output format; json prints one object, markdown prints a pull request comment",
@@ -69,7 +91,9 @@ export function addCompareOptions(command: Command): void {
   addServerOptions(command.optionsGroup("Comparing with a function's server:"));
   addRecordingOptions(command.optionsGroup("On recorded requests:"));
   addExportOptions(command.optionsGroup(EXPORT_HEADING));
-  addRequestOptions(command.optionsGroup("On either kind of input:"));
+  addRequestOptions(command.optionsGroup("On either kind of input:")).addOption(
+    crdsOption(),
+  );
   for (const option of command.options)
     if (REQUEST_CONTENT_OPTIONS.some((name) => name === option.attributeName()))
       option.helpGroup(EXPORT_HEADING);
@@ -125,10 +149,9 @@ function addRecordingOptions(command: Command): void {
           "composition",
           "function",
           "functions",
-          "functionModule",
           "includeCreation",
           "newComposition",
-          "target",
+          ...PIPELINE_OPTIONS,
           ...REQUEST_CONTENT_OPTIONS,
         ]),
     )
@@ -149,7 +172,7 @@ function addExportOptions(command: Command): void {
     .option("--composition <file>", "YAML file or directory of Compositions")
     .option(
       "--new-composition <file>",
-      "the edited Compositions; <new> runs with their step, and <old> with that of --composition",
+      "the edited Compositions, whose pipelines are the new side",
     )
     .option(
       "--include-creation",
@@ -157,10 +180,9 @@ function addExportOptions(command: Command): void {
     )
     .option(
       "--functions <path>",
-      "YAML file or directory of Functions, for earlier steps that have a development target",
-    )
-    .addOption(targetOption())
-    .addOption(functionModuleOption());
+      "YAML file or directory of Functions, for other steps that have a development target",
+    );
+  addPipelineOptions(command);
 }
 
 function addToleranceOptions(command: Command): void {
@@ -180,19 +202,27 @@ function addToleranceOptions(command: Command): void {
 }
 
 /**
- * Returns the argument for each side. With `--native`, the old one is its command.
+ * Returns the argument for each side, or null if each side runs what its Compositions name. With
+ * `--native`, the old one is its command.
  * @throws ConfigError flag-invalid, also for options that do not fit these sides
  */
 export function readSides(
   args: readonly string[],
   options: Options,
-): Both<string> {
+): Both<string> | null {
   const { env, native, newComposition } = options;
-  const refuse = (problem: string) => new ConfigError("flag-invalid", problem);
+  if (
+    args.length === 0 &&
+    native === undefined &&
+    newComposition !== undefined
+  ) {
+    refuseModuleOptions(options);
+    return null;
+  }
   const [old, next, surplus] = native === undefined ? args : [native, ...args];
   if (old === undefined || next === undefined || surplus !== undefined)
     throw refuse(
-      `expected two arguments, <old> and <new>, or only <new> with --native, got ${args.length}`,
+      `expected two arguments, <old> and <new>, only <new> with --native, or none with --new-composition, got ${args.length}`,
     );
   if (native?.trim() === "")
     throw refuse(`--native: expected a command, such as 'go run .', got ""`);
@@ -208,7 +238,35 @@ export function readSides(
   return { old, new: next };
 }
 
-export interface VerdictOptions {
-  readonly allowGenerated?: true;
-  readonly allowRedacted?: true;
+function refuseModuleOptions(options: Options): void {
+  const given = {
+    "--env": options.env,
+    "--function": options.function,
+    "--module": options.module,
+    "--new-manifest": options.newManifest,
+    "--old-manifest": options.oldManifest,
+    "--step": options.step,
+  };
+  for (const [flag, value] of Object.entries(given))
+    if (value !== undefined)
+      throw refuse(
+        `${flag} needs <old> and <new>: without them, every step runs as its Composition specifies`,
+      );
+}
+
+/** @throws ConfigError flag-invalid */
+export function checkAllowDelete({ allowChanges, allowDelete }: Options): void {
+  if (allowDelete === undefined) return;
+  if (!allowChanges)
+    throw refuse(
+      "--allow-delete needs --allow-changes, because any difference gives exit code 1 without it",
+    );
+  if (allowDelete.includes(""))
+    throw refuse(
+      `--allow-delete: expected a resource's name in the pipeline, or a pattern such as 'migrate-*', got ""`,
+    );
+}
+
+function refuse(problem: string): ConfigError {
+  return new ConfigError("flag-invalid", problem);
 }

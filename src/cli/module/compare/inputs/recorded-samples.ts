@@ -35,7 +35,7 @@ import { restoreCredentials } from "./credentials.js";
 import { type PlainOptions, plainSamples } from "./plain-samples.js";
 import { reportUnreadRequests } from "./unread-inputs.js";
 import { sourceOf } from "./xrs/find-step.js";
-import { whyUnaffected } from "./xrs/unaffected.js";
+import { findHold } from "./xrs/unaffected.js";
 import { type NamedXr, readXrs } from "./xrs/xr-files.js";
 
 export interface RecordingOptions extends PlainOptions {
@@ -185,7 +185,7 @@ function whyNotReached(
   const input = isGap(entry)
     ? { module: { from: "unknown" } }
     : objectOrEmpty(request["input"]);
-  return whyUnaffected(current ?? xrOf(request), input, null);
+  return findHold(current ?? xrOf(request), input, null)?.reason ?? null;
 }
 
 /**
@@ -215,7 +215,10 @@ async function unrecorded(
       if (source === null || locationOf(source) !== example.module.location)
         continue;
     }
-    found.push({ name, reason: whyUnaffected(xr.object, input, null) });
+    found.push({
+      name,
+      reason: findHold(xr.object, input, null)?.reason ?? null,
+    });
   }
   return found;
 }

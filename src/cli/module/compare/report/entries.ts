@@ -4,10 +4,10 @@ import { isFatalResult } from "../diff/responses.js";
 import type { Unaffected } from "../samples.js";
 import {
   type Finding,
-  isFailing,
-  isHarmful,
+  isDestructive,
   isOnlyUnstable,
 } from "../verdict/finding.js";
+import { isFailing, isHarmful } from "../verdict/verdict.js";
 import { groupLines } from "./groups.js";
 import { type Line, linesOf, messageLine, RANKS } from "./lines.js";
 
@@ -64,7 +64,7 @@ export function fleetEntries(
     label: name,
   }));
   const lines = [...compared, ...others];
-  const isUrgent = ({ rank }: Line) => rank <= RANKS.loss;
+  const isUrgent = ({ rank }: Line) => rank <= RANKS.acceptedLoss;
   const urgent = groupLines(
     lines.filter(isUrgent),
     maxLines - MIN_CHANGE_LINES,
@@ -82,6 +82,7 @@ export function fleetEntries(
 function rankOf(finding: Finding): number {
   if (isHarmful(finding))
     return isFailing(finding) ? RANKS.failure : RANKS.loss;
+  if (finding.effects?.some(isDestructive)) return RANKS.acceptedLoss;
   return finding.verdict === "unknown" && !isOnlyUnstable(finding)
     ? RANKS.inconclusive
     : RANKS.change;

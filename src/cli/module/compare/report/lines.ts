@@ -1,7 +1,7 @@
 /** The lines that describe a finding in the human-readable reports. */
 import type { JsonValue } from "@bufbuild/protobuf";
 
-import { printable } from "../../../../common/errors.js";
+import { printable, quoted } from "../../../../common/errors.js";
 import {
   type Difference,
   type FieldLocation,
@@ -19,9 +19,10 @@ import { valueLines } from "./value-lines.js";
 export const RANKS = {
   failure: 0,
   loss: 1,
-  inconclusive: 2,
-  change: 3,
-  unaffected: 4,
+  acceptedLoss: 2,
+  inconclusive: 3,
+  change: 4,
+  unaffected: 5,
 } as const;
 
 export interface Line {
@@ -66,7 +67,7 @@ export function linesOf(
     return isInFull ? differenceLines(one, isInFull) : [];
   });
   return [
-    ...whole.map(effectLine),
+    ...whole.map(effectLine).sort((a, b) => a.rank - b.rank),
     ...reordered.values(),
     ...lines,
     ...unstable.map((one) => fieldLine(one, unstableText(one))),
@@ -89,15 +90,16 @@ export function messageLine(
 }
 
 function effectLine(effect: Effect): Line {
-  const { action, detail, kind, name, object } = effect;
+  const { accepted, action, detail, kind, name, object } = effect;
+  const lossRank = accepted ? RANKS.acceptedLoss : RANKS.loss;
   const subject = printable(
     subjectLabel({ name, kind: kind || null, part: "resource", field: "" }),
     300,
   );
   return {
-    rank: isDestructive(effect) ? RANKS.loss : RANKS.change,
+    rank: isDestructive(effect) ? lossRank : RANKS.change,
     subject,
-    text: `${VERBS[action]}${object && ` (${printable(object, 600)})`}${detail && `: ${detail}`}`,
+    text: `${VERBS[action]}${accepted ? ", accepted" : ""}${object && ` (${printable(object, 600)})`}${detail && `: ${detail}`}`,
     topic: `${action} ${kind}`,
     message: detail,
   };
@@ -125,13 +127,17 @@ export function withoutSecrets({ isSecret, ...one }: Difference) {
 
 function differenceLines(difference: Difference, isInFull: boolean): Line[] {
   const { change, field, old, new: next, reason } = withoutSecrets(difference);
-  if (field === "") return [fieldLine(difference, reason ?? change)];
+  const scope =
+    difference.step === undefined
+      ? ""
+      : ` (only in the step ${quoted(difference.step)})`;
+  if (field === "") return [fieldLine(difference, (reason ?? change) + scope)];
   const label = reason === undefined ? field : `${field}: ${reason}`;
   const line = fieldLine(difference, label);
   if (reason !== undefined && old === undefined) return [line];
   return valueLines({ old, new: next }, isInFull).map((values) => ({
     ...line,
-    text: `${label}: ${values}`,
+    text: `${label}: ${values}${scope}`,
     topic: `${line.topic} ${change}`,
     outcome: values.split(" → ").at(-1) ?? "",
   }));

@@ -7,7 +7,7 @@ import type { UnstableField } from "../diff/differences.js";
 import type { Unaffected } from "../samples.js";
 import { type Finding, isOnlyUnstable } from "../verdict/finding.js";
 import {
-  isServer,
+  isModule,
   serverOf,
   type Version,
   type Versions,
@@ -106,7 +106,7 @@ function jsonReport({
 }: Comparison): string {
   const about = (one: Version) => ({
     name: one.name,
-    digest: isServer(one) ? null : one.found.module.digest,
+    digest: isModule(one) ? one.found.module.digest : null,
   });
   const mayVary =
     serverOf(versions) !== undefined ||

@@ -8,8 +8,9 @@ import type { CompareContext } from "../context.js";
 import { credentialNeeds } from "../inputs/credentials.js";
 import { redactSelector, sampleRedactor } from "../redaction.js";
 import type { Sample } from "../samples.js";
-import { isServer } from "../versions.js";
-import { probeModule, type Round, type Run } from "./rounds.js";
+import { isModule, isServer } from "../versions.js";
+import type { Round, Run } from "./rounds.js";
+import { probeModule } from "./step-rounds.js";
 
 /**
  * Runs the module alone, as if its manifest listed the credentials that the server gets, and records
@@ -23,7 +24,7 @@ export async function probeGrants(
 ): Promise<boolean> {
   const { needs, versions } = compareContext;
   const module = versions.new;
-  if (isServer(module)) return false;
+  if (!isModule(module)) return false;
   const request = sample.newRequest ?? sample.request;
   const { undeclared } = credentialNeeds(module, request);
   const withheld = withheldOnlyFromModule(sample, compareContext);
@@ -83,6 +84,6 @@ function withheldOnlyFromModule(
   { newRequest, request }: Sample,
   { versions }: CompareContext,
 ): readonly string[] {
-  if (!isServer(versions.old) || isServer(versions.new)) return [];
+  if (!isServer(versions.old) || !isModule(versions.new)) return [];
   return credentialNeeds(versions.new, newRequest ?? request).withheld;
 }

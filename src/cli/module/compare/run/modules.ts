@@ -10,7 +10,7 @@ import { unboundedScope } from "../../../common/scope.js";
 import { discardedWarmUpText } from "../../../pipeline/save-request.js";
 import { readWarmUpMarker } from "../../inspect/adapter-marker.js";
 import { literalVariables } from "../../shared/switched-input.js";
-import { isServer, modulesOf, type Versions } from "../versions.js";
+import { isModule, isServer, modulesOf, type Versions } from "../versions.js";
 
 const scope = unboundedScope();
 
@@ -34,7 +34,7 @@ export async function discardedWarmUp(
   env: readonly Pair[],
   { engine }: Runtime,
 ): Promise<string[]> {
-  if (!isServer(old) || isServer(next)) return [];
+  if (!isServer(old) || !isModule(next)) return [];
   if ((await warmUpOfBuild(next)) === "discarded")
     return [
       "the module's build discarded its warm-up request, and printed the reason (see docs/typescript.md#warm-up-request)",

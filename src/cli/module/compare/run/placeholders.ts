@@ -14,7 +14,13 @@ import { objectOrEmpty } from "../../../files/objects/fields.js";
 import { pathsText } from "../../../files/requests/recorded-requests.js";
 import type { Sample } from "../samples.js";
 import { SIDES } from "../sides.js";
-import { isServer, type Version, type Versions } from "../versions.js";
+import {
+  isModule,
+  isServer,
+  manifestOf,
+  type Version,
+  type Versions,
+} from "../versions.js";
 
 /** Differs from the recording's placeholder in length and character classes. */
 const ALTERNATE_PLACEHOLDER = "0therValueThatWasLeft0utOfTheRecording7";
@@ -91,7 +97,7 @@ function missingCredentialsOf(
 ): string[] {
   if (isServer(version))
     return outcome === null ? credentialPaths(leftOut) : [];
-  const { credentials = [], env = [] } = version.manifest?.requires ?? {};
+  const { credentials = [], env = [] } = manifestOf(version)?.requires ?? {};
   if (credentials.includes(ANY_CREDENTIAL)) return credentialPaths(leftOut);
   return [...credentials, ...env.map(({ credential }) => credential)]
     .map((name) => appendFieldPath("credentials", name))
@@ -113,7 +119,7 @@ export function withheldCredentials(
   const paths = samples.flatMap(({ leftOut }) => credentialPaths(leftOut));
   if (paths.length === 0) return [];
   const lacksManifest = (one: Version) =>
-    !isServer(one) && one.ref === null && one.manifest === null;
+    isModule(one) && one.ref === null && one.manifest === null;
   return SIDES.filter((side) => lacksManifest(versions[side])).map(
     (side) =>
       `the ${side} module has no manifest, so it ran without ${pathsText(paths)}: if it has one in the cluster, give --${side}-manifest`,

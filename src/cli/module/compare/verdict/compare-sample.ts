@@ -1,34 +1,53 @@
 /** Takes one request from its first round to its finding. */
+import { create } from "@bufbuild/protobuf";
+
 import { AdmissionError } from "../../../../admission/index.js";
+import { RunFunctionRequestSchema } from "../../../../gen/run_function_pb.js";
 import { RenderError } from "../../../crossplane/error.js";
+import type { Reconcile } from "../../../crossplane/reconcile.js";
 import { FileError } from "../../../files/error.js";
 import { pathsText } from "../../../files/requests/recorded-requests.js";
+import { requestReconcile } from "../../../pipeline/request-reconcile.js";
 import type { CompareContext } from "../context.js";
 import { compareRound } from "../diff/compared-round.js";
+import type { Difference } from "../diff/differences.js";
+import { isIgnored } from "../diff/ignored-changes.js";
+import { differencesOf } from "../diff/responses.js";
 import { withheldNotes } from "../inputs/credentials.js";
 import type { VerdictOptions } from "../inputs/options.js";
+import { hasRoute, laterSteps, type Pipelines } from "../pipelines.js";
 import { redactSelector, sampleRedactor } from "../redaction.js";
 import { lacksGrant, probeGrants } from "../run/grants.js";
-import { missingCredentials } from "../run/placeholders.js";
-import { createRoundRunner, type Round } from "../run/rounds.js";
-import type { Sample } from "../samples.js";
-import { checkDenials, checkExistingResources } from "./blind-spots.js";
-import { withEffects } from "./effects.js";
 import {
-  acceptGenerated,
+  createPipelineRunner,
+  skipLaterSteps,
+} from "../run/pipeline-rounds.js";
+import { missingCredentials } from "../run/placeholders.js";
+import type { Round, RunRound } from "../run/rounds.js";
+import { createStepRunner } from "../run/step-rounds.js";
+import type { Sample } from "../samples.js";
+import { SIDES } from "../sides.js";
+import { serverOf } from "../versions.js";
+import type { Evaluation } from "./evaluation.js";
+import {
   type Finding,
   findingOf,
-  inconclusiveReason,
+  isOnlyUnstable,
   isUnchanged,
   notCompared,
-  requireProof,
-  unlessInconclusive,
   withNotes,
 } from "./finding.js";
 import { redactFinding } from "./redact-finding.js";
 import { roundsPerRequest } from "./sampler.js";
 import { createSamplingComparer } from "./sampling-comparer.js";
 import { createSeededComparer } from "./seeded-comparer.js";
+import { decide, inconclusiveReason } from "./verdict.js";
+
+interface Compared extends Pick<Evaluation, "scope"> {
+  readonly finding: Finding;
+  /** Null if the sides could not be compared. */
+  readonly round: Round | null;
+}
 
 const NOT_SENT =
   "not sent, because the module was refused or lacked a grant for an earlier request";
@@ -44,50 +63,109 @@ export function createComparer(
   const compare = create(compareContext, roundsPerRequest(requests));
   let hasLackedGrant = false;
 
-  /** @param rounds receives the first round */
+  /** @param rounds receives the first round of the compared step, and of the pipelines */
   async function compareSample(
     sample: Sample,
     rounds: Round[],
   ): Promise<Finding> {
+    const { finding, round, scope } = await compareSides(sample, rounds);
+    if (round === null) return finding;
+    const reconcile = reconcileOf(sample, round);
+    const notes = [
+      ...(isUnchanged(finding) ? [] : withheldNotes(versions, sample)),
+      ...(reconcile.absentNote === undefined ? [] : [reconcile.absentNote]),
+    ];
+    return await decide(
+      withNotes(finding, notes),
+      { reconcile, round, sample, scope },
+      options,
+      compareContext,
+    );
+  }
+
+  /** Compares the step, and then the pipelines, unless the step's result is also theirs. */
+  async function compareSides(
+    sample: Sample,
+    rounds: Round[],
+  ): Promise<Compared> {
+    const { pipelines } = sample;
+    if (pipelines?.startsWithComparedStep === false)
+      return await comparePipelines(sample, pipelines, rounds);
+    const step = await compareStep(sample, rounds);
+    if (pipelines === undefined || serverOf(versions) !== undefined)
+      return step;
+    if (
+      step.round === null ||
+      !reachesLaterSteps(step.finding, step.round, sample, pipelines)
+    )
+      return step;
+    if (!SIDES.some((side) => laterSteps(pipelines, side).some(hasRoute)))
+      return {
+        ...step,
+        round: skipLaterSteps(step.round, pipelines),
+        scope: "pipeline",
+      };
+    const whole = await comparePipelines(sample, pipelines, rounds);
+    const name = pipelines.steps.new[0]?.name ?? "";
+    return {
+      ...whole,
+      finding: withStepChanges(whole.finding, step.finding, name),
+    };
+  }
+
+  async function compareStep(
+    sample: Sample,
+    rounds: Round[],
+  ): Promise<Compared> {
     const credentials = isLive ? missingCredentials(versions, sample) : [];
     if (credentials.length > 0) {
       await probeGrants(sample, compareContext);
-      return notCompared(
-        sample.name,
+      return incomparable(
+        sample,
         `needs ${pathsText(credentials)}: pass its Secret with --function-credentials`,
       );
     }
     if (hasLackedGrant && (await probeGrants(sample, compareContext)))
-      return notCompared(sample.name, NOT_SENT);
+      return incomparable(sample, NOT_SENT);
 
-    const runRound = createRoundRunner(sample, compareContext);
-    // The first round always has a fixed clock, because only such a run waits for its snapshot.
-    const first = await runRound(
+    const runRound = createStepRunner(sample, compareContext);
+    const round = await runFirstRound(runRound, rounds);
+    const isBlocked =
+      isLive && (await lacksGrant(sample, round, compareContext));
+    hasLackedGrant ||= isBlocked;
+    const blocker = inconclusiveReason(round, sample);
+    if (blocker !== null) return incomparable(sample, blocker);
+    const finding = isBlocked
+      ? withoutGrant(sample, round)
+      : await compare(sample, round, runRound);
+    return { finding, round, scope: "step" };
+  }
+
+  async function comparePipelines(
+    sample: Sample,
+    pipelines: Pipelines,
+    rounds: Round[],
+  ): Promise<Compared> {
+    const runRound = createPipelineRunner(sample, pipelines, compareContext);
+    const round = await runFirstRound(runRound, rounds);
+    const blocker = inconclusiveReason(round, sample);
+    if (blocker !== null) return incomparable(sample, blocker);
+    // A step that lacks a credential is skipped, so no placeholder can matter.
+    const finding = await compare({ ...sample, leftOut: [] }, round, runRound);
+    return { finding, round, scope: "pipeline" };
+  }
+
+  /** The first round always has a fixed clock, because only such a run waits for its snapshot. */
+  async function runFirstRound(
+    runRound: RunRound,
+    rounds: Round[],
+  ): Promise<Round> {
+    const round = await runRound(
       0,
       isLive ? { atUnixMs: parts.clock.nowMs() } : {},
     );
-    rounds.push(first);
-    const isBlocked =
-      isLive && (await lacksGrant(sample, first, compareContext));
-    hasLackedGrant ||= isBlocked;
-    const blocker = inconclusiveReason(first, sample);
-    if (blocker !== null) return notCompared(sample.name, blocker);
-
-    let finding = isBlocked
-      ? withoutGrant(sample, first)
-      : await compare(sample, first, runRound);
-    finding = withEffects(finding, first, sample, compareContext.kinds);
-    if (!isUnchanged(finding))
-      finding = withNotes(finding, withheldNotes(versions, sample));
-    finding = checkDenials(finding, first, isLive);
-    finding = unlessInconclusive(
-      finding,
-      sample,
-      options.allowRedacted ?? false,
-    );
-    finding = await checkExistingResources(finding, first, sample);
-    if (options.allowGenerated) finding = acceptGenerated(finding);
-    return compareContext.allowsChanges ? requireProof(finding) : finding;
+    rounds.push(round);
+    return round;
   }
 
   return async (sample) => {
@@ -107,6 +185,55 @@ export function createComparer(
     });
     const { isCreation, step } = sample;
     return { ...redactFinding(finding, redact), isCreation, step };
+  };
+}
+
+function incomparable({ name }: Sample, reason: string): Compared {
+  return { finding: notCompared(name, reason), round: null, scope: "step" };
+}
+
+function reconcileOf({ pipelines }: Sample, round: Round): Reconcile {
+  // An index of the whole export for each XR would take quadratic time.
+  if (pipelines !== undefined) return { ...pipelines.inputs, objects: [] };
+  return requestReconcile(
+    create(RunFunctionRequestSchema, round.new.stepRequests[0]),
+  );
+}
+
+/** Whether the later steps of the two sides differ, or get different requests. */
+function reachesLaterSteps(
+  finding: Finding,
+  round: Round,
+  sample: Sample,
+  pipelines: Pipelines,
+): boolean {
+  const later = SIDES.flatMap((side) => laterSteps(pipelines, side));
+  if (later.length === 0 || round.new.failure !== null) return false;
+  if (finding.verdict === "unknown" && !isOnlyUnstable(finding)) return false;
+  if (!isUnchanged(finding) || later.some(({ change }) => change !== null))
+    return true;
+  // A later step may read a field that Crossplane ignores.
+  return differencesOf(round.old.response, round.new.response).some((one) =>
+    isIgnored(one, round.observed, sample.style),
+  );
+}
+
+/** Adds the compared step's differences that later steps drop or override. */
+function withStepChanges(whole: Finding, own: Finding, step: string): Finding {
+  const keyOf = ({ field, name, part }: Difference) =>
+    JSON.stringify([part, name, field]);
+  const applied = new Set(whole.differences.map(keyOf));
+  // The results of all steps are applied, at other indexes.
+  const hidden = own.differences
+    .filter((one) => one.part !== "results" && !applied.has(keyOf(one)))
+    .map((one) => ({ ...one, step }));
+  const isChanged =
+    whole.verdict === "same" && whole.reason === null && hidden.length > 0;
+  return {
+    ...withNotes(whole, own.notes),
+    ...(isChanged && { verdict: "changed" }),
+    differences: [...whole.differences, ...hidden],
+    doubt: whole.doubt ?? own.doubt,
   };
 }
 

@@ -1,81 +1,58 @@
-/** Applies Crossplane's rules to the differences between two responses. */
-import { create } from "@bufbuild/protobuf";
+/** What Crossplane would do to an XR's resources because of the differences between two sides. */
+import type { JsonObject } from "@bufbuild/protobuf";
 
-import { type State, StateSchema } from "../../../../gen/run_function_pb.js";
 import { sentResources } from "../../../crossplane/composed-resource.js";
 import { consequenceText } from "../../../crossplane/consequences.js";
-import { type Kinds, objectName } from "../../../crossplane/kinds.js";
-import { observedResources, planOf } from "../../../crossplane/plan.js";
-import type { Reconcile } from "../../../crossplane/reconcile.js";
-import { newRejections, rejectionsOf } from "../../../crossplane/rejections.js";
+import { objectName } from "../../../crossplane/kinds.js";
+import {
+  observedResources,
+  type PlanEntry,
+  planOf,
+} from "../../../crossplane/plan.js";
+import type { ResourcesByName } from "../../../crossplane/reconcile.js";
 import { textOrEmpty } from "../../../files/objects/fields.js";
-import { requestReconcile } from "../../../pipeline/request-reconcile.js";
 import { type Difference, READY } from "../diff/differences.js";
 import { differencesOf } from "../diff/responses.js";
-import type { Round } from "../run/rounds.js";
-import type { Sample } from "../samples.js";
-import { type Both, mapSides } from "../sides.js";
-import { type Effect, type Finding, unproven, withNotes } from "./finding.js";
+import { mapSides } from "../sides.js";
+import { desiredStates, type Evaluation, isFinal } from "./evaluation.js";
+import {
+  appliedDifferences,
+  type Effect,
+  type Finding,
+  withDoubt,
+} from "./finding.js";
 
-/** Adds the effects of the new response, and fails the XR if Crossplane would reject that response. */
-export function withEffects(
-  found: Finding,
-  round: Round,
-  sample: Sample,
-  kinds: Kinds,
-): Finding {
-  const { laterSteps, missing } = sample;
-  const [finding, differences] = appliedDifferences(found, round, sample);
-  if (round.new.failure !== null || differences.length === 0) return finding;
-  const reconcile = sample.reconcile ?? requestReconcile(round.new.lastRequest);
-  const desired = mapSides(round, (run) =>
-    create(StateSchema, run.response.desired),
-  );
+/** Adds the plan for the new side. */
+export function withEffects(finding: Finding, evaluation: Evaluation): Finding {
+  const { reconcile, round, sample } = evaluation;
   // An Operation deletes nothing, and a new XR has nothing to lose.
-  const hasEffects = !reconcile.isOperation && !sample.isCreation;
-  const effects = hasEffects ? effectsOf(differences, desired, reconcile) : [];
-  const planned = { ...finding, effects };
-  const known = rejectionsOf(reconcile, desired.old, kinds);
-  const [any] = newRejections(
-    rejectionsOf(reconcile, desired.new, kinds),
-    known,
-  );
-  if (any === undefined || finding.verdict === "unknown") return planned;
-
-  const note = `unless a later step completes the response, it fails: ${any.message}`;
-  if (laterSteps === undefined || missing.length > 0)
-    return withNotes(unproven(planned, missing[0] ?? note), [note]);
-  const resources = Object.fromEntries(
-    Object.entries(desired.new.resources).filter(
-      ([name]) => !laterSteps.mayChange(name),
-    ),
-  );
-  const final = { ...desired.new, resources };
-  const certain = newRejections(rejectionsOf(reconcile, final, kinds), known);
-  const reason = certain[0]?.message;
-  // A later step may well add a missing field, but rarely corrects a value.
-  const open = any.isBeforeApply ? planned : unproven(planned, note);
-  if (reason === undefined) return withNotes(open, [note]);
-  const isApplied = certain.every(({ isBeforeApply }) => !isBeforeApply);
-  return { ...(isApplied ? planned : finding), verdict: "fails", reason };
+  if (round.new.failure !== null || reconcile.isOperation || sample.isCreation)
+    return finding;
+  if (finding.verdict === "recovers")
+    return withRecoveryEffects(finding, evaluation);
+  return {
+    ...finding,
+    effects: effectsOf(appliedDifferences(finding), evaluation),
+  };
 }
 
 /** A failing XR has kept its resources, so a version that recovers is compared with those. */
-function appliedDifferences(
+function withRecoveryEffects(
   finding: Finding,
-  { new: next, observed }: Round,
-  { laterSteps }: Sample,
-): [Finding, readonly Difference[]] {
-  if (finding.verdict !== "recovers") return [finding, finding.differences];
-  const all = differencesOf({ desired: observed }, next.response);
-  const isCertain = (one: Difference) =>
-    !isOmission(one) ||
-    (next.unmet.length === 0 &&
-      laterSteps?.mayChange(one.name ?? "") === false);
-  if (all.every(isCertain)) return [finding, all];
+  evaluation: Evaluation,
+): Finding {
+  const { new: next, observed } = evaluation.round;
+  const differences = differencesOf({ desired: observed }, next.response);
+  const certain = differences.filter(
+    (one) =>
+      !isOmission(one) ||
+      (next.unmet.length === 0 && isFinal(one.name ?? "", evaluation)),
+  );
+  const planned = { ...finding, effects: effectsOf(certain, evaluation) };
+  if (certain.length === differences.length) return planned;
   const doubt =
     "it omits existing resources, which Crossplane deletes unless a later step composes them";
-  return [withNotes(unproven(finding, doubt), [doubt]), all.filter(isCertain)];
+  return withDoubt(planned, doubt);
 }
 
 /** A resource whose name or presence varies is deleted too. */
@@ -83,20 +60,18 @@ function isOmission({ change, field, part }: Difference): boolean {
   return part === "resource" && field === "" && change !== "added";
 }
 
+/** Plans the resources that have a difference, other than in their readiness. */
 function effectsOf(
   differences: readonly Difference[],
-  desired: Both<State>,
-  reconcile: Reconcile,
+  evaluation: Evaluation,
 ): Effect[] {
-  const sent = mapSides(desired, (state) =>
+  if (differences.length === 0) return [];
+  const { reconcile } = evaluation;
+  const sent = mapSides(desiredStates(evaluation), (state) =>
     sentResources(reconcile, state, () => undefined),
   );
-  // The plan starts from the state that the old version leads to, because an export may be absent.
   const observed = observedResources(reconcile);
-  const before = new Map([...observed, ...sent.old]);
-  for (const { action, name, resource } of planOf(observed, sent.old))
-    if (action === "keep")
-      before.set(name, { ...sent.old.get(name), ...resource });
+  const before = stateBeforeRelease(observed, sent.old);
   const after = new Map(sent.new);
   for (const { kind, name } of differences.filter(isOmission)) {
     after.delete(name ?? "");
@@ -104,16 +79,34 @@ function effectsOf(
     before.set(name ?? "", before.get(name ?? "") ?? { kind });
   }
   const changed = new Set(
-    differences.map((one) => one.field !== READY && one.name),
+    differences.filter(({ field }) => field !== READY).map(({ name }) => name),
   );
   return planOf(before, after, sent.old)
     .filter(({ name }) => changed.has(name))
-    .map(({ action, consequence, name, resource }) => ({
-      action: action === "keep" ? "update" : action,
-      name,
-      kind: textOrEmpty(resource["kind"]),
-      object:
-        action === "create" || observed.has(name) ? objectName(resource) : "",
-      detail: consequenceText(consequence),
-    }));
+    .map((entry) => effectOf(entry, observed));
+}
+
+/** The resources that the old version leads to. An export may be absent, or lack the newest ones. */
+function stateBeforeRelease(
+  observed: ResourcesByName,
+  sent: ResourcesByName,
+): Map<string, JsonObject> {
+  const state = new Map([...observed, ...sent]);
+  for (const { action, name, resource } of planOf(observed, sent))
+    if (action === "keep") state.set(name, { ...sent.get(name), ...resource });
+  return state;
+}
+
+export function effectOf(
+  { action, consequence, name, resource }: PlanEntry,
+  observed: ResourcesByName,
+): Effect {
+  return {
+    action: action === "keep" ? "update" : action,
+    name,
+    kind: textOrEmpty(resource["kind"]),
+    object:
+      action === "create" || observed.has(name) ? objectName(resource) : "",
+    detail: consequenceText(consequence),
+  };
 }

@@ -1,14 +1,12 @@
-/** The verdict for one request. */
+/** The result of comparing one request. `verdict.ts` has the rules that decide it. */
 import { listed } from "../../../../common/errors.js";
 import { LAST_APPLIED } from "../../../../function/recording/index.js";
-import type { ExitCode } from "../../../common/exit-code.js";
 import {
   pathsText,
   redactedSettings,
 } from "../../../files/requests/recorded-requests.js";
 import type { ComparedRound } from "../diff/compared-round.js";
 import type { Difference, UnstableField } from "../diff/differences.js";
-import { heldNote } from "../inputs/xrs/unaffected.js";
 import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { SIDES } from "../sides.js";
@@ -31,7 +29,7 @@ export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
   /** Why the cluster may have more differences than were found. */
   readonly doubt?: string | undefined;
   /** An `unknown` verdict with unstable fields has no other cause. */
-  readonly unstable?: readonly UnstableField[];
+  readonly unstable?: readonly UnstableField[] | undefined;
   /** The fields that `--allow-generated` accepted. */
   readonly generated?: readonly UnstableField[];
   /** The fatal message, if a version failed. */
@@ -48,20 +46,17 @@ export interface Effect {
   /** The object's `namespace/name` or name; empty if it is unknown. */
   readonly object: string;
   readonly detail: string;
+  /** Set for a loss that `--allow-delete` accepts. */
+  readonly accepted?: true;
 }
 
 export function isDestructive({ action }: Effect): boolean {
   return action === "delete" || action === "leave behind";
 }
 
-/** Whether the XR fails, and did not before, or did for another reason. */
-export function isFailing({ reason, verdict }: Finding): boolean {
-  return verdict === "fails" || (verdict === "changed" && reason !== null);
-}
-
-/** Whether the finding fails `--allow-changes`. */
-export function isHarmful(finding: Finding): boolean {
-  return isFailing(finding) || (finding.effects ?? []).some(isDestructive);
+/** The differences that reach the cluster. */
+export function appliedDifferences({ differences }: Finding): Difference[] {
+  return differences.filter(({ step }) => step === undefined);
 }
 
 /** The finding for a request that could not be compared. */
@@ -95,73 +90,13 @@ export function unproven(finding: Finding, reason: string): Finding {
   };
 }
 
-/** Applies `--allow-changes`, with which a change passes only if nothing else can have changed. */
-export function requireProof(finding: Finding): Finding {
-  const reason = finding.doubt ?? (finding.unstable && "a field is unstable");
-  return reason === undefined || isUnchanged(finding) || isHarmful(finding)
-    ? finding
-    : { ...finding, verdict: "unknown", reason };
+/** Like {@link unproven}, and also reports the reason if the finding keeps its verdict. */
+export function withDoubt(finding: Finding, reason: string): Finding {
+  return unproven(withNotes(finding, [reason]), reason);
 }
 
 export function withNotes(finding: Finding, notes: readonly string[]): Finding {
   return { ...finding, notes: [...new Set([...finding.notes, ...notes])] };
-}
-
-/** Applies {@link unproven} if the request lacks data that the modules may read. */
-export function unlessInconclusive(
-  finding: Finding,
-  { heldReason, isSynced, leftOut, missing }: Sample,
-  allowRedacted: boolean,
-): Finding {
-  const redacted = allowRedacted ? [] : redactedSettings(leftOut);
-  const reason =
-    redacted.length > 0
-      ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
-      : missing[0];
-  if (reason !== undefined) return unproven(finding, reason);
-  if (!isSynced || !isUnchanged(finding) || typeof finding.failure !== "string")
-    return finding;
-  if (heldReason !== undefined)
-    return withNotes(finding, [
-      heldNote(heldReason, "both versions fail for it"),
-    ]);
-  return unproven(
-    finding,
-    `the XR is Synced in the cluster, and both versions fail here: ${finding.failure}`,
-  );
-}
-
-/** Applies `--allow-generated`. */
-export function acceptGenerated(finding: Finding): Finding {
-  const { unstable = [], ...rest } = finding;
-  const generated = unstable.filter(({ cause }) => cause === "generated");
-  const others = unstable.filter(({ cause }) => cause !== "generated");
-  if (others.length > 0) return { ...rest, generated, unstable: others };
-  return isOnlyUnstable(finding)
-    ? { ...rest, generated, verdict: "same", reason: finding.failure ?? null }
-    : { ...rest, generated };
-}
-
-/** Why the responses do not predict the behaviour in the cluster, or null if they do predict it. */
-export function inconclusiveReason(
-  { old, new: next }: Round,
-  { leftOut, outcome }: Sample,
-): string | null {
-  const calls = [...old.calls, ...next.calls];
-  if (calls.length > 0) return callsText(calls);
-  const broken = [old, next].find(({ isToolFailure }) => isToolFailure);
-  if (broken !== undefined) return broken.failure;
-  if (old.failure === null) return null;
-  const secrets = secretsIn(leftOut);
-  const lack =
-    secrets.length === 0 ? "" : ` (redacted or missing: ${pathsText(secrets)})`;
-  if (!old.hasRun && !next.hasRun)
-    return `neither module is run: ${old.failure}${lack}`;
-  if ([old, next].every(({ code }) => code === "run-timeout"))
-    return `both modules time out: ${old.failure}`;
-  if (outcome === "ok")
-    return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
-  return null;
 }
 
 /**
@@ -175,10 +110,6 @@ export function secretsIn(leftOut: readonly string[]): string[] {
 /** Whether a side timed out, as it would in every further round. */
 export function hasTimeout(round: Round): boolean {
   return SIDES.some((side) => round[side].code === "run-timeout");
-}
-
-export function callsText(hosts: readonly string[]): string {
-  return `calls ${listed(hosts)}: --allow-egress sends such requests`;
 }
 
 export const COMPARE_EXPORTS =
@@ -254,22 +185,4 @@ export function findingOf(
     differences,
     ...(unmet.length > 0 && !isSingleCall && { doubt: lack }),
   };
-}
-
-/**
- * Returns 1 if any XR is known to change, or with `allowsChanges`, to fail or lose a resource.
- * Otherwise returns 0 if at least one XR was compared and no result is inconclusive, and else 2.
- */
-export function exitCodeOf(
-  findings: readonly Finding[],
-  allowsChanges = false,
-): ExitCode {
-  const known = findings.filter(({ verdict }) => verdict !== "unknown");
-  if (
-    known.some((one) =>
-      allowsChanges ? isHarmful(one) : one.verdict !== "same",
-    )
-  )
-    return 1;
-  return known.length < findings.length || findings.length === 0 ? 2 : 0;
 }

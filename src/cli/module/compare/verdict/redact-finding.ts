@@ -36,8 +36,8 @@ export function redactFinding(finding: Finding, redact: Redact): Finding {
       ...(one.reorderedList && { reorderedList: redact(one.reorderedList) }),
       isSecret: one.isSecret || hasSecret(one.old) || hasSecret(one.new),
     })),
-    effects: effects.map(({ action, detail, kind, name, object }) => ({
-      action,
+    effects: effects.map(({ detail, kind, name, object, ...rest }) => ({
+      ...rest,
       name: redact(name),
       kind: redact(kind),
       object: redact(object),

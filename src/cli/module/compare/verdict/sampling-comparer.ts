@@ -19,12 +19,12 @@ import {
   type Finding,
   findingOf,
   hasTimeout,
-  inconclusiveReason,
   needsText,
   notCompared,
   unproven,
 } from "./finding.js";
 import { createSampler } from "./sampler.js";
+import { inconclusiveReason } from "./verdict.js";
 
 /** @throws RenderError if a round cannot be compared */
 export type Comparer = (

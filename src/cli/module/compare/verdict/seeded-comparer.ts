@@ -7,6 +7,7 @@ import {
   driftOf,
 } from "../diff/compared-round.js";
 import { type Difference, except, fieldLabel } from "../diff/differences.js";
+import { callsText } from "../run/obstacles.js";
 import {
   isPlaceholder,
   missingCredentials,
@@ -17,7 +18,6 @@ import type { Round, RunRound } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { SIDES } from "../sides.js";
 import {
-  callsText,
   COMPARE_EXPORTS,
   type Finding,
   findingOf,
@@ -26,6 +26,8 @@ import {
   needsText,
   notCompared,
   secretsIn,
+  withDoubt,
+  withNotes,
 } from "./finding.js";
 import { type Comparer, createSamplingComparer } from "./sampling-comparer.js";
 
@@ -35,7 +37,7 @@ const NEW_DIFFERENCE_SEEDS = 8;
 /**
  * Returns a function that compares the modules on one request, and separates real differences from
  * those caused by randomness or redaction. A round runs both modules once. Each request gets two
- * rounds, the second with different random numbers and placeholders, and more if the result is
+ * rounds, the second with other random numbers, placeholders and key order, and more if the result is
  * uncertain. Differences that depend on the random numbers are left to the sampling comparer.
  */
 export function createSeededComparer(
@@ -106,6 +108,14 @@ export function createSeededComparer(
         [varied],
       );
 
+    const byKeyOrder = isStable
+      ? []
+      : await findOrderDependent(first, runRound);
+    const checkKeyOrder = (finding: Finding) =>
+      byKeyOrder.length === 0
+        ? finding
+        : withDoubt(finding, keyOrderText(byKeyOrder));
+
     const seeds = Math.max(
       minRounds,
       hasNewDifference ? NEW_DIFFERENCE_SEEDS : 0,
@@ -118,14 +128,43 @@ export function createSeededComparer(
       ? [await runRound(0, { skipsSnapshot: true })]
       : [];
     if (!agree(first, [...rounds, ...restarts]))
-      return await compareBySampling(sample, first, runBoth);
+      return checkKeyOrder(await compareBySampling(sample, first, runBoth));
     for (const one of first.differences) confirmed.add(fieldOf(one));
     const finding = findingOf(first, sample);
-    return {
-      ...finding,
-      notes: [...finding.notes, ...nondeterminismNotes(first, rounds)],
-    };
+    if (byKeyOrder.length > 0) return checkKeyOrder(finding);
+    return withNotes(finding, nondeterminismNotes(first, rounds));
   };
+}
+
+/** The fields of the new response that depend on the order of the request's keys. */
+async function findOrderDependent(
+  first: Round,
+  runRound: RunRound,
+): Promise<Difference[]> {
+  if (first.new.failure !== null) return [];
+  const drift = driftOf(
+    "new",
+    first,
+    await runRound(0, { reversesKeys: true }),
+  );
+  if (drift.length === 0) return [];
+  // A module that generates a value for each key only swaps those values.
+  const random = driftOf(
+    "new",
+    first,
+    await runRound(1, { reversesKeys: false }),
+  )
+    .filter(({ reorderedList }) => reorderedList === undefined)
+    .map(fieldLabel);
+  return drift.filter((one) => !random.includes(fieldLabel(one)));
+}
+
+function keyOrderText(differences: readonly Difference[]): string {
+  const fields = differences.map((one) => ({
+    ...one,
+    field: one.reorderedList ?? one.field,
+  }));
+  return `the order of the request's keys changes ${fieldsText(fields)}, and Crossplane sends them in random order: sort the keys in the function`;
 }
 
 /** Whether the new module is refused before it runs, regardless of its credentials' values. */

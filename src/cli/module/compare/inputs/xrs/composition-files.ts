@@ -5,6 +5,7 @@ import {
 } from "../../../../files/directories/input-files.js";
 import { COMPOSITIONS } from "../../../../files/directories/wanted.js";
 import { FileError } from "../../../../files/error.js";
+import { list, path } from "../../../../files/objects/fields.js";
 import {
   type KubernetesObject,
   namesOf,
@@ -12,6 +13,7 @@ import {
 } from "../../../../files/objects/kubernetes-object.js";
 import { fileLabel, nameOfFile } from "../../../../files/stdin.js";
 import { readExportText } from "../../../../files/text.js";
+import { readSteps, type Step } from "../../../../pipeline/composition.js";
 import { readStepsFile, type WrittenStep } from "../../../push/switch-file.js";
 
 export interface CompositionFiles {
@@ -60,4 +62,10 @@ function operationStepsIn(file: string, text: string): WrittenStep[] {
     if (thrown instanceof FileError) return [];
     throw thrown;
   }
+}
+
+/** Returns no steps for a Composition without a pipeline. */
+export function stepsOf({ root }: KubernetesObject): Step[] {
+  const spec = path(root, "spec");
+  return list(path(spec, "pipeline")).length === 0 ? [] : readSteps(spec);
 }

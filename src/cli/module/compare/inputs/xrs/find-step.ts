@@ -17,6 +17,7 @@ import { packageName } from "../../../../files/objects/package-name.js";
 import { isWasmInput } from "../../../../files/objects/steps.js";
 import type { Step } from "../../../../pipeline/composition.js";
 import type { CompareContext } from "../../context.js";
+import type { PipelineStep } from "../../pipelines.js";
 import type { SampleChoice } from "../../samples.js";
 import { modulesOf } from "../../versions.js";
 
@@ -25,12 +26,11 @@ import { modulesOf } from "../../versions.js";
  * modules, and `unknown` if a step may run it under another name.
  */
 export async function findStep(
-  pipeline: readonly Step[],
-  convertedOf: (step: Step) => FoundModule | undefined,
+  pipeline: readonly PipelineStep[],
   xr: KubernetesObject,
   { module, step: name }: SampleChoice,
   compareContext: CompareContext,
-): Promise<Step | "none" | "unknown"> {
+): Promise<PipelineStep | "none" | "unknown"> {
   const modules = modulesOf(compareContext.versions);
   // If <old> is a server, a switched step can only name the other side.
   const [old] = modules;
@@ -38,7 +38,8 @@ export async function findStep(
     listed(steps.map((step) => quoted(step.name)));
   const digests = modules.map(({ found }) => found.module.digest);
   const ours = pipeline.filter((step) => {
-    const converted = convertedOf(step);
+    if (step.isSkipped) return false;
+    const converted = step.module;
     if (converted === undefined) return isWasmInput(step.input ?? undefined);
     return (
       step.name === name || digests.includes(converted.found.module.digest)
@@ -51,14 +52,14 @@ export async function findStep(
       `--step: expected ${namesOfSteps(ours)}, got ${quoted(name ?? "")}`,
     );
   const isOnlyOne = candidates.length === 1 && module === undefined;
-  const found: Step[] = [];
+  const found: PipelineStep[] = [];
   let mayRunOld = false;
   for (const step of candidates) {
     // Accept a sole candidate step without `module.from`, because the Composition may already name
     // the new module at another location.
     const isStatic = !objectOrEmpty(step.input?.["module"])["from"];
     if (isOnlyOne && isStatic) return step;
-    if (convertedOf(step) !== undefined) {
+    if (step.module !== undefined) {
       found.push(step);
       continue;
     }

@@ -15,27 +15,37 @@ import {
 } from "../../../../crossplane/xr/own-fields.js";
 import { idleState } from "../../../../crossplane/xr/stored-xr.js";
 
+/** What keeps a rollout from reaching an XR. */
+export interface Hold {
+  /** An idle XR is paused or being deleted. */
+  readonly cause: "idle" | "manual" | "selector";
+  readonly reason: string;
+}
+
 /**
- * Why a rollout does not affect the XR, or null if it does. Mirrors Crossplane's
- * `APIRevisionFetcher`.
+ * Returns null if a rollout affects the XR. Mirrors Crossplane's `APIRevisionFetcher`.
  * @param input the Input of the step that runs the module
  * @param composition the Composition, if known; its revision inherits its labels
  */
-export function whyUnaffected(
+export function findHold(
   xr: JsonObject,
   input: JsonObject,
   composition: KubernetesObject | null,
   style?: XrStyle,
-): string | null {
+): Hold | null {
   const state = idleState(xr, composition, style);
-  if (state !== null) return state === "paused" ? "paused" : "being deleted";
+  if (state !== null)
+    return {
+      cause: "idle",
+      reason: state === "paused" ? "paused" : "being deleted",
+    };
   if (!isChosenByRevision(input)) return null;
   const fields = ownFieldsOf(xr, style);
-  const revision = revisionOf(xr, style);
-  if (fields["compositionUpdatePolicy"] === "Manual")
-    return revision === ""
-      ? null
-      : `stays on revision ${printable(revision, 300)} (compositionUpdatePolicy: Manual)`;
+  if (fields["compositionUpdatePolicy"] === "Manual") {
+    const revision = revisionOf(xr, style);
+    const reason = `stays on revision ${printable(revision, 300)} (compositionUpdatePolicy: Manual)`;
+    return revision === "" ? null : { cause: "manual", reason };
+  }
   if (composition === null) return null;
   const labels = new Map([
     ...composition.labels,
@@ -45,9 +55,9 @@ export function whyUnaffected(
     objectOrEmpty(fields["compositionRevisionSelector"]),
     labels,
   );
-  return unmatched === null
-    ? null
-    : `selects revisions with ${printable(`${unmatched.name}=${unmatched.value}`, 400)}, a label that the Composition lacks`;
+  if (unmatched === null) return null;
+  const reason = `selects revisions with ${printable(`${unmatched.name}=${unmatched.value}`, 400)}, a label that the Composition lacks`;
+  return { cause: "selector", reason };
 }
 
 /** Whether an XR's state in the cluster counts as the result of its Composition's current revision. */
@@ -84,7 +94,7 @@ function currentRevisions(
       ownFieldsOf(object, found)["compositionRef"],
     );
     if ((reference["name"] ?? composition.name) !== composition.name) continue;
-    if (whyUnaffected(object, {}, composition, found) === null)
+    if (findHold(object, {}, composition, found) === null)
       revisions.add(revisionOf(object, found));
   }
   revisions.delete("");

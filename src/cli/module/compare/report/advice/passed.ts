@@ -7,7 +7,7 @@ import type { CompareContext } from "../../context.js";
 import type { Options } from "../../inputs/options.js";
 import { lacksWarmUp } from "../../run/modules.js";
 import type { ReplacedSteps, Sample } from "../../samples.js";
-import { isServer } from "../../versions.js";
+import { isModule } from "../../versions.js";
 import { printAdvice, pushAdvice } from "./advice.js";
 import { medianTimes, warmUpAdvice } from "./speed.js";
 
@@ -28,7 +28,7 @@ export async function printAfterPass(
   const times = medianTimes(compareContext);
   if (times !== null) print(times);
   const next = compareContext.versions.new;
-  if (isServer(next) || next.ref !== null) return;
+  if (!isModule(next) || next.ref !== null) return;
 
   const { env = [] } = options;
   if (sample && (await lacksWarmUp(next, env, compareContext.parts)))

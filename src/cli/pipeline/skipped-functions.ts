@@ -1,14 +1,9 @@
 /** `--skip-function` previews a pipeline without the steps of some functions. */
 import { listed, quoted } from "../../common/errors.js";
-import type { Pair } from "../common/options.js";
 import { FileError } from "../files/error.js";
-import type { Step } from "../pipeline/composition.js";
-import { matchesFunction, requireSteps } from "../pipeline/functions.js";
-
-export interface SkipOptions {
-  readonly skipFunction?: readonly string[];
-  readonly functionModule?: readonly Pair[];
-}
+import type { Step } from "./composition.js";
+import { matchesFunction, requireSteps } from "./functions.js";
+import type { PipelineOptions } from "./pipeline-options.js";
 
 export interface SelectedSteps {
   /** The steps to run. */
@@ -20,7 +15,7 @@ export interface SelectedSteps {
 /** @throws FileError file-invalid */
 export function selectSteps(
   all: readonly Step[],
-  { functionModule = [], skipFunction = [] }: SkipOptions,
+  { functionModule = [], skipFunction = [] }: PipelineOptions,
 ): SelectedSteps {
   if (skipFunction.length === 0) return { steps: all, partialNotice: null };
   const refuse = (problem: string): FileError =>
@@ -30,9 +25,7 @@ export function selectSteps(
     if (functionModule.some(([other]) => other === name))
       throw refuse(`${quoted(name)} is in --function-module too, expected one`);
   }
-  const skipped = all.filter((step) =>
-    skipFunction.some((name) => matchesFunction(name, step.functionName)),
-  );
+  const skipped = all.filter((step) => isSkipped(step, skipFunction));
   const steps = all.filter((step) => !skipped.includes(step));
   if (steps.length === 0)
     throw refuse("every step is skipped, expected at least one to run");
@@ -43,4 +36,11 @@ export function selectSteps(
     steps,
     partialNotice: `the output is partial: it lacks the resources, readiness and status from the skipped ${skipped.length === 1 ? "step" : "steps"} ${listed(names)}, and a deletion may be missed, because a skipped step can remove resources`,
   };
+}
+
+export function isSkipped(
+  step: Step,
+  skipFunction: readonly string[] = [],
+): boolean {
+  return skipFunction.some((name) => matchesFunction(name, step.functionName));
 }

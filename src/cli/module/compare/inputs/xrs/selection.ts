@@ -1,0 +1,54 @@
+/** The state and the results of selecting the exported XRs to compare. */
+import type {
+  KubernetesObject,
+  TypeMeta,
+} from "../../../../files/objects/kubernetes-object.js";
+import type { PipelineOptions } from "../../../../pipeline/pipeline-options.js";
+import type { ExportedXr } from "../../../../pipeline/read-xr.js";
+import type { RequestFiles } from "../../../../pipeline/request-files.js";
+import type { PendingSample, SampleChoice, Unusable } from "../../samples.js";
+import type { CompositionFiles } from "./composition-files.js";
+import type { CheckPinned } from "./pinned-module.js";
+import type { Routing } from "./routes.js";
+import type { IsCurrent } from "./unaffected.js";
+
+/** Options for building requests from XRs and a Composition instead of a recording. */
+export interface CompositionOptions extends SampleChoice, PipelineOptions {
+  readonly xrs: readonly string[];
+  readonly xrName?: string;
+  readonly composition: string;
+  readonly newComposition?: string;
+  readonly functions?: string;
+  readonly includeCreation?: true;
+}
+
+/** State shared by all XRs. */
+export interface Shared extends CompositionFiles, Routing {
+  /** Null without `--new-composition`. */
+  readonly newCompositions: readonly KubernetesObject[] | null;
+  readonly checkPinned: CheckPinned;
+  readonly isCurrent: IsCurrent;
+  /** The XR types of the Compositions. */
+  readonly types: readonly TypeMeta[];
+  readonly options: CompositionOptions;
+  readonly files: RequestFiles;
+}
+
+/** An XR with its old Composition. */
+export interface Subject {
+  readonly name: string;
+  readonly found: ExportedXr;
+  readonly composition: KubernetesObject;
+}
+
+/** An XR that is selected by name is compared even if the rollout does not affect it. */
+export function isSelected({ only, xrName }: CompositionOptions): boolean {
+  return only !== undefined || xrName !== undefined;
+}
+
+export type SampleResult =
+  | { readonly kind: "sample"; readonly sample: PendingSample }
+  | { readonly kind: "other-composition" }
+  | { readonly kind: "other-module" }
+  | { readonly kind: "unaffected"; readonly reason: string }
+  | ({ readonly kind: "unusable" } & Omit<Unusable, "name">);

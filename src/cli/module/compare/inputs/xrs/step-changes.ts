@@ -1,0 +1,119 @@
+/** Finds the steps in which two pipelines differ. */
+import { isDeepStrictEqual } from "node:util";
+
+import type { Step } from "../../../../pipeline/composition.js";
+import type { Pipelines, PipelineStep } from "../../pipelines.js";
+import { type Both, mapSides, SIDES } from "../../sides.js";
+import {
+  isModule,
+  serverOf,
+  type Version,
+  type Versions,
+} from "../../versions.js";
+
+export type SplitPipelines = Omit<Pipelines, "inputs" | "lacksInput">;
+
+/**
+ * Splits two pipelines into the steps that they share and those that each side runs. Returns null if
+ * they are equal and have no module.
+ * @param compared the step that runs `<old>` and `<new>`, if they are given
+ */
+export function splitPipelines(
+  whole: Both<readonly PipelineStep[]>,
+  compared: Step | null,
+  versions: Versions,
+): SplitPipelines | null {
+  const withVersion = (step: PipelineStep, version: Version): PipelineStep =>
+    step.name === compared?.name
+      ? {
+          ...step,
+          isCompared: true,
+          module: isModule(version) ? version : undefined,
+        }
+      : step;
+  const steps = withChanges(
+    mapSides(whole, (own, side) =>
+      own.map((step) => withVersion(step, versions[side])),
+    ),
+  );
+  // Against a server, the earlier steps run unswitched, even if they call that server too.
+  const start =
+    serverOf(versions) === undefined
+      ? (firstDifference(steps) ?? steps.old.findIndex(runsModule))
+      : steps.old.findIndex((one) => one.isCompared);
+  if (start === -1) return null;
+  return {
+    earlier: steps.old.slice(0, start),
+    steps: mapSides(steps, (own) => own.slice(start)),
+    startsWithComparedStep: SIDES.every(
+      (side) => steps[side][start]?.isCompared,
+    ),
+  };
+}
+
+function runsModule({ route }: PipelineStep): boolean {
+  return route.kind === "local" || route.kind === "module";
+}
+
+/** Sets each step's `change`. A step keeps its identity through its name. */
+function withChanges(
+  pipelines: Both<readonly PipelineStep[]>,
+): Both<PipelineStep[]> {
+  return mapSides(pipelines, (own, side) => {
+    const other = pipelines[side === "old" ? "new" : "old"];
+    const unpaired = side === "old" ? "removed" : "added";
+    return own.map((step) => {
+      const counterpart = other.find(({ name }) => name === step.name);
+      if (counterpart === undefined) return { ...step, change: unpaired };
+      if (
+        step.isCompared ||
+        !isDeepStrictEqual(definitionOf(step), definitionOf(counterpart))
+      )
+        return { ...step, change: "edited" };
+      const isMoved = !isDeepStrictEqual(
+        sharedStepsBefore(step, own, other),
+        sharedStepsBefore(counterpart, other, own),
+      );
+      return { ...step, change: isMoved ? "moved" : null };
+    });
+  });
+}
+
+/** The index of the first changed step of either pipeline, or null if they are equal. */
+function firstDifference(steps: Both<readonly PipelineStep[]>): number | null {
+  const indexes = SIDES.map((side) =>
+    steps[side].findIndex(({ change }) => change !== null),
+  ).filter((at) => at !== -1);
+  return indexes.length === 0 ? null : Math.min(...indexes);
+}
+
+function definitionOf(step: Step): Step {
+  const {
+    credentials,
+    functionName,
+    input,
+    name,
+    requiredResources,
+    requiredSchemas,
+  } = step;
+  return {
+    credentials,
+    functionName,
+    input,
+    name,
+    requiredResources,
+    requiredSchemas,
+  };
+}
+
+/** The names of the steps before `step` that the other pipeline has too. */
+function sharedStepsBefore(
+  step: PipelineStep,
+  own: readonly PipelineStep[],
+  other: readonly PipelineStep[],
+): Set<string> {
+  const names = own.slice(0, own.indexOf(step)).map(({ name }) => name);
+  return new Set(
+    names.filter((name) => other.some((one) => one.name === name)),
+  );
+}

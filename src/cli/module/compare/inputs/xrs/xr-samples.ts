@@ -1,0 +1,185 @@
+/** Decides whether an exported XR is compared, and with which pipelines. */
+import { escaped, quoted } from "../../../../../common/errors.js";
+import { isSameKind } from "../../../../crossplane/kinds.js";
+import { versionGap } from "../../../../crossplane/observed.js";
+import { candidateOf } from "../../../../crossplane/selection.js";
+import {
+  type KubernetesObject,
+  namesOf,
+} from "../../../../files/objects/kubernetes-object.js";
+import {
+  chooseComposition,
+  readPipeline,
+  serves,
+} from "../../../../pipeline/composition.js";
+import {
+  type ExportedXr,
+  withDefinition,
+} from "../../../../pipeline/read-xr.js";
+import type { PipelineStep } from "../../pipelines.js";
+import { comparesCompositions, serverOf } from "../../versions.js";
+import { stepsOf } from "./composition-files.js";
+import { editProblem } from "./edited-step.js";
+import { findStep } from "./find-step.js";
+import { pendingSamples } from "./pending-samples.js";
+import { callsServer, routeSteps } from "./routes.js";
+import {
+  isSelected,
+  type SampleResult,
+  type Shared,
+  type Subject,
+} from "./selection.js";
+import { findHold, type Hold } from "./unaffected.js";
+
+/** Returns one result for each compared step of the XR, or for its whole pipeline. */
+export async function samplesOf(
+  name: string,
+  given: ExportedXr,
+  shared: Shared,
+): Promise<SampleResult[]> {
+  const { compositions, files, options, types } = shared;
+  if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
+    return [{ kind: "other-composition" }];
+  // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
+  const found = withDefinition(given, files);
+  if (!compositions.some((one) => serves(one, found)))
+    return [{ kind: "other-composition" }];
+  const composition = chooseComposition(
+    compositions,
+    options.composition,
+    found,
+  );
+  const { apiVersion } = candidateOf(composition).type;
+  if (apiVersion !== found.xr.apiVersion)
+    return [unusable(versionGap(found.xr, apiVersion).message)];
+
+  const subject = { name, found, composition };
+  const old = routeSteps(readPipeline(composition, found, files), shared);
+  const compared = await findComparedSteps(old, subject, shared);
+  if (!Array.isArray(compared)) return [compared];
+  const hold = holdOf(subject, compared, shared);
+  if (hold !== null && !isComparedDespite(hold, compared, shared))
+    return [{ kind: "unaffected", reason: hold.reason }];
+  const next = newPipeline(old, compared, subject, shared);
+  if (typeof next === "string") return [unusable(`--new-composition: ${next}`)];
+  noteOtherSteps(old, compared, shared);
+
+  const heldReason =
+    hold === null || shared.isCurrent(found, composition)
+      ? undefined
+      : hold.reason;
+  return await pendingSamples(
+    { ...subject, heldReason, steps: { old, new: next } },
+    compared,
+    shared,
+  );
+}
+
+function unusable(reason: string): SampleResult {
+  return { kind: "unusable", reason };
+}
+
+/** Returns the steps that run `<old>`, which are none if no version is given, or why the XR is not compared. */
+async function findComparedSteps(
+  pipeline: readonly PipelineStep[],
+  { composition, found }: Subject,
+  shared: Shared,
+): Promise<PipelineStep[] | SampleResult> {
+  const { compareContext, options, serverFunction } = shared;
+  if (comparesCompositions(compareContext.versions)) return [];
+  if (serverFunction !== null) {
+    const steps = pipeline.filter(
+      (one) =>
+        callsServer(one, shared) && one.name === (options.step ?? one.name),
+    );
+    return steps.length > 0 ? steps : { kind: "other-module" };
+  }
+  const step = await findStep(pipeline, found.xr, options, compareContext);
+  if (step === "none") return { kind: "other-module" };
+  if (step !== "unknown") return [step];
+  return unusable(
+    `cannot tell which step of ${namesOf([composition])} runs ${escaped(compareContext.versions.old.name, 1_000)}: select one with --step or --module`,
+  );
+}
+
+/** An XR is held back only if both Compositions hold it back, because a promotion changes a label. */
+function holdOf(
+  { composition, found }: Subject,
+  compared: readonly PipelineStep[],
+  shared: Shared,
+): Hold | null {
+  const step = compared.find((one) => !callsServer(one, shared));
+  const holdBy = (one: KubernetesObject) =>
+    findHold(found.xr.object, step?.input ?? {}, one, found);
+  const hold = holdBy(composition);
+  const isPromoted =
+    hold?.cause === "selector" &&
+    editedCopies(composition, shared).some((copy) => holdBy(copy) === null);
+  return isPromoted ? null : hold;
+}
+
+function isComparedDespite(
+  { cause }: Hold,
+  compared: readonly PipelineStep[],
+  shared: Shared,
+): boolean {
+  if (isSelected(shared.options)) return true;
+  if (cause === "idle") return false;
+  // Every XR must move before the container can be removed.
+  if (compared.some((one) => callsServer(one, shared))) {
+    shared.note(
+      "XRs with compositionUpdatePolicy: Manual or a revision selector were compared too: they call the container until you move them to the new revision",
+    );
+    return true;
+  }
+  // A promotion moves these XRs with no further change, so the gate must cover them.
+  return cause === "selector" && shared.compareContext.allowsChanges;
+}
+
+function editedCopies(
+  { name }: KubernetesObject,
+  { newCompositions }: Shared,
+): KubernetesObject[] {
+  return (newCompositions ?? []).filter((one) => one.name === name);
+}
+
+/** Returns the steps of the new side, or what is wrong with `--new-composition`. */
+function newPipeline(
+  old: readonly PipelineStep[],
+  compared: readonly PipelineStep[],
+  { composition, found }: Subject,
+  shared: Shared,
+): readonly PipelineStep[] | string {
+  const { compareContext, files, newCompositions } = shared;
+  if (newCompositions === null) return old;
+  const [copy, duplicate] = editedCopies(composition, shared);
+  if (copy === undefined || duplicate !== undefined)
+    return `expected one ${namesOf([composition])}, got ${namesOf(newCompositions)}`;
+  const edited = readPipeline(copy, found, files);
+  const problem = editProblem(
+    { old: stepsOf(composition), new: edited },
+    compared.map(({ name }) => name),
+    compareContext.versions,
+  );
+  return problem ?? routeSteps(edited, shared);
+}
+
+/** A comparison with a server covers only the compared steps. */
+function noteOtherSteps(
+  pipeline: readonly PipelineStep[],
+  compared: readonly PipelineStep[],
+  shared: Shared,
+): void {
+  if (serverOf(shared.compareContext.versions) === undefined) return;
+  const last = pipeline.findLastIndex((one) => compared.includes(one));
+  for (const { module, name } of pipeline.slice(last + 1))
+    if (module !== undefined)
+      shared.note(
+        `the step ${quoted(name)} comes after the compared one, and was not run`,
+      );
+  for (const step of pipeline)
+    if (callsServer(step, shared) && !compared.includes(step))
+      shared.note(
+        `the step ${quoted(step.name)} calls the same function, and was not compared: omit --step to compare all`,
+      );
+}

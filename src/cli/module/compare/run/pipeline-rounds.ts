@@ -1,0 +1,258 @@
+/** Runs each side's pipeline to its end, without the steps that cannot run here. */
+import { isDeepStrictEqual } from "node:util";
+
+import { create } from "@bufbuild/protobuf";
+
+import {
+  RunFunctionRequestSchema,
+  type State,
+} from "../../../../gen/run_function_pb.js";
+import type { StepResponse } from "../../../crossplane/reconcile.js";
+import { requestOf } from "../../../files/requests/recorded-requests.js";
+import {
+  type PipelineState,
+  unmatchedDeclarations,
+} from "../../../pipeline/pipeline.js";
+import type { CompareContext } from "../context.js";
+import { requirementText } from "../needs.js";
+import {
+  hasRoute,
+  laterSteps,
+  type Pipelines,
+  type PipelineStep,
+} from "../pipelines.js";
+import type { ComparedResponse, Sample } from "../samples.js";
+import { type Both, mapSides, type Side } from "../sides.js";
+import { serverOf } from "../versions.js";
+import { withPlaceholders } from "./earlier-steps.js";
+import {
+  addObstacle,
+  knownObstacles,
+  type Obstacles,
+  whyNoRoute,
+} from "./obstacles.js";
+import { pipelineResponse } from "./responses.js";
+import {
+  callOptionsOf,
+  type Round,
+  type Run,
+  type RunRound,
+  type SkippedStep,
+  withCall,
+} from "./rounds.js";
+import {
+  failedReplay,
+  isToolFailure,
+  runSteps,
+  sharedCallOptions,
+  type StepsRun,
+} from "./steps.js";
+import { findUnmet, type Unmet } from "./unmet.js";
+
+/** Returns a function that runs rounds of the steps after the shared ones. */
+export function createPipelineRunner(
+  sample: Sample,
+  pipelines: Pipelines,
+  compareContext: CompareContext,
+): RunRound {
+  const { context, desired, observed } = requestOf(
+    sample.request,
+    sample.where,
+  );
+  const start = { context, desired };
+  const { steps } = pipelines;
+  const inputs = withPlaceholders(pipelines);
+  const obstacles = knownObstacles(
+    [...steps.old, ...steps.new],
+    inputs,
+    compareContext,
+  );
+
+  const runRound: RunRound = async (seedIndex, roundOptions = {}) => {
+    const options = callOptionsOf(
+      sample,
+      seedIndex,
+      roundOptions,
+      compareContext,
+    );
+    const known = new Map(obstacles);
+    const capabilities: Both<Capability[]> = { old: [], new: [] };
+    const runOf = (side: Side) =>
+      withCall(
+        async () => {
+          const runnable = steps[side].filter(({ name }) => !known.has(name));
+          const run = await runSteps(
+            runnable,
+            start,
+            inputs,
+            options,
+            compareContext,
+          );
+          addObstacle(run, obstacles);
+          capabilities[side].push(...capabilitiesOf(run));
+          return {
+            ...summarize(run),
+            ...unmetOf(run, runnable, sample, compareContext),
+            skipped: skippedSteps(steps[side], known, start, run.responses),
+          };
+        },
+        options,
+        compareContext.parts.clock,
+      );
+    const [old, next] = await Promise.all([runOf("old"), runOf("new")]);
+    if (obstacles.size > known.size)
+      return await runRound(seedIndex, roundOptions);
+    if (seedIndex === 0 && old.failure === null)
+      compareContext.needs.push({
+        capabilities: addedCapabilities(capabilities),
+      });
+    return { old, new: next, given: start, observed };
+  };
+  return runRound;
+}
+
+/** Turns a round of the compared step into one of the pipelines, if no later step has a route. */
+export function skipLaterSteps(round: Round, pipelines: Pipelines): Round {
+  const runs = mapSides(round, (run, side) => ({
+    ...run,
+    skipped: laterSteps(pipelines, side).map((step) => ({
+      step,
+      reason: whyNoRoute(step),
+      context: run.response.context,
+    })),
+  }));
+  return { ...round, ...runs };
+}
+
+/** What the later steps make of one response. */
+export interface PipelineEnd {
+  readonly desired: State | undefined;
+  readonly failure: string | null;
+  readonly skipped: readonly PipelineStep[];
+}
+
+/** Runs the old side's later steps once. */
+export async function runLaterSteps(
+  response: ComparedResponse,
+  sample: Sample,
+  pipelines: Pipelines,
+  compareContext: CompareContext,
+): Promise<PipelineEnd> {
+  const { inputs } = pipelines;
+  const steps = laterSteps(pipelines, "old");
+  const options = sharedCallOptions(sample, compareContext);
+  // Against a server, a module that lacks its network or credentials fails instead.
+  const skipsModules = serverOf(compareContext.versions) === undefined;
+  const obstacles = knownObstacles(
+    steps.filter((one) => skipsModules || !hasRoute(one)),
+    inputs,
+    compareContext,
+  );
+  for (;;) {
+    const runnable = steps.filter(({ name }) => !obstacles.has(name));
+    const run = await runSteps(
+      runnable,
+      response,
+      inputs,
+      options,
+      compareContext,
+    );
+    if (skipsModules && addObstacle(run, obstacles)) continue;
+    return {
+      desired: run.desired,
+      failure: run.failure && run.redact(run.failure.message),
+      skipped: steps.filter(({ name }) => obstacles.has(name)),
+    };
+  }
+}
+
+function skippedSteps(
+  steps: readonly PipelineStep[],
+  obstacles: Obstacles,
+  start: PipelineState,
+  responses: readonly StepResponse[],
+): SkippedStep[] {
+  const skipped: SkippedStep[] = [];
+  let state = start;
+  for (const step of steps) {
+    const reason = obstacles.get(step.name);
+    if (reason !== undefined)
+      skipped.push({ step, reason, context: state.context });
+    state = responses.find((one) => one.step === step.name)?.response ?? state;
+  }
+  return skipped;
+}
+
+function summarize(run: StepsRun): Omit<Run, keyof Unmet | "call"> {
+  const { failure, replays, requests } = run;
+  const failed = failedReplay(run)?.explanation;
+  return {
+    stepRequests: requests.map(({ request }) => request),
+    response: pipelineResponse(run),
+    failure: failure?.message ?? null,
+    code: failed?.code ?? null,
+    hasRun: failed === undefined || failed.stagesMs.run !== undefined,
+    isToolFailure: isToolFailure(run),
+    grpcError: null,
+    calls: [],
+    requests: [],
+    denials: replays.flatMap(({ denials }) => denials),
+    egressFailures: replays.flatMap(({ egressFailures }) => egressFailures),
+    durationsMs: [],
+  };
+}
+
+/** Applies the rules for the compared step's requirements to every step. */
+function unmetOf(
+  { failure, requests, responses }: StepsRun,
+  steps: readonly PipelineStep[],
+  { absent }: Sample,
+  compareContext: CompareContext,
+): Unmet {
+  const pool = compareContext.pool && { ...compareContext.pool, absent };
+  const all = steps.flatMap((step, at): Unmet[] => {
+    const [request, response] = [
+      requests[at]?.request,
+      responses[at]?.response,
+    ];
+    if (request === undefined || response === undefined) return [];
+    const declared = unmatchedDeclarations(step, request).map((name) =>
+      requirementText(name, step.requiredResources.get(name)),
+    );
+    return [
+      findUnmet(create(RunFunctionRequestSchema), response, request, pool),
+      pool === null
+        ? { unmet: declared, unmatched: [] }
+        : { unmet: [], unmatched: [], assumedAbsent: declared },
+    ];
+  });
+  return {
+    unmet: failure === null ? all.flatMap(({ unmet }) => unmet) : [],
+    unmatched: all.flatMap(({ unmatched }) => unmatched),
+    assumedAbsent: all.flatMap(({ assumedAbsent = [] }) => assumedAbsent),
+  };
+}
+
+/** Something that the module of a step requires. */
+interface Capability {
+  readonly step: string;
+  readonly description: string;
+}
+
+function capabilitiesOf({ replays }: StepsRun): Capability[] {
+  return replays.flatMap(({ explanation, step }) =>
+    explanation.asks.map(({ what }) => ({
+      step: step.name,
+      description: what,
+    })),
+  );
+}
+
+function addedCapabilities({
+  new: next,
+  old,
+}: Both<readonly Capability[]>): string[] {
+  return next
+    .filter((one) => !old.some((other) => isDeepStrictEqual(one, other)))
+    .map(({ description }) => description);
+}

@@ -1,0 +1,146 @@
+/** The existing resources that neither side returns. In the cluster, some step must compose them. */
+import { create } from "@bufbuild/protobuf";
+
+import { listed, quoted } from "../../../../common/errors.js";
+import { StateSchema } from "../../../../gen/run_function_pb.js";
+import { observedResources, planOf } from "../../../crossplane/plan.js";
+import type { Reconcile } from "../../../crossplane/reconcile.js";
+import { rejectionsOf } from "../../../crossplane/rejections.js";
+import { isDeleting } from "../../../crossplane/xr/deletion.js";
+import type { CompareContext } from "../context.js";
+import { heldNote } from "../inputs/xrs/unaffected.js";
+import { hasRoute, type Pipelines } from "../pipelines.js";
+import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
+import type { Round } from "../run/rounds.js";
+import { SIDES } from "../sides.js";
+import { effectOf } from "./effects.js";
+import type { Evaluation } from "./evaluation.js";
+import { type Finding, hasFailure, withDoubt, withNotes } from "./finding.js";
+import { mayCompose } from "./known-functions.js";
+
+/** @param isAccepted whether `--allow-delete` matches a resource's name */
+export async function checkExistingResources(
+  finding: Finding,
+  evaluation: Evaluation,
+  isAccepted: (name: string) => boolean,
+  compareContext: CompareContext,
+): Promise<Finding> {
+  const { reconcile, round, sample } = evaluation;
+  const { pipelines } = sample;
+  const omitted = omittedResources(round);
+  if (omitted.length === 0) return finding;
+  if (pipelines === undefined || pipelines.lacksInput)
+    return noteOtherStep(finding, omitted);
+
+  const end = await pipelineEnd(evaluation, pipelines, compareContext);
+  const notRun = [
+    ...pipelines.earlier.filter((one) => !hasRoute(one)),
+    ...end.skipped,
+  ];
+  const absent = omitted.filter(
+    (name) => !Object.hasOwn(end.desired?.resources ?? {}, name),
+  );
+  const assumed = absent.filter((name) =>
+    notRun.some((step) => mayCompose(step, name, reconcile)),
+  );
+  const lost = absent.filter((name) => !assumed.includes(name));
+  const accepted = end.failure === null ? lost.filter(isAccepted) : [];
+  const unexplained = lost.filter((name) => !accepted.includes(name));
+  const checked = checkUnexplained(
+    finding,
+    unexplained,
+    end,
+    evaluation,
+    compareContext,
+  );
+  return noteOtherStep(withDeletions(checked, accepted, reconcile), assumed);
+}
+
+function omittedResources(round: Round): string[] {
+  const isWaiting = SIDES.some((side) => round[side].unmet.length > 0);
+  if (isWaiting || hasFailure(round)) return [];
+  // The pipeline of a deleted XR is meant to omit its resources.
+  if (isDeleting(round.observed?.composite?.resource ?? {})) return [];
+  const isReturned = (name: string) =>
+    SIDES.some((side) =>
+      Object.hasOwn(round[side].response.desired?.resources ?? {}, name),
+    );
+  return Object.entries(round.observed?.resources ?? {})
+    .filter(
+      ([, { resource }]) => resource !== undefined && !isDeleting(resource),
+    )
+    .map(([name]) => name)
+    .filter((name) => !isReturned(name))
+    .sort();
+}
+
+async function pipelineEnd(
+  { round, sample, scope }: Evaluation,
+  pipelines: Pipelines,
+  compareContext: CompareContext,
+): Promise<PipelineEnd> {
+  if (scope === "step")
+    return await runLaterSteps(
+      round.old.response,
+      sample,
+      pipelines,
+      compareContext,
+    );
+  const skipped = SIDES.flatMap((side) => round[side].skipped ?? []).map(
+    ({ step }) => step,
+  );
+  return { desired: round.new.response.desired, failure: null, skipped };
+}
+
+/** Either Crossplane is about to delete such a resource, or the steps lack an input here. */
+function checkUnexplained(
+  finding: Finding,
+  names: readonly string[],
+  { desired, failure }: PipelineEnd,
+  { reconcile, sample: { heldReason, isBroken } }: Evaluation,
+  { kinds }: CompareContext,
+): Finding {
+  if (names.length === 0) return finding;
+  const cause =
+    failure === null
+      ? "no later step does, so Crossplane would delete it: check that both versions get the pod's input, variables and files"
+      : `the later steps fail here: ${failure}`;
+  const problem = `${describe(names)}, and ${cause}`;
+  if (heldReason !== undefined)
+    return withNotes(finding, [heldNote(heldReason, problem)]);
+  const stopsBeforeDeletion = () =>
+    failure !== null ||
+    rejectionsOf(reconcile, create(StateSchema, desired), kinds).some(
+      (one) => one.isBeforeApply,
+    );
+  if (isBroken && stopsBeforeDeletion())
+    return withNotes(finding, [
+      `${describe(names)}, which stays while the XR is not Synced`,
+    ]);
+  return withDoubt(finding, problem);
+}
+
+function withDeletions(
+  finding: Finding,
+  names: readonly string[],
+  reconcile: Reconcile,
+): Finding {
+  const observed = observedResources(reconcile);
+  const deletions = planOf(observed, new Map())
+    .filter(({ name }) => names.includes(name))
+    .map((entry) => effectOf(entry, observed));
+  return { ...finding, effects: [...(finding.effects ?? []), ...deletions] };
+}
+
+function noteOtherStep(finding: Finding, names: readonly string[]): Finding {
+  return names.length === 0
+    ? finding
+    : withNotes(finding, [
+        `${describe(names)}, which another step must compose`,
+      ]);
+}
+
+function describe(names: readonly string[]): string {
+  const noun = names.length === 1 ? "resource" : "resources";
+  return `neither version returns the existing ${noun} ${listed(names.map((name) => quoted(name)))}`;
+}

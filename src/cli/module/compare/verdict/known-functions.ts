@@ -1,0 +1,79 @@
+/** What the well-known functions do, for steps that cannot run here. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
+import type { Reconcile } from "../../../crossplane/reconcile.js";
+import { objectOrEmpty, textOrEmpty } from "../../../files/objects/fields.js";
+import type { PipelineStep } from "../pipelines.js";
+
+/** Each pattern matches a function's name, its package or its input's API group. */
+const ONLY_ANNOTATES =
+  /auto-?ready|ready$|readiness|automatically-detect-ready|environment-?configs|extra-resources|status-transformer|tag-manager/u;
+const FILTERS = /cel-filter/u;
+const SEQUENCER = /sequencer/u;
+const PATCH_AND_TRANSFORM = "pt.fn.crossplane.io/";
+
+/** Whether a step may add or drop any resource, depending on its request. */
+export function isUnpredictable(step: PipelineStep): boolean {
+  return (
+    !isPatchAndTransform(step) &&
+    !matches(step, SEQUENCER) &&
+    !matches(step, ONLY_ANNOTATES)
+  );
+}
+
+export function mayCompose(
+  step: PipelineStep,
+  resourceName: string,
+  { isLegacy, xr }: Reconcile,
+): boolean {
+  if (isPatchAndTransform(step)) {
+    // Only a legacy XR has connection details. For any other, the function puts them in a Secret.
+    if (!isLegacy && resourceName === `${xr.name}-connection-secret`)
+      return true;
+    return patchedResource(step, resourceName)?.["base"] !== undefined;
+  }
+  if (matches(step, SEQUENCER))
+    return (
+      step.input?.["enableDeletionSequencing"] === true &&
+      resourceName.endsWith("-usage")
+    );
+  return isUnpredictable(step) && !matches(step, FILTERS);
+}
+
+/** Whether a step may compose a resource, or change one that an earlier step returns. */
+export function mayChange(
+  step: PipelineStep,
+  resourceName: string,
+  reconcile: Reconcile,
+): boolean {
+  return (
+    patchedResource(step, resourceName) !== undefined ||
+    mayCompose(step, resourceName, reconcile)
+  );
+}
+
+function isPatchAndTransform({ input }: PipelineStep): boolean {
+  return textOrEmpty(input?.["apiVersion"]).startsWith(PATCH_AND_TRANSFORM);
+}
+
+/** The entry for a resource in the input of function-patch-and-transform. */
+function patchedResource(
+  step: PipelineStep,
+  name: string,
+): JsonObject | undefined {
+  const resources = step.input?.["resources"];
+  return isPatchAndTransform(step) && Array.isArray(resources)
+    ? resources.map(objectOrEmpty).find((one) => one["name"] === name)
+    : undefined;
+}
+
+function matches(
+  { functionName, input, name, packages }: PipelineStep,
+  pattern: RegExp,
+): boolean {
+  // A step with an input may be a template, whatever its name is.
+  const inputOrName = textOrEmpty(input?.["apiVersion"] ?? name);
+  return [functionName, inputOrName, ...packages].some((one) =>
+    pattern.test(one),
+  );
+}

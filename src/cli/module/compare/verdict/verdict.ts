@@ -1,0 +1,315 @@
+/**
+ * Why an XR passes the gate of `--allow-changes`, fails it, or is inconclusive.
+ *
+ * - It fails if its new pipeline fails or is rejected, or if a resource is deleted or left behind.
+ * - It is inconclusive if the responses do not predict what happens in the cluster. `unproven`
+ *   records such a doubt. A failure or a loss that was found stands despite it.
+ * - Otherwise it passes.
+ */
+import { listed, printable, quoted } from "../../../../common/errors.js";
+import type { ExitCode } from "../../../common/exit-code.js";
+import type { Kinds } from "../../../crossplane/kinds.js";
+import { newRejections, rejectionsOf } from "../../../crossplane/rejections.js";
+import {
+  pathsText,
+  redactedSettings,
+} from "../../../files/requests/recorded-requests.js";
+import type { CompareContext } from "../context.js";
+import { differencesOf } from "../diff/responses.js";
+import type { VerdictOptions } from "../inputs/options.js";
+import { heldNote } from "../inputs/xrs/unaffected.js";
+import { callsText } from "../run/obstacles.js";
+import type { Round, SkippedStep } from "../run/rounds.js";
+import type { Sample } from "../samples.js";
+import { acceptLosses, isAccepted } from "./allow-delete.js";
+import { checkDenials } from "./denials.js";
+import { withEffects } from "./effects.js";
+import {
+  desiredStates,
+  type Evaluation,
+  isFinal,
+  stepsNotRun,
+} from "./evaluation.js";
+import { checkExistingResources } from "./existing-resources.js";
+import {
+  appliedDifferences,
+  type Effect,
+  type Finding,
+  hasFailure,
+  isDestructive,
+  isOnlyUnstable,
+  isUnchanged,
+  notCompared,
+  secretsIn,
+  unproven,
+  withDoubt,
+  withNotes,
+} from "./finding.js";
+import { isUnpredictable } from "./known-functions.js";
+
+/** Applies the rules to the differences that were found. */
+export async function decide(
+  found: Finding,
+  evaluation: Evaluation,
+  options: VerdictOptions,
+  compareContext: CompareContext,
+): Promise<Finding> {
+  const { round, sample } = evaluation;
+  const { allowDelete = [], allowRedacted = false } = options;
+  let finding = withEffects(found, evaluation);
+  finding = checkRejections(finding, evaluation, compareContext.kinds);
+
+  finding = checkSkippedSteps(finding, evaluation);
+  // Against a server, both sides may lack the same access.
+  finding = checkDenials(finding, round, compareContext.isLive);
+  finding = checkMissingData(finding, sample, allowRedacted);
+  finding = checkSharedFailure(finding, sample);
+  // A resource that neither side returns is a doubt, unless a step that did not run may compose it.
+  finding = await checkExistingResources(
+    finding,
+    evaluation,
+    (name) => isAccepted(name, allowDelete),
+    compareContext,
+  );
+
+  finding = acceptLosses(finding, allowDelete);
+  if (options.allowGenerated) finding = acceptGenerated(finding);
+  return options.allowChanges ? requireProof(finding) : finding;
+}
+
+/**
+ * Returns 1 if any XR is known to change, or with `allowsChanges`, to fail or lose a resource.
+ * Otherwise returns 0 if at least one XR was compared and no result is inconclusive, and else 2.
+ */
+export function exitCodeOf(
+  findings: readonly Finding[],
+  allowsChanges = false,
+): ExitCode {
+  const known = findings.filter(({ verdict }) => verdict !== "unknown");
+  if (
+    known.some((one) =>
+      allowsChanges ? isHarmful(one) : one.verdict !== "same",
+    )
+  )
+    return 1;
+  return known.length < findings.length || findings.length === 0 ? 2 : 0;
+}
+
+/** Whether the finding fails `--allow-changes`. */
+export function isHarmful(finding: Finding): boolean {
+  const isLoss = (one: Effect) => isDestructive(one) && !one.accepted;
+  return isFailing(finding) || (finding.effects ?? []).some(isLoss);
+}
+
+/** Whether the XR fails, and did not before, or did for another reason. */
+export function isFailing({ reason, verdict }: Finding): boolean {
+  return verdict === "fails" || (verdict === "changed" && reason !== null);
+}
+
+/** Why a round cannot be compared at all, or null if it can. */
+export function inconclusiveReason(
+  { old, new: next }: Round,
+  { isBroken, leftOut, outcome }: Sample,
+): string | null {
+  const calls = [...old.calls, ...next.calls];
+  if (calls.length > 0) return callsText(calls);
+  // The cluster shows that the failure is real.
+  if (isBroken && old.failure !== null && old.failure === next.failure)
+    return null;
+  const broken = [old, next].find(({ isToolFailure }) => isToolFailure);
+  if (broken !== undefined) return broken.failure;
+  if (old.failure === null) return null;
+  const secrets = secretsIn(leftOut);
+  const lack =
+    secrets.length === 0 ? "" : ` (redacted or missing: ${pathsText(secrets)})`;
+  if (!old.hasRun && !next.hasRun)
+    return `neither module is run: ${old.failure}${lack}`;
+  if ([old, next].every(({ code }) => code === "run-timeout"))
+    return `both modules time out: ${old.failure}`;
+  if (outcome === "ok")
+    return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
+  return null;
+}
+
+/** A field that only the new side gets wrong fails the XR, unless a step that did not run may repair it. */
+function checkRejections(
+  finding: Finding,
+  evaluation: Evaluation,
+  kinds: Kinds,
+): Finding {
+  const { reconcile, round, sample } = evaluation;
+  const hasNewState =
+    finding.verdict === "recovers" || appliedDifferences(finding).length > 0;
+  if (
+    round.new.failure !== null ||
+    finding.verdict === "unknown" ||
+    !hasNewState
+  )
+    return finding;
+  const desired = desiredStates(evaluation);
+  const current = rejectionsOf(reconcile, desired.new, kinds);
+  const previous =
+    current.length === 0 ? [] : rejectionsOf(reconcile, desired.old, kinds);
+  const rejections = newRejections(current, previous);
+  const [first] = rejections;
+  if (first === undefined) return finding;
+
+  const note = `unless a later step completes the response, it fails: ${first.message}`;
+  if (stepsNotRun(evaluation) === null || sample.missing.length > 0)
+    return withNotes(unproven(finding, sample.missing[0] ?? note), [note]);
+  const certain = rejections.filter(({ resources }) =>
+    resources.every((name) => isFinal(name, evaluation)),
+  );
+  const [cause] = certain;
+  // A later step may well add a missing field, but rarely corrects a value.
+  if (cause === undefined)
+    return withNotes(first.isBeforeApply ? finding : unproven(finding, note), [
+      note,
+    ]);
+  const effects = certain.some(({ isBeforeApply }) => isBeforeApply)
+    ? []
+    : (finding.effects ?? []);
+  return { ...finding, effects, verdict: "fails", reason: cause.message };
+}
+
+/** The rules for the steps of a pipeline that cannot run here. */
+function checkSkippedSteps(
+  finding: Finding,
+  { round, sample: { pipelines } }: Evaluation,
+): Finding {
+  const {
+    old: { skipped: before = [] },
+    new: { skipped: after = [] },
+  } = round;
+  // Nothing shows what the edit does, and the other differences may be due to its absence.
+  const changed = [...after, ...before].find(
+    ({ step }) => step.change !== null,
+  );
+  if (changed !== undefined) {
+    const { reason, step } = changed;
+    return {
+      ...finding,
+      verdict: "unknown",
+      reason: `the step ${quoted(step.name)} is ${step.change ?? ""}, and was not run, because ${reason}`,
+      unstable: undefined,
+    };
+  }
+  let checked = finding;
+  for (const skipped of after) {
+    const { step } = skipped;
+    const steps = pipelines?.steps.new ?? [];
+    const feedsChangedStep = steps
+      .slice(steps.indexOf(step))
+      .some(({ change }) => change !== null);
+    if (feedsChangedStep && !step.isSkipped)
+      checked = unproven(
+        checked,
+        `the earlier step ${quoted(step.name)} was not run, because ${skipped.reason}`,
+      );
+    else if (isUnpredictable(step) && !hasFailure(round))
+      checked = checkLaterStep(
+        checked,
+        skipped,
+        before.find((one) => one.step.name === step.name),
+      );
+  }
+  return checked;
+}
+
+/** Such a step most likely depends on the context keys that it gets today. */
+function checkLaterStep(
+  finding: Finding,
+  { context, reason, step }: SkippedStep,
+  before: SkippedStep | undefined,
+): Finding {
+  const lost = differencesOf({ context: before?.context }, { context }).filter(
+    ({ change }) => change !== "added",
+  );
+  const notRun = `was not run, because ${reason}`;
+  if (lost.length > 0) {
+    const keys = listed(
+      lost.map(({ field }) => printable(field, 200)),
+      3,
+    );
+    const doubt = `the step ${quoted(step.name)} may depend on ${keys} of the context, and ${notRun}`;
+    return withDoubt(finding, doubt);
+  }
+  if (isUnchanged(finding)) return finding;
+  return withNotes(finding, [
+    `the later step ${quoted(step.name)} may react to the change, and ${notRun}`,
+  ]);
+}
+
+/** The request lacks data that the modules may read. */
+function checkMissingData(
+  finding: Finding,
+  { leftOut, missing }: Sample,
+  allowRedacted: boolean,
+): Finding {
+  const redacted = allowRedacted ? [] : redactedSettings(leftOut);
+  const reason =
+    redacted.length > 0
+      ? `${pathsText(redacted)} was redacted; accept that with --allow-redacted`
+      : missing[0];
+  return reason === undefined ? finding : unproven(finding, reason);
+}
+
+/** If both sides fail for an XR that is Synced, they lack something that the cluster has. */
+function checkSharedFailure(
+  finding: Finding,
+  { heldReason, isSynced }: Sample,
+): Finding {
+  if (!isSynced || !failsWithBoth(finding)) return finding;
+  if (heldReason !== undefined)
+    return withNotes(finding, [
+      heldNote(heldReason, "both versions fail for it"),
+    ]);
+  return unproven(
+    finding,
+    `the XR is Synced in the cluster, and both versions fail here: ${finding.failure ?? ""}`,
+  );
+}
+
+/**
+ * An equal failure is a result only if the same step succeeds for another request.
+ * @param findings one for each sample
+ */
+export function checkFailures(
+  findings: readonly Finding[],
+  samples: readonly Sample[],
+): Finding[] {
+  const evaluated = new Set(
+    findings.flatMap((one, at) =>
+      failsWithBoth(one) ? [] : [samples[at]?.stepKey],
+    ),
+  );
+  return findings.map((finding, at) => {
+    if (evaluated.has(samples[at]?.stepKey)) return finding;
+    const { failure, isCreation, name, notes, step } = finding;
+    const reason = `both fail for every request, so nothing was composed: ${failure ?? ""}`;
+    return { ...notCompared(name, reason), isCreation, notes, step };
+  });
+}
+
+function failsWithBoth(finding: Finding): boolean {
+  return isUnchanged(finding) && typeof finding.failure === "string";
+}
+
+/** Applies `--allow-generated`. */
+function acceptGenerated(finding: Finding): Finding {
+  const { unstable = [], ...rest } = finding;
+  const generated = unstable.filter(({ cause }) => cause === "generated");
+  const others = unstable.filter(({ cause }) => cause !== "generated");
+  if (others.length > 0) return { ...rest, generated, unstable: others };
+  return isOnlyUnstable(finding)
+    ? { ...rest, generated, verdict: "same", reason: finding.failure ?? null }
+    : { ...rest, generated };
+}
+
+/** Applies `--allow-changes`, with which a change passes only if nothing else can have changed. */
+function requireProof(finding: Finding): Finding {
+  const reason = finding.doubt ?? (finding.unstable && "a field is unstable");
+  return reason === undefined || isUnchanged(finding) || isHarmful(finding)
+    ? finding
+    : { ...finding, verdict: "unknown", reason };
+}
