@@ -38,6 +38,7 @@ import { type SecretData, secretData } from "./secrets.js";
 
 /** The result of running a pipeline. */
 export interface PipelineOutcome extends PipelineOutput {
+  readonly observed: State | undefined;
   /** Undefined if the last step returned no context. */
   readonly context: JsonObject | undefined;
   readonly conditions: readonly Condition[];
@@ -57,6 +58,8 @@ export interface StepRequest {
 
 /** What one step passes to the next. */
 export interface PipelineState {
+  /** Equal for all steps. By default, it is built from the inputs. */
+  readonly observed?: State | undefined;
   readonly desired?: State | undefined;
   readonly context?: JsonObject | undefined;
 }
@@ -81,7 +84,7 @@ export async function runPipeline<S extends Step>(
   start: PipelineState = initialState(inputs),
 ): Promise<PipelineOutcome> {
   const { pool } = inputs;
-  const observed = observedState(inputs);
+  const { observed = observedState(inputs) } = start;
   const results: StepResult[] = [];
   const conditions: Condition[] = [];
   const responses: StepResponse[] = [];
@@ -124,6 +127,7 @@ export async function runPipeline<S extends Step>(
     if (failure !== null) break;
   }
   return {
+    observed,
     context,
     results,
     conditions,
@@ -139,9 +143,12 @@ export async function runPipeline<S extends Step>(
 export function firstRequest(
   inputs: RenderInputs,
   step: Step,
-  { context, desired }: PipelineState = initialState(inputs),
+  {
+    context,
+    desired,
+    observed = observedState(inputs),
+  }: PipelineState = initialState(inputs),
 ): RunFunctionRequest {
-  const observed = observedState(inputs);
   return stepRequest(inputs, step, { observed, desired, context });
 }
 
@@ -190,7 +197,7 @@ function observedState(inputs: RenderInputs): State | undefined {
 function stepRequest(
   inputs: RenderInputs,
   step: Step,
-  state: PipelineState & { readonly observed: State | undefined },
+  state: PipelineState,
 ): RunFunctionRequest {
   const { observed, desired, context } = state;
   const request = create(RunFunctionRequestSchema, {

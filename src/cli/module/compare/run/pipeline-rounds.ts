@@ -9,6 +9,7 @@ import {
 } from "../../../../gen/run_function_pb.js";
 import type { StepResponse } from "../../../crossplane/reconcile.js";
 import { requestOf } from "../../../files/requests/recorded-requests.js";
+import { encodeSorted } from "../../../pipeline/key-order.js";
 import {
   type PipelineState,
   unmatchedDeclarations,
@@ -55,11 +56,10 @@ export function createPipelineRunner(
   pipelines: Pipelines,
   compareContext: CompareContext,
 ): RunRound {
-  const { context, desired, observed } = requestOf(
-    sample.request,
-    sample.where,
-  );
-  const start = { context, desired };
+  const request = requestOf(sample.request, sample.where);
+  const { context, desired, observed } = request;
+  const start = { context, desired, observed };
+  const requests = new Set([encodeSorted(request)]);
   const { steps } = pipelines;
   const inputs = withPlaceholders(pipelines);
   const obstacles = knownObstacles(
@@ -106,7 +106,7 @@ export function createPipelineRunner(
       compareContext.needs.push({
         capabilities: addedCapabilities(capabilities),
       });
-    return { old, new: next, given: start, observed };
+    return { old, new: next, given: { context, desired }, observed, requests };
   };
   return runRound;
 }

@@ -54,7 +54,7 @@ export interface Round extends Both<Run> {
   readonly given: ComparedResponse;
   readonly observed: RunFunctionRequest["observed"];
   /** The distinct requests of both sides, because encoding them again takes as long as a run. */
-  readonly requests?: ReadonlySet<Uint8Array>;
+  readonly requests: ReadonlySet<Uint8Array>;
 }
 
 /**

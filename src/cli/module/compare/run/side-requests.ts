@@ -16,7 +16,6 @@ import type { FoundModule } from "../../../common/find-module.js";
 import type { Pair } from "../../../common/options.js";
 import { isWasmInput } from "../../../files/objects/steps.js";
 import { convertedInput } from "../../../pipeline/function-modules.js";
-import { withReversedKeys } from "../../../pipeline/key-order.js";
 import { pullCredentialOf } from "../../shared/pull-secret.js";
 import {
   literalVariables,
@@ -76,13 +75,3 @@ export function serverRequest(
 
 /** A warm-up request's Input names no module. */
 const ANY_MODULE = { type: "Path", path: "module.wasm" };
-
-export function encodeRequest(
-  request: RunFunctionRequest,
-  reversesKeys: boolean,
-): Uint8Array {
-  return toBinary(
-    RunFunctionRequestSchema,
-    reversesKeys ? withReversedKeys(request) : request,
-  );
-}

@@ -10,6 +10,7 @@ import {
 import { replay, type ReplayResult } from "../../../../runtime/replay.js";
 import type { FoundModule } from "../../../common/find-module.js";
 import { requestOf } from "../../../files/requests/recorded-requests.js";
+import { withReversedKeys } from "../../../pipeline/key-order.js";
 import { callUntilStable, type Pool } from "../../../pipeline/requirements.js";
 import { TOOL_FAILURES } from "../../../validate/validation-errors.js";
 import { fatalMessage } from "../../run/report.js";
@@ -32,11 +33,7 @@ import {
   type RunRound,
   withCall,
 } from "./rounds.js";
-import {
-  encodeRequest,
-  moduleRequest,
-  serverRequest,
-} from "./side-requests.js";
+import { moduleRequest, serverRequest } from "./side-requests.js";
 import { findUnmet, type Unmet } from "./unmet.js";
 
 /** Returns a function that runs rounds for one sample. */
@@ -261,4 +258,14 @@ async function complete(
     unmet: [],
     unmatched,
   };
+}
+
+function encodeRequest(
+  request: RunFunctionRequest,
+  reversesKeys: boolean,
+): Uint8Array {
+  return toBinary(
+    RunFunctionRequestSchema,
+    reversesKeys ? withReversedKeys(request) : request,
+  );
 }

@@ -7,7 +7,7 @@ import type {
 import { replay, type ReplayResult } from "../../../../runtime/replay.js";
 import { objectOrEmpty } from "../../../files/objects/fields.js";
 import type { RenderInputs } from "../../../pipeline/inputs.js";
-import { withSortedKeys } from "../../../pipeline/key-order.js";
+import { encodeSorted } from "../../../pipeline/key-order.js";
 import {
   type PipelineOutcome,
   type PipelineState,
@@ -21,7 +21,7 @@ import { type Redact, requestRedactor } from "../redaction.js";
 import type { Sample } from "../samples.js";
 import { withoutModuleName } from "./responses.js";
 import type { CallOptions } from "./rounds.js";
-import { encodeRequest, moduleRequest } from "./side-requests.js";
+import { moduleRequest } from "./side-requests.js";
 
 export interface StepsRun extends PipelineOutcome {
   /** Each call of a module. */
@@ -68,7 +68,10 @@ export async function runSteps(
     const { isCompared, module, route } = step;
     const request =
       isCompared && module ? moduleRequest(given, module, env, false) : given;
-    const bytes = encodeRequest(withSortedKeys(request), options.reversesKeys);
+    const bytes = encodeSorted(
+      request,
+      options.reversesKeys ? "descending" : "ascending",
+    );
     if (route.kind === "remote")
       return await remote.call(step.functionName, bytes);
     const allowsEgress = hasNetwork(step, compareContext);
