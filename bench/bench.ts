@@ -55,3 +55,6 @@ export async function requestFile(
   );
   return path;
 }
+
+/** The `dist/main.js` of another build to compare with. */
+export const BASELINE_PROGRAM = process.env["BASELINE_PROGRAM"];

@@ -47,7 +47,7 @@ function settings(index: number): JsonObject {
   };
 }
 
-function desiredResource(index: number) {
+export function desiredResource(index: number) {
   return {
     ...TYPE,
     metadata: {
@@ -65,7 +65,7 @@ function desiredResource(index: number) {
   } satisfies Json;
 }
 
-function observedResource(index: number): Json {
+export function observedResource(index: number) {
   const { metadata, spec } = desiredResource(index);
   const id = `db-${String(index).padStart(26, "0")}`;
   const annotations = {

@@ -6,7 +6,7 @@ import {
   snapshotTaken,
   startFunction,
 } from "../../test/support/harness/server.js";
-import { type Case, EXAMPLE_CONFIG } from "../bench.js";
+import { BASELINE_PROGRAM, type Case, EXAMPLE_CONFIG } from "../bench.js";
 import { cpuPerCall, requireWork, withSides } from "../cpu-per-call.js";
 import { call } from "../polling.js";
 import { realisticStates } from "../realistic-state.js";
@@ -16,8 +16,6 @@ import { buildTemplate } from "../templates.js";
 const RESOURCES = 10;
 const WITH_PASSWORD = 3;
 const MODULE = "redaction.wasm";
-/** The `dist/main.js` of another build to compare with. */
-const BASELINE = process.env["BASELINE_PROGRAM"];
 
 /** The CPU that the redaction of its log line adds to a call of the Go template. */
 export const redaction: Case = {
@@ -57,14 +55,15 @@ export const redaction: Case = {
       }
       const own = await start(PROGRAM, "redaction");
       const baseline =
-        BASELINE === undefined
+        BASELINE_PROGRAM === undefined
           ? { ...own, step: plain }
-          : await start(BASELINE, "redaction-baseline");
+          : await start(BASELINE_PROGRAM, "redaction-baseline");
       const cpuUs = await cpuPerCall([own, baseline], RESOURCES, quick, {
         states: {},
         check: requireWork,
       });
-      const name = BASELINE === undefined ? "no secrets" : "BASELINE_PROGRAM";
+      const name =
+        BASELINE_PROGRAM === undefined ? "no secrets" : "BASELINE_PROGRAM";
       return [
         ratioRow(
           "Go, ten resources with three passwords: CPU per call",

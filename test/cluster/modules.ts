@@ -10,6 +10,7 @@ import {
   linkDependencies,
   upgradeSource,
 } from "../support/database-example.js";
+import { goGuest } from "../support/go-guests.js";
 import {
   linkInstalled,
   writeLegacyProject,
@@ -69,6 +70,12 @@ const PUBLISHERS = {
       when: "postgres",
       then: desiring({ size: "large" }),
     }),
+  ),
+  "rules-v1": assembled("rules", () =>
+    goGuest("go-buckets", "-X main.version=1"),
+  ),
+  "rules-v2": assembled("rules", () =>
+    goGuest("go-buckets", "-X main.version=2"),
   ),
   // Its own content keeps its recorded requests out of the comparison of the modules above.
   plain: assembled("plain", plainModule),

@@ -1,4 +1,4 @@
-import { readdirSync } from "node:fs";
+import { readdirSync, readFileSync } from "node:fs";
 import { extname } from "node:path";
 
 import { create, toBinary } from "@bufbuild/protobuf";
@@ -12,6 +12,7 @@ import {
   haveDockerRegistry,
   startDockerRegistry,
 } from "../support/harness/registry/docker-registry.js";
+import { xrdJson } from "../cli/render/fixtures.js";
 import { missingTool } from "../support/tools.js";
 import { useWorkspace } from "../support/harness/workspace.js";
 import {
@@ -28,7 +29,7 @@ import { connectFunction } from "../support/harness/client.js";
 const XRS = [
   xr("team-c/invoices", { region: "" }),
   xr("team-a/logs"),
-  xr("team-b/pictures", { region: "eu" }),
+  xr("team-b/pictures", { does: "versioning" }),
 ];
 
 /** A fake kubectl that treats a local server as the pod. */
@@ -101,6 +102,18 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
         "composition.yaml",
         stringify(composition({ buckets: { module } })),
       );
+      const text = { type: "string" };
+      write(
+        "xrd.yaml",
+        xrdJson(
+          { spec: { properties: { does: text, region: text } } },
+          { names: { kind: "XBucket" } },
+        ),
+      );
+      write("crds/xrd.yaml", readFileSync(at("xrd.yaml")));
+      await sh(`git init --quiet && git add composition.yaml
+        git -c user.name=test -c user.email=test@example.org commit --quiet --message first
+        git update-ref refs/remotes/origin/main HEAD`);
       write("policy.cedar", TMP_FOR_ALL);
       write("stricter.cedar", NOT_FOR_C);
       write("bin/kubectl", KUBECTL, 0o755);
@@ -157,7 +170,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
           ? [`set -e; ${text}`]
           : text.trim().split("\n")) {
           // The cluster test runs these, with the edits that they commit.
-          if (line.startsWith("git ")) continue;
+          if (/^git (?!show)/u.test(line)) continue;
           const [, key, value] =
             /^kubectl annotate .* (\S+)=(\S+)$/u.exec(line) ?? [];
           if (key !== undefined) {
@@ -173,8 +186,12 @@ describe.skipIf(!haveDockerRegistry() || missingTool("go"))(
       }
 
       expect(codes).toEqual([
-        0, 1, 1, 0, 1, 0, 1, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0,
+        0, 1, 1, 0, 0, 0, 1, 0, 1, 0, 0, 1, 0, 0, 0, 1, 0, 0, 0,
       ]);
+      // Both gates test the creation of the three XRs too.
+      expect(outputs.join("").match(/^### \d of 6 the same/gmu)).toHaveLength(
+        2,
+      );
       expect(outputs.join("")).toMatch(patternOf(REFUSAL));
       expect(outputs.join("")).toMatch(patternOf(EXPLANATION));
     }, 600_000);

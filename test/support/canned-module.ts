@@ -13,9 +13,9 @@ export function cannedModule(
   response: Response,
   { when = "", then = response }: { when?: string; then?: Response } = {},
 ): Promise<Uint8Array> {
-  const [usual, special] = [response, then].map((one) =>
-    toBinary(RunFunctionResponseSchema, create(RunFunctionResponseSchema, one)),
-  );
+  const encode = (one: Response) =>
+    toBinary(RunFunctionResponseSchema, create(RunFunctionResponseSchema, one));
+  const [usual, special] = [encode(response), encode(then)];
   const needle = Buffer.from(when);
   const data = (address: number, bytes: Uint8Array) =>
     `(data (i32.const ${address}) "${Buffer.from(bytes).toString("hex").replace(/../gu, "\\$&")}")`;

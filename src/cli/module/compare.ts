@@ -67,13 +67,13 @@ import {
 } from "./compare/versions.js";
 import { literalVariables } from "./shared/switched-input.js";
 
-/** Adds `module compare`, which reports how a new module version would change each XR. */
+/** Adds `module compare`, which reports how a new module or Composition would change each XR. */
 export function addCompareCommand(group: Command, host: RuntimeHost): void {
   const command = group.command("compare");
   command
-    .summary("show what a new module version would change")
+    .summary("show what a new module or Composition would change")
     .description(
-      "Run two versions of a module, or a module and the function's own server, on requests or exported XRs, and report what fails, is deleted or changes.",
+      "Run two versions of a module or a Composition, or a module and the function's own server, on requests or exported XRs, and report what fails, is deleted or changes.",
     );
   addCompareOptions(command);
   const replacedPaths = trackReplacedPaths(command);
@@ -89,6 +89,7 @@ export function addCompareCommand(group: Command, host: RuntimeHost): void {
 
 const HELP = `
 Both versions get the same request. Two modules also get the same clock and random numbers.
+With --xrs, failures and losses are those of each side's whole pipeline, except against a server.
 A module has no network access, unless --allow-egress is given.
 With --requests, each Secret in --function-credentials becomes the credential of the same name.
 Without --sandbox-policy-file, every capability that they request is granted.
@@ -108,6 +109,7 @@ the module push command.
 Examples:
   function-wasm module compare ghcr.io/acme/greeter:v1 out/greeter.wasm --requests recorded.jsonl
   function-wasm module compare old.wasm new.wasm --xrs xrs.yaml --composition composition.yaml
+  function-wasm module compare --xrs xrs.yaml --composition old.yaml --new-composition new.yaml
   function-wasm module compare --native 'go run .' new.wasm --xrs xrs.yaml --composition apis/ \\
     --observed-resources observed.yaml
 

@@ -219,6 +219,27 @@ describe.skipIf(TOOLS.some(missingTool))("examples/database", () => {
     TIMEOUT_MS,
   );
 
+  it(
+    "the workflow's gate fails for a version that deletes a resource",
+    async () => {
+      applyEdit(project, {
+        file: "src/resources.ts",
+        from: '[...xr.spec.allowedCidrs, "10.9.0.0/24"]',
+        to: "xr.spec.allowedCidrs.slice(1)",
+      });
+      await succeed(scriptOf("Build"));
+
+      const { code } = await run(
+        scriptOf("Compare with the released version"),
+        { GITHUB_STEP_SUMMARY: join(dir, "summary") },
+      );
+
+      expect(readFileSync(join(dir, "summary"), "utf8")).toContain("delete 1");
+      expect(code).toBe(1);
+    },
+    TIMEOUT_MS,
+  );
+
   async function createKeys(): Promise<void> {
     const { privateKey, publicKey } = generateKeyPairSync("ed25519", {
       privateKeyEncoding: { type: "pkcs8", format: "pem" },

@@ -1,5 +1,5 @@
 // A guest (ABI v1) in two versions, which composes a bucket. `spec.does` of the composite resource chooses
-// one of the things that make versions hard to compare.
+// one of the things that make versions hard to compare. With rules in its config, it follows those instead.
 package main
 
 import (
@@ -18,6 +18,9 @@ var started = time.Now()
 func main() {}
 
 func answer(request []byte) []byte {
+	if rules, ok := rulesOf(request); ok {
+		return applyRules(rules, request)
+	}
 	isNew := version == "2"
 	spec, _ := decode(at(request, 2, 1, 1))["spec"].(object)
 	password := string(at(request, 2, 2, 2, 2, 2))
@@ -31,6 +34,8 @@ func answer(request []byte) []byte {
 	bucket := object{"region": region}
 	rest := ""
 	switch spec["does"] {
+	case "versioning":
+		bucket["versioning"] = isNew
 	case "time":
 		time.Sleep(time.Millisecond)
 		bucket["v"+version] = time.Now().UTC().Format(time.RFC3339Nano)

@@ -55,11 +55,11 @@ jobs:
         run: |
           if [[ ! -f deploy/composition.yaml ]]; then exit 0; fi
           released=$(function-wasm pin --check deploy/composition.yaml --output json | jq --raw-output '.ref + "@" + .oldDigest')
-          # Exit code 1 means differences, which are for the reviewer. Exit code 2 is inconclusive, and fails the job.
-          function-wasm module compare "$released" out/*.wasm --xrs xr.yaml --xrd xrd.yaml \
+          # Fails if an XR fails, loses a resource or is inconclusive. To accept a loss, add --allow-delete <name>.
+          function-wasm module compare "$released" out/*.wasm --xrs xr.yaml --xrd xrd.yaml --crds crds \
             --composition deploy/composition.yaml --observed-resources observed.yaml \
-            --output markdown >>"$GITHUB_STEP_SUMMARY" || [[ $? == 1 ]]
-      # Every TypeScript build has another digest, so the release publishes the file that was checked.
+            --include-creation --allow-changes --output markdown >>"$GITHUB_STEP_SUMMARY"
+      # The release job runs no build, and publishes the file that was checked.
       - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
         with:
           name: module

@@ -22,6 +22,26 @@ const database = (externalName = "", forProvider = {}, spec = {}) => ({
 const withMetadata = (resource, metadata) => ({ ...resource, metadata });
 const INVALID = withMetadata(SETTINGS, { name: "owner-MARKETING" });
 
+const object = (
+  metadata,
+  manifest = {},
+  apiVersion = "kubernetes.m.crossplane.io/v1alpha1",
+) => ({
+  apiVersion,
+  kind: "Object",
+  spec: {
+    forProvider: {
+      manifest: {
+        apiVersion: "apps/v1",
+        kind: "Deployment",
+        metadata,
+        ...manifest,
+      },
+    },
+  },
+});
+const WEB = { name: "web", namespace: "shop" };
+
 const composing = (resources, fields = {}) => ({
   desired: {
     resources: Object.fromEntries(
@@ -182,6 +202,57 @@ describe("module compare --allow-changes", () => {
       next: { db: database() },
       observed: { db: NAMED_BY_PROVIDER },
       want: { code: 0, verdict: "changed", effects: ["update db"] },
+    },
+    ...Object.entries({
+      "another name": [object({ ...WEB, name: "www" }), "leave behind"],
+      "another namespace": [
+        object({ ...WEB, namespace: "blog" }),
+        "leave behind",
+      ],
+      "another kind": [object(WEB, { kind: "StatefulSet" }), "leave behind"],
+      "another group": [
+        object(WEB, { apiVersion: "example.org/v1" }),
+        "leave behind",
+      ],
+      "no name": [object({ namespace: "shop" }), "leave behind"],
+      "another version": [object(WEB, { apiVersion: "apps/v2" }), "update"],
+      "a new label": [object({ ...WEB, labels: { a: "b" } }), "update"],
+    }).map(([name, [web, action]]) => ({
+      name: `a manifest with ${name} in a provider-kubernetes Object`,
+      old: { web: object(WEB) },
+      next: { web },
+      observed: { web: object(WEB) },
+      want: {
+        code: action === "update" ? 0 : 1,
+        verdict: "changed",
+        effects: [`${action} web`],
+      },
+    })),
+    {
+      name: "a manifest that gets the name of its Object",
+      old: { web: object({}) },
+      next: { web: object({ name: "shop-web" }) },
+      observed: { web: object({}) },
+      want: { code: 0, verdict: "changed", effects: ["update web"] },
+    },
+    {
+      name: "a namespace in a cluster-scoped manifest",
+      old: {
+        web: object({ name: "a" }, { apiVersion: "v1", kind: "Namespace" }),
+      },
+      next: {
+        web: object(
+          { name: "a", namespace: "a" },
+          { apiVersion: "v1", kind: "Namespace" },
+        ),
+      },
+      want: { code: 0, verdict: "changed", effects: ["update web"] },
+    },
+    {
+      name: "a manifest in another provider's Object",
+      old: { web: object(WEB, {}, "example.org/v1") },
+      next: { web: object({ name: "www" }, {}, "example.org/v1") },
+      want: { code: 0, verdict: "changed", effects: ["update web"] },
     },
     {
       name: "an invalid name, which stops the reconcile before a deletion",
@@ -481,5 +552,21 @@ describe("render and module run", () => {
         isLeftBehind,
       );
     }
+  });
+
+  it("plans a renamed manifest as left behind", async () => {
+    await release({
+      old: { web: object({ ...WEB, name: "www" }) },
+      next: {},
+      observed: { web: object(WEB) },
+    });
+
+    const { stderr } = await run(
+      "render xr.yaml composition.yaml --module-dir . -o observed.yaml",
+    );
+
+    expect(stderr).toContain(
+      'plan: leave behind "web" (Object a/shop-web): its manifest changes from "Deployment.apps shop/web" to "Deployment.apps shop/www"',
+    );
   });
 });

@@ -13,6 +13,7 @@ import { hasRoute, type Pipelines } from "../pipelines.js";
 import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
 import type { Round } from "../run/rounds.js";
 import { SIDES } from "../sides.js";
+import { serverOf } from "../versions.js";
 import { effectOf } from "./effects.js";
 import type { Evaluation } from "./evaluation.js";
 import { type Finding, hasFailure, withDoubt, withNotes } from "./finding.js";
@@ -79,9 +80,11 @@ async function pipelineEnd(
   pipelines: Pipelines,
   compareContext: CompareContext,
 ): Promise<PipelineEnd> {
+  // Two modules get here only with equal responses, or without later steps.
+  const side = serverOf(compareContext.versions) === undefined ? "new" : "old";
   if (scope === "step")
     return await runLaterSteps(
-      round.old.response,
+      round[side].response,
       sample,
       pipelines,
       compareContext,

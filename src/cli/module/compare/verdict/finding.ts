@@ -84,10 +84,8 @@ export function isUnchanged(finding: Finding): boolean {
 export function unproven(finding: Finding, reason: string): Finding {
   if (isUnchanged(finding))
     return notCompared(finding.name, `no change was found, but ${reason}`);
-  return {
-    doubt: finding.verdict === "unknown" ? undefined : reason,
-    ...finding,
-  };
+  if (finding.verdict === "unknown") return finding;
+  return { ...finding, doubt: finding.doubt ?? reason };
 }
 
 /** Like {@link unproven}, and also reports the reason if the finding keeps its verdict. */

@@ -309,7 +309,8 @@ function acceptGenerated(finding: Finding): Finding {
 /** Applies `--allow-changes`, with which a change passes only if nothing else can have changed. */
 function requireProof(finding: Finding): Finding {
   const reason = finding.doubt ?? (finding.unstable && "a field is unstable");
-  return reason === undefined || isUnchanged(finding) || isHarmful(finding)
-    ? finding
-    : { ...finding, verdict: "unknown", reason };
+  if (reason === undefined || isUnchanged(finding) || isHarmful(finding))
+    return finding;
+  const notes = finding.notes.filter((note) => note !== reason);
+  return { ...finding, verdict: "unknown", reason, notes };
 }

@@ -1,0 +1,89 @@
+/** Pipelines of modules that follow the rules in their config: see `test/guests/go-buckets/rules.go`. */
+import { beforeAll } from "vitest";
+
+import {
+  composition,
+  inputOf,
+  withBuckets,
+  xr,
+} from "../../../support/buckets.js";
+import { useInProcessWorkspace } from "../../../support/harness/in-process.js";
+
+export const listOf = (items) => ({ apiVersion: "v1", kind: "List", items });
+export const composes = (...names) => names.map((compose) => ({ compose }));
+export const synced = (status = "True") => ({
+  conditions: [{ type: "Synced", status }],
+});
+
+/** @param config `rules`, or an object that also has `nextRules` for `new.wasm` */
+export const moduleStep = (step, config, fields = {}) => ({
+  step,
+  functionRef: { name: "function-wasm" },
+  input: inputOf({
+    config: Array.isArray(config) ? { rules: config } : config,
+  }),
+  ...fields,
+});
+export const containerStep = (step, input = undefined) => ({
+  step,
+  functionRef: { name: `function-${step}` },
+  input,
+});
+
+export function usePipelines() {
+  const workspace = withBuckets(useInProcessWorkspace());
+  const { build, write } = workspace;
+  beforeAll(async () => {
+    await build("old.wasm", 1);
+    await build("new.wasm", 2);
+  });
+
+  function writePipeline(file, pipeline, labels = {}) {
+    const { metadata, spec, ...type } = composition({});
+    write(file, {
+      ...type,
+      metadata: { ...metadata, labels },
+      spec: { ...spec, pipeline },
+    });
+  }
+
+  /** Writes `xrs.yaml` and `observed.yaml`. A resource in `missing` is only referenced. */
+  function writeExport(...xrs) {
+    const observed = [];
+    const items = xrs.map(
+      ({
+        name = "shop",
+        resources,
+        missing = [],
+        spec = {},
+        own = {},
+        status = synced(),
+      }) => {
+        const referenceTo = (key) => ({
+          apiVersion: "v1",
+          kind: "ConfigMap",
+          name: `${name}-${key}`,
+        });
+        for (const key of resources) {
+          const { name: objectName, ...type } = referenceTo(key);
+          const annotations = {
+            "crossplane.io/composition-resource-name": key,
+          };
+          observed.push({
+            ...type,
+            metadata: { name: objectName, namespace: "a", annotations },
+          });
+        }
+        const resourceRefs = [...resources, ...missing].map(referenceTo);
+        return {
+          ...xr(`a/${name}`, { ...spec, crossplane: { ...own, resourceRefs } }),
+          status,
+        };
+      },
+    );
+    write("xrs.yaml", listOf(items));
+    write("observed.yaml", listOf(observed));
+  }
+
+  return { ...workspace, writeExport, writePipeline };
+}
