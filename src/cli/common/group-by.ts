@@ -1,9 +1,11 @@
+export type NonEmpty<T> = [T, ...T[]];
+
 /** `Map.groupBy`, which Node 20 lacks. */
 export function groupBy<T>(
   items: Iterable<T>,
   keyOf: (item: T) => string,
-): Map<string, T[]> {
-  const groups = new Map<string, T[]>();
+): Map<string, NonEmpty<T>> {
+  const groups = new Map<string, NonEmpty<T>>();
   for (const item of items) {
     const key = keyOf(item);
     const group = groups.get(key);

@@ -102,7 +102,7 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
       {
         name: "a resource that moves to a later module",
         pipeline: [network([]), moduleStep("dns", composes("vpc", "zone"))],
-        want: [0, /removed \(only in the step "network"\)/u],
+        want: [0, /removed, only in the step "network"/u],
       },
       {
         name: "an invalid name that a later module repairs",

@@ -515,14 +515,55 @@ describe("module compare", () => {
     expect(code).toBe(1);
     expect(lines).toEqual([
       expect.stringMatching(
-        /^archive \(Database\) \| removed: .* in XBucket\/a\/shop-287$/u,
+        /^archive \(Database\): removed: .* in XBucket\/a\/shop-287$/u,
       ),
       expect.stringMatching(
-        /^db \(Database\) \| metadata.labels.version: "1" → "2" +in 300 XRs: .* and 297 more$/u,
+        /^metadata.labels.version: "1" → "2" .*in db \(Database\) of all 300 XRs$/u,
       ),
       "0 of 300 the same, 300 changed. Resources: update 300, delete 1 (1 Database)",
     ]);
   });
+
+  it.each(["--output text", "--output markdown", "--only XBucket/a/shop"])(
+    "says once with %s that a nested XR's pipeline was not run",
+    async (flags) => {
+      const cache = (persistence, crossplane = {}) => ({
+        apiVersion: "example.org/v1",
+        kind: "Cache",
+        spec: { persistence, ...crossplane },
+      });
+      const existing = cache(true, { crossplane: { resourceRefs: [] } });
+      const args = await release({
+        old: { a: cache(true), b: cache(true) },
+        next: { a: cache(false), b: cache(false) },
+        observed: { a: existing, b: existing },
+      });
+
+      const { stdout } = await compare(`${args} ${flags}`);
+
+      expect(stdout.match(/nested XR.*Cache/gu)).toHaveLength(1);
+    },
+  );
+
+  it.each([
+    ["is renamed", { type: "Healthy", status: 2 }, 1],
+    ["gets another status", { type: "Available", status: 3 }, 0],
+  ])(
+    "says once that XRs keep a condition, only if it is gone: one that %s",
+    async (_name, condition, count) => {
+      const args = await release({
+        old: composing({}, { conditions: [{ type: "Available", status: 2 }] }),
+        next: composing({}, { conditions: [condition] }),
+      });
+      write("xr.yaml", listOf([xr("a/shop"), xr("a/blog")]));
+
+      const { stdout } = await compare(args);
+
+      expect(stdout.match(/keep a condition.*Available/gu) ?? []).toHaveLength(
+        count,
+      );
+    },
+  );
 });
 
 describe("render and module run", () => {

@@ -23,6 +23,8 @@ export interface Difference {
   readonly kind: string | null;
   /** A field path such as `spec.forProvider.region`; "" = the whole resource. */
   readonly field: string;
+  /** The keys and indexes of which `field` consists. */
+  readonly path: readonly (number | string)[];
   readonly change: "added" | "changed" | "removed";
   /**
    * Undefined if the value is absent from that module's response, or if a whole resource differs.
@@ -56,7 +58,7 @@ export interface UnstableField
 
 export type FieldLocation = Pick<
   Difference,
-  "field" | "kind" | "name" | "part"
+  "field" | "kind" | "name" | "part" | "path"
 >;
 
 /**
@@ -67,7 +69,11 @@ export const READY = "(ready)";
 export const CONNECTION_DETAILS = "(connection details)";
 
 /** A human-readable label for the object that differs, such as `bucket (Bucket)` or `context`. */
-export function subjectLabel({ kind, name, part }: FieldLocation): string {
+export function subjectLabel({
+  kind,
+  name,
+  part,
+}: Pick<FieldLocation, "kind" | "name" | "part">): string {
   return `${name ?? part}${kind === null ? "" : ` (${kind})`}`;
 }
 

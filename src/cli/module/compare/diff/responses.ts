@@ -70,7 +70,7 @@ export function compareResponses(
 }
 
 function locationOf(part: Difference["part"]): Location {
-  return { part, name: null, kind: null, field: "", isSecret: false };
+  return { part, name: null, kind: null, field: "", path: [], isSecret: false };
 }
 
 function kindOf(resource: Resource | undefined): string {
@@ -120,12 +120,17 @@ function compareResource(
   );
   compareField(
     mapValues(resources, ready),
-    { ...location, field: READY },
+    { ...location, field: READY, path: [READY] },
     found,
   );
   compareField(
     mapValues(resources, details),
-    { ...location, field: CONNECTION_DETAILS, isSecret: true },
+    {
+      ...location,
+      field: CONNECTION_DETAILS,
+      path: [CONNECTION_DETAILS],
+      isSecret: true,
+    },
     found,
   );
 }
@@ -202,7 +207,7 @@ function compareUnknownFields(
     });
     compareField(
       values,
-      { ...locationOf("unknown"), field, isSecret: true },
+      { ...locationOf("unknown"), field, path: [field], isSecret: true },
       found,
     );
   }

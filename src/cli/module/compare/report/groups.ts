@@ -1,150 +1,222 @@
-/** Groups the lines of many XRs, so that a shared change appears once and a rare one stays visible. */
-import { listed } from "../../../../common/errors.js";
-import { groupBy } from "../../../common/group-by.js";
-import type { Line } from "./lines.js";
+/**
+ * Groups a fleet's changes into the lines of its report.
+ *
+ * 1. One topic is a field in any resource, an action on one kind of resource, or a message.
+ * 2. Indexes, keys that vary by XR, and the quoted or numbered words of a message are not part of it.
+ * 3. A topic has a line for each new value, resource name or message.
+ * 4. Beyond ten of those, the common ones and the exceptions are named, and the others counted.
+ */
+import { compare } from "../../../common/compare-strings.js";
+import { groupBy, type NonEmpty } from "../../../common/group-by.js";
+import { byRank, type Change, type FieldChange } from "./changes.js";
 
-interface XrLine extends Line {
-  /** The XR, as `kind/namespace/name`. */
-  readonly xr: string;
-  /** The XR with its step, as the report names it. */
-  readonly label: string;
+/** The changes of one line. */
+export interface Group {
+  readonly changes: NonEmpty<Change>;
+  /** One change for each value that the line names. */
+  readonly examples: NonEmpty<Change>;
+  /** The path that a field's changes share. */
+  readonly pattern: Pattern;
 }
 
-/** More variants of one kind of line than this are values, not cases that a reader can tell apart. */
-const MAX_VARIANTS = 10;
-/** The limits to try, until the lines fit. */
-const LIMITS = [MAX_VARIANTS, 7, 4, 1];
-/** A variant is rare if another has this many times its XRs. */
-const RARITY = 10;
-/** What tells the lines of one kind apart, starting with the most important. */
-const KEYS: readonly KeyOf[] = [
-  ({ subject, topic }) => `${subject} ${topic}`,
-  ({ outcome = "" }) => outcome,
-  ({ text }) => text,
+/** A field's path, with null for any index and `*` for any key. */
+export type Pattern = readonly (string | null)[];
+
+/** The changes of a topic that have one value. */
+type Value = NonEmpty<Change>;
+
+/** More values or keys than this are data, not cases that a reader can tell apart. */
+const MAX_CASES = 10;
+/** A value or key is common if one in this many XRs has it. */
+const COMMON_SHARE = 10;
+/** Keys in camel case below these are a schema's fields, however few XRs change each. */
+const SCHEMA_PARENTS: readonly Pattern[number][] = [
+  "spec",
+  "forProvider",
+  "initProvider",
 ];
 
-type KeyOf = (line: Line) => string;
-
-/**
- * Returns the merged lines in the order of their ranks, and then from the rarest to the commonest.
- * @param maxLines lines of different kinds, and rare ones, are not merged to meet this
- */
-export function groupLines(lines: readonly XrLine[], maxLines: number): Line[] {
-  const messageOf = (one: XrLine) => withoutXr(one.message ?? "", one);
-  let groups: XrLine[][] = [];
-  for (const limit of LIMITS) {
-    const patternOf = createPatterns(lines.map(messageOf), limit);
-    const kinds = groupBy(lines, (one) => {
-      const topic = withoutXr(one.topic, one).replace(/\[\d+\]/gu, "[]");
-      return `${one.rank} ${topic} ${patternOf(messageOf(one))}`;
-    });
-    groups = [...kinds.values()].flatMap((kind) => split(kind, KEYS, limit));
-    if (groups.length <= maxLines) break;
-  }
-  return bySize(groups)
-    .flatMap(merge)
-    .sort((a, b) => a.rank - b.rank);
-}
-
-/** Keeps one of the notes that differ only in their values. */
-export function withoutSimilar(notes: readonly string[]): string[] {
-  return [...groupBy(notes, createPatterns(notes)).values()].map(firstOf);
-}
-
-function firstOf(texts: readonly string[]): string {
-  const [first = "", ...others] = new Set(texts);
-  return others.length === 0
-    ? first
-    : `${first} (and ${others.length} similar)`;
-}
-
-/** The text is that of the first XR named. */
-function merge(group: readonly XrLine[]): Line[] {
-  const labels = [...groupBy(group, ({ xr }) => xr).values()].map(
-    ([one]) => one?.label ?? "",
+/** Returns the groups by rank and field, and then the rarest first. */
+export function groupChanges(changes: readonly Change[]): Group[] {
+  const patterns = findPatterns(changes.filter((one) => one.type === "field"));
+  const patternOf = (change: Change) => patterns.get(change) ?? [];
+  const topics = groupBy(changes, (one) =>
+    JSON.stringify(topicOf(one, patternOf(one))),
   );
-  const count = labels.length === 1 ? "" : `${labels.length} XRs: `;
-  const text = `${firstOf(group.map((one) => one.text))}    in ${count}${listed(labels, 3)}`;
-  const subject = listed(
-    group.map((one) => one.subject),
-    3,
-  );
-  return group
-    .slice(0, 1)
-    .map(({ rank, topic }) => ({ rank, topic, subject, text }));
-}
-
-/**
- * Returns a function that replaces the values in one of these messages with `*`. A message's rarest
- * words are values if more than `limit` messages differ only in those.
- */
-function createPatterns(
-  messages: readonly string[],
-  limit = MAX_VARIANTS,
-): (message: string) => string {
-  const distinct = [...new Set(messages)];
-  const words = distinct.flatMap((text) => [...new Set(text.split(" "))]);
-  const uses = groupBy(words, (word) => word);
-  const usesOf = (word: string) => uses.get(word)?.length ?? 0;
-  const similar = groupBy(distinct, (text) => {
-    const own = text.split(" ");
-    const fewest = own.reduce(
-      (least, one) => Math.min(least, usesOf(one)),
-      Infinity,
+  return [...topics.values()]
+    .flatMap(splitByValue)
+    .map((line) => ({
+      ...line,
+      pattern: patternOf(line.changes[0]),
+      xrs: countXrs(line.changes),
+    }))
+    .sort(
+      (a, b) =>
+        byRank(a.changes[0], b.changes[0]) ||
+        compare(a.pattern.join("."), b.pattern.join(".")) ||
+        a.xrs - b.xrs,
     );
-    // As a last resort, a message may also have values of a second, commoner sort.
-    const most = limit === 1 ? Math.max(fewest, MAX_VARIANTS) : fewest;
-    return own.map((word) => (usesOf(word) > most ? word : "*")).join(" ");
-  });
-  const patterns = new Map<string, string>();
-  for (const [pattern, texts] of similar)
-    if (texts.length > limit && /\w/u.test(pattern))
-      for (const text of texts) patterns.set(text, pattern);
-  return (message) => patterns.get(message) ?? message;
 }
 
-/** Splits lines by each key in turn. Variants that are too many stay together, except the rarest. */
-function split(
-  lines: XrLine[],
-  [keyOf, ...rest]: readonly KeyOf[],
-  limit: number,
-): XrLine[][] {
-  if (keyOf === undefined) return [lines];
-  const exact = groupBy(lines, keyOf);
-  const derived = groupBy(lines, (one) => withoutXr(keyOf(one), one));
-  const variants = bySize([
-    ...(derived.size < exact.size ? derived : exact).values(),
-  ]);
-  const largest = xrCount(variants.at(-1) ?? []);
-  const rare = variants.filter((one) => xrCount(one) * RARITY <= largest);
-  const common = variants.slice(rare.length);
-  const excess = xrCount(rare[MAX_VARIANTS] ?? lines);
-  const rarest = rare.filter((one) => xrCount(one) < excess);
-  // Several lines of one XR are separate changes, so they stay apart while there is room.
-  const linesPerXr = limit === MAX_VARIANTS ? lines.length / xrCount(lines) : 1;
+/** Keeps the first of many notes that differ only in their values. */
+export function foldSimilar(notes: readonly string[]): string[] {
+  return [...groupBy(notes, withoutValues).values()].flatMap((similar) =>
+    similar.length <= MAX_CASES
+      ? similar
+      : [`${similar[0]} (and ${similar.length - 1} similar)`],
+  );
+}
+
+function topicOf(change: Change, pattern: Pattern): unknown[] {
+  switch (change.type) {
+    case "field":
+      return [change.rank, pattern, change.part, change.remark, change.variant];
+    case "resource":
+      return [
+        change.rank,
+        change.kind,
+        change.verb,
+        change.effect?.consequence,
+      ];
+    case "message":
+      return [
+        change.rank,
+        change.label,
+        withoutValues(withoutNames(change, 1)),
+      ];
+  }
+}
+
+export function valueOf(change: Change): string {
+  switch (change.type) {
+    case "field":
+      return change.values?.new ?? "";
+    case "resource":
+      return change.name ?? change.part;
+    case "message":
+      return change.text;
+  }
+}
+
+/** Finds the keys that vary by XR, from the root of each path to its end. */
+function findPatterns(changes: readonly FieldChange[]): Map<Change, Pattern> {
+  const patterns = new Map<Change, Pattern>();
+  function visit(siblings: readonly FieldChange[], parent: Pattern): void {
+    const keyOf = ({ path }: FieldChange) => {
+      const key = path[parent.length];
+      return typeof key === "string" ? key : null;
+    };
+    for (const one of siblings)
+      if (one.path.length === parent.length) patterns.set(one, parent);
+    const deeper = siblings.filter(({ path }) => path.length > parent.length);
+    const byKey = [
+      ...groupBy(deeper, (one) => JSON.stringify(keyOf(one))).values(),
+    ];
+    const total = countXrs(deeper);
+    const rare = byKey.filter(
+      (same) =>
+        mayVary(keyOf(same[0]), parent) &&
+        countXrs(same) * COMMON_SHARE < total,
+    );
+    const varying = new Set(
+      rare.length > MAX_CASES && countXrs(rare.flat()) > MAX_CASES ? rare : [],
+    );
+    for (const same of byKey)
+      if (!varying.has(same)) visit(same, [...parent, keyOf(same[0])]);
+    if (varying.size > 0) visit([...varying].flat(), [...parent, "*"]);
+  }
+  for (const ofPart of groupBy(changes, ({ part }) => part).values())
+    visit(ofPart, []);
+  return patterns;
+}
+
+function mayVary(key: string | null, parent: Pattern): boolean {
+  if (key === null) return false;
+  return !(
+    SCHEMA_PARENTS.includes(parent.at(-1) ?? null) &&
+    /^[a-z][A-Za-z\d]*$/u.test(key)
+  );
+}
+
+function splitByValue(topic: readonly Change[]): Omit<Group, "pattern">[] {
+  const values = groupByValue(topic);
+  if (values.length <= MAX_CASES) return values.map(ownLine);
+  const total = countXrs(topic);
+  const isCommon = (value: Value) => countXrs(value) * COMMON_SHARE >= total;
+  const common = values.filter(isCommon);
+  const rare = values.filter((one) => !isCommon(one));
+  const exceptions = findExceptions(rare, common.flat());
+  const others = rare.filter((one) => !exceptions.has(one));
   return [
-    ...rarest,
-    ...(rarest.length < rare.length ? [rare.slice(rarest.length).flat()] : []),
-    ...(common.length > limit * linesPerXr ? [common.flat()] : common),
-  ].flatMap((group) => split(group, rest, limit));
+    ...[...exceptions].map(ownLine),
+    ...sharedLine(others, 1),
+    ...(common.length <= MAX_CASES
+      ? common.map(ownLine)
+      : sharedLine(common, Infinity)),
+  ];
 }
 
-/** Replaces the XR's name and namespace, from which many values are derived. */
-function withoutXr(text: string, { xr }: XrLine): string {
-  const [, ...names] = xr.split("/");
+/** Narrows the rare values until they are few enough to be exceptions. */
+function findExceptions(
+  rare: readonly Value[],
+  common: readonly Change[],
+): Set<Value> {
+  const locationOf = (one: Change) =>
+    one.type === "field" ? JSON.stringify([one.kind, one.field]) : "";
+  const commonLocations = new Set(common.map(locationOf));
+  const ofOneXr = rare.filter((one) => countXrs(one) === 1);
+  const besideCommon = ofOneXr.filter(([one]) =>
+    commonLocations.has(locationOf(one)),
+  );
+  const max = Math.max(MAX_CASES, countXrs(common) / COMMON_SHARE);
+  return new Set(
+    [rare, ofOneXr, besideCommon].find(({ length }) => length <= max),
+  );
+}
+
+function ownLine(value: Value): Omit<Group, "pattern"> {
+  return { changes: value, examples: [value[0]] };
+}
+
+function sharedLine(
+  [first, ...rest]: readonly Value[],
+  maxExamples: number,
+): Omit<Group, "pattern">[] {
+  if (first === undefined) return [];
+  const named = rest.slice(0, maxExamples - 1).map(([one]) => one);
+  return [
+    { changes: [...first, ...rest.flat()], examples: [first[0], ...named] },
+  ];
+}
+
+/** Values that derive from the name of their XR, resource or namespace count as one. */
+function groupByValue(topic: readonly Change[]): Value[] {
+  const groupings = [0, 1, 2, 3].map((count) =>
+    groupBy(topic, (one) => withoutNames(one, count)),
+  );
+  const fewest = groupings.reduce((a, b) => (b.size < a.size ? b : a));
+  return [...fewest.values()];
+}
+
+/** Removes the first `count` of a change's names from its value. */
+function withoutNames(change: Change, count: number): string {
+  const [xr = "", ...namespace] = change.origin.name
+    .split("/")
+    .slice(1)
+    .reverse();
+  const resource = change.type === "field" ? (change.name ?? "") : "";
   // A short name also occurs by chance.
-  return names
+  return [xr, resource, ...namespace]
+    .slice(0, count)
     .filter(({ length }) => length > 2)
-    .reduceRight((rest, name) => rest.replaceAll(name, "*"), text);
+    .reduce((rest, name) => rest.replaceAll(name, "*"), valueOf(change));
 }
 
-function bySize(groups: readonly XrLine[][]): XrLine[][] {
-  return groups
-    .map((group) => ({ group, size: xrCount(group) }))
-    .sort((a, b) => a.size - b.size)
-    .map(({ group }) => group);
+function withoutValues(message: string): string {
+  const words = message.replace(/"[^"]*"/gu, "*").split(" ");
+  return words.map((word) => (/[\d*]/u.test(word) ? "*" : word)).join(" ");
 }
 
-function xrCount(lines: readonly XrLine[]): number {
-  return new Set(lines.map(({ xr }) => xr)).size;
+function countXrs(changes: readonly Change[]): number {
+  return new Set(changes.map(({ origin }) => origin.name)).size;
 }

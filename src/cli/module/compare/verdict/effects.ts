@@ -107,6 +107,7 @@ export function effectOf(
     kind: textOrEmpty(resource["kind"]),
     object:
       action === "create" || observed.has(name) ? objectName(resource) : "",
+    consequence: consequence?.kind,
     detail: consequenceText(consequence),
   };
 }

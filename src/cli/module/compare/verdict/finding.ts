@@ -1,6 +1,7 @@
 /** The result of comparing one request. `verdict.ts` has the rules that decide it. */
 import { listed } from "../../../../common/errors.js";
 import { LAST_APPLIED } from "../../../../function/recording/index.js";
+import type { Consequence } from "../../../crossplane/consequences.js";
 import {
   pathsText,
   redactedSettings,
@@ -45,6 +46,8 @@ export interface Effect {
   readonly kind: string;
   /** The object's `namespace/name` or name; empty if it is unknown. */
   readonly object: string;
+  readonly consequence: Consequence["kind"] | undefined;
+  /** Describes the consequence. */
   readonly detail: string;
   /** Set for a loss that `--allow-delete` accepts. */
   readonly accepted?: true;

@@ -19,12 +19,17 @@ export function redactFinding(finding: Finding, redact: Redact): Finding {
       : Object.entries(value ?? {})
           .flat()
           .some(hasSecret);
-  const redactLocation = <T extends FieldLocation>(one: T): T => ({
-    ...one,
-    name: one.name && redact(one.name),
-    kind: one.kind && redact(one.kind),
-    field: one.field && redact(one.field),
-  });
+  const redactLocation = <T extends FieldLocation>(one: T): T => {
+    const field = one.field && redact(one.field);
+    return {
+      ...one,
+      name: one.name && redact(one.name),
+      kind: one.kind && redact(one.kind),
+      field,
+      // A secret may span several keys.
+      path: field === one.field ? one.path : [field],
+    };
+  };
   return {
     ...finding,
     reason: reason === null ? null : redact(reason),

@@ -1,56 +1,37 @@
 import { describe, expect, it } from "vitest";
 
-import { differencesOf } from "../../../../../src/cli/module/compare/diff/responses.js";
-import { REPORTS } from "../../../../../src/cli/module/compare/report/report.js";
+import {
+  changedResources,
+  changes,
+  effect,
+  fails,
+  fleetReport,
+  hashOf,
+  linesOf,
+  nameOf,
+} from "./findings.js";
 
-const VERSION = { name: "a.wasm", found: { module: {} } };
 const ODD = 287;
+const KINDS = Array.from({ length: 24 }, (_, at) => `Kind${at}`);
 
-const nameOf = (at) => `store-${at}`;
-const hashOf = (at) => (Math.imul(at + 1, 0x9e3779b1) >>> 0).toString(16);
-
-/** The differences in the fields of a Bucket. */
-function changes(old, next, name = "bucket") {
-  const response = (fields) => ({
-    desired: {
-      resources: { [name]: { resource: { kind: "Bucket", ...fields } } },
-    },
-  });
-  return {
-    verdict: "changed",
-    differences: differencesOf(response(old), response(next)),
-  };
-}
-
-const deletes = (name, kind, object = "") => ({
-  verdict: "changed",
-  effects: [{ action: "delete", name, kind, object, detail: "" }],
-});
-const fails = (reason) => ({ verdict: "fails", reason });
+const deletes = (name, kind, object = "") =>
+  effect("delete", name, kind, { object });
+const labels = (values) => ({ metadata: { labels: values } });
+const forProvider = (values) => ({ spec: { forProvider: values } });
+const ofEachKind = (fieldsOf) =>
+  Object.fromEntries(
+    KINDS.map((kind) => {
+      const name = kind.toLowerCase();
+      return [name, { kind, ...fieldsOf(name) }];
+    }),
+  );
+const numbered = (prefix, length, value = 1) =>
+  Object.fromEntries(
+    Array.from({ length }, (_, at) => [`${prefix}${at}`, value]),
+  );
 
 describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
-  function report(findingOf, count = 300, fields = {}) {
-    const findings = Array.from({ length: count }, (_, at) => ({
-      name: `Store/team-${Math.floor(at / 30)}/${nameOf(at)}`,
-      verdict: "same",
-      reason: null,
-      resources: 1,
-      differences: [],
-      notes: [],
-      ...findingOf(at),
-    }));
-    const versions = { old: VERSION, new: VERSION };
-    const text = REPORTS[format]({
-      versions,
-      findings,
-      notes: [],
-      isInFull: false,
-      ...fields,
-    });
-    const lines = text.trimEnd().split("\n");
-    if (!fields.isInFull) expect(lines.length).toBeLessThanOrEqual(50);
-    return format === "text" ? lines.slice(0, -1) : lines.slice(4);
-  }
+  const report = (...args) => linesOf(format, fleetReport(format, ...args));
   const containing = (...texts) =>
     texts.map((text) => expect.stringContaining(text));
 
@@ -58,22 +39,80 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     expect(report(() => ({}), 3_000)).toEqual([]);
   });
 
-  it("has the failures, then the deletions, and then the changes from the rarest to the commonest", () => {
+  it("lists failures, losses, additions and other fields before labels, annotations and tags", () => {
     const special = new Map([
-      [10, changes({ size: 1, version: 1 }, { size: 2, version: 2 })],
+      [5, changes({}, forProvider({ tags: { Tier: "a" } }))],
+      [10, effect("create", "alarm")],
+      [15, effect("delete", "job", "Job", { accepted: true })],
       [20, deletes("archive", "Bucket")],
-      [21, deletes("archive", "Bucket")],
       [30, fails("no way")],
       [40, { verdict: "unknown", reason: "no data" }],
+      [50, changes(labels({ version: 1 }), labels({ version: 2 }))],
     ]);
 
     const lines = report(
-      (at) => special.get(at) ?? changes({ version: 1 }, { version: 2 }),
+      (at) => special.get(at) ?? changes({ zone: 1 }, { zone: 2 }),
     );
 
     expect(lines).toEqual(
-      containing("no way", "in 2 XRs", "no data", "size: 1 → 2", "in 296 XRs"),
+      containing(
+        "no way",
+        "archive (Bucket): removed",
+        "job (Job): removed, accepted",
+        "no data",
+        "alarm (Bucket): added",
+        "zone: 1 → 2",
+        "version: 1 → 2",
+        "Tier",
+      ),
     );
+  });
+
+  it("has one line for a field of many kinds, and names no XR if all have it", () => {
+    const release = (version, cidr, more = {}) => ({
+      ...ofEachKind(() => labels({ version, ...more })),
+      ingress: { kind: "IngressRule", ...forProvider({ cidr }) },
+    });
+
+    const lines = report(
+      () =>
+        changedResources(
+          release("a", "10.0.0.0/8"),
+          release("b", "0.0.0.0/0", { owner: "platform" }),
+        ),
+      20,
+    );
+
+    expect(lines).toEqual([
+      expect.stringMatching(
+        /cidr: 10\.0\.0\.0\/8 → 0\.0\.0\.0\/0 +in ingress \(IngressRule\) of all 20 XRs$/u,
+      ),
+      expect.stringMatching(/owner: .* in 480 resources of all 20 XRs$/u),
+      expect.stringMatching(/version: a → b +in 480 resources of all 20 XRs$/u),
+    ]);
+  });
+
+  it("has one line for a value that derives from each resource's name", () => {
+    const tagged = (at) =>
+      ofEachKind((name) => ({ tags: { Name: `${nameOf(at)}-${name}` } }));
+
+    const lines = report((at) =>
+      changedResources(
+        ofEachKind(() => ({ tags: {} })),
+        tagged(at),
+      ),
+    );
+
+    expect(lines).toEqual(containing("tags.Name: (none) → store-0-kind0 (and"));
+  });
+
+  it("does not replace an XR's name in a field's path", () => {
+    const lines = report((at) => ({
+      ...changes({ spec: { backup: 1 } }, { spec: { backup: 2 } }),
+      name: at === 0 ? "Store/spec/backup" : `Store/a/${nameOf(at)}`,
+    }));
+
+    expect(lines).toEqual(containing("spec.backup: 1 → 2"));
   });
 
   it.each([
@@ -84,6 +123,10 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     [
       "a value from its namespace",
       (at) => changes({ v: "a" }, { v: `team-${Math.floor(at / 30)}` }),
+    ],
+    [
+      "a value from its name, which also contains some XRs' namespace",
+      (at) => changes({ v: "a" }, { v: `${nameOf(at)}-team-3` }),
     ],
     ["an unrelated value", (at) => changes({ v: "a" }, { v: hashOf(at) })],
     ["a key from its name", (at) => changes({}, { [nameOf(at)]: 1 })],
@@ -105,10 +148,10 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
       "a failure's unquoted value",
       (at) => fails(`unknown tier ${hashOf(at % 50)}`),
     ],
-    ["a note's value", (at) => ({ notes: [`compared without ${hashOf(at)}`] })],
+    ["a note's value", (at) => ({ notes: [`compared without key${at}`] })],
   ])("has one line if %s differs for every XR", (_name, findingOf) => {
     for (const count of [300, 3_000])
-      expect(report(findingOf, count)).toEqual(containing(`in ${count} XRs`));
+      expect(report(findingOf, count)).toEqual(containing(`all ${count} XRs`));
   });
 
   it.each([
@@ -131,7 +174,7 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
       at === ODD ? changes({ v: "a" }, { v: "odd" }) : findingOf(at),
     );
 
-    expect(first).toMatch(/v: a → odd +in Store\/team-9\/store-287/u);
+    expect(first).toMatch(/v: a → odd +in .*Store\/team-9\/store-287/u);
   });
 
   it("shows the one XR that loses a field, although every XR's value differs", () => {
@@ -139,15 +182,10 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
       changes({ v: "a" }, at === ODD ? {} : { v: hashOf(at) }),
     );
 
-    expect(first).toMatch(/v: a → \(none\) +in Store\/team-9\/store-287/u);
+    expect(first).toMatch(/v: a → \(none\) +in .*Store\/team-9\/store-287/u);
   });
 
   it.each([
-    [
-      "old value",
-      changes({ v: "odd" }, { v: "b" }),
-      () => changes({ v: "a" }, { v: "b" }),
-    ],
     [
       "deletion",
       deletes("odd", "Bucket", "a"),
@@ -183,15 +221,32 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
   ])("shows the value of one XR beside %s", (_name, versionsOf) => {
     const [first] = report((at) => changes(...versionsOf(at)));
 
-    expect(first).toMatch(/→ odd +in Store\/team-9\/store-287/u);
+    expect(first).toMatch(/→ odd +in .*Store\/team-9\/store-287/u);
   });
 
-  it("keeps the different changes of every XR apart while there is room", () => {
-    const adding = (length) => () =>
-      changes({ v: [] }, { v: Array.from({ length }, (_, at) => hashOf(at)) });
+  it("shows the old value of one XR among hundreds", () => {
+    const lines = report((at) =>
+      changes({ v: at === ODD ? "odd" : "a" }, { v: "b" }),
+    );
 
-    expect(report(adding(12))).toHaveLength(12);
-    expect(report(adding(60))).toEqual(containing("and 59 similar"));
+    expect(lines).toEqual(containing("v: odd | a → b"));
+  });
+
+  it("shows each of twenty exceptions to a common value", () => {
+    const lines = report((at) =>
+      changes({ v: "a" }, { v: at < 20 ? hashOf(at) : "b" }),
+    );
+
+    expect(lines).toHaveLength(21);
+    expect(lines.at(-1)).toContain("280 XRs");
+  });
+
+  it("names every item that is added to a list of all XRs, on one line", () => {
+    const items = Array.from({ length: 60 }, (_, at) => `10.${at}.0.0/16`);
+
+    const lines = report(() => changes({ v: [] }, { v: items }));
+
+    expect(lines).toEqual(containing(`v[*]: (none) → ${items.join(" | ")}`));
   });
 
   it("merges the values of failures that would not fit", () => {
@@ -206,20 +261,12 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     );
   });
 
-  it("cuts the commonest changes, and no failure or deletion", () => {
-    const fields = (length) =>
-      Object.fromEntries(Array.from({ length }, (_, at) => [`field${at}`, 1]));
-
-    const lines = report((at) => {
-      if (at < 100) return changes({}, fields(at + 1));
-      return at < 200 ? fails("no way") : deletes("a", `Kind${at % 5}`);
-    });
-
-    expect(lines.slice(0, 7)).toEqual(
-      containing("no way", ...Array(5).fill("removed"), "field99"),
+  it("cuts none of a hundred fields, however few XRs change each", () => {
+    const lines = report((at) =>
+      changes(forProvider({}), forProvider({ [`field${at % 100}`]: 1 })),
     );
-    expect(lines.join()).not.toContain("field0:");
-    expect(lines.at(-1)).toContain("61 more lines");
+
+    expect(lines).toHaveLength(100);
   });
 
   it("groups the XRs that the rollout does not reach, and the notes about each XR", () => {
@@ -228,7 +275,7 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     const notes = names.map((name) => `the pipeline requires ${name}`);
 
     expect(report(() => ({}), 1, { notes, unaffected })).toEqual(
-      containing("in 300 XRs", "and 299 similar"),
+      containing("300 XRs", "and 299 similar"),
     );
   });
 
@@ -238,6 +285,21 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     expect(report(findingOf, 10)).toHaveLength(20);
     expect(report(findingOf, 11)).toHaveLength(1);
     expect(report(findingOf, 40, { isInFull: true })).toHaveLength(80);
+  });
+
+  it("lists a label of many resources once for a listed XR, and every other field", () => {
+    const release = (version, fields) => ({
+      ...ofEachKind(() => labels({ version })),
+      bucket: { kind: "Bucket", ...forProvider(fields) },
+    });
+
+    const lines = report(
+      () => changedResources(release(1, {}), release(2, numbered("f", 30))),
+      1,
+    );
+
+    expect(lines).toHaveLength(32);
+    expect(lines.at(-1)).toMatch(/24 resources +metadata.labels.version/u);
   });
 
   it.each([
@@ -263,5 +325,62 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     const lines = report(() => changes({ v: [1, 1, 2] }, { v: [2, 2, 1] }), 1);
 
     expect(lines.join()).not.toContain("order");
+  });
+});
+
+describe("the text report of a fleet", () => {
+  it("fits a field, both values and their location into 120 columns", () => {
+    const field = (value) =>
+      forProvider({
+        serverSideEncryptionConfiguration: [{ kmsMasterKeyId: value }],
+      });
+    const key = (id) => `arn:aws:kms:eu-west-1:111122223333:key/${id}`;
+
+    const text = fleetReport("text", (at) =>
+      at < 3 ? changes(field(key("old")), field(key("new"))) : {},
+    );
+
+    expect(text).toContain(key("old"));
+    expect(text).toContain(key("new"));
+    for (const row of text.split("\n"))
+      expect(row.length, row).toBeLessThanOrEqual(120);
+  });
+});
+
+describe("a Markdown report that exceeds the limit of a comment", () => {
+  const value = "x".repeat(80);
+  const release = (labelCount, fieldCount) =>
+    changes(
+      { ...labels({}), ...forProvider({}) },
+      {
+        ...labels(numbered("label", labelCount, value)),
+        ...forProvider(numbered("field", fieldCount, value)),
+      },
+    );
+
+  it("cuts only labels if that is enough, and says so at the top", () => {
+    const comment = fleetReport("markdown", () => release(300, 300), 11);
+
+    expect(comment.length).toBeLessThanOrEqual(60_000);
+    expect(comment.split("\n")[2]).toMatch(/\d+ lines were cut/u);
+    expect(comment.match(/\.field\d+:/gu)).toHaveLength(300);
+  });
+
+  it("keeps every failure and loss", () => {
+    const comment = fleetReport(
+      "markdown",
+      (at) => {
+        if (at < 100)
+          return fails(
+            `${"abcdefghij"[at % 10].repeat(1 + Math.floor(at / 10))} ${"y".repeat(1_000)}`,
+          );
+        return at < 200 ? deletes("data", `Kind${at}`) : release(5, 600);
+      },
+      201,
+    );
+
+    expect(comment.length).toBeLessThanOrEqual(60_000);
+    expect(comment.match(/fails: /gu)).toHaveLength(100);
+    expect(comment.match(/: removed/gu)).toHaveLength(100);
   });
 });

@@ -171,18 +171,6 @@ describe("cli/module/compare/report", () => {
       '  - `a` ``` v: (none) → "`` @all\\n# <img>\\u{202e}" ```\n',
     );
   });
-
-  it("reports how much of a long report is truncated", () => {
-    const many = response({ v: Array.from({ length: 30 }, (_, at) => at) });
-
-    const comment = report("markdown", [response({}), many], { count: 500 });
-
-    expect(comment.length).toBeLessThan(65_536);
-    expect(comment).toMatch(/10 more: --only shows all.*- and \d+ more/su);
-    expect(report("text", [response({}), many], { isInFull: true })).toContain(
-      "v[29]",
-    );
-  });
 });
 
 describe("cli/module/compare/report Secret kind variants", () => {

@@ -110,8 +110,7 @@ function compareObjects(
   const all = allValues(objects);
   for (const member of membersOf(objects, () => "key")) {
     const child = {
-      ...location,
-      field: appendFieldPath(location.field, member.name),
+      ...below(location, member.name),
       isSecret:
         location.isSecret ||
         member.names !== undefined ||
@@ -173,9 +172,13 @@ function compareItems(
   found: Found,
 ): void {
   for (const [at, item] of itemsOf(lists).entries()) {
-    const field = appendFieldPath(location.field, at);
-    compareField(item, { ...location, field }, found);
+    compareField(item, below(location, at), found);
   }
+}
+
+function below(location: Location, segment: number | string): Location {
+  const field = appendFieldPath(location.field, segment);
+  return { ...location, field, path: [...location.path, segment] };
 }
 
 function compareLeaf(

@@ -20,17 +20,25 @@ const FULL = {
  * trailing whitespace.
  */
 const AMBIGUOUS =
-  /^(?:true|false|null|\(none\)|[-+\d.e]*)$|^[\s"[{]|\s$|[→\p{C}]/u;
+  /^(?:true|false|null|\(none\)|[-+]?\d*(?:\.\d*)?(?:e[-+]?\d+)?)$|^[\s"[{]|\s$|[→\p{C}]/u;
 
-/** Returns an `old → new` line for each changed part, and a last line if any change is omitted. */
-export function valueLines(
+export interface ValueTexts {
+  /** Both whole values, or an excerpt of both for each changed part. */
+  readonly pairs: readonly Both<string>[];
+  /** Set if the pairs omit a change. */
+  readonly remark?: string;
+}
+
+export function valueTexts(
   values: Both<JsonValue | undefined>,
   isInFull: boolean,
-): string[] {
+): ValueTexts {
   const { advice, maxChars, maxParts } = isInFull ? FULL : BRIEF;
+  const shorten = (pair: Both<string>) =>
+    mapSides(pair, (text) => printable(text, maxChars));
   const texts = mapSides(values, valueText);
   if (fits(texts, MAX_VALUE_CHARS) || texts.old === texts.new)
-    return [lineOf(texts, maxChars)];
+    return { pairs: [shorten(texts)] };
 
   // If only one string were quoted, each of its escapes would seem to be a change.
   const isQuoted = SIDES.some((side) => texts[side].startsWith('"'));
@@ -39,18 +47,16 @@ export function valueLines(
       isQuoted && value !== undefined ? JSON.stringify(value) : texts[side],
     ),
   );
-  const lines = parts.slice(0, maxParts).map((one) => lineOf(one, maxChars));
+  const pairs = parts.slice(0, maxParts).map(shorten);
   const isComplete =
     parts.length <= maxParts && parts.every((one) => fits(one, maxChars));
-  return isComplete ? lines : [...lines, `has more changes: ${advice}`];
+  return isComplete
+    ? { pairs }
+    : { pairs, remark: `has more changes: ${advice}` };
 }
 
 function fits(texts: Both<string>, maxChars: number): boolean {
   return SIDES.every((side) => texts[side].length <= maxChars);
-}
-
-function lineOf(texts: Both<string>, maxChars: number): string {
-  return `${printable(texts.old, maxChars)} → ${printable(texts.new, maxChars)}`;
 }
 
 function valueText(value: JsonValue | undefined): string {
