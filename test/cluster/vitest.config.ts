@@ -4,6 +4,7 @@ import { defineConfig } from "vitest/config";
 export default defineConfig({
   test: {
     include: ["test/cluster/*.test.ts"],
+    globalSetup: ["test/support/shared-cache.ts"],
     reporters: ["verbose"],
     fileParallelism: false,
     // The number of generated cases that run concurrently.
