@@ -1,10 +1,12 @@
+import { fromBinary } from "@bufbuild/protobuf";
+
 import { createRequestScope } from "../common/request-scope.js";
 import type { RunFunction } from "../function/index.js";
 import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../gen/run_function_pb.js";
-import { DEEP_NESTING, fromBinary } from "../util/formats/protobuf-decode.js";
+import { DEEP_NESTING } from "../util/formats/protobuf-decode.js";
 
 /**
  * Calls a function in this process, without a deadline.

@@ -1,3 +1,4 @@
+import { fromBinary } from "@bufbuild/protobuf";
 import {
   Client,
   credentials,
@@ -13,10 +14,7 @@ import {
 } from "../../gen/run_function_pb.js";
 import { RenderError } from "../crossplane/error.js";
 import { functionModuleHint } from "./functions.js";
-import {
-  DEEP_NESTING,
-  fromBinary,
-} from "../../util/formats/protobuf-decode.js";
+import { DEEP_NESTING } from "../../util/formats/protobuf-decode.js";
 
 /** Calls the functions of a pipeline. */
 export interface FunctionClient {

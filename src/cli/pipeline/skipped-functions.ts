@@ -29,12 +29,14 @@ export function selectSteps(
   const steps = all.filter((step) => !skipped.includes(step));
   if (steps.length === 0)
     throw refuse("every step is skipped, expected at least one to run");
-  const names = skipped.map(
-    ({ functionName, name }) => `${quoted(name)} (${quoted(functionName)})`,
+  const names = new Set(
+    skipped.map(
+      ({ functionName, name }) => `${quoted(name)} (${quoted(functionName)})`,
+    ),
   );
   return {
     steps,
-    partialNotice: `the output is partial: it lacks the resources, readiness and status from the skipped ${skipped.length === 1 ? "step" : "steps"} ${listed(names)}, and a deletion may be missed, because a skipped step can remove resources`,
+    partialNotice: `the output is partial: it lacks the resources, readiness and status from the skipped ${names.size === 1 ? "step" : "steps"} ${listed(names)}, and a deletion may be missed, because a skipped step can remove resources`,
   };
 }
 

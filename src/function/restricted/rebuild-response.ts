@@ -1,5 +1,6 @@
 import {
   type DescMessage,
+  fromBinary,
   type MessageShape,
   toBinary,
 } from "@bufbuild/protobuf";
@@ -12,7 +13,6 @@ import {
   StatusSchema,
   TargetSchema,
 } from "../../gen/run_function_pb.js";
-import { fromBinary } from "../../util/formats/protobuf-decode.js";
 import { FunctionError } from "../error.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import {

@@ -1,6 +1,7 @@
 import {
   type DescField,
   type DescMessage,
+  fromBinary,
   type JsonObject,
   type JsonValue,
   toJson,
@@ -14,7 +15,6 @@ import {
   type ValueCount,
 } from "../protobuf/struct.js";
 import { WireReader, wireType, type WireRange } from "../protobuf/wire.js";
-import { fromBinary } from "../../util/formats/protobuf-decode.js";
 import { createSecretFilter, isReadInSecret } from "./secret-fields.js";
 
 /**

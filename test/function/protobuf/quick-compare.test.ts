@@ -1,12 +1,11 @@
 import { isDeepStrictEqual } from "node:util";
 
-import { fromJson, toBinary, toJson } from "@bufbuild/protobuf";
+import { fromBinary, fromJson, toBinary, toJson } from "@bufbuild/protobuf";
 import { StructSchema } from "@bufbuild/protobuf/wkt";
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 
 import { QuickCompare } from "../../../src/function/protobuf/quick-compare.js";
-import { fromBinary } from "../../../src/util/formats/protobuf-decode.js";
 
 // Few keys and values, so that two objects are often equal or nearly so.
 const { object } = fc.letrec((tie) => ({

@@ -37,6 +37,8 @@ export interface Sample {
   readonly isBroken?: boolean;
   /** Why the XR may run another revision. Its state in the cluster then shows nothing about this one. */
   readonly heldReason?: string | undefined;
+  /** Whether only the new Composition's labels match its revision selector. */
+  readonly isPromoted?: boolean;
   /** Undefined if only the request is known. */
   readonly pipelines?: Pipelines;
   readonly style: XrStyle;

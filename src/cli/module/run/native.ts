@@ -2,7 +2,7 @@
  * `--native` runs a function's own gRPC server in place of its module, which saves the build to
  * WebAssembly. The runtime still prepares the request and checks the response.
  */
-import { toBinary } from "@bufbuild/protobuf";
+import { fromBinary, toBinary } from "@bufbuild/protobuf";
 import { status } from "@grpc/grpc-js";
 
 import { printable } from "../../../common/errors.js";
@@ -17,10 +17,7 @@ import type { ResolvedModule } from "../../../loader/index.js";
 import { callFunction } from "../../../runtime/call.js";
 import type { Runtime } from "../../../runtime/create.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import {
-  DEEP_NESTING,
-  fromBinary,
-} from "../../../util/formats/protobuf-decode.js";
+import { DEEP_NESTING } from "../../../util/formats/protobuf-decode.js";
 import { readManifestBytes } from "../../common/find-module.js";
 import {
   callWithFallback,

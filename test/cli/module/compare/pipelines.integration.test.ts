@@ -8,7 +8,9 @@ import { createRig } from "../../../loader/pulling.js";
 import { serve } from "./compared-server.js";
 import {
   composes,
+  compositionOf,
   containerStep,
+  listOf,
   moduleStep,
   synced,
   usePipelines,
@@ -32,6 +34,13 @@ const ENVIRONMENT = containerStep("environment-configs");
 const CREDENTIALS = [
   { name: "api", source: "Secret", secretRef: { namespace: "a", name: "api" } },
 ];
+
+const SETTINGS = {
+  requirementName: "settings",
+  apiVersion: "v1",
+  kind: "ConfigMap",
+  name: "settings",
+};
 
 const network = (nextRules, rules: object[] = VPC) =>
   moduleStep("network", { rules, nextRules });
@@ -225,6 +234,61 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
       },
     );
 
+    describe.each([
+      [
+        "a container's output",
+        [ENVIRONMENT],
+        {},
+        'without the step "environment-configs"',
+      ],
+      [
+        "a required resource",
+        [],
+        { requirements: { requiredResources: [SETTINGS] } },
+        "--required-resources",
+      ],
+    ])(
+      "before a module that fails without %s",
+      (_name, between, fields, cause) => {
+        const policy = moduleStep(
+          "policy",
+          [{ when: "spec.prod", fatal: "no input" }],
+          fields,
+        );
+
+        it.each([
+          ["a label", LABELLED, 0, cause],
+          ["a deletion", VPC.slice(1), 1, "vpc .* removed \\("],
+        ])("evaluates %s", async (_change, rules, code, text) => {
+          writeExport({
+            resources: ["vpc"],
+            spec: { prod: true },
+            status: synced("Unknown"),
+          });
+          writePipeline("base.yaml", [network(rules), ...between, policy]);
+
+          expectReport(await gate(MODULES), code, new RegExp(text, "u"));
+        });
+      },
+    );
+
+    it.each([
+      ["a module follows it", [moduleStep("last", [])], 2],
+      ["no module follows it", [READY], 0],
+    ])(
+      "evaluates a removed context key before environment-configs if %s",
+      async (_name, last, code) => {
+        writeExport({ resources: ["vpc"] });
+        writePipeline("base.yaml", [
+          network(RENAMED_KEY),
+          ENVIRONMENT,
+          ...last,
+        ]);
+
+        expectReport(await gate(MODULES), code, /vpcId/u);
+      },
+    );
+
     it("calls a later function at --target only if the compared step's responses differ", async () => {
       const server = await serve(({ context, desired }) =>
         "vpcId" in context ? { desired } : {},
@@ -344,6 +408,18 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         ],
         1,
         /--allow-unpinned-tags/u,
+      ],
+      [
+        "a step that fails without the resource that it now requires",
+        [
+          first,
+          moduleStep("dns", [{ fatal: "no settings" }], {
+            requirements: { requiredResources: [SETTINGS] },
+          }),
+          READY,
+        ],
+        2,
+        /no settings.*--required-resources/u,
       ],
       [
         "a module that is not here",
@@ -490,6 +566,47 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         await gate(COMPOSITIONS),
         2,
         /the earlier step "environment-configs"/u,
+      );
+    });
+
+    it("passes a renamed step for which a broken XR fails as before", async () => {
+      const rules = [{ when: "spec.bad", fatal: "no way" }, ...VPC];
+      writeExport(
+        { resources: ["vpc"] },
+        {
+          name: "bad",
+          resources: [],
+          spec: { bad: true },
+          status: synced("False"),
+        },
+      );
+      writePipeline("base.yaml", [moduleStep("network", rules)]);
+      writePipeline("head.yaml", [moduleStep("compose", rules)]);
+
+      expectReport(await gate(COMPOSITIONS), 0, /2 of 2 the same/u);
+    });
+
+    it("does not evaluate a Composition that the pull request leaves unchanged", async () => {
+      const both = (edited) =>
+        listOf([
+          compositionOf([TEMPLATES, first], {}, "other"),
+          compositionOf([edited]),
+        ]);
+      writeExport(
+        { resources: ["vpc"], own: { compositionRef: { name: "buckets" } } },
+        {
+          name: "b",
+          resources: ["vpc"],
+          own: { compositionRef: { name: "other" } },
+        },
+      );
+      write("base.yaml", both(first));
+      write("head.yaml", both(moduleStep("network", LABELLED)));
+
+      expectReport(
+        await gate(COMPOSITIONS),
+        0,
+        /a\/b +its Composition is not changed/u,
       );
     });
 
@@ -643,6 +760,46 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         /archive \(ConfigMap\) +removed, accepted/u,
       );
     });
+
+    it.each([
+      [
+        "leaves a resource behind",
+        { fields: { apiVersion: "a.org/v1" } },
+        "",
+        2,
+        /leave the existing resource "archive" behind/u,
+      ],
+      [
+        "leaves an accepted one behind",
+        { fields: { apiVersion: "a.org/v1" } },
+        "--allow-delete archive",
+        0,
+        /left behind, accepted/u,
+      ],
+      ["returns an invalid resource", INVALID_NAME, "", 1, /a\/stable +fails/u],
+      [
+        "changes only a field",
+        { fields: { data: { a: "b" } } },
+        "",
+        0,
+        /2 of 2 the same/u,
+      ],
+    ])(
+      "evaluates a promotion whose module %s",
+      async (_name, rule, flags, code, text) => {
+        const pipeline = [
+          moduleStep("network", [
+            ...WITH_ARCHIVE,
+            { when: "spec.archive", compose: "archive", ...rule },
+          ]),
+        ];
+        writeFleet();
+        writePipeline("base.yaml", pipeline, { channel: "canary" });
+        writePipeline("head.yaml", pipeline, { channel: "stable" });
+
+        expectReport(await gate(`${COMPOSITIONS} ${flags}`), code, text);
+      },
+    );
   });
 
   describe("with --allow-delete", () => {

@@ -30,6 +30,11 @@ export const containerStep = (step, input = undefined) => ({
   input,
 });
 
+export function compositionOf(pipeline, labels = {}, name = "buckets") {
+  const { spec, ...rest } = composition({});
+  return { ...rest, metadata: { name, labels }, spec: { ...spec, pipeline } };
+}
+
 export function usePipelines() {
   const workspace = withBuckets(useInProcessWorkspace());
   const { build, write } = workspace;
@@ -38,14 +43,8 @@ export function usePipelines() {
     await build("new.wasm", 2);
   });
 
-  function writePipeline(file, pipeline, labels = {}) {
-    const { metadata, spec, ...type } = composition({});
-    write(file, {
-      ...type,
-      metadata: { ...metadata, labels },
-      spec: { ...spec, pipeline },
-    });
-  }
+  const writePipeline = (file, pipeline, labels = {}) =>
+    write(file, compositionOf(pipeline, labels));
 
   /** Writes `xrs.yaml` and `observed.yaml`. A resource in `missing` is only referenced. */
   function writeExport(...xrs) {

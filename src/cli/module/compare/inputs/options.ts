@@ -78,7 +78,7 @@ export function addCompareOptions(command: Command): void {
     )
     .option(
       "--allow-delete <pattern>",
-      "with --allow-changes: accept the loss of resources with this name in the pipeline, in which * matches any text; repeatable",
+      "with --allow-changes: accept the loss of resources with this name in the pipeline; * matches any text; repeatable",
       append,
     )
     .addOption(

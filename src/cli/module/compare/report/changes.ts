@@ -17,7 +17,7 @@ import {
 import { valueTexts } from "./values.js";
 
 /** The order of a report. */
-export const RANKS = [
+const RANKS = [
   "failure",
   "loss",
   "accepted loss",

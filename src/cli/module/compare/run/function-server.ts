@@ -3,6 +3,7 @@ import { once } from "node:events";
 import { createConnection } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 
+import { fromBinary } from "@bufbuild/protobuf";
 import { type Client, connectivityState, status } from "@grpc/grpc-js";
 
 import {
@@ -18,10 +19,7 @@ import {
   type RunFunctionResponse,
   RunFunctionResponseSchema,
 } from "../../../../gen/run_function_pb.js";
-import {
-  DEEP_NESTING,
-  fromBinary,
-} from "../../../../util/formats/protobuf-decode.js";
+import { DEEP_NESTING } from "../../../../util/formats/protobuf-decode.js";
 import { RenderError } from "../../../crossplane/error.js";
 import {
   callWithFallback,

@@ -6,8 +6,9 @@ import {
   credentialsWithoutSecret,
   needsSecretText,
 } from "../inputs/credentials.js";
-import { hasRoute, type PipelineStep } from "../pipelines.js";
+import { hasRoute, type Pipelines, type PipelineStep } from "../pipelines.js";
 import { failedReplay, type StepsRun } from "./steps.js";
+import { type Unmet, unmetText } from "./unmet.js";
 
 /** Why steps cannot run here, by their names. Both sides skip them, so that they stay comparable. */
 export type Obstacles = Map<string, string>;
@@ -51,6 +52,32 @@ export function addObstacle(run: StepsRun, obstacles: Obstacles): boolean {
     );
   else return false;
   return true;
+}
+
+/**
+ * Records an unchanged later step that fails in the deployed pipeline, if it lacks a required
+ * resource or the output of a step that did not run.
+ */
+export function addMissingInput(
+  { failure, requests }: StepsRun,
+  { unmet }: Unmet,
+  { earlier, steps }: Pipelines,
+  obstacles: Obstacles,
+): void {
+  const at = steps.old.findIndex(({ name }) => name === requests.at(-1)?.step);
+  const before = steps.old.slice(0, at);
+  const step = steps.old[at];
+  if (failure?.code !== "pipeline-fatal" || step?.change !== null) return;
+  if (before.every(({ change }) => change === null)) return;
+  const absent = [...earlier, ...before].find(
+    (one) => !hasRoute(one) || obstacles.has(one.name),
+  );
+  if (unmet.length > 0) obstacles.set(step.name, `it ${unmetText(unmet)}`);
+  else if (absent !== undefined)
+    obstacles.set(
+      step.name,
+      `it fails without the step ${quoted(absent.name)} (${obstacles.get(absent.name) ?? whyNoRoute(absent)})`,
+    );
 }
 
 export function callsText(hosts: readonly string[]): string {

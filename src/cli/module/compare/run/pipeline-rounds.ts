@@ -27,6 +27,7 @@ import { type Both, mapSides, type Side } from "../sides.js";
 import { serverOf } from "../versions.js";
 import { withPlaceholders } from "./earlier-steps.js";
 import {
+  addMissingInput,
   addObstacle,
   knownObstacles,
   type Obstacles,
@@ -48,7 +49,7 @@ import {
   sharedCallOptions,
   type StepsRun,
 } from "./steps.js";
-import { findUnmet, type Unmet } from "./unmet.js";
+import { findUnmet, type Unmet, unmetText } from "./unmet.js";
 
 /** Returns a function that runs rounds of the steps after the shared ones. */
 export function createPipelineRunner(
@@ -88,11 +89,12 @@ export function createPipelineRunner(
             options,
             compareContext,
           );
-          addObstacle(run, obstacles);
+          const unmet = unmetOf(run, runnable, sample, compareContext);
+          if (!addObstacle(run, obstacles) && side === "old")
+            addMissingInput(run, unmet, pipelines, obstacles);
           capabilities[side].push(...capabilitiesOf(run));
           return {
-            ...summarize(run),
-            ...unmetOf(run, runnable, sample, compareContext),
+            ...summarize(run, unmet),
             skipped: skippedSteps(steps[side], known, start, run.responses),
           };
         },
@@ -183,10 +185,13 @@ function skippedSteps(
   return skipped;
 }
 
-function summarize(run: StepsRun): Omit<Run, keyof Unmet | "call"> {
+function summarize(run: StepsRun, unmet: Unmet): Omit<Run, "call"> {
   const { failure, replays, requests } = run;
   const failed = failedReplay(run)?.explanation;
+  // A failure without a required resource may not occur in the cluster.
+  const lacksResources = failure !== null && unmet.unmet.length > 0;
   return {
+    ...unmet,
     stepRequests: requests.map(({ request }) => request),
     response: pipelineResponse(run),
     failure: failure?.message ?? null,
@@ -199,12 +204,17 @@ function summarize(run: StepsRun): Omit<Run, keyof Unmet | "call"> {
     denials: replays.flatMap(({ denials }) => denials),
     egressFailures: replays.flatMap(({ egressFailures }) => egressFailures),
     durationsMs: [],
+    ...(lacksResources && {
+      failure: `${failure.message}. The pipeline ${unmetText(unmet.unmet)}`,
+      isToolFailure: true,
+      unmet: [],
+    }),
   };
 }
 
 /** Applies the rules for the compared step's requirements to every step. */
 function unmetOf(
-  { failure, requests, responses }: StepsRun,
+  { requests, responses }: StepsRun,
   steps: readonly PipelineStep[],
   { absent }: Sample,
   compareContext: CompareContext,
@@ -227,7 +237,7 @@ function unmetOf(
     ];
   });
   return {
-    unmet: failure === null ? all.flatMap(({ unmet }) => unmet) : [],
+    unmet: all.flatMap(({ unmet }) => unmet),
     unmatched: all.flatMap(({ unmatched }) => unmatched),
     assumedAbsent: all.flatMap(({ assumedAbsent = [] }) => assumedAbsent),
   };

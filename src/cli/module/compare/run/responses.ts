@@ -2,6 +2,7 @@
 import { create, merge } from "@bufbuild/protobuf";
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 
+import { quoted } from "../../../../common/errors.js";
 import {
   RequirementsSchema,
   ResponseMetaSchema,
@@ -51,11 +52,15 @@ export function withoutModuleName({
 export function pipelineResponse(outcome: PipelineOutcome): ComparedResponse {
   const { conditions, context, desired, failure } = outcome;
   const results = outcome.results.map(({ result }) => result);
-  if (failure !== null)
+  if (failure !== null) {
+    // A renamed step does not fail for another reason.
+    const step = quoted(outcome.requests.at(-1)?.step ?? "");
+    const message = failure.message.replace(`step ${step}`, "step");
     return {
       conditions: [...conditions],
-      results: [...results, fatalResult(failure.message)],
+      results: [...results, fatalResult(message)],
     };
+  }
   const responses = outcome.responses.map(({ response }) => response);
   const requirements = create(RequirementsSchema);
   for (const one of responses)

@@ -1,4 +1,5 @@
 /** The requirements of a response that the files cannot meet. */
+import { listed } from "../../../../common/errors.js";
 import type {
   RunFunctionRequest,
   RunFunctionResponse,
@@ -40,6 +41,10 @@ export function findUnmet(
   return pool?.isComplete
     ? { unmet: [], unmatched: [], assumedAbsent: unmet }
     : { unmet, unmatched: open.flatMap((name) => selectors.get(name) ?? []) };
+}
+
+export function unmetText(unmet: readonly string[]): string {
+  return `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
 }
 
 /** Whether the files have a match, which is known not to exist when the XR is created. */

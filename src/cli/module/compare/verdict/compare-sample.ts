@@ -106,6 +106,7 @@ export function createComparer(
         scope: "pipeline",
       };
     const whole = await comparePipelines(sample, pipelines, rounds);
+    if (whole.round === null) return whole;
     const name = pipelines.steps.new[0]?.name ?? "";
     return {
       ...whole,

@@ -1,8 +1,9 @@
-/** The existing resources that neither side returns. In the cluster, some step must compose them. */
+/** The existing resources that both sides would lose, so that no difference shows it. */
 import { create } from "@bufbuild/protobuf";
 
 import { listed, quoted } from "../../../../common/errors.js";
 import { StateSchema } from "../../../../gen/run_function_pb.js";
+import { sentResources } from "../../../crossplane/composed-resource.js";
 import { observedResources, planOf } from "../../../crossplane/plan.js";
 import type { Reconcile } from "../../../crossplane/reconcile.js";
 import { rejectionsOf } from "../../../crossplane/rejections.js";
@@ -15,11 +16,20 @@ import type { Round } from "../run/rounds.js";
 import { SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
 import { effectOf } from "./effects.js";
-import type { Evaluation } from "./evaluation.js";
-import { type Finding, hasFailure, withDoubt, withNotes } from "./finding.js";
+import { desiredStates, type Evaluation } from "./evaluation.js";
+import {
+  type Finding,
+  hasFailure,
+  isDestructive,
+  withDoubt,
+  withNotes,
+} from "./finding.js";
 import { mayCompose } from "./known-functions.js";
 
-/** @param isAccepted whether `--allow-delete` matches a resource's name */
+/**
+ * Checks the resources that neither side returns. In the cluster, some step must compose them.
+ * @param isAccepted whether `--allow-delete` matches a resource's name
+ */
 export async function checkExistingResources(
   finding: Finding,
   evaluation: Evaluation,
@@ -55,6 +65,36 @@ export async function checkExistingResources(
     compareContext,
   );
   return noteOtherStep(withDeletions(checked, accepted, reconcile), assumed);
+}
+
+/** A promoted XR has the resources of an older revision, which both sides may leave behind. */
+export function checkPromotion(
+  finding: Finding,
+  evaluation: Evaluation,
+  isAccepted: (name: string) => boolean,
+): Finding {
+  const { reconcile } = evaluation;
+  const { effects = [] } = finding;
+  const observed = observedResources(reconcile);
+  const desired = desiredStates(evaluation).new;
+  const planned = new Set(
+    effects.filter(isDestructive).map(({ name }) => name),
+  );
+  const abandoned = planOf(
+    observed,
+    sentResources(reconcile, desired, () => undefined),
+  )
+    .filter(
+      ({ action, name }) => action === "leave behind" && !planned.has(name),
+    )
+    .map((entry) => effectOf(entry, observed));
+  const unaccepted = abandoned.find(({ name }) => !isAccepted(name));
+  return unaccepted === undefined
+    ? { ...finding, effects: [...effects, ...abandoned] }
+    : withDoubt(
+        finding,
+        `both versions leave the existing resource ${quoted(unaccepted.name)} behind: ${unaccepted.detail}`,
+      );
 }
 
 function omittedResources(round: Round): string[] {

@@ -9,6 +9,7 @@ import {
 import type { ComparedRound } from "../diff/compared-round.js";
 import type { Difference, UnstableField } from "../diff/differences.js";
 import type { Round } from "../run/rounds.js";
+import { unmetText } from "../run/unmet.js";
 import type { Sample } from "../samples.js";
 import { SIDES } from "../sides.js";
 
@@ -164,7 +165,7 @@ export function findingOf(
   let { differences } = round;
   const required = differences.filter(({ part }) => part === "requirements");
   const unmet = [...old.unmet, ...next.unmet];
-  const lack = `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
+  const lack = unmetText(unmet);
   if (unmet.length > 0) {
     if (differences.length === 0 && !isSingleCall)
       return notCompared(name, lack);

@@ -7,7 +7,8 @@ import type { PipelineStep } from "../pipelines.js";
 
 /** Each pattern matches a function's name, its package or its input's API group. */
 const ONLY_ANNOTATES =
-  /auto-?ready|ready$|readiness|automatically-detect-ready|environment-?configs|extra-resources|status-transformer|tag-manager/u;
+  /auto-?ready|ready$|readiness|automatically-detect-ready|status-transformer|tag-manager/u;
+const ONLY_SETS_CONTEXT = /environment-?configs|extra-resources/u;
 const FILTERS = /cel-filter/u;
 const SEQUENCER = /sequencer/u;
 const PATCH_AND_TRANSFORM = "pt.fn.crossplane.io/";
@@ -17,8 +18,14 @@ export function isUnpredictable(step: PipelineStep): boolean {
   return (
     !isPatchAndTransform(step) &&
     !matches(step, SEQUENCER) &&
-    !matches(step, ONLY_ANNOTATES)
+    !matches(step, ONLY_ANNOTATES) &&
+    !onlySetsContext(step)
   );
+}
+
+/** Such a step composes nothing, but the steps after it behave differently without it. */
+export function onlySetsContext(step: PipelineStep): boolean {
+  return matches(step, ONLY_SETS_CONTEXT);
 }
 
 export function mayCompose(

@@ -18,6 +18,7 @@ import type { CompareContext } from "../context.js";
 import { differencesOf } from "../diff/responses.js";
 import type { VerdictOptions } from "../inputs/options.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
+import { hasRoute } from "../pipelines.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round, SkippedStep } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
@@ -30,7 +31,10 @@ import {
   isFinal,
   stepsNotRun,
 } from "./evaluation.js";
-import { checkExistingResources } from "./existing-resources.js";
+import {
+  checkExistingResources,
+  checkPromotion,
+} from "./existing-resources.js";
 import {
   appliedDifferences,
   type Effect,
@@ -45,7 +49,7 @@ import {
   withDoubt,
   withNotes,
 } from "./finding.js";
-import { isUnpredictable } from "./known-functions.js";
+import { isUnpredictable, onlySetsContext } from "./known-functions.js";
 
 /** Applies the rules to the differences that were found. */
 export async function decide(
@@ -65,12 +69,14 @@ export async function decide(
   finding = checkMissingData(finding, sample, allowRedacted);
   finding = checkSharedFailure(finding, sample);
   // A resource that neither side returns is a doubt, unless a step that did not run may compose it.
+  const accepts = (name: string) => isAccepted(name, allowDelete);
   finding = await checkExistingResources(
     finding,
     evaluation,
-    (name) => isAccepted(name, allowDelete),
+    accepts,
     compareContext,
   );
+  if (sample.isPromoted) finding = checkPromotion(finding, evaluation, accepts);
 
   finding = acceptLosses(finding, allowDelete);
   if (options.allowGenerated) finding = acceptGenerated(finding);
@@ -138,8 +144,12 @@ function checkRejections(
   kinds: Kinds,
 ): Finding {
   const { reconcile, round, sample } = evaluation;
+  // A promoted XR runs neither side yet.
+  const isNew = sample.isPromoted === true && !sample.isBroken;
   const hasNewState =
-    finding.verdict === "recovers" || appliedDifferences(finding).length > 0;
+    isNew ||
+    finding.verdict === "recovers" ||
+    appliedDifferences(finding).length > 0;
   if (
     round.new.failure !== null ||
     finding.verdict === "unknown" ||
@@ -149,7 +159,9 @@ function checkRejections(
   const desired = desiredStates(evaluation);
   const current = rejectionsOf(reconcile, desired.new, kinds);
   const previous =
-    current.length === 0 ? [] : rejectionsOf(reconcile, desired.old, kinds);
+    current.length === 0 || isNew
+      ? []
+      : rejectionsOf(reconcile, desired.old, kinds);
   const rejections = newRejections(current, previous);
   const [first] = rejections;
   if (first === undefined) return finding;
@@ -198,15 +210,17 @@ function checkSkippedSteps(
   for (const skipped of after) {
     const { step } = skipped;
     const steps = pipelines?.steps.new ?? [];
-    const feedsChangedStep = steps
-      .slice(steps.indexOf(step))
-      .some(({ change }) => change !== null);
+    const following = steps.slice(steps.indexOf(step) + 1);
+    const feedsChangedStep = following.some(({ change }) => change !== null);
+    const mayReact =
+      isUnpredictable(step) ||
+      (onlySetsContext(step) && following.some(hasRoute));
     if (feedsChangedStep && !step.isSkipped)
       checked = unproven(
         checked,
         `the earlier step ${quoted(step.name)} was not run, because ${skipped.reason}`,
       );
-    else if (isUnpredictable(step) && !hasFailure(round))
+    else if (mayReact && !hasFailure(round))
       checked = checkLaterStep(
         checked,
         skipped,

@@ -35,6 +35,7 @@ import { splitPipelines, type SplitPipelines } from "./step-changes.js";
 
 interface PlannedXr extends Subject {
   readonly heldReason: string | undefined;
+  readonly isPromoted: boolean;
   /** The whole pipelines. */
   readonly steps: Both<readonly PipelineStep[]>;
 }
@@ -46,7 +47,7 @@ export async function pendingSamples(
   shared: Shared,
 ): Promise<SampleResult[]> {
   const { compareContext, options } = shared;
-  const { composition, found, heldReason, name, steps } = planned;
+  const { composition, found, heldReason, isPromoted, name, steps } = planned;
   const files = filesFor(found, shared);
   const atUnixMs = compareContext.parts.clock.nowMs();
   const phases =
@@ -94,6 +95,7 @@ export async function pendingSamples(
           files.observed !== null && hasTrueCondition(inputs.xr, "Synced"),
         isBroken: isFailingToSync(found.xr),
         heldReason,
+        isPromoted,
         style: found,
         atUnixMs,
         leftOut: (step?.credentials ?? [])

@@ -1,4 +1,6 @@
 /** Decides whether an exported XR is compared, and with which pipelines. */
+import { isDeepStrictEqual } from "node:util";
+
 import { escaped, quoted } from "../../../../../common/errors.js";
 import { isSameKind } from "../../../../crossplane/kinds.js";
 import { versionGap } from "../../../../crossplane/observed.js";
@@ -53,11 +55,14 @@ export async function samplesOf(
   if (apiVersion !== found.xr.apiVersion)
     return [unusable(versionGap(found.xr, apiVersion).message)];
 
+  if (isUntouched(composition, shared) && !isSelected(options))
+    return [{ kind: "unaffected", reason: "its Composition is not changed" }];
+
   const subject = { name, found, composition };
   const old = routeSteps(readPipeline(composition, found, files), shared);
   const compared = await findComparedSteps(old, subject, shared);
   if (!Array.isArray(compared)) return [compared];
-  const hold = holdOf(subject, compared, shared);
+  const { hold, isPromoted } = holdOf(subject, compared, shared);
   if (hold !== null && !isComparedDespite(hold, compared, shared))
     return [{ kind: "unaffected", reason: hold.reason }];
   const next = newPipeline(old, compared, subject, shared);
@@ -69,7 +74,7 @@ export async function samplesOf(
       ? undefined
       : hold.reason;
   return await pendingSamples(
-    { ...subject, heldReason, steps: { old, new: next } },
+    { ...subject, heldReason, isPromoted, steps: { old, new: next } },
     compared,
     shared,
   );
@@ -107,7 +112,7 @@ function holdOf(
   { composition, found }: Subject,
   compared: readonly PipelineStep[],
   shared: Shared,
-): Hold | null {
+): { hold: Hold | null; isPromoted: boolean } {
   const step = compared.find((one) => !callsServer(one, shared));
   const holdBy = (one: KubernetesObject) =>
     findHold(found.xr.object, step?.input ?? {}, one, found);
@@ -115,7 +120,7 @@ function holdOf(
   const isPromoted =
     hold?.cause === "selector" &&
     editedCopies(composition, shared).some((copy) => holdBy(copy) === null);
-  return isPromoted ? null : hold;
+  return { hold: isPromoted ? null : hold, isPromoted };
 }
 
 function isComparedDespite(
@@ -134,6 +139,21 @@ function isComparedDespite(
   }
   // A promotion moves these XRs with no further change, so the gate must cover them.
   return cause === "selector" && shared.compareContext.allowsChanges;
+}
+
+/** Whether a pull request on several Compositions changes only others. */
+function isUntouched(composition: KubernetesObject, shared: Shared): boolean {
+  const isEqual = (one: KubernetesObject) =>
+    editedCopies(one, shared).some(
+      ({ labels, object }) =>
+        isDeepStrictEqual(labels, one.labels) &&
+        isDeepStrictEqual(object["spec"], one.object["spec"]),
+    );
+  return (
+    comparesCompositions(shared.compareContext.versions) &&
+    isEqual(composition) &&
+    !shared.compositions.every(isEqual)
+  );
 }
 
 function editedCopies(
