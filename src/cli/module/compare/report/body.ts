@@ -18,7 +18,7 @@ import {
   type Rank,
 } from "./changes.js";
 import { type Comparison, generatedFields, NOT_REACHED } from "./comparison.js";
-import { foldSimilar, groupChanges } from "./groups.js";
+import { groupChanges } from "./groups.js";
 import {
   fleetLine,
   type Line,
@@ -26,6 +26,7 @@ import {
   originText,
   xrLine,
 } from "./lines.js";
+import { foldSimilar } from "./patterns.js";
 
 /** Up to this many XRs are listed by name if they fit on a screen, and three even if they do not. */
 const MAX_LISTED_XRS = 10;
@@ -58,7 +59,7 @@ function listByXr({ findings, isInFull, unaffected = [] }: Comparison): Line[] {
       const changes = changesOf(finding, isInFull);
       const groups = isInFull
         ? changes.map((one): NonEmpty<Change> => [one])
-        : foldRepeated(changes);
+        : foldLabels(changes);
       return [
         {
           rank,
@@ -76,12 +77,15 @@ function listByXr({ findings, isInFull, unaffected = [] }: Comparison): Line[] {
   return [...compared, ...section("unaffected", NOT_REACHED, others)];
 }
 
-/** Folds a change that many of an XR's resources share, such as a version label. */
-function foldRepeated(changes: readonly Change[]): NonEmpty<Change>[] {
+/** Folds a label, annotation or tag that many of an XR's resources share. */
+function foldLabels(changes: readonly Change[]): NonEmpty<Change>[] {
   const keyOf = (one: FieldChange) =>
     JSON.stringify([one.field, one.part, one.remark, one.values]);
   const fields = changes.filter((one) => one.type === "field");
-  const equal = groupBy(fields, keyOf);
+  const equal = groupBy(
+    fields.filter(({ rank }) => rank === "label"),
+    keyOf,
+  );
   return changes.flatMap((one): NonEmpty<Change>[] => {
     const group = one.type === "field" ? equal.get(keyOf(one)) : undefined;
     if (group === undefined || group.length <= MAX_NAMES) return [[one]];
@@ -169,7 +173,7 @@ function generatedLines(findings: readonly Finding[]): Line[] {
   return section("note", "accepted as generated", rows);
 }
 
-/** Notes about the whole comparison.  */
+/** Notes about the whole comparison. */
 function noteLines({ findings, notes }: Comparison): Line[] {
   return foldSimilar([...notes, ...readerNotes(findings)]).map((text) => ({
     rank: "note",

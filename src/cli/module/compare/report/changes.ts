@@ -43,10 +43,10 @@ interface Ranked {
 
 export interface FieldChange extends Ranked, FieldLocation {
   readonly type: "field";
-  /** How the field changes, apart from its values. Empty if they tell that. */
+  /** How the field changes, apart from its values. Usually empty. */
   readonly remark: string;
   readonly values?: Both<string>;
-  /** Tells an added value from a changed or removed one, and the parts of a long value apart. */
+  /** Distinguishes added, changed and removed values, and the parts of a long value. */
   readonly variant?: string;
 }
 
@@ -82,6 +82,27 @@ export function byRank(
   b: { readonly rank: Rank },
 ): number {
   return RANKS.indexOf(a.rank) - RANKS.indexOf(b.rank);
+}
+
+export function countXrs(changes: readonly Change[]): number {
+  return new Set(changes.map(({ origin }) => origin.name)).size;
+}
+
+/** A value or key is common if several XRs have it, and at least a tenth of them. */
+export function isCommon(xrs: number, total: number): boolean {
+  return xrs > 1 && xrs * 10 >= total;
+}
+
+/** A field's new value, a resource's name, or a message's text. */
+export function valueOf(change: Change): string {
+  switch (change.type) {
+    case "field":
+      return change.values?.new ?? "";
+    case "resource":
+      return change.name ?? change.part;
+    case "message":
+      return change.text;
+  }
 }
 
 /** @param isInFull whether to list every part of a long value, and every item of a reordered list */

@@ -7,14 +7,18 @@ import {
 import { groupBy, type NonEmpty } from "../../../common/group-by.js";
 import { CONNECTION_DETAILS, subjectLabel } from "../diff/differences.js";
 import { type Both, mapSides } from "../sides.js";
-import type {
-  Change,
-  FieldChange,
-  Origin,
-  Rank,
-  ResourceChange,
+import {
+  type Change,
+  countXrs,
+  type FieldChange,
+  isCommon,
+  type Origin,
+  type Rank,
+  type ResourceChange,
+  valueOf,
 } from "./changes.js";
-import { type Group, type Pattern, valueOf } from "./groups.js";
+import type { Group } from "./groups.js";
+import { ANY, type Pattern } from "./patterns.js";
 
 /** Only `label` has no text from a module or tenant. */
 export interface Line {
@@ -29,8 +33,10 @@ export interface Line {
   readonly where?: string;
 }
 
-/** Up to this many resources, kinds, XRs or old values are named. */
+/** A list names all of its items if they fit in its size, and otherwise this many. */
 export const MAX_NAMES = 3;
+const VALUE_LIST_CHARS = 300;
+const NAME_LIST_CHARS = 80;
 
 /** @param changes equal changes of one XR */
 export function xrLine(changes: NonEmpty<Change>): Line {
@@ -63,46 +69,87 @@ export function xrLine(changes: NonEmpty<Change>): Line {
 }
 
 /** @param totalXrs the number of XRs in the comparison */
-export function fleetLine(
-  { changes, examples, pattern }: Group,
-  totalXrs: number,
-): Line {
+export function fleetLine({ changes, pattern }: Group, totalXrs: number): Line {
   const [first] = changes;
   const { rank } = first;
   const xrs = xrsText(changes, totalXrs);
-  const named = examples.map((one) => printable(valueOf(one), 2_000));
-  const others = new Set(changes.map(valueOf)).size - named.length;
-  const values = (noun: string) => [
-    ...alternatives(named),
+  switch (first.type) {
+    case "field": {
+      const fields = changes.filter((one) => one.type === "field");
+      const where = `${resourcesText(changes)} of ${xrs}`;
+      return { rank, parts: fieldsParts(first, fields, pattern), where };
+    }
+    case "resource": {
+      const resources = changes.filter((one) => one.type === "resource");
+      return { rank, parts: resourcesParts(first, resources), where: xrs };
+    }
+    case "message": {
+      const parts = alternatives(changes, valueOf, "message");
+      return { rank, label: first.label, parts, where: xrs };
+    }
+  }
+}
+
+function fieldsParts(
+  first: FieldChange,
+  fields: readonly FieldChange[],
+  pattern: Pattern,
+): string[] {
+  const values =
+    first.values &&
+    mapSides(first.values, (_, side) =>
+      alternatives(fields, (one) => one.values?.[side] ?? "", "value"),
+    );
+  if (fields.every(({ field }) => field === first.field))
+    return fieldParts(first.field, first, values);
+  const parts = fieldParts(patternText(pattern), first, values);
+  if (!pattern.includes(ANY)) return parts;
+  const keyOf = ({ path }: FieldChange) =>
+    path.filter((_, at) => pattern[at] === ANY).join(".");
+  return [...parts, "where * is", ...alternatives(fields, keyOf, "key")];
+}
+
+function resourcesParts(
+  first: ResourceChange,
+  resources: readonly ResourceChange[],
+): string[] {
+  const names = alternatives(resources, valueOf, "name");
+  const kind = first.kind === null ? "" : ` (${printable(first.kind, 100)})`;
+  const details = new Set(resources.map(({ effect }) => effect?.detail ?? ""));
+  return [
+    ...names.with(-1, `${names.at(-1) ?? ""}${kind}:`),
+    actionText(first, resources.length === 1),
+    ...(details.size > 1 ? [`(and ${details.size - 1} similar)`] : []),
+  ];
+}
+
+/**
+ * For example `a`, `| b` and `(and 9 other values)`, the most frequent first. A list that is too long
+ * keeps its common items, and its first few repeated ones.
+ */
+function alternatives<T extends Change>(
+  changes: readonly T[],
+  textOf: (change: T) => string,
+  noun: string,
+): string[] {
+  const total = countXrs(changes);
+  const all = [...groupBy(changes, textOf)]
+    .map(([text, some]) => ({ text, xrs: countXrs(some) }))
+    .sort((a, b) => b.xrs - a.xrs);
+  const fits = all.map(({ text }) => text).join("").length <= VALUE_LIST_CHARS;
+  const named = all.filter(
+    ({ xrs }, at) =>
+      fits || at === 0 || isCommon(xrs, total) || (xrs > 1 && at < MAX_NAMES),
+  );
+  const others = all.length - named.length;
+  return [
+    ...named.map(
+      ({ text }, at) => `${at === 0 ? "" : "| "}${printable(text, 2_000)}`,
+    ),
     ...(others === 0
       ? []
       : [`(and ${others} other ${noun}${others === 1 ? "" : "s"})`]),
   ];
-  switch (first.type) {
-    case "field": {
-      const fields = changes.filter((one) => one.type === "field");
-      const field = fields.every((one) => one.field === first.field)
-        ? first.field
-        : patternText(pattern);
-      const both = first.values && {
-        old: others === 0 ? oldValues(fields) : [first.values.old],
-        new: values("value"),
-      };
-      return {
-        rank,
-        parts: fieldParts(field, first, both),
-        where: `${resourcesText(changes)} of ${xrs}`,
-      };
-    }
-    case "resource": {
-      const kind = first.kind === null ? "" : `(${printable(first.kind, 100)})`;
-      const subject = [...values("name"), kind].filter(Boolean).join(" ");
-      const action = actionText(first, changes.length === 1);
-      return { rank, parts: [`${subject}:`, action], where: xrs };
-    }
-    case "message":
-      return { rank, label: first.label, parts: values("message"), where: xrs };
-  }
 }
 
 export function originText({ isCreation, name, step }: Origin): string {
@@ -123,27 +170,13 @@ function fieldParts(
   return [name, ...values.old, `→ ${first}`, ...rest, ...remarks];
 }
 
-function alternatives(texts: readonly string[]): string[] {
-  return texts.map((text, at) => (at === 0 ? text : `| ${text}`));
-}
-
 function patternText(pattern: Pattern): string {
   return pattern.reduce<string>((text, key) => {
     if (key === null) return `${text}[*]`;
-    return key === "*" || key === CONNECTION_DETAILS
+    return key === ANY || key === CONNECTION_DETAILS
       ? joinFieldPath(text, key)
       : appendFieldPath(text, key);
   }, "");
-}
-
-/** The rarest come first, so that an exception stays visible. */
-function oldValues(changes: readonly FieldChange[]): string[] {
-  const values = [...groupBy(changes, (one) => one.values?.old ?? "")]
-    .sort(([, a], [, b]) => a.length - b.length)
-    .map(([value]) => value);
-  return values.length <= MAX_NAMES
-    ? alternatives(values)
-    : [...values.slice(0, 1), `(and ${values.length - 1} others)`];
 }
 
 function actionText(
@@ -158,7 +191,7 @@ function subjectText(change: FieldChange | ResourceChange): string {
   return printable(subjectLabel(change), 300);
 }
 
-/** For example `db (Instance)`, `742 resources (Subnet)` or `context`. */
+/** For example `db (Instance)`, `600 resources (https, ssh)`, `742 resources (Subnet)` or `context`. */
 function resourcesText(changes: readonly Change[]): string {
   const located = changes.filter((one) => one.type !== "message");
   const [subject = "", ...others] = new Set(located.map(subjectText));
@@ -166,10 +199,17 @@ function resourcesText(changes: readonly Change[]): string {
   const { size } = new Set(
     located.map(({ name, origin }) => JSON.stringify([origin.name, name])),
   );
-  const kinds = new Set(
-    located.map(({ kind }) => printable(kind ?? "no kind", 100)),
-  );
-  return `${size} resources${kinds.size <= MAX_NAMES ? ` (${listed(kinds)})` : ""}`;
+  const [namesOrKinds] = (["name", "kind"] as const)
+    .map((key) =>
+      listed(
+        located.map((one) => one[key] ?? "?"),
+        Infinity,
+      ),
+    )
+    .filter(({ length }) => length <= NAME_LIST_CHARS);
+  return namesOrKinds === undefined
+    ? `${size} resources`
+    : `${size} resources (${printable(namesOrKinds, NAME_LIST_CHARS)})`;
 }
 
 function xrsText(changes: NonEmpty<Change>, totalXrs: number): string {

@@ -1,5 +1,6 @@
 /** `--output markdown`, a pull request comment. */
 import { printable } from "../../../../common/errors.js";
+import { groupBy } from "../../../common/group-by.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
 import { bodyOf, UNCHANGED } from "./body.js";
 import type { Rank } from "./changes.js";
@@ -8,18 +9,18 @@ import type { Line } from "./lines.js";
 
 /** GitHub limits a comment to 65,536 characters. */
 const MAX_COMMENT_CHARS = 60_000;
-const NOTICE_CHARS = 200;
-/** Failures and losses are never cut. */
-const CUT_ORDER: readonly Rank[] = [
-  "label",
-  "unaffected",
-  "field",
-  "addition",
-  "note",
-  "inconclusive",
-];
-/** If they alone exceed the limit, their texts are shortened to these lengths in turn. */
-const SHORTER_CHARS = [400, 200, 100, 50];
+const NOTICE_CHARS = 400;
+/** In the order in which they are cut. */
+const CUTTABLE = new Map<Rank, string>([
+  ["label", "labels, annotations and tags"],
+  ["unaffected", "XRs that the rollout does not reach"],
+  ["field", "other fields"],
+  ["addition", "additions"],
+  ["note", "notes"],
+  ["inconclusive", "inconclusive results"],
+]);
+/** If the failures and losses alone exceed the limit, all texts are shortened to one of these lengths. */
+const SHORTER_CHARS = [Infinity, 400, 200, 100, 50];
 
 export function markdownReport(comparison: Comparison): string {
   const { new: next, old } = comparison.versions;
@@ -28,20 +29,29 @@ export function markdownReport(comparison: Comparison): string {
   const lines = withoutUnchangedXrs(bodyOf(comparison));
   const room =
     MAX_COMMENT_CHARS - NOTICE_CHARS - heading.length - versions.length;
-  const kept = cutToFit(lines, room);
-  const whole = kept.map((line) => item(line)).join("");
-  const shorter = SHORTER_CHARS.reduce(
-    (items, maxChars) =>
-      items.length <= room
-        ? items
-        : kept.map((line) => item(line, maxChars)).join(""),
-    whole,
+  const urgent = lines.filter(({ rank }) => !CUTTABLE.has(rank));
+  const maxChars = SHORTER_CHARS.find(
+    (one) => items(urgent, one).length <= room,
   );
-  const notice =
-    kept.length === lines.length && shorter === whole
-      ? ""
-      : `**This comment is too long, so ${lines.length - kept.length} lines were cut: labels, annotations and tags first, and no failure or loss.** \`--output text\` shows everything.\n\n`;
-  return `${heading}${notice}${versions}${shorter && `\n${shorter}`}`;
+  if (maxChars === undefined)
+    return `${heading}**The failures and losses are too many for a comment.** \`--output text\` lists them.\n\n${versions}`;
+  const cut = linesToCut(lines, room, maxChars);
+  const kept = items(
+    lines.filter((line) => !cut.has(line)),
+    maxChars,
+  );
+  return `${heading}${noticeOf([...cut], maxChars)}${versions}${kept && `\n${kept}`}`;
+}
+
+function noticeOf(cut: readonly Line[], maxChars: number): string {
+  const cuts = [...groupBy(cut, ({ rank }) => CUTTABLE.get(rank) ?? "")].map(
+    ([what, { length }]) =>
+      `${length} ${length === 1 ? "line" : "lines"} of ${what}`,
+  );
+  if (maxChars < Infinity) cuts.push(`text beyond ${maxChars} characters`);
+  return cuts.length === 0
+    ? ""
+    : `**This comment was cut to fit. It lacks ${cuts.join("; ")}.** It has every failure and loss, and \`--output text\` shows everything.\n\n`;
 }
 
 /** The summary counts them. */
@@ -52,15 +62,19 @@ function withoutUnchangedXrs(lines: readonly Line[]): Line[] {
 }
 
 /** Within a rank, the longest lines go first, so that few are cut. */
-function cutToFit(lines: readonly Line[], room: number): Line[] {
+function linesToCut(
+  lines: readonly Line[],
+  room: number,
+  maxChars: number,
+): Set<Line> {
   const sized = lines.map((line, at) => ({
     line,
-    length: item(line).length,
+    length: item(line, maxChars).length,
     isHeading: !line.isBelowXr && lines[at + 1]?.isBelowXr,
   }));
   let excess = sized.reduce((sum, { length }) => sum + length, 0) - room;
   const cut = new Set<Line>();
-  for (const rank of CUT_ORDER) {
+  for (const rank of CUTTABLE.keys()) {
     const candidates = sized.filter(
       ({ isHeading, line }) => line.rank === rank && !isHeading,
     );
@@ -72,12 +86,16 @@ function cutToFit(lines: readonly Line[], room: number): Line[] {
       excess -= length;
     }
   }
-  return lines.filter((line) => !cut.has(line));
+  return cut;
+}
+
+function items(lines: readonly Line[], maxChars: number): string {
+  return lines.map((line) => item(line, maxChars)).join("");
 }
 
 function item(
   { isBelowXr, label, parts, rank, subject, where }: Line,
-  maxChars = Infinity,
+  maxChars: number,
 ): string {
   const text =
     parts.length === 0 ? "" : code(printable(parts.join(" "), maxChars));

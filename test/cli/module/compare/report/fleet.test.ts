@@ -148,6 +148,13 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
       "a failure's unquoted value",
       (at) => fails(`unknown tier ${hashOf(at % 50)}`),
     ],
+    [
+      "a failure's ordinary word",
+      (at) =>
+        fails(
+          `user ${hashOf(at).replace(/\d/gu, (digit) => "ghijklmnop"[digit])} has no role`,
+        ),
+    ],
     ["a note's value", (at) => ({ notes: [`compared without key${at}`] })],
   ])("has one line if %s differs for every XR", (_name, findingOf) => {
     for (const count of [300, 3_000])
@@ -229,16 +236,107 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
       changes({ v: at === ODD ? "odd" : "a" }, { v: "b" }),
     );
 
-    expect(lines).toEqual(containing("v: odd | a → b"));
+    expect(lines).toEqual(containing("v: a | odd → b"));
   });
 
-  it("shows each of twenty exceptions to a common value", () => {
+  it("names each of forty exceptions to a common value, on one line", () => {
     const lines = report((at) =>
-      changes({ v: "a" }, { v: at < 20 ? hashOf(at) : "b" }),
+      changes({ v: 7 }, { v: at < 40 ? at + 20 : 14 }),
     );
 
-    expect(lines).toHaveLength(21);
-    expect(lines.at(-1)).toContain("280 XRs");
+    const all = Array.from({ length: 40 }, (_, at) => at + 20);
+    expect(lines).toEqual(containing(all.join(" | "), "260 XRs"));
+  });
+
+  it.each([
+    [
+      "a value",
+      () => changes({ v: "a" }, { v: "odd" }),
+      (at) => changes({ v: "a" }, { v: hashOf(at) }),
+    ],
+    [
+      "a value beside values of two XRs each",
+      () => changes({ v: "a" }, { v: "odd" }),
+      (at) => changes({ v: "a" }, { v: hashOf(at % 200) }),
+    ],
+    [
+      "a key",
+      () => changes({ data: {} }, { data: { odd: 1 } }),
+      (at) => changes({ data: {} }, { data: { [nameOf(at)]: 1 } }),
+    ],
+    [
+      "a deletion",
+      () => deletes("odd", "Bucket"),
+      (at) => deletes(hashOf(at), "Bucket"),
+    ],
+    [
+      "a failure",
+      () => fails('cannot find "odd"'),
+      (at) => fails(`cannot find "${hashOf(at)}"`),
+    ],
+    [
+      "a resource",
+      () => changes({ v: 1 }, { v: 2 }, "odd"),
+      () => changes({ v: 1 }, { v: 2 }),
+    ],
+  ])(
+    "shows %s that twenty XRs share, among hundreds of others",
+    (_name, odd, usual) => {
+      const lines = report((at) => (at >= 280 ? odd() : usual(at)));
+
+      expect(lines.join()).toContain("odd");
+      expect(lines.length).toBeLessThanOrEqual(3);
+    },
+  );
+
+  it("does not take a wildcard for an XR's name", () => {
+    const lines = report((at) =>
+      changes({ v: "a" }, { v: `${at === ODD ? "*" : nameOf(at)}.org` }),
+    );
+
+    expect(lines).toEqual(containing("→ *.org", "299 XRs"));
+  });
+
+  it("shows the one loss with another consequence, and marks details that differ", () => {
+    const lines = report((at) =>
+      effect("delete", "cache", "Cache", {
+        detail: `with Disk ${nameOf(at)}${at === ODD ? ", Instance odd" : ""}`,
+      }),
+    );
+
+    expect(lines).toEqual(
+      containing("Instance odd", "store-0 (and 298 similar)"),
+    );
+  });
+
+  it("names each old value, so that a downgrade is visible", () => {
+    const lines = report((at) =>
+      changes({ v: at === ODD ? 17 : 10 + (at % 5) }, { v: 16 }),
+    );
+
+    expect(lines).toEqual(containing("| 17 → 16"));
+  });
+
+  it("names the keys of rarely changed settings", () => {
+    const keys = Array.from({ length: 12 }, (_, at) => `SETTING_${at}`);
+    const data = (at, value) => ({ data: { [keys[at % 12]]: value } });
+
+    const lines = report((at) =>
+      at < 24 ? changes(data(at, 1), data(at, 0)) : {},
+    );
+
+    expect(lines).toEqual(
+      containing(`data.*: 1 → 0 where * is ${keys.join(" | ")}`),
+    );
+  });
+
+  it("has few lines for a label with many values", () => {
+    const lines = report(
+      (at) => changes(labels({}), labels({ center: `cc-${at % 32}` })),
+      40,
+    );
+
+    expect(lines).toHaveLength(2);
   });
 
   it("names every item that is added to a list of all XRs, on one line", () => {
@@ -362,25 +460,38 @@ describe("a Markdown report that exceeds the limit of a comment", () => {
     const comment = fleetReport("markdown", () => release(300, 300), 11);
 
     expect(comment.length).toBeLessThanOrEqual(60_000);
-    expect(comment.split("\n")[2]).toMatch(/\d+ lines were cut/u);
+    expect(comment.split("\n")[2]).toMatch(
+      /lacks \d+ lines of labels, annotations and tags\./u,
+    );
     expect(comment.match(/\.field\d+:/gu)).toHaveLength(300);
   });
 
-  it("keeps every failure and loss", () => {
+  it("shortens failures and losses, and keeps them all", () => {
+    const detail = "y".repeat(1_000);
+
     const comment = fleetReport(
       "markdown",
-      (at) => {
-        if (at < 100)
-          return fails(
-            `${"abcdefghij"[at % 10].repeat(1 + Math.floor(at / 10))} ${"y".repeat(1_000)}`,
-          );
-        return at < 200 ? deletes("data", `Kind${at}`) : release(5, 600);
-      },
+      (at) =>
+        at < 200
+          ? effect("delete", "data", `Kind${at}`, { detail })
+          : fails("no way"),
       201,
     );
 
+    expect(comment).toMatch(/lacks text beyond \d+ characters/u);
     expect(comment.length).toBeLessThanOrEqual(60_000);
-    expect(comment.match(/fails: /gu)).toHaveLength(100);
-    expect(comment.match(/: removed/gu)).toHaveLength(100);
+    expect(comment).toContain("no way");
+    expect(comment.match(/: removed/gu)).toHaveLength(200);
+  });
+
+  it("refers to the text output if even the shortened losses do not fit", () => {
+    const comment = fleetReport(
+      "markdown",
+      (at) => deletes("a", `Kind${at}`),
+      1_500,
+    );
+
+    expect(comment).toContain("too many for a comment");
+    expect(comment.length).toBeLessThanOrEqual(60_000);
   });
 });

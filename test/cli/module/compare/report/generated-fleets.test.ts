@@ -62,16 +62,25 @@ function resourcesOf(edits, side, at) {
   return resources;
 }
 
-/** Reads a line as its reader would: `*` is any key, and `[*]` any index. */
+/** Reads a line as its reader would: `[*]` is any index, and `*` one of the keys that it names or counts. */
 function parseLine(line) {
   const [, field, xrs] = /^(\S+): .* of (?:all )?(\d+(?= XRs)|Store)/u.exec(
     line,
   );
+  const keys = /where \* is (.*?) +in /u.exec(line)?.[1] ?? "";
   const source = field
     .replace(/[.[\]]/gu, "\\$&")
     .replaceAll("\\[*\\]", "\\[\\d+\\]")
-    .replaceAll("\\.*", '(?:\\.[^.[]+|\\["[^"]+"\\])');
-  return { pattern: new RegExp(`^${source}$`, "u"), xrs: Number(xrs) || 1 };
+    .replaceAll("\\.*", '(?:\\.([^.[]+)|\\["([^"]+)"\\])');
+  function covers(path) {
+    const match = new RegExp(`^${source}$`, "u").exec(path);
+    const key = match?.slice(1).filter(Boolean).join(".");
+    return (
+      key !== undefined &&
+      (keys.includes(" other key") || keys.split(" | ").includes(key))
+    );
+  }
+  return { covers, xrs: Number(xrs) || 1 };
 }
 
 describe("the report of a generated fleet", () => {
@@ -99,7 +108,7 @@ describe("the report of a generated fleet", () => {
           );
           for (const field of new Set(fieldsByXr.flat())) {
             const counted = lines
-              .filter(({ pattern }) => pattern.test(field))
+              .filter(({ covers }) => covers(field))
               .reduce((sum, { xrs }) => sum + xrs, 0);
             const changed = fieldsByXr.filter((one) => one.includes(field));
             expect(counted, `${field}\n${text}`).toBeGreaterThanOrEqual(
