@@ -1,11 +1,11 @@
 export type NonEmpty<T> = [T, ...T[]];
 
 /** `Map.groupBy`, which Node 20 lacks. */
-export function groupBy<T>(
+export function groupBy<T, K extends string>(
   items: Iterable<T>,
-  keyOf: (item: T) => string,
-): Map<string, NonEmpty<T>> {
-  const groups = new Map<string, NonEmpty<T>>();
+  keyOf: (item: T) => K,
+): Map<K, NonEmpty<T>> {
+  const groups = new Map<K, NonEmpty<T>>();
   for (const item of items) {
     const key = keyOf(item);
     const group = groups.get(key);

@@ -569,6 +569,66 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
       );
     });
 
+    it("finds an added step's deletion before a module that lacks a container's output", async () => {
+      const policy = moduleStep("policy", [{ fatal: "no environment" }]);
+      const filter = moduleStep("filter", [{ drop: "vpc" }]);
+      writeExport({ resources: ["vpc"], status: synced("Unknown") });
+      writePipeline("base.yaml", [first, ENVIRONMENT, policy]);
+      writePipeline("head.yaml", [first, filter, ENVIRONMENT, policy]);
+
+      expectReport(await gate(COMPOSITIONS), 1, /vpc .* removed \(/u);
+    });
+
+    it("is inconclusive if a step fails without a resource that its first response required", async () => {
+      const { requirementName, name, ...type } = SETTINGS;
+      const selector = {
+        ...type,
+        match: { case: "matchName", value: name },
+      } as const;
+      const wasm = await cannedModule(
+        { requirements: { resources: { [requirementName]: selector } } },
+        {
+          when: requirementName,
+          then: { results: [{ severity: 1, message: "not found" }] },
+        },
+      );
+      write("requiring.wasm", wasm);
+      writeExport({ resources: ["vpc"] });
+      writePipeline("base.yaml", [first]);
+      writePipeline("head.yaml", [
+        withModule(first, { type: "Path", path: "requiring.wasm" }),
+      ]);
+
+      expectReport(
+        await gate(COMPOSITIONS),
+        2,
+        /not found.*--required-resources/u,
+      );
+    });
+
+    it("does not blame auto-ready for a broken XR's failure", async () => {
+      const policy = moduleStep("policy", [
+        { when: "spec.bad", fatal: "no way" },
+      ]);
+      writeExport(
+        { resources: ["vpc"] },
+        {
+          name: "bad",
+          resources: [],
+          spec: { bad: true },
+          status: synced("False"),
+        },
+      );
+      writePipeline("base.yaml", [first, READY, policy]);
+      writePipeline("head.yaml", [
+        moduleStep("network", RENAMED_KEY),
+        READY,
+        policy,
+      ]);
+
+      expectReport(await gate(COMPOSITIONS), 0, /both fail: .*no way/u);
+    });
+
     it("passes a renamed step for which a broken XR fails as before", async () => {
       const rules = [{ when: "spec.bad", fatal: "no way" }, ...VPC];
       writeExport(
@@ -587,10 +647,11 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
     });
 
     it("does not evaluate a Composition that the pull request leaves unchanged", async () => {
-      const both = (edited) =>
+      const both = (edited, ...more) =>
         listOf([
           compositionOf([TEMPLATES, first], {}, "other"),
           compositionOf([edited]),
+          ...more,
         ]);
       writeExport(
         { resources: ["vpc"], own: { compositionRef: { name: "buckets" } } },
@@ -608,6 +669,9 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         0,
         /a\/b +its Composition is not changed/u,
       );
+      const copy = compositionOf([], {}, "other");
+      write("head.yaml", both(moduleStep("network", LABELLED), copy));
+      expectReport(await gate(COMPOSITIONS), 2, /expected one/u);
     });
 
     it("fails a release with which no XR can be created", async () => {

@@ -15,7 +15,10 @@ import { findPatterns, type Pattern } from "./patterns.js";
 export interface Group {
   readonly changes: NonEmpty<Change>;
   readonly pattern: Pattern;
+  readonly valueClass: ValueClass;
 }
+
+type ValueClass = "repeated" | "exception" | "data";
 
 /** The changes of a topic that have one value. */
 type Value = NonEmpty<Change>;
@@ -31,10 +34,13 @@ export function groupChanges(changes: readonly Change[]): Group[] {
     JSON.stringify([one.rank, patternOf(one), actionOf(one)]),
   );
   return [...topics.values()]
-    .flatMap((topic) => classesOf(groupByValue(topic)))
-    .flatMap(linesOf)
-    .map((line) => ({
+    .flatMap((topic) => [...classesOf(groupByValue(topic))])
+    .flatMap(([valueClass, values]) =>
+      linesOf(values).map((line) => ({ line, valueClass })),
+    )
+    .map(({ line, valueClass }) => ({
       changes: line,
+      valueClass,
       pattern: patternOf(line[0]),
       subject: subjectOf(line[0], patternOf(line[0])),
       xrs: countXrs(line),
@@ -95,7 +101,7 @@ function withoutNames(text: string, names: readonly string[]): string {
     .reduce((rest, name) => rest.replaceAll(name, "\0"), text);
 }
 
-function classesOf(values: readonly Value[]): NonEmpty<Value>[] {
+function classesOf(values: readonly Value[]): Map<ValueClass, NonEmpty<Value>> {
   const xrsAt = (some: readonly Value[]) =>
     new Map(
       [...groupBy(some.flat(), locationOf)].map(([location, changes]) => [
@@ -106,14 +112,14 @@ function classesOf(values: readonly Value[]): NonEmpty<Value>[] {
   const isRepeated = (value: Value) => countXrs(value) > 1;
   const repeated = xrsAt(values.filter(isRepeated));
   const unique = xrsAt(values.filter((one) => !isRepeated(one)));
-  const classOf = (value: Value) => {
+  const classOf = (value: Value): ValueClass => {
     if (isRepeated(value)) return "repeated";
     const location = locationOf(value[0]);
     return (unique.get(location) ?? 0) > (repeated.get(location) ?? 0)
       ? "data"
       : "exception";
   };
-  return [...groupBy(values, classOf).values()];
+  return groupBy(values, classOf);
 }
 
 /** One field may be data in one kind or list item, and have a common value in another. */

@@ -33,10 +33,14 @@ export interface Line {
   readonly where?: string;
 }
 
-/** A list names all of its items if they fit in its size, and otherwise this many. */
+/** Up to this many XRs are named, and as many resources of one XR have a line each. */
 export const MAX_NAMES = 3;
-const VALUE_LIST_CHARS = 300;
-const NAME_LIST_CHARS = 80;
+/** A list of values is complete up to this size. */
+const SHORT_LIST_CHARS = 300;
+/** A longer one names up to this many repeated values or exceptions. */
+const MAX_NAMED_VALUES = 50;
+/** Resources are named up to this size, unless the change is only a label. */
+const NAME_LIST_CHARS = 200;
 
 /** @param changes equal changes of one XR */
 export function xrLine(changes: NonEmpty<Change>): Line {
@@ -69,24 +73,27 @@ export function xrLine(changes: NonEmpty<Change>): Line {
 }
 
 /** @param totalXrs the number of XRs in the comparison */
-export function fleetLine({ changes, pattern }: Group, totalXrs: number): Line {
+export function fleetLine(group: Group, totalXrs: number): Line {
+  const { changes, pattern, valueClass } = group;
   const [first] = changes;
   const { rank } = first;
   const xrs = xrsText(changes, totalXrs);
+  const max = rank === "label" ? MAX_NAMES : MAX_NAMED_VALUES;
+  const values = (noun: string) =>
+    alternatives(changes, valueOf, noun, max, valueClass === "exception");
   switch (first.type) {
     case "field": {
       const fields = changes.filter((one) => one.type === "field");
-      const where = `${resourcesText(changes)} of ${xrs}`;
-      return { rank, parts: fieldsParts(first, fields, pattern), where };
+      const parts = fieldsParts(first, fields, pattern, values("value"));
+      return { rank, parts, where: `${resourcesText(changes)} of ${xrs}` };
     }
     case "resource": {
       const resources = changes.filter((one) => one.type === "resource");
-      return { rank, parts: resourcesParts(first, resources), where: xrs };
+      const parts = resourcesParts(first, resources, values("name"));
+      return { rank, parts, where: xrs };
     }
-    case "message": {
-      const parts = alternatives(changes, valueOf, "message");
-      return { rank, label: first.label, parts, where: xrs };
-    }
+    case "message":
+      return { rank, label: first.label, parts: values("message"), where: xrs };
   }
 }
 
@@ -94,26 +101,28 @@ function fieldsParts(
   first: FieldChange,
   fields: readonly FieldChange[],
   pattern: Pattern,
+  newValues: readonly string[],
 ): string[] {
-  const values =
-    first.values &&
-    mapSides(first.values, (_, side) =>
-      alternatives(fields, (one) => one.values?.[side] ?? "", "value"),
-    );
+  const oldOf = ({ values }: FieldChange) => values?.old ?? "";
+  const values = first.values && {
+    old: alternatives(fields, oldOf, "value", 1),
+    new: newValues,
+  };
   if (fields.every(({ field }) => field === first.field))
     return fieldParts(first.field, first, values);
   const parts = fieldParts(patternText(pattern), first, values);
   if (!pattern.includes(ANY)) return parts;
   const keyOf = ({ path }: FieldChange) =>
     path.filter((_, at) => pattern[at] === ANY).join(".");
-  return [...parts, "where * is", ...alternatives(fields, keyOf, "key")];
+  const keys = alternatives(fields, keyOf, "key", MAX_NAMED_VALUES);
+  return [...parts, "where * is", ...keys];
 }
 
 function resourcesParts(
   first: ResourceChange,
   resources: readonly ResourceChange[],
+  names: readonly string[],
 ): string[] {
-  const names = alternatives(resources, valueOf, "name");
   const kind = first.kind === null ? "" : ` (${printable(first.kind, 100)})`;
   const details = new Set(resources.map(({ effect }) => effect?.detail ?? ""));
   return [
@@ -124,22 +133,26 @@ function resourcesParts(
 }
 
 /**
- * For example `a`, `| b` and `(and 9 other values)`, the most frequent first. A list that is too long
- * keeps its common items, and its first few repeated ones.
+ * For example `a`, `| b` and `(and 9 other values)`, the most frequent first. A long list keeps its
+ * common items, and up to `max` other repeated ones.
  */
 function alternatives<T extends Change>(
   changes: readonly T[],
   textOf: (change: T) => string,
   noun: string,
+  max: number,
+  areExceptions = false,
 ): string[] {
   const total = countXrs(changes);
   const all = [...groupBy(changes, textOf)]
     .map(([text, some]) => ({ text, xrs: countXrs(some) }))
     .sort((a, b) => b.xrs - a.xrs);
-  const fits = all.map(({ text }) => text).join("").length <= VALUE_LIST_CHARS;
+  const isComplete =
+    all.map(({ text }) => text).join("").length <= SHORT_LIST_CHARS ||
+    (areExceptions && all.length <= max);
   const named = all.filter(
     ({ xrs }, at) =>
-      fits || at === 0 || isCommon(xrs, total) || (xrs > 1 && at < MAX_NAMES),
+      isComplete || at === 0 || isCommon(xrs, total) || (xrs > 1 && at < max),
   );
   const others = all.length - named.length;
   return [
@@ -192,13 +205,14 @@ function subjectText(change: FieldChange | ResourceChange): string {
 }
 
 /** For example `db (Instance)`, `600 resources (https, ssh)`, `742 resources (Subnet)` or `context`. */
-function resourcesText(changes: readonly Change[]): string {
+function resourcesText(changes: NonEmpty<Change>): string {
   const located = changes.filter((one) => one.type !== "message");
   const [subject = "", ...others] = new Set(located.map(subjectText));
   if (others.length === 0) return subject;
   const { size } = new Set(
     located.map(({ name, origin }) => JSON.stringify([origin.name, name])),
   );
+  if (changes[0].rank === "label") return `${size} resources`;
   const [namesOrKinds] = (["name", "kind"] as const)
     .map((key) =>
       listed(

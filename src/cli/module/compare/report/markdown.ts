@@ -51,7 +51,7 @@ function noticeOf(cut: readonly Line[], maxChars: number): string {
   if (maxChars < Infinity) cuts.push(`text beyond ${maxChars} characters`);
   return cuts.length === 0
     ? ""
-    : `**This comment was cut to fit. It lacks ${cuts.join("; ")}.** It has every failure and loss, and \`--output text\` shows everything.\n\n`;
+    : `**This comment was cut to fit. It lacks ${cuts.join("; ")}.** It has every failure and loss, and \`--output text\` cuts no line.\n\n`;
 }
 
 /** The summary counts them. */

@@ -6,6 +6,7 @@ import {
   credentialsWithoutSecret,
   needsSecretText,
 } from "../inputs/credentials.js";
+import { isUnpredictable, onlySetsContext } from "../known-functions.js";
 import { hasRoute, type Pipelines, type PipelineStep } from "../pipelines.js";
 import { failedReplay, type StepsRun } from "./steps.js";
 import { type Unmet, unmetText } from "./unmet.js";
@@ -65,13 +66,14 @@ export function addMissingInput(
   obstacles: Obstacles,
 ): void {
   const at = steps.old.findIndex(({ name }) => name === requests.at(-1)?.step);
-  const before = steps.old.slice(0, at);
   const step = steps.old[at];
   if (failure?.code !== "pipeline-fatal" || step?.change !== null) return;
-  if (before.every(({ change }) => change === null)) return;
-  const absent = [...earlier, ...before].find(
-    (one) => !hasRoute(one) || obstacles.has(one.name),
-  );
+  // In equal pipelines, no step is a later one.
+  if ([...steps.old, ...steps.new].every(({ change }) => change === null))
+    return;
+  const absent = [...earlier, ...steps.old.slice(0, at)]
+    .filter((one) => isUnpredictable(one) || onlySetsContext(one))
+    .find((one) => !hasRoute(one) || obstacles.has(one.name));
   if (unmet.length > 0) obstacles.set(step.name, `it ${unmetText(unmet)}`);
   else if (absent !== undefined)
     obstacles.set(

@@ -5,6 +5,7 @@ import { create } from "@bufbuild/protobuf";
 
 import {
   RunFunctionRequestSchema,
+  type RunFunctionResponse,
   type State,
 } from "../../../../gen/run_function_pb.js";
 import type { StepResponse } from "../../../crossplane/reconcile.js";
@@ -14,6 +15,7 @@ import {
   type PipelineState,
   unmatchedDeclarations,
 } from "../../../pipeline/pipeline.js";
+import { selectorsOf } from "../../../pipeline/requirements.js";
 import type { CompareContext } from "../context.js";
 import { requirementText } from "../needs.js";
 import {
@@ -214,17 +216,15 @@ function summarize(run: StepsRun, unmet: Unmet): Omit<Run, "call"> {
 
 /** Applies the rules for the compared step's requirements to every step. */
 function unmetOf(
-  { requests, responses }: StepsRun,
+  run: StepsRun,
   steps: readonly PipelineStep[],
   { absent }: Sample,
   compareContext: CompareContext,
 ): Unmet {
   const pool = compareContext.pool && { ...compareContext.pool, absent };
   const all = steps.flatMap((step, at): Unmet[] => {
-    const [request, response] = [
-      requests[at]?.request,
-      responses[at]?.response,
-    ];
+    const request = run.requests[at]?.request;
+    const response = lastRequiring(run, step) ?? run.responses[at]?.response;
     if (request === undefined || response === undefined) return [];
     const declared = unmatchedDeclarations(step, request).map((name) =>
       requirementText(name, step.requiredResources.get(name)),
@@ -241,6 +241,17 @@ function unmetOf(
     unmatched: all.flatMap(({ unmatched }) => unmatched),
     assumedAbsent: all.flatMap(({ assumedAbsent = [] }) => assumedAbsent),
   };
+}
+
+/** A fatal response need not repeat the requirements whose absence caused it. */
+function lastRequiring(
+  run: StepsRun,
+  step: PipelineStep,
+): RunFunctionResponse | undefined {
+  if (failedReplay(run)?.step !== step) return undefined;
+  return run.replays.findLast(
+    (one) => one.step === step && selectorsOf(one.response).length > 0,
+  )?.response;
 }
 
 /** Something that the module of a step requires. */

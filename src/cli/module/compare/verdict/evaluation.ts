@@ -3,11 +3,11 @@ import { create } from "@bufbuild/protobuf";
 
 import { type State, StateSchema } from "../../../../gen/run_function_pb.js";
 import type { Reconcile } from "../../../crossplane/reconcile.js";
+import { mayChange } from "../known-functions.js";
 import { laterSteps, type PipelineStep } from "../pipelines.js";
 import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { type Both, mapSides } from "../sides.js";
-import { mayChange } from "./known-functions.js";
 
 export interface Evaluation {
   readonly sample: Sample;

@@ -10,6 +10,7 @@ import { rejectionsOf } from "../../../crossplane/rejections.js";
 import { isDeleting } from "../../../crossplane/xr/deletion.js";
 import type { CompareContext } from "../context.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
+import { mayCompose } from "../known-functions.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
 import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
 import type { Round } from "../run/rounds.js";
@@ -24,7 +25,6 @@ import {
   withDoubt,
   withNotes,
 } from "./finding.js";
-import { mayCompose } from "./known-functions.js";
 
 /**
  * Checks the resources that neither side returns. In the cluster, some step must compose them.

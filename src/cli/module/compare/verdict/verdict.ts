@@ -18,6 +18,7 @@ import type { CompareContext } from "../context.js";
 import { differencesOf } from "../diff/responses.js";
 import type { VerdictOptions } from "../inputs/options.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
+import { isUnpredictable, onlySetsContext } from "../known-functions.js";
 import { hasRoute } from "../pipelines.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round, SkippedStep } from "../run/rounds.js";
@@ -49,7 +50,6 @@ import {
   withDoubt,
   withNotes,
 } from "./finding.js";
-import { isUnpredictable, onlySetsContext } from "./known-functions.js";
 
 /** Applies the rules to the differences that were found. */
 export async function decide(

@@ -289,6 +289,31 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
     },
   );
 
+  it.each([
+    ["value", (text) => changes({ v: "a" }, { v: text })],
+    ["key", (text) => changes({ data: {} }, { data: { [text]: 1 } })],
+    ["deletion", (text) => deletes(text, "Bucket")],
+  ])(
+    "shows the %s of five XRs beside those of thirty teams",
+    (_name, findingOf) => {
+      const lines = report((at) =>
+        findingOf(at < 295 ? `shared-by-group-${at % 30}` : "odd"),
+      );
+
+      expect(lines).toEqual(containing("| odd"));
+    },
+  );
+
+  it("names twelve long exceptions to a common value", () => {
+    const policy = (name) => `arn:aws:iam::aws:policy/${name}`;
+
+    const [first] = report((at) =>
+      changes({ v: "a" }, { v: policy(at < 12 ? hashOf(at) : "ReadOnly") }),
+    );
+
+    expect(first).toContain(policy(hashOf(11)));
+  });
+
   it("does not take a wildcard for an XR's name", () => {
     const lines = report((at) =>
       changes({ v: "a" }, { v: `${at === ODD ? "*" : nameOf(at)}.org` }),

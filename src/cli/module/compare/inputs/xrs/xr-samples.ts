@@ -143,12 +143,14 @@ function isComparedDespite(
 
 /** Whether a pull request on several Compositions changes only others. */
 function isUntouched(composition: KubernetesObject, shared: Shared): boolean {
+  const contentOf = ({ labels, object }: KubernetesObject) => [
+    labels,
+    object["spec"],
+  ];
   const isEqual = (one: KubernetesObject) =>
-    editedCopies(one, shared).some(
-      ({ labels, object }) =>
-        isDeepStrictEqual(labels, one.labels) &&
-        isDeepStrictEqual(object["spec"], one.object["spec"]),
-    );
+    isDeepStrictEqual(editedCopies(one, shared).map(contentOf), [
+      contentOf(one),
+    ]);
   return (
     comparesCompositions(shared.compareContext.versions) &&
     isEqual(composition) &&

@@ -1,9 +1,9 @@
 /** What the well-known functions do, for steps that cannot run here. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import type { Reconcile } from "../../../crossplane/reconcile.js";
-import { objectOrEmpty, textOrEmpty } from "../../../files/objects/fields.js";
-import type { PipelineStep } from "../pipelines.js";
+import type { Reconcile } from "../../crossplane/reconcile.js";
+import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import type { PipelineStep } from "./pipelines.js";
 
 /** Each pattern matches a function's name, its package or its input's API group. */
 const ONLY_ANNOTATES =
