@@ -55,6 +55,8 @@ import {
   redactQuotedSecrets,
   type RunSecrets,
   runSecretsOf,
+  type SearchLimits,
+  SERVER_LIMITS,
 } from "./secrets/request-secrets.js";
 import type { StepWarnings } from "./step-warnings.js";
 import type { TenantCall } from "./tenants/throttle.js";
@@ -74,6 +76,8 @@ export interface RunModuleOptions {
   readonly ttlNanos: bigint;
   /** Minimum non-zero TTL of a module that `module.from` chose. Default: no minimum. */
   readonly minModuleTtlNanos?: bigint;
+  /** Limits the search for secrets to redact. Default: the server's limits. */
+  readonly searchLimits?: SearchLimits;
 }
 
 /** One request of an admitted step. */
@@ -112,6 +116,8 @@ interface ModuleCall {
 
 /** A run that ended with a response. */
 interface FinishedRun extends RunSecrets {
+  /** The call's logger, which redacts the run's secrets. */
+  readonly logger: Logger;
   readonly response: Uint8Array;
   readonly egressFailures: readonly RequestFailure[];
   readonly denials: readonly Denial[];
@@ -285,13 +291,16 @@ async function runInSandbox(
   const { egress, engine, requestShare, responseCache } = options;
   const { group, step, request, scope, tenantCall, trace, xr } = call;
   const { description, digest } = found.module;
-  const secrets = runSecretsOf(bytes, (reason) => {
+  const { searchLimits = SERVER_LIMITS } = options;
+  const secrets = runSecretsOf(bytes, searchLimits, (reason) => {
     const detail = `the module's output is withheld, because its request cannot be searched for secrets: ${reason}`;
     logger.warn({ module: description, detail }, "guest output withheld");
   });
   const { redact } = secrets;
   const hasSecrets = () => grants.carried.size > 0 || secrets.hasSecrets();
   trace?.setRedactor(redact);
+  const redacting = runLogger(call.logger, grants.egress?.rules ?? [], redact);
+  const moduleLogger = redacting.child({ digest });
   let egressFailures: readonly RequestFailure[] = [];
   let denials: readonly Denial[] = [];
   const runRequest: RunRequest = {
@@ -308,7 +317,7 @@ async function runInSandbox(
         dnsKey: group.dnsKey,
         env: [...(step.input.env ?? []), ...env],
         isTenant: isTenantStep(step.input),
-        logger: auditLogger(logger, grants.egress.rules, redact),
+        logger: moduleLogger,
       }),
     privateTmp: grants.privateTmp,
     hasSecrets,
@@ -323,7 +332,7 @@ async function runInSandbox(
     },
     group,
     stepKey: step.key,
-    logger,
+    logger: moduleLogger,
   };
   tenantCall?.enqueue(digest);
   const caching = step.input.responseCache;
@@ -337,11 +346,18 @@ async function runInSandbox(
       })
     : engine.run(lease, runRequest, scope));
   trace?.begin("answer");
-  return { response, egressFailures, denials, hasSecrets, redact };
+  return {
+    response,
+    egressFailures,
+    denials,
+    hasSecrets,
+    redact,
+    logger: redacting,
+  };
 }
 
 /** A host that a rule names is no secret, and the audit log needs it even if all else is withheld. */
-function auditLogger(
+function runLogger(
   logger: Logger,
   rules: readonly EgressRule[],
   redact: RunSecrets["redact"],
@@ -371,10 +387,9 @@ function addTtlAndWarnings(
 /** Refuses a response that a policy does not permit. */
 async function checkResponse(
   moduleCall: ModuleCall,
-  { redact, response: bytes }: FinishedRun,
+  { logger, response: bytes }: FinishedRun,
   isFatal: boolean,
 ): Promise<void> {
-  const logger = redactingLogger(moduleCall.call.logger, redact);
   const policy = openResponsePolicy(moduleCall, logger);
   if (policy === null) return;
   const { call, found } = moduleCall;
@@ -414,6 +429,7 @@ function redactRefusal(
     thrown.message = redactQuotedSecrets(
       thrown.message,
       forwardedRequest(moduleCall, prepared),
+      moduleCall.options.searchLimits ?? SERVER_LIMITS,
     );
 }
 
@@ -434,15 +450,20 @@ function record(
 
 /** Logs a module's own fatal result, and returns its response with the runtime's warnings about it. */
 function reportFatalResult(
-  { call: { step, xr }, found, logger }: ModuleCall,
-  { egressFailures, hasSecrets, redact }: FinishedRun,
+  { call: { step, xr }, found }: ModuleCall,
+  { egressFailures, hasSecrets, logger }: FinishedRun,
   reason: string,
   response: Uint8Array,
 ): Uint8Array {
-  const { description } = found.module;
+  const { description, digest } = found.module;
   const detail = egressDetail(egressFailures, reason);
-  redactingLogger(logger, redact).warn(
-    { module: description, reason, ...(detail !== undefined && { detail }) },
+  logger.warn(
+    {
+      digest,
+      module: description,
+      reason,
+      ...(detail !== undefined && { detail }),
+    },
     "the module returned a fatal result",
   );
   const isForClaim = isFixableByClaimAuthor(null, step.input, xr);
@@ -467,19 +488,19 @@ function reportFatalResult(
 
 /** A module that ignores a client's error may return an incomplete response. */
 function logIgnoredFailures(
-  { call, found, logger }: ModuleCall,
-  { denials, egressFailures, redact }: FinishedRun,
+  { call, found }: ModuleCall,
+  { denials, egressFailures, logger }: FinishedRun,
 ): void {
   const detail = egressDetail(egressFailures, "");
   for (const denial of denials) {
     const isInDetail = denial.feature === "http" && detail !== undefined;
-    const redacting = { ...call, logger: redactingLogger(call.logger, redact) };
     if (!isInDetail)
-      call.warnings.warnOfDenial(redacting, denial, found.module);
+      call.warnings.warnOfDenial({ ...call, logger }, denial, found.module);
   }
   if (detail === undefined) return;
-  redactingLogger(logger, redact).warn(
+  logger.warn(
     {
+      digest: found.module.digest,
       module: found.module.description,
       detail: `the module returned a response, although ${detail}`,
     },

@@ -4,6 +4,7 @@ import type { Environment } from "../config/config.js";
 import type { createEgress, Egress } from "../egress/index.js";
 import type { createEngine, Engine, EngineOptions } from "../engine/index.js";
 import {
+  COMMAND_LIMITS,
   createRunFunction,
   type RunFunction,
   type RunFunctionOptions,
@@ -206,6 +207,7 @@ export async function createRuntime(
           })),
           recorder: null,
           ttlNanos: 0n,
+          ...(profile.watcher === null && { searchLimits: COMMAND_LIMITS }),
           clock,
           logger,
           metrics,

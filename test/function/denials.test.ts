@@ -12,4 +12,22 @@ describe("function/denials", () => {
     );
     expect(() => requireFallbacks(run, ["http"], "a")).not.toThrow();
   });
+
+  it("redacts the denial of a run with secrets, and puts it only in the log", () => {
+    const reason = "no rule for /bot/hunter2";
+    const run = {
+      denials: [
+        { feature: "http", isStrict: true, reason, summary: "no rule" },
+      ],
+      hasSecrets: () => true,
+      redact: (text) => text.replace("hunter2", "(redacted)"),
+    };
+
+    expect(() => requireFallbacks(run, [], "a")).toThrow(
+      expect.objectContaining({
+        message: expect.stringContaining("failed: no rule;"),
+        detail: "no rule for /bot/(redacted)",
+      }),
+    );
+  });
 });

@@ -1,122 +1,201 @@
-/** Each template logs its XR's name, so a name that is made of secrets makes it log them. */
-import { copyFile } from "node:fs/promises";
+/** The server's log, after a real module of each language has logged secrets. */
+import { appendFileSync, cpSync, readFileSync } from "node:fs";
 
 import { create, toBinary } from "@bufbuild/protobuf";
-import { expect, it, onTestFinished } from "vitest";
+import { afterAll, beforeAll, describe, expect, it } from "vitest";
 
 import { RunFunctionRequestSchema } from "../../src/gen/run_function_pb.js";
 import { inputOf, xr } from "../support/buckets.js";
-import { buildExample } from "../support/examples.js";
+import { root } from "../support/committed-files.js";
 import { connectFunction } from "../support/harness/client.js";
 import { CLI, shell } from "../support/harness/command.js";
 import { startFunction } from "../support/harness/server.js";
 import { useWorkspace } from "../support/harness/workspace.js";
+import { findPlantedSecrets } from "../support/output/planted-secret.js";
+import {
+  missingPythonTools,
+  PYTHON_EXTENSIONS,
+} from "../support/python-project.js";
 import { missingTool } from "../support/tools.js";
+import { linkInstalled } from "../support/typescript-example.js";
+import { LANGUAGES } from "./ways-of-logging.js";
 
 const { at, write } = useWorkspace();
+
 /** They lack the planted word, because the runtime's own field `xr` has the name too. */
-const SECRETS = [
-  "granted-credential",
-  "granted-variable",
-  "secret-value",
-  "connection-detail",
-];
-const [CREDENTIAL, VARIABLE, VALUE, DETAIL] = SECRETS.map((one) =>
-  Buffer.from(one),
+const IN_NAME = {
+  credential: "granted-credential",
+  variable: "granted-variable",
+  value: "secret-value",
+  password: "connection-detail",
+};
+const PLANTED = {
+  credential: "hunter2-credential-é-hunter2",
+  variable: "hunter2-variable-hunter2",
+  value: "hunter2-value-hunter2",
+  password: "hunter2-pä$$'word-hunter2",
+};
+/** Printers abbreviate a list of this length. */
+const LONG_KEY = Array.from({ length: 15 }, (_, at) => `hunter2-${at}`).join(
+  "/",
 );
 
-async function build(language) {
-  if (language !== "rust") return await buildExample(language, at("."));
-  const { code, output } = await shell(
-    `${CLI} module init greeter --lang rust && greeter/build`,
-    at("."),
-    {
-      CARGO_TARGET_DIR: at("greeter/target"),
+const IS_MISSING = {
+  go: () => missingTool("go"),
+  python: missingPythonTools,
+  rust: () => missingTool("rustc"),
+  typescript: () => false,
+};
+
+async function build(language, { edit, file, ways }) {
+  async function run(command) {
+    const { code, output } = await shell(command, at("."), {
+      CARGO_TARGET_DIR: at("target"),
       CARGO_PROFILE_RELEASE_LTO: "off",
       CARGO_PROFILE_RELEASE_OPT_LEVEL: "0",
-    },
+      FUNCTION_WASM_PYTHON_EXTENSIONS: PYTHON_EXTENSIONS,
+    });
+    expect(code, output).toBe(0);
+  }
+  const dir = `${language}/greeter`;
+  await run(`${CLI} module init ${dir} --lang ${language}`);
+  if (language === "typescript") {
+    await linkInstalled(at(dir));
+    cpSync(`${root}/node_modules/yaml/browser`, at(`${dir}/src/yaml`), {
+      recursive: true,
+    });
+  }
+  if (language === "python")
+    appendFileSync(at(`${dir}/requirements.txt`), "PyYAML==6.0.3\n");
+  const source = readFileSync(at(`${dir}/${file}`), "utf8");
+  write(`${dir}/${file}`, edit(source, ways));
+  await run(
+    `${dir}/build && cp ${dir}/out/greeter.wasm modules/${language}.wasm`,
   );
-  expect(code, output).toBe(0);
-  await copyFile(at("greeter/out/greeter.wasm"), at("modules/rust.wasm"));
 }
 
-for (const { abi, language, tool } of [
-  { language: "go", abi: 1, tool: "go" },
-  { language: "python", abi: 2, tool: "componentize-py" },
-  { language: "rust", abi: 1, tool: "rustc" },
-  { language: "typescript", abi: 2 },
-])
-  it.skipIf(tool && missingTool(tool))(
-    `the server logs no secret that a ${language} module logs`,
-    async () => {
-      write(
-        "policy.cedar",
-        'permit (principal, action in [Action::"setEnv", Action::"spendCredential"], resource);',
-      );
-      write("modules/wasmfn.yaml", {
-        abi,
-        requires: {
-          credentials: ["api"],
-          env: [
-            { name: "TOKEN", fromCredential: { name: "env", key: "token" } },
-          ],
-        },
-      });
-      await build(language);
-      const log = [];
-      const server = await startFunction({
-        moduleDir: at("modules"),
-        cacheDir: at(`${language}-cache`),
-        flags: [
-          "--fast-first-compile",
-          "--sandbox-policy-file",
-          at("policy.cedar"),
-        ],
-        onLine: (line) => log.push(JSON.parse(line)),
-      });
-      const client = connectFunction(server.address);
-      onTestFinished(async () => {
-        client.close();
-        await server.stop("SIGKILL");
-      });
-      const credential = (token) => ({
-        source: { case: "credentialData", value: { data: { token } } },
-      });
-      const secret = {
-        apiVersion: "v1",
-        kind: "Secret",
-        data: { key: VALUE.toString("base64") },
-      };
-      const request = create(RunFunctionRequestSchema, {
-        observed: {
-          composite: { resource: xr(`a/${SECRETS.join(".")}`) },
-          resources: {
-            db: { connectionDetails: { password: DETAIL } },
-            login: { resource: secret },
-          },
-        },
-        credentials: { api: credential(CREDENTIAL), env: credential(VARIABLE) },
-        input: inputOf({
-          module: {
-            type: "Path",
-            path: `${language}.wasm`,
-            manifestPath: "wasmfn.yaml",
-          },
-        }),
-      });
-
-      const response = await client.call(
-        toBinary(RunFunctionRequestSchema, request),
-        { deadlineMs: 600_000 },
-      );
-
-      expect(String(response)).toContain(`hello, ${SECRETS.join(".")}`);
-      expect(await server.logged("guest log")).toMatchObject({
-        guest: "greeted",
-        kv: { composite: SECRETS.map(() => "(redacted)").join(".") },
-      });
-      const rest = JSON.stringify(log.map((line) => ({ ...line, xr: null })));
-      for (const one of SECRETS) expect(rest).not.toContain(one);
+function requestOf(language, name, { credential, password, value, variable }) {
+  const credentialOf = (token) => ({
+    source: {
+      case: "credentialData",
+      value: { data: { token: Buffer.from(token) } },
     },
-    900_000,
+  });
+  const db = {
+    resource: { apiVersion: "example.org/v1", kind: "Database" },
+    connectionDetails: {
+      password: Buffer.from(password),
+      key: Buffer.from(LONG_KEY),
+    },
+  };
+  const login = {
+    apiVersion: "v1",
+    kind: "Secret",
+    data: { key: btoa(value) },
+  };
+  const request = create(RunFunctionRequestSchema, {
+    observed: {
+      composite: { resource: xr(`a/${name}`) },
+      resources: { db, login: { resource: login } },
+    },
+    credentials: { api: credentialOf(credential), env: credentialOf(variable) },
+    input: inputOf({
+      module: {
+        type: "Path",
+        path: `${language}.wasm`,
+        manifestPath: `${language}.yaml`,
+      },
+    }),
+  });
+  return toBinary(RunFunctionRequestSchema, request);
+}
+
+for (const [language, template] of Object.entries(LANGUAGES))
+  describe.skipIf(IS_MISSING[language]())(
+    `the log of a ${language} module`,
+    () => {
+      const log = [];
+      let server;
+      let client;
+
+      beforeAll(async () => {
+        write(
+          "policy.cedar",
+          'permit (principal, action in [Action::"setEnv", Action::"spendCredential"], resource);',
+        );
+        write(`modules/${language}.yaml`, {
+          abi: template.abi,
+          requires: {
+            credentials: ["api"],
+            env: [
+              { name: "TOKEN", fromCredential: { name: "env", key: "token" } },
+            ],
+          },
+        });
+        await build(language, template);
+        server = await startFunction({
+          moduleDir: at("modules"),
+          cacheDir: at(`${language}-cache`),
+          flags: [
+            "--fast-first-compile",
+            "--sandbox-policy-file",
+            at("policy.cedar"),
+          ],
+          onLine: (line) => log.push(JSON.parse(line)),
+        });
+        client = connectFunction(server.address);
+      }, 900_000);
+      afterAll(async () => {
+        client?.close();
+        await server?.stop("SIGKILL");
+      });
+
+      /** Returns the lines that a call logs. A second call marks their end. */
+      async function linesOf(name, secrets) {
+        const options = { deadlineMs: 600_000 };
+        await client.call(requestOf(language, name, secrets), options);
+        await client.call(requestOf(language, `${name}-end`, secrets), options);
+        const of = (one) =>
+          log.filter((line) => line.xr === `XBucket/a/${one}`);
+        await expect.poll(() => of(`${name}-end`)).not.toEqual([]);
+        return of(name).map((line) => ({ ...line, xr: null }));
+      }
+
+      it("has no credential, variable, Secret value or connection detail as text", async () => {
+        const secrets = Object.values(IN_NAME);
+
+        const lines = await linesOf(secrets.join("."), IN_NAME);
+
+        expect(lines.find(({ guest }) => guest === "greeted")).toMatchObject({
+          kv: { composite: secrets.map(() => "(redacted)").join(".") },
+        });
+        for (const one of secrets)
+          expect(JSON.stringify(lines)).not.toContain(one);
+      }, 900_000);
+
+      it.each(template.ways.map((way, index) => [way, index]))(
+        "has no secret after %s",
+        async (_way, index) => {
+          const lines = await linesOf(`way-${index}`, PLANTED);
+
+          // A list may have one byte on each line, or in each item of YAML.
+          const text = lines
+            .flatMap(({ guest, kv = {}, ...rest }) =>
+              guest === undefined
+                ? JSON.stringify(rest)
+                : [guest, ...Object.values(kv)],
+            )
+            .join("\n");
+          const asList = text.replace(/(?<=\d)(?:[\s,-]|\\n)+(?=\d)/gu, ",");
+          expect(text).toContain("(redacted)");
+          expect(
+            findPlantedSecrets(
+              `${text} ${asList} ${text.replaceAll(", 0x", "")}`,
+            ),
+            text,
+          ).toEqual([]);
+        },
+        900_000,
+      );
+    },
   );

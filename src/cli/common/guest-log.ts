@@ -87,7 +87,9 @@ export function moduleLogger(
     error: at("error"),
     // The module's text is in the fields of a function, so that it is redacted only if it is logged.
     child: (fields) =>
-      typeof fields === "function" ? moduleLogger(onLine, fields) : logger,
+      typeof fields === "function"
+        ? moduleLogger(onLine, () => ({ ...lazyFields?.(), ...fields() }))
+        : logger,
   };
   return logger;
 }

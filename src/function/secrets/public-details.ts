@@ -47,3 +47,29 @@ export function isPublicDetail(key: string, value: string): boolean {
     (name.startsWith("user") && USER_AT_HOST.test(text))
   );
 }
+
+/** The fields of a Google service account key, other than the private key and its ID. */
+const GOOGLE_KEY_FIELDS: ReadonlySet<string> = new Set([
+  "auth_provider_x509_cert_url",
+  "auth_uri",
+  "client_email",
+  "client_id",
+  "client_x509_cert_url",
+  "project_id",
+  "token_uri",
+  "type",
+  "universe_domain",
+]);
+
+/** Whether a field of a secret's JSON is public in the log. */
+export function isPublicField(
+  object: { readonly type?: unknown },
+  key: string,
+  value: unknown,
+): boolean {
+  if (typeof value !== "string") return false;
+  return (
+    isPublicDetail(key, value) ||
+    (object.type === "service_account" && GOOGLE_KEY_FIELDS.has(key))
+  );
+}

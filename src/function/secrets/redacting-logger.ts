@@ -1,14 +1,22 @@
 import type { LogFields, Logger } from "../../common/ports.js";
 
-/** The fields in which the runtime's own lines quote a module. */
-const QUOTING_FIELDS = [
-  "detail",
-  "host",
-  "path",
-  "reason",
-  "redirectedTo",
-  "request",
-];
+/** Every other field is redacted. */
+const EXEMPT_FIELDS: ReadonlySet<string> = new Set([
+  // The runtime's own words and decisions, which the log needs even if all else is withheld.
+  "address",
+  "addressBy",
+  "digest",
+  "feature",
+  "layer",
+  "method",
+  "module",
+  "outcome",
+  "proxy",
+  "rules",
+  // The engine redacts these, because a secret may span several lines of a stream.
+  "guest",
+  "kv",
+]);
 
 /** Returns a logger that redacts a module's text. A line that is not written costs no search. */
 export function redactingLogger(
@@ -30,7 +38,7 @@ export function redactingLogger(
     Object.fromEntries(
       Object.entries(fields).map(([name, value]) => [
         name,
-        QUOTING_FIELDS.includes(name) ? redactValue(value) : value,
+        EXEMPT_FIELDS.has(name) ? value : redactValue(value),
       ]),
     );
   const at =
@@ -43,6 +51,10 @@ export function redactingLogger(
     info: at("info"),
     warn: at("warn"),
     error: at("error"),
-    child: (fields) => redactingLogger(logger.child(fields), redact),
+    child(fields) {
+      const redacted = () =>
+        redactFields(typeof fields === "function" ? fields() : fields);
+      return redactingLogger(logger.child(redacted), redact);
+    },
   };
 }

@@ -4,9 +4,17 @@
  */
 import { errorText } from "../../common/errors.js";
 import { secretPartsJson } from "./request-json.js";
-import { forEachSecret, type SecretValue } from "./secret-fields.js";
+import {
+  forEachSecret,
+  hasPublicKey,
+  type SecretValue,
+} from "./secret-fields.js";
 import { minSecretChars } from "./secret-forms.js";
-import { createSecretMatcher, type SecretMatcher } from "./secret-matcher.js";
+import {
+  createSecretMatcher,
+  type MatcherOptions,
+  type SecretMatcher,
+} from "./secret-matcher.js";
 
 /**
  * Matches the response text that a refusal quotes: strings from `quoted`, and a selector's unquoted
@@ -18,12 +26,40 @@ const MARKER = "(redacted)";
 const REDACTED = `"${MARKER}"`;
 const WITHHELD = "(withheld)";
 
-/** The search blocks the event loop. Beyond these limits, the whole text is redacted. */
-const MAX_VALUES = 30_000;
-const MAX_SECRETS = 1_000;
-const MAX_SECRET_CHARS = 256 * 1024;
-const MAX_FORMS = 20_000;
-const MAX_COMPARISONS = 10_000_000;
+/** Beyond these limits, the whole text is withheld. */
+export interface SearchLimits extends Pick<
+  MatcherOptions,
+  "maxComparisons" | "maxFormChars" | "maxForms"
+> {
+  readonly maxValues: number;
+  /** The number and total length of the distinct secrets. */
+  readonly maxSecrets: number;
+  readonly maxSecretChars: number;
+}
+
+/** The search blocks the event loop, and so every other call. */
+export const SERVER_LIMITS: SearchLimits = {
+  maxValues: 30_000,
+  maxSecrets: 1_000,
+  maxSecretChars: 256 * 1024,
+  maxForms: 20_000,
+  maxComparisons: 10_000_000,
+};
+
+/** A command has no other callers to delay. */
+export const COMMAND_LIMITS: SearchLimits = {
+  maxValues: 3_000_000,
+  maxSecrets: 50_000,
+  maxSecretChars: 16 * 1024 * 1024,
+  maxForms: 1_000_000,
+  maxFormChars: 256 * 1024 * 1024,
+  maxComparisons: 1_000_000_000,
+};
+
+/** A text of this size holds a far longer secret only if it truncates it. Most log lines are such texts. */
+const SHORT_TEXT_CHARS = 200;
+const LONG_SECRET_CHARS = 1_000;
+const ELLIPSIS = /…|\.{3}/u;
 
 /** The secrets that one run receives. The request is searched on first use. Neither function throws. */
 export interface RunSecrets {
@@ -39,12 +75,26 @@ export interface RunSecrets {
 /** @param onWithheld called once if the request cannot be searched, so that all text is withheld */
 export function runSecretsOf(
   request: Uint8Array,
-  onWithheld: (reason: string) => void,
+  limits: SearchLimits,
+  onWithheld?: (reason: string) => void,
 ): RunSecrets {
   let secrets: SecretValue[] | undefined;
-  let matcher: SecretMatcher | null | undefined;
+  let shortMatcher: SecretMatcher | undefined;
+  let fullMatcher: SecretMatcher | undefined;
   let isWithheld = false;
-  const find = () => (secrets ??= secretsOf(request, MAX_VALUES));
+  const find = () => (secrets ??= secretsOf(request, limits));
+  const index = (maxChars: number) =>
+    limitedMatcher(
+      find().filter((one) => !hasPublicKey(one)),
+      limits,
+      { findsLoggedForms: true, lineMarker: MARKER, maxChars },
+    );
+  function matcherFor(text: string): SecretMatcher {
+    const isShort = text.length <= SHORT_TEXT_CHARS && !ELLIPSIS.test(text);
+    return isShort && fullMatcher === undefined
+      ? (shortMatcher ??= index(LONG_SECRET_CHARS))
+      : (fullMatcher ??= index(Infinity));
+  }
   return {
     hasSecrets() {
       try {
@@ -55,18 +105,20 @@ export function runSecretsOf(
     },
     redact(text) {
       try {
-        if (!isWithheld) {
-          if (matcher === undefined)
-            matcher = limitedMatcher(find().filter(isPrivate), MARKER);
-          return matcher?.redact(text) ?? text;
-        }
+        if (!isWithheld)
+          return find().length === 0 ? text : matcherFor(text).redact(text);
       } catch (thrown) {
         isWithheld = true;
-        onWithheld(errorText(thrown));
+        onWithheld?.(errorText(thrown));
       }
       return text.replace(/[^\n]+/gu, WITHHELD);
     },
   };
+}
+
+/** The log's redaction, for the messages of a command. */
+export function secretRedactor(request: Uint8Array): RunSecrets["redact"] {
+  return runSecretsOf(request, COMMAND_LIMITS).redact;
 }
 
 /**
@@ -78,11 +130,13 @@ export function runSecretsOf(
 export function redactQuotedSecrets(
   message: string,
   request: Uint8Array,
+  limits: SearchLimits,
 ): string {
   if (!message.includes('"')) return message;
   try {
-    const matcher = limitedMatcher(secretsOf(request, MAX_VALUES));
-    if (matcher === null) return message;
+    const secrets = secretsOf(request, limits);
+    if (secrets.length === 0) return message;
+    const matcher = limitedMatcher(secrets, limits);
     return message.replace(QUOTED, (text) =>
       mayBeSecret(text, matcher) ? REDACTED : text,
     );
@@ -91,62 +145,40 @@ export function redactQuotedSecrets(
   }
 }
 
-/**
- * Returns a function that redacts a RunFunctionRequest's secrets in a text. It redacts the whole
- * text when the request cannot be inspected. Neither throws. For commands only: it has no limits
- * that protect the event loop.
- */
-export function secretRedactor(request: Uint8Array): (text: string) => string {
-  let matcher: SecretMatcher | undefined;
-  const index = () => {
-    const created = createSecretMatcher();
-    for (const secret of secretsOf(request).filter(isPrivate))
-      created.add(secret);
-    return created;
-  };
-  return (text) => {
-    try {
-      matcher ??= index();
-      return matcher.redact(text);
-    } catch {
-      return REDACTED;
-    }
-  };
-}
-
 function mayBeSecret(quotedText: string, secrets: SecretMatcher): boolean {
   const json = quotedText.startsWith('"') ? quotedText : `"${quotedText}"`;
   const text = JSON.parse(json) as string;
   return text.endsWith("…") || secrets.redact(text) !== text;
 }
 
-function isPrivate({ kind }: SecretValue): boolean {
-  return kind !== "public";
-}
-
-/**
- * Returns null if there is no secret.
- * @throws Error if there are too many
- */
+/** @throws Error if there are too many distinct secrets */
 function limitedMatcher(
   all: readonly SecretValue[],
-  logMarker?: string,
-): SecretMatcher | null {
-  if (all.length === 0) return null;
-  const secrets = all.filter(({ value }) => value.length >= minSecretChars);
+  limits: SearchLimits,
+  options: MatcherOptions = {},
+): SecretMatcher {
+  const { maxSecretChars, maxSecrets } = limits;
+  // A provider-kubernetes Object alone has four copies of its Secret.
+  const distinct = new Map<string, SecretValue>();
+  for (const one of all)
+    if (one.value.length >= minSecretChars)
+      distinct.set(`${one.isBase64 ? "base64" : "text"} ${one.value}`, one);
   let chars = 0;
-  for (const { isBase64, value } of secrets)
+  for (const { isBase64, value } of distinct.values())
     chars += Buffer.byteLength(value, isBase64 ? "base64" : "latin1");
-  if (secrets.length > MAX_SECRETS || chars > MAX_SECRET_CHARS)
+  if (distinct.size > maxSecrets || chars > maxSecretChars)
     throw new Error(
-      `it has ${secrets.length} secret values of ${chars} characters, expected at most ${MAX_SECRETS} of ${MAX_SECRET_CHARS}`,
+      `it has ${distinct.size} secret values of ${chars} characters, expected at most ${maxSecrets} of ${maxSecretChars}`,
     );
-  const matcher = createSecretMatcher(MAX_FORMS, MAX_COMPARISONS, logMarker);
-  for (const secret of secrets) matcher.add(secret);
+  const matcher = createSecretMatcher({ ...limits, ...options });
+  for (const secret of distinct.values()) matcher.add(secret);
   return matcher;
 }
 
-function secretsOf(request: Uint8Array, maxValues?: number): SecretValue[] {
+function secretsOf(
+  request: Uint8Array,
+  { maxValues }: SearchLimits,
+): SecretValue[] {
   const secrets: SecretValue[] = [];
   forEachSecret(secretPartsJson(request, maxValues), (secret) => {
     // `kubectl apply` puts the last-applied annotation on every object. A Secret inside it is

@@ -3,7 +3,7 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import type { WireRange } from "../protobuf/wire.js";
 import { LAST_APPLIED } from "./markers.js";
-import { isPublicDetail } from "./public-details.js";
+import { isPublicDetail, PUBLIC_DETAIL_KEYS } from "./public-details.js";
 
 /** A redaction schema: describes which fields of a value in the request hold secrets. */
 export type Shape =
@@ -38,6 +38,8 @@ export interface SecretValue {
   readonly isBase64: boolean;
   /** `applied`: the last-applied annotation. `public`: see {@link isPublicDetail}. */
   readonly kind: "applied" | "public" | "secret";
+  /** Its key in a Secret or in connection details. Null for a step credential. */
+  readonly key: string | null;
 }
 
 /** The type of the Secrets that Crossplane and functions write connection details to. */
@@ -151,13 +153,15 @@ export function forEachSecret(
   request: JsonObject,
   visit: (secret: SecretValue) => void,
 ): void {
-  const walk = (value: JsonValue, shape: Shape, key: string): void => {
+  const walk = (value: JsonValue, shape: Shape, key: string | null): void => {
     if (value === null) return;
     if (typeof value === "object") {
       const shapeOf = shapesIn(value, shape);
       for (const [name, member] of Object.entries(value)) {
         const inner = shapeOf(name);
-        if (inner !== null) walk(member, inner, name);
+        const isCredential =
+          key === null || (shape === REQUEST && name === "credentials");
+        if (inner !== null) walk(member, inner, isCredential ? null : name);
       }
       return;
     }
@@ -172,17 +176,24 @@ export function forEachSecret(
 function secretValue(
   value: string,
   shape: SecretShape,
-  key: string,
+  key: string | null,
 ): SecretValue {
-  if (shape === "applied") return { value, isBase64: false, kind: "applied" };
-  const isPublic =
-    shape === "details" &&
-    isPublicDetail(key, Buffer.from(value, "base64").toString());
-  return {
-    value,
-    isBase64: shape !== "text",
-    kind: isPublic ? "public" : "secret",
-  };
+  if (shape === "applied")
+    return { value, isBase64: false, kind: "applied", key };
+  const secret = { value, isBase64: shape !== "text", key };
+  const isPublic = shape === "details" && hasPublicKey(secret);
+  return { ...secret, kind: isPublic ? "public" : "secret" };
+}
+
+/** Recordings keep such a value's copies only if it is a connection detail. The log always does. */
+export function hasPublicKey({
+  isBase64,
+  key,
+  value,
+}: Omit<SecretValue, "kind">): boolean {
+  if (key === null || !PUBLIC_DETAIL_KEYS.has(key.toLowerCase())) return false;
+  const text = isBase64 ? Buffer.from(value, "base64").toString() : value;
+  return isPublicDetail(key, text);
 }
 
 /** Whether a text field may hold a whole Secret as JSON. */

@@ -2,12 +2,23 @@
 import { isUtf8 } from "node:buffer";
 
 import { normalize, withoutWhitespace } from "./normalized-text.js";
+import { isPublicField } from "./public-details.js";
 import type { SecretValue } from "./secret-fields.js";
 
 /** One encoding of a secret, or of a part of it. */
 export interface Form {
   readonly text: string;
   readonly isBase64: boolean;
+}
+
+export interface FormOptions {
+  /**
+   * Also finds what logs have: a truncated secret, a list of its bytes, or a part that a module
+   * extracted. In a recording, that could damage ordinary fields. It ignores public JSON fields.
+   */
+  readonly findsLoggedForms?: boolean;
+  /** Omits the encodings of longer texts, which take most of the time. */
+  readonly maxChars?: number;
 }
 
 /** Shorter values are too common to search for. */
@@ -27,49 +38,58 @@ const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
 const EXTRACTED =
   /^https?:\/\/[^/]+(\/[^?#]{16,})|(?:secret|password|pwd|token|sig|(?:access|account|api|secret)_?key)["']? {0,8}[=:] {0,8}["']?([^\s"'&;]+)/giu;
 
+/** A kubeconfig's private key, in base64. */
+const KEY_DATA = /client-key-data["']?: {0,8}["']?([\w+/=]+)/gu;
+
 /**
  * Yields the encodings of a secret. May yield duplicates, and encodings shorter than
  * {@link minSecretChars}.
- * @param isForLog adds the {@link EXTRACTED} parts, which could damage a recording's ordinary fields
  */
 export function* formsOf(
-  { value, isBase64, kind }: SecretValue,
-  isForLog = false,
+  { value, isBase64, kind }: Omit<SecretValue, "key">,
+  options: FormOptions,
 ): Generator<Form> {
+  const { maxChars = Infinity } = options;
   // Match the last-applied annotation only as a whole, because the values inside it also occur as
   // the object's ordinary fields.
   if (kind === "applied") {
-    yield* wholeForms(value.trim());
+    yield* wholeForms(value.trim(), maxChars);
   } else if (isBase64 && BASE64.test(value)) {
-    yield { text: value.trim(), isBase64 };
+    if (value.length <= maxChars) yield { text: value.trim(), isBase64 };
     const bytes = Buffer.from(value, "base64");
-    if (isUtf8(bytes)) yield* textForms(bytes.toString(), isForLog);
-    else if (bytes.length >= minSecretChars) yield* base64Forms(bytes);
+    if (isUtf8(bytes)) yield* textForms(bytes.toString(), options);
+    else if (bytes.length >= minSecretChars && bytes.length <= maxChars)
+      yield* base64Forms(bytes);
   } else {
-    yield* textForms(value, isForLog);
+    yield* textForms(value, options);
   }
 }
 
 /** Yields the encodings of the whole text, and of its long lines, JSON leaf values and URL password. */
-function* textForms(untrimmed: string, isForLog: boolean): Generator<Form> {
+function* textForms(untrimmed: string, options: FormOptions): Generator<Form> {
+  const { findsLoggedForms = false, maxChars = Infinity } = options;
   const text = untrimmed.trim();
   if (text.length < minSecretChars) return;
-  yield* wholeForms(text);
+  yield* wholeForms(text, maxChars);
   if (text.includes("\n"))
-    for (const line of text.split("\n").map(withoutWhitespace))
+    for (const spaced of text.split("\n")) {
+      const line = spaced.length > maxChars ? "" : withoutWhitespace(spaced);
       if (line.length >= minLineChars && !line.startsWith("-----"))
         yield { text: line, isBase64: false };
-  for (const leaf of leavesOf(parseContainer(text)))
-    yield* textForms(leaf, isForLog);
+    }
+  for (const leaf of leavesOf(parseContainer(text), findsLoggedForms))
+    yield* textForms(leaf, options);
   const password = URL_PASSWORD.exec(text)?.groups?.["password"];
-  if (password !== undefined) yield* wholeForms(normalize(password));
-  if (!isForLog) return;
+  if (password !== undefined) yield* wholeForms(normalize(password), maxChars);
+  if (!findsLoggedForms) return;
   for (const [, path, setting = ""] of text.matchAll(EXTRACTED))
-    yield* wholeForms(path ?? setting);
+    yield* wholeForms(path ?? setting, maxChars);
+  for (const [, value = ""] of text.matchAll(KEY_DATA))
+    yield* formsOf({ value, isBase64: true, kind: "secret" }, options);
 }
 
-function* wholeForms(text: string): Generator<Form> {
-  if (text.length < minSecretChars) return;
+function* wholeForms(text: string, maxChars: number): Generator<Form> {
+  if (text.length < minSecretChars || text.length > maxChars) return;
   const json = JSON.stringify(text).slice(1, -1);
   // Go's JSON encoder also escapes `&`, `<` and `>`.
   const goJson = json.replace(
@@ -99,14 +119,16 @@ function parseContainer(text: string): unknown {
   }
 }
 
-function leavesOf(json: unknown): string[] {
+function leavesOf(json: unknown, skipsPublic: boolean): string[] {
   const leaves: string[] = [];
   const values = [json];
   for (const value of values) {
     if (typeof value === "string" || typeof value === "number")
       leaves.push(String(value));
     else if (typeof value === "object" && value !== null)
-      for (const member of Object.values(value)) values.push(member);
+      for (const [key, member] of Object.entries(value))
+        if (!skipsPublic || !isPublicField(value, key, member))
+          values.push(member);
   }
   return leaves;
 }

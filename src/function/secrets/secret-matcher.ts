@@ -1,14 +1,20 @@
+import { byteListsIn } from "./byte-lists.js";
 import { REDACTED_MARKER, REDACTED_MARKER_BASE64 } from "./markers.js";
 import { normalize, sourceRanges } from "./normalized-text.js";
 import type { SecretValue } from "./secret-fields.js";
-import { type Form, formsOf, minSecretChars } from "./secret-forms.js";
+import {
+  type Form,
+  type FormOptions,
+  formsOf,
+  minSecretChars,
+} from "./secret-forms.js";
 
 /** Finds and redacts copies of secrets in strings. */
 export interface SecretMatcher {
   /** @throws Error when there are too many secrets */
   add(secret: SecretValue): void;
   /**
-   * Replaces each {@link formsOf encoding} of a secret in the text with `(left out)`.
+   * Replaces each {@link formsOf encoding} of a secret in the text with a marker.
    * @throws Error when the comparison limit is exceeded
    */
   redact(text: string): string;
@@ -23,20 +29,29 @@ interface Span {
 
 /** Each encoding of a secret is indexed by a prefix of this length. */
 const prefixChars = minSecretChars;
-const maxFormChars = 32 * 1024 * 1024;
 /** Where a text is truncated, possibly in an escape. Python keeps the value's end after its dots. */
 const CUT = /(?:[%\\][\w%\\{]{0,14})?(?:(?=…)|\.{3}[^\s"']{0,64})/uy;
 
-/**
- * @param maxForms maximum total number of secret encodings; a typical secret has about ten
- * @param maxComparisons maximum total number of character comparisons, which limits the CPU time
- * @param logMarker for a log: replaces each line of a match, also of a truncated or extracted one
- */
+export interface MatcherOptions extends FormOptions {
+  /** The maximum total number of secret encodings. A typical secret has about ten. */
+  readonly maxForms?: number;
+  readonly maxFormChars?: number;
+  /** The maximum total number of character comparisons, which limits the CPU time. */
+  readonly maxComparisons?: number;
+  /** Replaces each line of a match. By default, a recording's marker replaces the whole match. */
+  readonly lineMarker?: string;
+}
+
 export function createSecretMatcher(
-  maxForms = 100_000,
-  maxComparisons = 20_000_000,
-  logMarker?: string,
+  options: MatcherOptions = {},
 ): SecretMatcher {
+  const {
+    findsLoggedForms = false,
+    lineMarker,
+    maxComparisons = 20_000_000,
+    maxFormChars = 32 * 1024 * 1024,
+    maxForms = 100_000,
+  } = options;
   const known = new Set<string>();
   const formsByPrefix = new Map<string, Form[]>();
   /**
@@ -78,7 +93,7 @@ export function createSecretMatcher(
       throw new Error("it has too many partial matches of secret values");
     if (matched === form.length) return at + matched;
     CUT.lastIndex = at + matched;
-    return logMarker !== undefined && CUT.test(text) ? CUT.lastIndex : null;
+    return findsLoggedForms && CUT.test(text) ? CUT.lastIndex : null;
   }
 
   /** Finds the ranges that match a secret, sorted and non-overlapping. */
@@ -111,23 +126,34 @@ export function createSecretMatcher(
           end: rangeOf(end - 1).end,
           isBase64,
         });
-      spans.sort((a, b) => a.start - b.start);
     }
+    if (findsLoggedForms)
+      for (const { bytes, end, start } of byteListsIn(text))
+        if (holdsSecret(bytes)) spans.push({ start, end, isBase64: false });
+    spans.sort((a, b) => a.start - b.start);
     return widenBase64(spans, text);
+  }
+
+  /** A printer may omit the end of a list, and the sandbox may cut it within a number. */
+  function holdsSecret(bytes: Buffer): boolean {
+    const wholeGroups = 3 * Math.floor((bytes.length - 1) / 3);
+    const start = bytes.subarray(0, wholeGroups).toString("base64");
+    return [bytes.toString(), bytes.toString("base64"), `${start}…`].some(
+      (text) => spansIn(text).length > 0,
+    );
   }
 
   return {
     add(secret) {
-      for (const form of formsOf(secret, logMarker !== undefined))
-        addForm(form);
+      for (const form of formsOf(secret, options)) addForm(form);
     },
     redact(text) {
       let redacted = "";
       let copied = 0;
       for (const { start, end, isBase64 } of allSpansIn(text)) {
         redacted += text.slice(copied, start);
-        if (logMarker !== undefined)
-          redacted += text.slice(start, end).replace(/[^\n]+/gu, logMarker);
+        if (lineMarker !== undefined)
+          redacted += text.slice(start, end).replace(/[^\n]+/gu, lineMarker);
         else redacted += isBase64 ? REDACTED_MARKER_BASE64 : REDACTED_MARKER;
         copied = end;
       }

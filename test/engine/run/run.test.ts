@@ -76,7 +76,7 @@ function setUp(
     egress: null,
     privateTmp: true,
     hasSecrets: vi.fn(() => hasSecrets),
-    redact: (text) => text,
+    redact: (text) => text.replaceAll("hunter2", "(redacted)"),
     stepKey: "step",
     memoryBoundBy: "limits.memory" as const,
     maySnapshot: false,
@@ -287,7 +287,7 @@ describe("engine/run/run failures", () => {
     expect(withStderr).toBe(`${withoutStderr}${want}`);
   });
 
-  it("moves a run error to the log when the module received secrets", async () => {
+  it("moves a run error to the log, redacted, when the module received secrets", async () => {
     const parts = setUp(scope(), undefined, true);
 
     const result = parts.start();
@@ -297,7 +297,7 @@ describe("engine/run/run failures", () => {
     expect(error.message).toBe(
       "module Path m.wasm failed: run returned an error; its output is in the runtime's log",
     );
-    expect(error.detail).toBe("guest error: cannot parse hunter2");
+    expect(error.detail).toBe("guest error: cannot parse (redacted)");
   });
 
   it("does not call hasSecrets after a success, or after a failure without guest text", async () => {

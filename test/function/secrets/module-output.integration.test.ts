@@ -338,17 +338,27 @@ describe("the server's log", () => {
   });
 });
 
-describe("module run and render", () => {
+describe("the commands", () => {
+  const LARGE = { bundle: "a line of a CA bundle\n".repeat(20_000) };
+
   it.each([
-    ["stdout", `token=${PASSWORD}`],
-    ["fatal", ""],
-  ])("redact the text of %s on stderr", async (module, text) => {
+    ["stdout", `token=${PASSWORD}`, { PASSWORD }],
+    ["fatal", "", { PASSWORD }],
+    [
+      "fatal",
+      "",
+      {
+        credentials: `[default]\nsecret_access_key = ${PASSWORD.split(" ")[0]}\n`,
+      },
+    ],
+    ["stdout", `token=${PASSWORD}`, { PASSWORD, ...LARGE }],
+  ])("redact the text of %s, case %#", async (module, text, stringData) => {
     const annotations = { "crossplane.io/composition-resource-name": "login" };
     write("secret.json", {
       apiVersion: "v1",
       kind: "Secret",
       metadata: { name: "a", annotations },
-      stringData: { PASSWORD },
+      stringData,
     });
     write("xr.json", xr("a/shop", { text: marked(text) }));
     write(
@@ -362,8 +372,13 @@ describe("module run and render", () => {
     ]) {
       const { stderr } = await run(`${command} -o secret.json`);
 
-      expect(stderr).toMatch(/\((?:redacted|left out)\)/u);
+      expect(stderr).toContain("(redacted)");
       expect(stderr).not.toMatch(/hunter2|tr0ub4dor/u);
     }
+    if (module !== "fatal") return;
+    const { stdout } = await run(
+      "module compare fatal.wasm fatal.wasm --xrs xr.json --composition composition.json -o secret.json",
+    );
+    expect(stdout).toContain("cannot log in with (redacted)");
   });
 });

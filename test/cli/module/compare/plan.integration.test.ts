@@ -477,17 +477,14 @@ describe("module compare", () => {
     return release({ old, next, observed: old });
   };
 
-  it.each([
-    ["connection.crossplane.io/v1alpha1", true],
-    ["Opaque", false],
-  ])(
-    "redacts effects, and a database's name in a Secret of type %s unless it is public",
-    async (type, isShown) => {
+  it.each(["connection.crossplane.io/v1alpha1", "Opaque"])(
+    "redacts effects, but not a database's name in a Secret of type %s",
+    async (type) => {
       const args = await renaming(type);
 
       for (const format of ["text", "markdown", "json"]) {
         const { stdout } = await compare(`${args} --output ${format}`);
-        expect(stdout.includes("team_a_shop")).toBe(isShown);
+        expect(stdout).toContain("team_a_shop");
         expect(stdout).not.toContain("hunter2");
       }
     },

@@ -1,0 +1,238 @@
+/** What the log's redactor hides, and what it keeps. */
+import { createHash } from "node:crypto";
+import { inspect } from "node:util";
+
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+import { stringify } from "yaml";
+
+import { redactingLogger } from "../../../src/function/secrets/redacting-logger.js";
+import {
+  runSecretsOf,
+  secretRedactor,
+  SERVER_LIMITS,
+} from "../../../src/function/secrets/request-secrets.js";
+import { recordingLogger, requestBytes } from "../fixtures.js";
+
+const PASSWORD = "hunter2-pässword";
+
+const noise = (seed, length) =>
+  createHash("shake256", { outputLength: length })
+    .update(seed)
+    .digest("base64")
+    .slice(0, length);
+const mapValues = (object, map) =>
+  Object.fromEntries(
+    Object.entries(object).map(([key, value]) => [key, map(value)]),
+  );
+
+const withDetails = (details) => ({
+  observed: {
+    resources: {
+      db: { connectionDetails: mapValues(details, (one) => Buffer.from(one)) },
+    },
+  },
+});
+const withSecrets = (...all) => ({
+  context: {
+    found: all.map((data) => ({
+      kind: "Secret",
+      data: mapValues(data, (one) => Buffer.from(one).toString("base64")),
+    })),
+  },
+});
+const withCredential = (data) => ({
+  credentials: {
+    api: {
+      source: {
+        case: "credentialData",
+        value: { data: mapValues(data, (one) => Buffer.from(one)) },
+      },
+    },
+  },
+});
+const redactorOf = (request) =>
+  runSecretsOf(requestBytes(request), SERVER_LIMITS).redact;
+
+const PRINTERS = {
+  "a Buffer in JSON": (bytes) => JSON.stringify(bytes),
+  "indented JSON": (bytes) => JSON.stringify(bytes, null, 2),
+  "JSON in JSON": (bytes) =>
+    JSON.stringify(JSON.stringify(new Uint8Array(bytes), null, "\t")),
+  "a Uint8Array in JSON": (bytes) => JSON.stringify(new Uint8Array(bytes)),
+  "an inspected Buffer": (bytes) => inspect(bytes),
+  "an inspected Uint8Array": (bytes) => inspect(new Uint8Array(bytes)),
+  YAML: (bytes) => stringify({ data: [...bytes] }),
+  "YAML with the sandbox's escapes": (bytes) =>
+    stringify([...bytes]).replaceAll("\n", "\\u{a}"),
+  "Go's %v": (bytes) => `[${bytes.join(" ")}]`,
+  "Go's %#v": (bytes) =>
+    `[]byte{${[...bytes].map((one) => `0x${one.toString(16)}`).join(", ")}}`,
+  "a line that is cut within a number": (bytes) =>
+    `[${[...bytes, ...bytes].slice(0, Math.max(8, bytes.length - 2)).join(", ")}, 1…`,
+};
+
+describe("a secret that is printed as bytes", () => {
+  it.each(Object.entries(PRINTERS))(
+    "is redacted in %s, and other bytes are kept",
+    (_name, print) => {
+      const text = fc
+        .string({ unit: "grapheme", minLength: 8, maxLength: 150 })
+        .map((one) => `a${one}z`);
+      const binary = fc.uint8Array({ minLength: 10, maxLength: 150 });
+      const other = print(Buffer.from("nothing secret here"));
+
+      fc.assert(
+        fc.property(fc.oneof(text, binary), (value) => {
+          fc.pre(Buffer.from(value).toString().trim().length >= 8);
+          const redact = redactorOf(withDetails({ value }));
+
+          const redacted = redact(`before ${print(Buffer.from(value))} after`);
+
+          expect(redacted).toMatch(/^before [^]*\(redacted\)[^]* after$/u);
+          expect((redacted.match(/\d+/gu) ?? []).length).toBeLessThan(4);
+          expect(redact(other)).toBe(other);
+        }),
+      );
+    },
+  );
+
+  it("is redacted with Python's octal escapes", () => {
+    const redact = redactorOf(withDetails({ password: PASSWORD }));
+
+    expect(redact(String.raw`value: "hunter2-p\303\244ssword"`)).toBe(
+      'value: "(redacted)"',
+    );
+  });
+});
+
+describe("a kubeconfig's private key", () => {
+  const line = noise("key", 64);
+  const data = btoa(
+    `${line}\n${noise("rest", 1_600).replace(/.{64}/gu, "$&\n")}`,
+  );
+  const user = { "client-key-data": data };
+
+  it.each([
+    ["YAML", stringify({ users: [{ user }] }, { lineWidth: 0 })],
+    ["JSON", JSON.stringify({ users: [{ user }] })],
+  ])("is redacted after a file in %s is parsed", (_name, kubeconfig) => {
+    const redactWith = (text) => redactorOf(withDetails({ kubeconfig }))(text);
+
+    expect(redactWith(JSON.stringify(user))).toBe(
+      '{"client-key-data":"(redacted)"}',
+    );
+    expect(redactWith(`key ${line}`)).toBe("key (redacted)");
+    expect(redactWith(`[${Buffer.from(data, "base64").join(" ")}]`)).toBe(
+      "[(redacted)]",
+    );
+  });
+});
+
+describe("public values", () => {
+  const google = JSON.stringify({
+    type: "service_account",
+    project_id: "acme-prod",
+    private_key: PASSWORD,
+    universe_domain: "googleapis.com",
+  });
+
+  it.each([
+    [
+      "a Secret's name",
+      withSecrets({ name: "prod-eu-1", token: PASSWORD }),
+      "nodegroup prod-eu-1-workers",
+    ],
+    [
+      "a Secret's user",
+      withSecrets({ username: "postgres", password: PASSWORD }),
+      "postgresql.sql.crossplane.io",
+    ],
+    [
+      "a host in JSON",
+      withSecrets({
+        config: JSON.stringify({
+          db: { host: "orders-rw", password: PASSWORD },
+        }),
+      }),
+      "cannot reach orders-rw",
+    ],
+    [
+      "a Google key's fields",
+      withCredential({ key: google }),
+      "compute.googleapis.com refused acme-prod",
+    ],
+  ])("keeps %s", (_name, request, line) => {
+    expect(redactorOf(request)(`${line} with ${PASSWORD}`)).toBe(
+      `${line} with (redacted)`,
+    );
+  });
+
+  it.each([
+    ["a step credential", withCredential({ id: "hunter2-id" })],
+    [
+      "a value that is also under a secret key",
+      withSecrets({ name: "hunter2-id", password: "hunter2-id" }),
+    ],
+    [
+      "a URL's password under a public key",
+      withSecrets({ endpoint: "https://a:hunter2-id@db" }),
+    ],
+    [
+      "a Google key's field in other JSON",
+      withSecrets({ a: '{"client_id": "hunter2-id"}' }),
+    ],
+  ])("does not keep %s", (_name, request) => {
+    expect(redactorOf(request)("got hunter2-id")).toBe("got (redacted)");
+  });
+});
+
+describe("long secrets", () => {
+  const chain = noise("chain", 7_000).replace(/.{64}/gu, "$&\n");
+
+  it("counts the copies of one Secret once", () => {
+    const redact = redactorOf(withSecrets(...Array(50).fill({ chain })));
+
+    expect(redact("panic: nil map")).toBe("panic: nil map");
+  });
+
+  it("are found in short texts, and then in long ones", () => {
+    const token = noise("token", 3_000);
+    const redact = redactorOf(withSecrets({ chain, token }));
+
+    expect(redact(`line ${chain.split("\n")[9]}`)).toBe("line (redacted)");
+    expect(redact(`got ${token.slice(0, 30)}...`)).toBe("got (redacted)");
+    expect(redact(`got ${token}`)).toBe("got (redacted)");
+  });
+
+  it("withhold the server's output, but not a command's", () => {
+    const request = withSecrets({ bundle: noise("bundle", 1 << 20), PASSWORD });
+
+    expect(redactorOf(request)("panic")).toBe("(withheld)");
+    expect(secretRedactor(requestBytes(request))(`panic: ${PASSWORD}…`)).toBe(
+      "panic: (redacted)…",
+    );
+  });
+});
+
+describe("the logger of a run", () => {
+  it("redacts every field that is not exempt, also in a child", () => {
+    const { lines, logger } = recordingLogger();
+    const redacting = redactingLogger(logger, () => "(withheld)");
+
+    redacting
+      .child({ bound: "a" })
+      .warn({ added: { list: ["b"] }, module: "m", status: 200 }, "failed");
+
+    expect(lines).toMatchObject([
+      {
+        fields: {
+          bound: "(withheld)",
+          added: { list: ["(withheld)"] },
+          module: "m",
+          status: 200,
+        },
+      },
+    ]);
+  });
+});
