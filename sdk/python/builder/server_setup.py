@@ -15,10 +15,11 @@ _STARTS_WORK = frozenset(
 _SERVER_WORK = re.compile(
     r"(?:^|_)(?:log|logger|logging|health\w*|metrics|serve\w*|shutdown|stop|close)(?:_|$)"
 )
-# Logging setup that can redact, as `ast.unparse` prints it.
+# Logging setup that can redact, or that the function's own setup builds on, as
+# `ast.unparse` prints it.
 _LOG_SETUP = re.compile(
     r"\b(?:addFilter|addHandler|dictConfig|fileConfig|setFormatter|setLoggerClass"
-    r"|setLogRecordFactory|basicConfig(?=\(.*\bhandlers=)"
+    r"|setLogRecordFactory|basicConfig|setLevel(?!\(.*(?:WARN|ERROR|CRITICAL))"
     r"|configure(?=(?:_once)?\(.*\bprocessors=)|get_config(?=\(\)\['processors))"
 )
 
@@ -40,7 +41,8 @@ def warnings(code: ServerCode) -> Iterator[str]:
     for location in log_setup:
         yield (
             f"{location}: the gRPC server sets up logging here, but the module does "
-            "not run that code. If it redacts secrets, repeat it in module.py."
+            "not run that code. Repeat it in module.py if it redacts secrets, or if "
+            "the function changes handlers or levels."
         )
     for location, node in _skipped_work(code):
         if not _starts_work(node) and location not in log_setup:

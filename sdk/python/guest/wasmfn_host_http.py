@@ -21,7 +21,8 @@ _HOST_HEADERS = frozenset(
 # The most that one blocking write accepts.
 _WRITE_BYTES = 4096
 _READ_BYTES = 65536
-_POLL_SECONDS = 0.002
+_MIN_POLL_SECONDS = 0.002
+_MAX_POLL_SECONDS = 0.05
 _TIMEOUTS = types.ErrorCode_ConnectionTimeout, types.ErrorCode_ConnectionReadTimeout
 _AT_BUILD_TIME = wasmfn_denials.Denial(
     "http",
@@ -62,8 +63,11 @@ async def send_async(request: Request) -> Response:
     with _exchange(request) as (future, arrival):
         _awaited.append(arrival)
         try:
+            # A poll costs CPU. At this growth, it adds about 10% to the latency at most.
+            interval = _MIN_POLL_SECONDS
             while not arrival.ready():
-                await asyncio.sleep(_POLL_SECONDS)
+                await asyncio.sleep(interval)
+                interval = min(interval * 1.1, _MAX_POLL_SECONDS)
         finally:
             _awaited.remove(arrival)
         return _read(request, future)

@@ -542,6 +542,14 @@ describe.skipIf(missingPythonTools())("sdk/python/converted-function", () => {
       return () => servers.close();
     });
 
+    it("is polled less often while it takes longer", async () => {
+      const egress = openLoopback(rigs, servers.http);
+
+      expect(
+        await probe("poll_intervals", { url: servers.http }, { egress }),
+      ).toEqual([0.002, 0.05]);
+    });
+
     /** Returns the result of a probe, which must be that of the native server. */
     async function compare(path: string, args: JsonObject) {
       const config = {

@@ -198,6 +198,9 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
         "handler.addFilter(lambda record: False)",
         "handler.setFormatter(Mask())",
         "logging.basicConfig(handlers=[library.RedactingHandler()])",
+        "logging.basicConfig(level=logging.INFO)",
+        "logging.getLogger().setLevel(logging.DEBUG if debug else logging.INFO)",
+        "logs.set_log_level()",
         "logging.config.dictConfig(CONFIG)",
         "logs.setup()",
         "log = logs.setup(logging.INFO)",
@@ -222,10 +225,8 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
 
       it.each([
         "logging.configure(level=logging.Level.INFO)",
-        "logging.basicConfig(level=logging.INFO)",
         'logging.getLogger("httpx").setLevel(logging.ERROR)',
         'logs.log.info("starting", name=fn.NAME)',
-        "logs.set_log_level()",
       ])("does not warn about `%s`", async (statement) => {
         expect(await warnings(statement)).toEqual([]);
       });

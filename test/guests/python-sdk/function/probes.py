@@ -396,6 +396,26 @@ def wait_for_requests(url):
     return asyncio.run(main())
 
 
+def poll_intervals(url):
+    """Returns the first interval and the 50th, for a response that never arrives."""
+    sleep, intervals = asyncio.sleep, []
+
+    async def record(seconds):
+        intervals.append(seconds)
+        await sleep(0)
+
+    async def main():
+        async with httpx.AsyncClient(timeout=None) as client:
+            request = asyncio.create_task(client.get(url + "/hang"))
+            while len(intervals) < 50:
+                await sleep(0)
+            request.cancel()
+
+    asyncio.sleep = record
+    asyncio.run(main())
+    return [intervals[0], intervals[49]]
+
+
 async def _notify(url):
     async with httpx.AsyncClient() as client:
         await client.post(url)
