@@ -114,7 +114,7 @@ pub const WASMTIME_VERSION: &str = "48.0.12";
 
 /// What we make of modules before and after wasmtime compiles them, snapshots above all. To be raised when
 /// that changes: what earlier versions made is then made anew.
-const FORMAT: u32 = 5;
+const FORMAT: u32 = 6;
 
 /// Names every setting and the version that an artifact depends on, as 16 hex digits. Without a level it is
 /// about code for this very processor.
