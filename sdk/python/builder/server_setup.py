@@ -19,7 +19,8 @@ _SERVER_WORK = re.compile(
 # `ast.unparse` prints it.
 _LOG_SETUP = re.compile(
     r"\b(?:addFilter|addHandler|dictConfig|fileConfig|setFormatter|setLoggerClass"
-    r"|setLogRecordFactory|basicConfig|setLevel(?!\(.*(?:WARN|ERROR|CRITICAL))"
+    r"|setLogRecordFactory|basicConfig|handlers(?==)"
+    r"|setLevel(?=\(.*(?:DEBUG|INFO)|\((?!.*(?:WARN|ERROR|CRITICAL)))"
     r"|configure(?=(?:_once)?\(.*\bprocessors=)|get_config(?=\(\)\['processors))"
 )
 
@@ -82,13 +83,13 @@ def _skipped_work(code: ServerCode) -> Iterator[tuple[str, ast.stmt]]:
 def _skipped_log_setup(code: ServerCode) -> Iterator[str]:
     """Yields the location of each logging setup that module.py does not repeat."""
     module = parse(code.sources.get(Path("module.py"), ""))
-    repeated = words(module) | _log_setup(module)
+    names, repeated = words(module), _log_setup(module)
     helpers = {
         statement.name: statement
         for key, statement in code.startup().items()
         if isinstance(statement, DEFINITIONS)
         and key not in code.main
-        and statement.name not in repeated
+        and statement.name not in names
     }
 
     def is_lost(node: ast.AST, visited: set[str]) -> bool:

@@ -24,14 +24,13 @@ const NOTATIONS = [
 }));
 
 /** Finds the lists that are long enough to hold a secret. One list may match in both notations. */
-export function byteListsIn(text: string): ByteList[] {
-  return NOTATIONS.flatMap(({ list, radix }) =>
-    Array.from(text.matchAll(list), ({ 0: source, index }) => ({
-      start: index,
-      end: index + source.length,
-      bytes: Buffer.from(
-        source.split(SEPARATORS).map((one) => Number.parseInt(one, radix)),
-      ),
-    })),
-  );
+export function* byteListsIn(text: string): Generator<ByteList> {
+  for (const { list, radix } of NOTATIONS)
+    for (const { 0: source, index } of text.matchAll(list)) {
+      const items = source.split(SEPARATORS);
+      const bytes = Buffer.from(
+        items.map((one) => Number.parseInt(one, radix)),
+      );
+      yield { start: index, end: index + source.length, bytes };
+    }
 }

@@ -1,22 +1,26 @@
 /**
- * Normalizes text by removing whitespace and decoding URL and string escapes. Encoders differ in how
- * they indent, wrap and escape, but all copies of a secret are equal after normalization.
+ * Normalizes text by removing whitespace and backslashes, and decoding URL and string escapes. Encoders
+ * differ in how they indent, wrap and escape, but all copies of a secret are equal after normalization.
  */
 
 const WHITESPACE = /\s+/gu;
+/** Each level of quoting doubles the backslashes. */
+const ESCAPE = String.raw`\\+`;
 /** A byte in a URL, or in a byte string as Go and Python print it. */
-const BYTE = String.raw`(?:%|\\x)`;
+const BYTE = String.raw`(?:%|${ESCAPE}x)`;
 const NEXT_BYTE = String.raw`${BYTE}[89ab][\da-f]`;
-const NEXT_OCTAL = String.raw`\\2[0-7]{2}`;
+const NEXT_OCTAL = `${ESCAPE}2[0-7]{2}`;
 const TOKEN = new RegExp(
   [
     String.raw`\s+`,
+    // Python's pprint splits a long value into one literal for each line.
+    String.raw`["'](?:\n|\\n|\\u\{a\}) *b?["']`,
     // One UTF-8 character.
     String.raw`${BYTE}(?:[0-7][\da-f]|[cd][\da-f]${NEXT_BYTE}|e[\da-f](?:${NEXT_BYTE}){2}|f[0-4](?:${NEXT_BYTE}){3})`,
     // The same in octal, as Python prints a protobuf message's bytes.
-    String.raw`\\(?:[01][0-7]{2}|3[0-3][0-7]${NEXT_OCTAL}|3[45][0-7](?:${NEXT_OCTAL}){2}|36[0-4](?:${NEXT_OCTAL}){3})`,
+    `${ESCAPE}(?:[01][0-7]{2}|3[0-3][0-7]${NEXT_OCTAL}|3[45][0-7](?:${NEXT_OCTAL}){2}|36[0-4](?:${NEXT_OCTAL}){3})`,
     // The escapes of JSON, Python's strings and the sandbox.
-    String.raw`\\(?:u[\da-f]{4}|u\{[\da-f]{1,4}\}|["'\\/nrt])`,
+    String.raw`${ESCAPE}(?:u[\da-f]{4}|u\{[\da-f]{1,4}\}|[nrt])?`,
   ].join("|"),
   "giu",
 );
@@ -54,15 +58,18 @@ export function sourceRanges(
 }
 
 function decode(token: string): string {
-  if (/^(?:%|\\x)/iu.test(token))
-    return Buffer.from(token.replace(/%|\\x/giu, ""), "hex").toString().trim();
-  if (!token.startsWith("\\")) return "";
-  if (/^\\\d/u.test(token)) {
-    const octals = token.slice(1).split("\\");
-    const bytes = Buffer.from(octals.map((one) => Number.parseInt(one, 8)));
-    return bytes.toString().trim();
-  }
-  if (token.length === 2) return /[nrt]/iu.test(token) ? "" : token.slice(1);
-  const code = Number.parseInt(token.replace(/^\\u\{?/iu, ""), 16);
-  return String.fromCharCode(code).trim();
+  return unescaped(token).trim().replace("\\", "");
+}
+
+function unescaped(token: string): string {
+  const utf8 = (digits: RegExp, radix: number) =>
+    Buffer.from(
+      (token.match(digits) ?? []).map((one) => Number.parseInt(one, radix)),
+    ).toString();
+  if (/^(?:%|\\+x)/iu.test(token)) return utf8(/[\da-f]{2}/giu, 16);
+  if (/^\\+\d/u.test(token)) return utf8(/\d{3}/gu, 8);
+  const code = /^\\+u\{?([\da-f]+)/iu.exec(token)?.[1];
+  return code === undefined
+    ? ""
+    : String.fromCharCode(Number.parseInt(code, 16));
 }

@@ -48,6 +48,17 @@ export function isPublicDetail(key: string, value: string): boolean {
   );
 }
 
+/** Flux, for example, stores a webhook's URL under `address`. */
+const URL_WITH_LONG_PATH = /^\s*https?:\/\/[^/]+\/.{16}/iu;
+
+/** {@link isPublicDetail} for any Secret, whose keys follow no convention. */
+export function isPublicInLog(key: string, value: string): boolean {
+  const isLogin = /^user/iu.test(key) && value.includes(":");
+  return (
+    isPublicDetail(key, value) && !isLogin && !URL_WITH_LONG_PATH.test(value)
+  );
+}
+
 /** The fields of a Google service account key, other than the private key and its ID. */
 const GOOGLE_KEY_FIELDS: ReadonlySet<string> = new Set([
   "auth_provider_x509_cert_url",
@@ -69,7 +80,7 @@ export function isPublicField(
 ): boolean {
   if (typeof value !== "string") return false;
   return (
-    isPublicDetail(key, value) ||
+    isPublicInLog(key, value) ||
     (object.type === "service_account" && GOOGLE_KEY_FIELDS.has(key))
   );
 }

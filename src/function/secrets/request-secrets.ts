@@ -6,7 +6,7 @@ import { errorText } from "../../common/errors.js";
 import { secretPartsJson } from "./request-json.js";
 import {
   forEachSecret,
-  hasPublicKey,
+  isSecretInLog,
   type SecretValue,
 } from "./secret-fields.js";
 import { minSecretChars } from "./secret-forms.js";
@@ -56,11 +56,6 @@ export const COMMAND_LIMITS: SearchLimits = {
   maxComparisons: 1_000_000_000,
 };
 
-/** A text of this size holds a far longer secret only if it truncates it. Most log lines are such texts. */
-const SHORT_TEXT_CHARS = 200;
-const LONG_SECRET_CHARS = 1_000;
-const ELLIPSIS = /…|\.{3}/u;
-
 /** The secrets that one run receives. The request is searched on first use. Neither function throws. */
 export interface RunSecrets {
   /**
@@ -79,21 +74,22 @@ export function runSecretsOf(
   onWithheld?: (reason: string) => void,
 ): RunSecrets {
   let secrets: SecretValue[] | undefined;
-  let shortMatcher: SecretMatcher | undefined;
-  let fullMatcher: SecretMatcher | undefined;
+  let probe: SecretMatcher | undefined;
+  let matcher: SecretMatcher | undefined;
   let isWithheld = false;
   const find = () => (secrets ??= secretsOf(request, limits));
-  const index = (maxChars: number) =>
-    limitedMatcher(
-      find().filter((one) => !hasPublicKey(one)),
-      limits,
-      { findsLoggedForms: true, lineMarker: MARKER, maxChars },
-    );
-  function matcherFor(text: string): SecretMatcher {
-    const isShort = text.length <= SHORT_TEXT_CHARS && !ELLIPSIS.test(text);
-    return isShort && fullMatcher === undefined
-      ? (shortMatcher ??= index(LONG_SECRET_CHARS))
-      : (fullMatcher ??= index(Infinity));
+  const index = (prefixesOnly: boolean) =>
+    limitedMatcher(find().filter(isSecretInLog), limits, {
+      findsLoggedForms: true,
+      lineMarker: MARKER,
+      prefixesOnly,
+    });
+  // Nearly every text has no secret, and a full index takes milliseconds.
+  function search(text: string): string {
+    if (find().length === 0) return text;
+    if (matcher === undefined && (probe ??= index(true)).redact(text) === text)
+      return text;
+    return (matcher ??= index(false)).redact(text);
   }
   return {
     hasSecrets() {
@@ -105,8 +101,7 @@ export function runSecretsOf(
     },
     redact(text) {
       try {
-        if (!isWithheld)
-          return find().length === 0 ? text : matcherFor(text).redact(text);
+        if (!isWithheld) return search(text);
       } catch (thrown) {
         isWithheld = true;
         onWithheld?.(errorText(thrown));

@@ -3,7 +3,11 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import type { WireRange } from "../protobuf/wire.js";
 import { LAST_APPLIED } from "./markers.js";
-import { isPublicDetail, PUBLIC_DETAIL_KEYS } from "./public-details.js";
+import {
+  isPublicDetail,
+  isPublicInLog,
+  PUBLIC_DETAIL_KEYS,
+} from "./public-details.js";
 
 /** A redaction schema: describes which fields of a value in the request hold secrets. */
 export type Shape =
@@ -180,20 +184,24 @@ function secretValue(
 ): SecretValue {
   if (shape === "applied")
     return { value, isBase64: false, kind: "applied", key };
-  const secret = { value, isBase64: shape !== "text", key };
-  const isPublic = shape === "details" && hasPublicKey(secret);
-  return { ...secret, kind: isPublic ? "public" : "secret" };
+  const isPublic =
+    shape === "details" &&
+    isPublicDetail(key ?? "", Buffer.from(value, "base64").toString());
+  const kind = isPublic ? "public" : "secret";
+  return { value, isBase64: shape !== "text", kind, key };
 }
 
-/** Recordings keep such a value's copies only if it is a connection detail. The log always does. */
-export function hasPublicKey({
+/** Unlike a recording, the log also keeps the values of every Secret's public keys. */
+export function isSecretInLog({
   isBase64,
   key,
+  kind,
   value,
-}: Omit<SecretValue, "kind">): boolean {
-  if (key === null || !PUBLIC_DETAIL_KEYS.has(key.toLowerCase())) return false;
+}: SecretValue): boolean {
+  if (kind === "public") return false;
+  if (key === null || !PUBLIC_DETAIL_KEYS.has(key.toLowerCase())) return true;
   const text = isBase64 ? Buffer.from(value, "base64").toString() : value;
-  return isPublicDetail(key, text);
+  return !isPublicInLog(key, text);
 }
 
 /** Whether a text field may hold a whole Secret as JSON. */

@@ -17,8 +17,8 @@ export interface FormOptions {
    * extracted. In a recording, that could damage ordinary fields. It ignores public JSON fields.
    */
   readonly findsLoggedForms?: boolean;
-  /** Omits the encodings of longer texts, which take most of the time. */
-  readonly maxChars?: number;
+  /** Encodes only the start of each text, which is much faster and shows whether a copy may occur. */
+  readonly prefixesOnly?: boolean;
 }
 
 /** Shorter values are too common to search for. */
@@ -27,6 +27,9 @@ export const minSecretChars = 8;
 const minLineChars = 24;
 /** Longer values are not searched for in URL encoding, because they do not occur in URLs. */
 const maxUrlChars = 4_096;
+
+/** With `prefixesOnly`, the length that is encoded. The end of such an encoding may have a partial escape. */
+const encodedPrefixChars = 200;
 
 /** Matches base64, also when it is wrapped across lines. */
 const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
@@ -49,17 +52,15 @@ export function* formsOf(
   { value, isBase64, kind }: Omit<SecretValue, "key">,
   options: FormOptions,
 ): Generator<Form> {
-  const { maxChars = Infinity } = options;
   // Match the last-applied annotation only as a whole, because the values inside it also occur as
   // the object's ordinary fields.
   if (kind === "applied") {
-    yield* wholeForms(value.trim(), maxChars);
+    yield* wholeForms(value.trim(), options);
   } else if (isBase64 && BASE64.test(value)) {
-    if (value.length <= maxChars) yield { text: value.trim(), isBase64 };
+    yield { text: value.trim(), isBase64 };
     const bytes = Buffer.from(value, "base64");
     if (isUtf8(bytes)) yield* textForms(bytes.toString(), options);
-    else if (bytes.length >= minSecretChars && bytes.length <= maxChars)
-      yield* base64Forms(bytes);
+    else yield* binaryForms(bytes.subarray(0, encodedLength(options)), options);
   } else {
     yield* textForms(value, options);
   }
@@ -67,29 +68,50 @@ export function* formsOf(
 
 /** Yields the encodings of the whole text, and of its long lines, JSON leaf values and URL password. */
 function* textForms(untrimmed: string, options: FormOptions): Generator<Form> {
-  const { findsLoggedForms = false, maxChars = Infinity } = options;
+  const { findsLoggedForms = false } = options;
   const text = untrimmed.trim();
   if (text.length < minSecretChars) return;
-  yield* wholeForms(text, maxChars);
+  yield* wholeForms(text, options);
   if (text.includes("\n"))
     for (const spaced of text.split("\n")) {
-      const line = spaced.length > maxChars ? "" : withoutWhitespace(spaced);
+      const line = withoutWhitespace(spaced.slice(0, encodedLength(options)));
       if (line.length >= minLineChars && !line.startsWith("-----"))
         yield { text: line, isBase64: false };
     }
   for (const leaf of leavesOf(parseContainer(text), findsLoggedForms))
     yield* textForms(leaf, options);
   const password = URL_PASSWORD.exec(text)?.groups?.["password"];
-  if (password !== undefined) yield* wholeForms(normalize(password), maxChars);
+  if (password !== undefined) yield* wholeForms(normalize(password), options);
   if (!findsLoggedForms) return;
   for (const [, path, setting = ""] of text.matchAll(EXTRACTED))
-    yield* wholeForms(path ?? setting, maxChars);
+    yield* wholeForms(path ?? setting, options);
   for (const [, value = ""] of text.matchAll(KEY_DATA))
     yield* formsOf({ value, isBase64: true, kind: "secret" }, options);
 }
 
-function* wholeForms(text: string, maxChars: number): Generator<Form> {
-  if (text.length < minSecretChars || text.length > maxChars) return;
+function encodedLength({ prefixesOnly }: FormOptions): number {
+  return prefixesOnly ? encodedPrefixChars : Infinity;
+}
+
+function* binaryForms(bytes: Buffer, options: FormOptions): Generator<Form> {
+  if (bytes.length < minSecretChars) return;
+  yield* base64Forms(bytes);
+  if (!options.findsLoggedForms) return;
+  // Python escapes such bytes in hex, and in octal inside a protobuf message.
+  for (const escape of [
+    (byte: number) => `\\x${byte.toString(16).padStart(2, "0")}`,
+    (byte: number) => `\\${byte.toString(8).padStart(3, "0")}`,
+  ]) {
+    const text = bytes
+      .toString("latin1")
+      .replace(/[^ -~]/gu, (one) => escape(one.charCodeAt(0)));
+    yield { text: normalize(text), isBase64: false };
+  }
+}
+
+function* wholeForms(whole: string, options: FormOptions): Generator<Form> {
+  if (whole.length < minSecretChars) return;
+  const text = whole.slice(0, encodedLength(options));
   const json = JSON.stringify(text).slice(1, -1);
   // Go's JSON encoder also escapes `&`, `<` and `>`.
   const goJson = json.replace(
@@ -97,7 +119,7 @@ function* wholeForms(text: string, maxChars: number): Generator<Form> {
     (character) => `\\u00${character.charCodeAt(0).toString(16)}`,
   );
   const forms = new Set([text, json, goJson]);
-  if (text.length <= maxUrlChars)
+  if (whole.length <= maxUrlChars)
     forms
       .add(encodeURIComponent(Buffer.from(text).toString()))
       .add(text.replaceAll(" ", "+"));

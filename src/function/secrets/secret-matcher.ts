@@ -29,6 +29,10 @@ interface Span {
 
 /** Each encoding of a secret is indexed by a prefix of this length. */
 const prefixChars = minSecretChars;
+/** With `prefixesOnly`, a match has this length. */
+const probeChars = 24;
+/** Decoding a list of bytes takes as long as this many comparisons. */
+const comparisonsPerList = 2_000;
 /** Where a text is truncated, possibly in an escape. Python keeps the value's end after its dots. */
 const CUT = /(?:[%\\][\w%\\{]{0,14})?(?:(?=…)|\.{3}[^\s"']{0,64})/uy;
 
@@ -63,7 +67,8 @@ export function createSecretMatcher(
   let formChars = 0;
   let comparisons = 0;
 
-  function addForm({ text, isBase64 }: Form): void {
+  function addForm({ text: whole, isBase64 }: Form): void {
+    const text = options.prefixesOnly ? whole.slice(0, probeChars) : whole;
     // Duplicates have taken the same time to generate.
     if (++generatedForms > 2 * maxForms) throw tooManySecrets();
     if (text.length < prefixChars || known.has(text)) return;
@@ -80,6 +85,12 @@ export function createSecretMatcher(
       (prefixFilter[hash >> 4] ?? 0) | (1 << (hash & 15));
   }
 
+  function countComparisons(count: number): void {
+    comparisons += count;
+    if (comparisons > maxComparisons)
+      throw new Error("it has too many partial matches of secret values");
+  }
+
   /** Returns where the match ends, or null if there is none. */
   function matchAt(form: string, text: string, at: number): number | null {
     let matched = prefixChars;
@@ -88,9 +99,7 @@ export function createSecretMatcher(
       form.charCodeAt(matched) === text.charCodeAt(at + matched)
     )
       matched += 1;
-    comparisons += matched;
-    if (comparisons > maxComparisons)
-      throw new Error("it has too many partial matches of secret values");
+    countComparisons(matched);
     if (matched === form.length) return at + matched;
     CUT.lastIndex = at + matched;
     return findsLoggedForms && CUT.test(text) ? CUT.lastIndex : null;
@@ -136,6 +145,7 @@ export function createSecretMatcher(
 
   /** A printer may omit the end of a list, and the sandbox may cut it within a number. */
   function holdsSecret(bytes: Buffer): boolean {
+    countComparisons(comparisonsPerList);
     const wholeGroups = 3 * Math.floor((bytes.length - 1) / 3);
     const start = bytes.subarray(0, wholeGroups).toString("base64");
     return [bytes.toString(), bytes.toString("base64"), `${start}…`].some(

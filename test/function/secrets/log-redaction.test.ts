@@ -97,12 +97,37 @@ describe("a secret that is printed as bytes", () => {
     },
   );
 
-  it("is redacted with Python's octal escapes", () => {
-    const redact = redactorOf(withDetails({ password: PASSWORD }));
+  const BINARY = Buffer.from("e18d0a4b27ff00c3a47a5c91", "hex");
 
-    expect(redact(String.raw`value: "hunter2-p\303\244ssword"`)).toBe(
-      'value: "(redacted)"',
-    );
+  it.each([
+    ["a protobuf message", PASSWORD, String.raw`hunter2-p\303\244ssword`],
+    [
+      "a protobuf message in JSON",
+      PASSWORD,
+      String.raw`hunter2-p\\303\\244ssword`,
+    ],
+    ["bytes in JSON", PASSWORD, String.raw`hunter2-p\\xc3\\xa4ssword`],
+    ["binary bytes", BINARY, String.raw`\xe1\x8d\nK\'\xff\x00\xc3\xa4z\\\x91`],
+    [
+      "a binary protobuf field",
+      BINARY,
+      String.raw`\341\215\nK\'\377\000\303\244z\\\221`,
+    ],
+    [
+      "pprint's literals",
+      "hunter2-first-second",
+      "hunter2-first'\n   b'-second",
+    ],
+  ])("is redacted with Python's escapes for %s", (_name, value, printed) => {
+    const redact = redactorOf(withDetails({ value }));
+
+    expect(redact(`b'${printed}'`)).toMatch(/^b'\\?(?:\(redacted\)\n?)+'$/u);
+  });
+
+  it("withholds an output that has thousands of lists, which would block the server", () => {
+    const redact = redactorOf(withDetails({ PASSWORD }));
+
+    expect(redact("1 2 3 4 5 6 7 8;".repeat(10_000))).toBe("(withheld)");
   });
 });
 
@@ -169,6 +194,16 @@ describe("public values", () => {
   });
 
   it.each([
+    [
+      "a login under a public key",
+      withSecrets({ user: "hunter2:id" }),
+      "hunter2:id",
+    ],
+    [
+      "a webhook under a public key",
+      withSecrets({ address: "https://example.org/services/T1/hunter2" }),
+      "/services/T1/hunter2",
+    ],
     ["a step credential", withCredential({ id: "hunter2-id" })],
     [
       "a value that is also under a secret key",
@@ -182,8 +217,8 @@ describe("public values", () => {
       "a Google key's field in other JSON",
       withSecrets({ a: '{"client_id": "hunter2-id"}' }),
     ],
-  ])("does not keep %s", (_name, request) => {
-    expect(redactorOf(request)("got hunter2-id")).toBe("got (redacted)");
+  ])("does not keep %s", (_name, request, text = "hunter2-id") => {
+    expect(redactorOf(request)(`got ${text}`)).toBe("got (redacted)");
   });
 });
 
@@ -196,13 +231,21 @@ describe("long secrets", () => {
     expect(redact("panic: nil map")).toBe("panic: nil map");
   });
 
-  it("are found in short texts, and then in long ones", () => {
-    const token = noise("token", 3_000);
-    const redact = redactorOf(withSecrets({ chain, token }));
+  it("are found by a line, by their start, and whole in each encoding", () => {
+    const token = `${noise("token", 3_000)} "é"`;
+    const texts = [
+      chain.split("\n")[9],
+      `${token.slice(0, 30)}...`,
+      token,
+      JSON.stringify(token).slice(1, -1),
+      encodeURIComponent(token),
+      Buffer.from(`a${token}`).toString("base64"),
+    ];
 
-    expect(redact(`line ${chain.split("\n")[9]}`)).toBe("line (redacted)");
-    expect(redact(`got ${token.slice(0, 30)}...`)).toBe("got (redacted)");
-    expect(redact(`got ${token}`)).toBe("got (redacted)");
+    for (const text of texts)
+      expect(redactorOf(withSecrets({ chain, token }))(`got ${text}`)).toBe(
+        "got (redacted)",
+      );
   });
 
   it("withhold the server's output, but not a command's", () => {

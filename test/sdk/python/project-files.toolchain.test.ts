@@ -199,7 +199,7 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
         "handler.setFormatter(Mask())",
         "logging.basicConfig(handlers=[library.RedactingHandler()])",
         "logging.basicConfig(level=logging.INFO)",
-        "logging.getLogger().setLevel(logging.DEBUG if debug else logging.INFO)",
+        "logging.getLogger().setLevel(logging.INFO if verbose else logging.WARNING)",
         "logs.set_log_level()",
         "logging.config.dictConfig(CONFIG)",
         "logs.setup()",
@@ -214,14 +214,22 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
         expect(await warnings(statement, statement)).toEqual([]);
       });
 
-      it("warns if module.py omits the project's processor", async () => {
-        expect(
-          await warnings(
-            "structlog.configure(processors=[logs.mask])",
-            "structlog.configure(processors=[])",
-          ),
-        ).toHaveLength(1);
-      });
+      it.each([
+        [
+          "structlog.configure(processors=[logs.mask])",
+          "structlog.configure(processors=[])",
+        ],
+        [
+          "logging.basicConfig(handlers=[library.Mask()])",
+          "logging.basicConfig(level=10)",
+        ],
+        ["root.setLevel(logging.INFO)", "httpx_log.setLevel(logging.WARNING)"],
+      ])(
+        "warns about `%s` if module.py has only `%s`",
+        async (main, module) => {
+          expect(await warnings(main, module)).toHaveLength(1);
+        },
+      );
 
       it.each([
         "logging.configure(level=logging.Level.INFO)",

@@ -224,8 +224,8 @@ describe("module compare --native", () => {
       2,
     );
 
-    expect(output).toContain("token=(left out)\n");
-    expect(output).toContain("db=(left out)\n");
+    expect(output).toContain("token=(redacted)\n");
+    expect(output).toContain("db=(redacted)\n");
   });
 
   it("passes the variables, restarts the server after a crash, and stops it", async () => {

@@ -1021,7 +1021,7 @@ describe("a comparison before the switch", () => {
         `${url} files.wasm ${XRS} --function-credentials signer.yaml --new-manifest granted.yaml --output ${format}`,
       );
 
-      expectReport(result, 1, "user-(left out)");
+      expectReport(result, 1, "user-(redacted)");
       expect(result.stdout + result.stderr).not.toContain("hunter2");
     },
   );

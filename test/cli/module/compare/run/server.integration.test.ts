@@ -455,7 +455,7 @@ describe.skipIf(missingTool("go"))(
         expect(without.code).toBe(2);
         expect(without.stdout).toContain("needs credentials.login");
         expect(given.stdout).toContain(
-          "fails: cannot log in with (left out) (login)",
+          "fails: cannot log in with (redacted) (login)",
         );
       });
 
@@ -489,7 +489,7 @@ describe.skipIf(missingTool("go"))(
           `${url} old.wasm ${XRS} --step own -e login.yaml`,
         );
 
-        expect(stdout).toMatch(/\((?:secret|left out)\)/u);
+        expect(stdout).toMatch(/\((?:secret|redacted)\)/u);
         expect(stdout + stderr).not.toContain(secret);
       });
     });
