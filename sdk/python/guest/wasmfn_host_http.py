@@ -63,7 +63,7 @@ async def send_async(request: Request) -> Response:
     with _exchange(request) as (future, arrival):
         _awaited.append(arrival)
         try:
-            # A poll costs CPU. At this growth, it adds about 10% to the latency at most.
+            # A poll costs CPU. This growth adds about 10% to the latency at most.
             interval = _MIN_POLL_SECONDS
             while not arrival.ready():
                 await asyncio.sleep(interval)
