@@ -118,8 +118,13 @@ export async function replay(
       },
     },
     engine: {
-      load: (found, scope, maySnapshot = true) =>
-        engine().load(found, scope, maySnapshot && !skipsSnapshot),
+      async load(found, scope, maySnapshot = true) {
+        const usesSnapshot = maySnapshot && !skipsSnapshot;
+        const lease = await engine().load(found, scope, usesSnapshot);
+        // A run that initializes the module draws other random numbers than one from its snapshot.
+        if (usesSnapshot && !options.isLive) await engine().snapshotsSettled();
+        return lease;
+      },
       // The refusing client is attached without a grant too, because a local file may lack the
       // manifest that the module has in the cluster.
       run: (lease, runRequest, scope) =>

@@ -629,6 +629,17 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
       expectReport(await gate(COMPOSITIONS), 0, /both fail: .*no way/u);
     });
 
+    it("gives both sides the same password from their first call of a module", async () => {
+      const login = moduleStep("login", [{ compose: "login", password: true }]);
+      writeExport({ resources: ["login"] });
+      writePipeline("base.yaml", [login]);
+      writePipeline("head.yaml", [moduleStep("cdn", composes("cdn")), login]);
+
+      // The module's snapshot is attached in the background, so only some runs would miss it.
+      for (let run = 0; run < 3; run += 1)
+        expectReport(await gate(COMPOSITIONS), 0, /1 changed/u);
+    });
+
     it("passes a renamed step for which a broken XR fails as before", async () => {
       const rules = [{ when: "spec.bad", fatal: "no way" }, ...VPC];
       writeExport(
