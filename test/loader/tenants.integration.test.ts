@@ -207,8 +207,8 @@ describe("tenants", () => {
     for (let index = 0; index < 8; index++) {
       const step = hook("team-a", publish("a", manyFunctions(4_000 + index)));
       expect((await messagesOf(program, step)).join()).not.toContain("FATAL");
-      // The last compile's excess may not have been evicted yet.
-      expect(sizeMiB()).toBeLessThanOrEqual(3);
+      // A compile's excess is evicted when its process exits, which is after the response.
+      await expect.poll(sizeMiB).toBeLessThanOrEqual(3);
     }
   });
 });
