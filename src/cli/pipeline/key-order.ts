@@ -6,6 +6,7 @@ import {
   RunFunctionRequestSchema,
   type State,
 } from "../../gen/run_function_pb.js";
+import { rearranged } from "../common/rearrange-keys.js";
 
 /** Each order has a cache, because all calls of a pipeline share their largest part, the observed state. */
 const ORDERS = {
@@ -40,28 +41,8 @@ export function encodeSorted(
   return Buffer.concat([...parts, encode(rest)]);
 }
 
-export function withSortedKeys(
-  request: RunFunctionRequest,
-): RunFunctionRequest {
-  return rearranged(request, ORDERS.ascending.arrange);
-}
-
 export function withReversedKeys(
   request: RunFunctionRequest,
 ): RunFunctionRequest {
   return rearranged(request, (keys) => keys.reverse());
-}
-
-function rearranged<T>(value: T, arrange: (keys: string[]) => string[]): T {
-  if (typeof value !== "object" || value === null) return value;
-  if (value instanceof Uint8Array) return value;
-  if (Array.isArray(value))
-    return value.map((item: unknown) => rearranged(item, arrange)) as T;
-  const members = value as Record<string, unknown>;
-  return Object.fromEntries(
-    arrange(Object.keys(members)).map((key) => [
-      key,
-      rearranged(members[key], arrange),
-    ]),
-  ) as T;
 }

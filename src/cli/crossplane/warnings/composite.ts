@@ -6,12 +6,12 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { printable, quoted } from "../../../common/errors.js";
 import { Ready, type Resource } from "../../../gen/run_function_pb.js";
 import { isJsonObject } from "../../../util/formats/json.js";
-import { compare } from "../../common/compare-strings.js";
 import {
   type Diagnostics,
   type Warning,
   withCode,
 } from "../../common/diagnostics.js";
+import { withSortedKeys } from "../../common/rearrange-keys.js";
 import {
   fieldList,
   objectOrEmpty,
@@ -37,8 +37,8 @@ export function warnAboutComposite(
   diagnostics: Diagnostics,
 ): void {
   if (composite === undefined) return;
-  const { connectionDetails, ready, resource = {} } = composite;
-  const keys = Object.keys(connectionDetails).toSorted(compare);
+  const { connectionDetails, ready, resource = {} } = withSortedKeys(composite);
+  const keys = Object.keys(connectionDetails);
   const { warn } = diagnostics;
   if (reconcile.isOperation) {
     const isSet =

@@ -12,6 +12,7 @@ import {
   type Warning,
   withCode,
 } from "../../common/diagnostics.js";
+import { withSortedKeys } from "../../common/rearrange-keys.js";
 import {
   fieldList,
   objectOrEmpty,
@@ -75,8 +76,8 @@ export function warnAboutResources(
     const existing = stored.get(identity);
     const subject: Subject = {
       name,
-      returned: desired.resources[name],
-      sent: resource,
+      returned: withSortedKeys(desired.resources[name]),
+      sent: withSortedKeys(resource),
       existing: existing?.object,
       definition: kinds.find(resource),
       isPatch: isOperation,
@@ -193,7 +194,7 @@ function ignoredFieldWarnings(
     const shown = typeof value === "string" ? ` ${quoted(value, 260)}` : "";
     ignores(field + shown, reason);
   }
-  const keys = Object.keys(returned?.connectionDetails ?? {}).sort();
+  const keys = Object.keys(returned?.connectionDetails ?? {});
   if (keys.length > 0)
     ignores(
       `the connection details ${fieldList(keys)}`,

@@ -230,6 +230,27 @@ describe("cli/render warnings", () => {
     ]);
   });
 
+  it("do not depend on the order of the response's keys", async () => {
+    const xrd = await write(
+      "xrd.yaml",
+      xrdJson({ status: { properties: {} } }),
+    );
+    const warningsFor = (keys: string[]) => {
+      const numbers = Object.fromEntries(keys.map((key) => [key, 1]));
+      const resource = {
+        ...configMap,
+        data: numbers,
+        metadata: { labels: numbers },
+      };
+      return warningsOf({ settings: resource }, numbers, `--xrd=${xrd}`);
+    };
+
+    const warnings = await warningsFor(["b", "a"]);
+
+    expect(warnings.join()).toContain("does not declare status.a, status.b");
+    expect(warnings).toEqual(await warningsFor(["a", "b"]));
+  });
+
   it("report status fields that the XRD does not declare", async () => {
     const open = { "x-kubernetes-preserve-unknown-fields": true };
     const status = {

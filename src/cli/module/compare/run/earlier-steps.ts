@@ -10,7 +10,7 @@ import type { Print } from "../../../common/exit-code.js";
 import { objectOrEmpty } from "../../../files/objects/fields.js";
 import type { Step } from "../../../pipeline/composition.js";
 import type { RenderInputs } from "../../../pipeline/inputs.js";
-import { withSortedKeys } from "../../../pipeline/key-order.js";
+import { withSortedKeys } from "../../../common/rearrange-keys.js";
 import {
   firstRequest,
   unmatchedDeclarations,
