@@ -10,7 +10,8 @@ import type {
 import type { Explainer } from "./explain/explainer.js";
 import type { RequestTrace } from "./explain/explanation.js";
 import type { ScannedRequest } from "./request/request.js";
-import type { RunModuleOptions, StepCall } from "./run-module.js";
+import type { RunModuleOptions } from "./run-module.js";
+import type { StepCall } from "./step-call.js";
 import type { TenantCall, TenantThrottle } from "./tenants/throttle.js";
 
 export interface RunFunctionOptions extends RunModuleOptions {

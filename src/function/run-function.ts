@@ -27,7 +27,8 @@ import {
 } from "./request/request.js";
 import { requestedModule } from "./request/requested-module.js";
 import { skippedResponse } from "./response/response.js";
-import { runModule, type StepCall, type StepOutcome } from "./run-module.js";
+import { runModule, type StepOutcome } from "./run-module.js";
+import type { StepCall } from "./step-call.js";
 import { SMALL_MESSAGE_BYTES } from "./server/request-memory.js";
 import { createStepWarnings } from "./step-warnings.js";
 

@@ -3,34 +3,20 @@ import {
   checkRuntimeAndConfig,
   isTenantStep,
   type Admission,
-  type CompositeResource,
   type ModuleManifest,
   type ResponsePolicy,
 } from "../admission/index.js";
 import type { Egress } from "../egress/index.js";
-import {
-  egressDetail,
-  egressNote,
-  type Engine,
-  type RunRequest,
-} from "../engine/index.js";
+import type { Engine, RunRequest } from "../engine/index.js";
 import type { Loader, PullContext, ResolvedModule } from "../loader/index.js";
 import type { Denial } from "../common/denials.js";
 import { errorText } from "../common/errors.js";
-import type { Group } from "../common/group.js";
-import type {
-  EgressRule,
-  Logger,
-  RequestFailure,
-  RequestScope,
-} from "../common/ports.js";
-import { isFixableByClaimAuthor } from "./claim-warning.js";
+import type { Logger, RequestFailure } from "../common/ports.js";
 import { describeXr } from "./request/composite.js";
 import { findConfig, type StepConfig } from "./request/config.js";
 import { readCredentials, withholdCredentials } from "./request/credentials.js";
 import { requireFallbacks } from "./denials.js";
 import { FunctionError } from "./error.js";
-import type { RequestTrace } from "./explain/explanation.js";
 import { withModuleName } from "./response/fatal.js";
 import type { AdmittedStep } from "./request/input-cache.js";
 import {
@@ -40,26 +26,25 @@ import {
 } from "./prepare-module.js";
 import type { RecordedOutcome } from "./recording/format.js";
 import type { Recorder } from "./recording/recorder.js";
-import { scanRequest, type ScannedRequest } from "./request/request.js";
+import {
+  type FinishedRun,
+  logIgnoredFailures,
+  reportFatalResult,
+  runLogger,
+} from "./report-run.js";
+import { scanRequest } from "./request/request.js";
 import type { RequestShare } from "./request-share.js";
 import type { ResponseCache } from "./response-cache/response-cache.js";
 import { enforceResponsePolicy } from "./response-policy/index.js";
-import {
-  findFatalResult,
-  finishResponse,
-  withLeadingWarning,
-} from "./response/response.js";
+import { findFatalResult, finishResponse } from "./response/response.js";
 import { rebuildResponse, restrictRequest } from "./restricted/index.js";
-import { redactingLogger } from "./secrets/redacting-logger.js";
 import {
   redactQuotedSecrets,
-  type RunSecrets,
   runSecretsOf,
   type SearchLimits,
   SERVER_LIMITS,
 } from "./secrets/request-secrets.js";
-import type { StepWarnings } from "./step-warnings.js";
-import type { TenantCall } from "./tenants/throttle.js";
+import type { StepCall } from "./step-call.js";
 
 export interface RunModuleOptions {
   readonly admission: Admission;
@@ -80,21 +65,6 @@ export interface RunModuleOptions {
   readonly searchLimits?: SearchLimits;
 }
 
-/** One request of an admitted step. */
-export interface StepCall {
-  readonly step: AdmittedStep;
-  readonly request: ScannedRequest;
-  readonly xr: CompositeResource;
-  readonly group: Group;
-  readonly scope: RequestScope;
-  readonly logger: Logger;
-  /** Set only if the request is being explained. */
-  readonly trace: RequestTrace | undefined;
-  readonly warnings: StepWarnings;
-  /** Undefined unless the call belongs to a tenant. */
-  readonly tenantCall: TenantCall | undefined;
-}
-
 /** A step's response, and its outcome for metrics. */
 export interface StepOutcome {
   readonly outcome: "ok" | "fatal" | "skipped";
@@ -112,15 +82,6 @@ interface ModuleCall {
   /** The call's logger, with the module's digest. */
   readonly logger: Logger;
   readonly options: RunModuleOptions;
-}
-
-/** A run that ended with a response. */
-interface FinishedRun extends RunSecrets {
-  /** The call's logger, which redacts the run's secrets. */
-  readonly logger: Logger;
-  readonly response: Uint8Array;
-  readonly egressFailures: readonly RequestFailure[];
-  readonly denials: readonly Denial[];
 }
 
 /**
@@ -356,19 +317,6 @@ async function runInSandbox(
   };
 }
 
-/** A host that a rule names is no secret, and the audit log needs it even if all else is withheld. */
-function runLogger(
-  logger: Logger,
-  rules: readonly EgressRule[],
-  redact: RunSecrets["redact"],
-): Logger {
-  const isHost = (text: string) =>
-    rules.some(({ host, port }) => text === host || text === `${host}:${port}`);
-  return redactingLogger(logger, (text) =>
-    isHost(text) ? text : redact(text),
-  );
-}
-
 function addTtlAndWarnings(
   { call: { request, step }, found, options }: ModuleCall,
   { warnings }: PreparedModule,
@@ -446,66 +394,6 @@ function record(
     request,
     bytes: () => config.injectInto(request.bytes),
   });
-}
-
-/** Logs a module's own fatal result, and returns its response with the runtime's warnings about it. */
-function reportFatalResult(
-  { call: { step, xr }, found }: ModuleCall,
-  { egressFailures, hasSecrets, logger }: FinishedRun,
-  reason: string,
-  response: Uint8Array,
-): Uint8Array {
-  const { description, digest } = found.module;
-  const detail = egressDetail(egressFailures, reason);
-  logger.warn(
-    {
-      digest,
-      module: description,
-      reason,
-      ...(detail !== undefined && { detail }),
-    },
-    "the module returned a fatal result",
-  );
-  const isForClaim = isFixableByClaimAuthor(null, step.input, xr);
-  if (!isForClaim && detail === undefined) return response;
-  const isSensitive = hasSecrets();
-  // The claim's author may not be allowed to read the composite resource, or the request's secrets.
-  const shown = isForClaim && isSensitive ? "" : reason;
-  const note = egressNote(egressFailures, shown, isSensitive);
-  let warning = `module ${description} returned a fatal result`;
-  if (isForClaim)
-    warning += isSensitive
-      ? "; its message is on the composite resource"
-      : `: ${reason}`;
-  else if (note === null) return response;
-  if (note !== null) warning += `; ${note}`;
-  return withLeadingWarning(
-    response,
-    warning,
-    isForClaim ? "claim" : "composite",
-  );
-}
-
-/** A module that ignores a client's error may return an incomplete response. */
-function logIgnoredFailures(
-  { call, found }: ModuleCall,
-  { denials, egressFailures, logger }: FinishedRun,
-): void {
-  const detail = egressDetail(egressFailures, "");
-  for (const denial of denials) {
-    const isInDetail = denial.feature === "http" && detail !== undefined;
-    if (!isInDetail)
-      call.warnings.warnOfDenial({ ...call, logger }, denial, found.module);
-  }
-  if (detail === undefined) return;
-  logger.warn(
-    {
-      digest: found.module.digest,
-      module: found.module.description,
-      detail: `the module returned a response, although ${detail}`,
-    },
-    "the module succeeded after a failed HTTP request",
-  );
 }
 
 /** The pull credential, redirect policy and signature requirement for pulling the module. */

@@ -2,7 +2,8 @@ import type { LogFields, Logger } from "../../common/ports.js";
 
 /** Every other field is redacted. */
 const EXEMPT_FIELDS: ReadonlySet<string> = new Set([
-  // The runtime's own words and decisions, which the log needs even if all else is withheld.
+  // The audit log needs these even if all other output is withheld. Only `method` comes from the
+  // module, and it is cut to 20 characters.
   "address",
   "addressBy",
   "digest",
