@@ -1,4 +1,4 @@
-import { WasmFunctionError } from "../../common/errors.js";
+import { quoted, WasmFunctionError } from "../../common/errors.js";
 
 /** Why rendering failed. */
 export type RenderErrorCode =
@@ -23,4 +23,24 @@ export type RenderErrorCode =
 /** Thrown when a pipeline fails or its output cannot be applied. */
 export class RenderError extends WasmFunctionError<RenderErrorCode> {
   override readonly name = "RenderError";
+}
+
+/** The failure of one pipeline step. */
+export class StepError extends RenderError {
+  /** The function's fatal message, or why its call failed. */
+  readonly reason: string;
+
+  constructor(
+    code: RenderErrorCode,
+    step: string,
+    reason: string,
+    options?: { cause: unknown },
+  ) {
+    const summary =
+      code === "pipeline-fatal"
+        ? `pipeline step ${quoted(step)} returned a fatal result`
+        : `cannot run pipeline step ${quoted(step)}`;
+    super(code, `${summary}: ${reason}`, options);
+    this.reason = reason;
+  }
 }

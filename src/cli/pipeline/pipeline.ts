@@ -2,7 +2,7 @@ import { createHash } from "node:crypto";
 
 import { create, type JsonObject, toBinary } from "@bufbuild/protobuf";
 
-import { errorText, escaped, quoted } from "../../common/errors.js";
+import { errorText, escaped } from "../../common/errors.js";
 import { secretRedactor } from "../../function/index.js";
 import {
   Capability,
@@ -17,7 +17,7 @@ import {
   StateSchema,
 } from "../../gen/run_function_pb.js";
 import { connectionSecretOf } from "../crossplane/connection-secret.js";
-import { RenderError } from "../crossplane/error.js";
+import { RenderError, StepError } from "../crossplane/error.js";
 import type {
   PipelineOutput,
   StepResponse,
@@ -47,7 +47,7 @@ export interface PipelineOutcome extends PipelineOutput {
   /** The final request of each step that ran. */
   readonly requests: readonly StepRequest[];
   /** Why the pipeline stopped early, or null if it completed. */
-  readonly failure: RenderError | null;
+  readonly failure: StepError | null;
 }
 
 /** A request and the step that received it. */
@@ -91,7 +91,7 @@ export async function runPipeline<S extends Step>(
   const unmet: string[] = [];
   const requests: StepRequest[] = [];
   let { context, desired } = start;
-  let failure: RenderError | null = null;
+  let failure: StepError | null = null;
 
   for (const step of steps) {
     const request = stepRequest(inputs, step, { observed, desired, context });
@@ -240,13 +240,11 @@ function collectResults(
   { request, step }: StepRequest,
   from: readonly Result[],
   into: StepResult[],
-): RenderError | null {
+): StepError | null {
   for (const result of from) {
     if (result.severity === Severity.FATAL) {
-      return new RenderError(
-        "pipeline-fatal",
-        `pipeline step ${quoted(step)} returned a fatal result: ${escapeMessage(redactFor(request, result.message))}`,
-      );
+      const reason = escapeMessage(redactFor(request, result.message));
+      return new StepError("pipeline-fatal", step, reason);
     }
     into.push({ step, result });
   }
@@ -261,13 +259,9 @@ export function redactFor(
   return secretRedactor(toBinary(RunFunctionRequestSchema, request))(message);
 }
 
-function failedStep(step: string, thrown: unknown): RenderError {
+function failedStep(step: string, thrown: unknown): StepError {
   const code = thrown instanceof RenderError ? thrown.code : "answer-invalid";
-  return new RenderError(
-    code,
-    `cannot run pipeline step ${quoted(step)}: ${errorText(thrown)}`,
-    { cause: thrown },
-  );
+  return new StepError(code, step, errorText(thrown), { cause: thrown });
 }
 
 /**

@@ -122,3 +122,9 @@ export type ComparedResponse = Partial<
     | "results"
   >
 >;
+
+/** Splits the name of an XR's sample, which is `kind/namespace/name` or `kind/name`. */
+export function parseXrName(text: string): { name: string; namespace: string } {
+  const [name = "", namespace = ""] = text.split("/").slice(1).reverse();
+  return { name, namespace };
+}

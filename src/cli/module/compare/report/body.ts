@@ -31,7 +31,6 @@ import { foldSimilar } from "./patterns.js";
 /** Up to this many XRs are listed by name if they fit on a screen, and three even if they do not. */
 const MAX_LISTED_XRS = 10;
 const SCREEN_LINES = 45;
-export const UNCHANGED = "the same";
 
 export function bodyOf(comparison: Comparison): Line[] {
   const { findings, isInFull, unaffected = [] } = comparison;
@@ -51,7 +50,7 @@ function listByXr({ findings, isInFull, unaffected = [] }: Comparison): Line[] {
     .map((finding) => ({ finding, rank: rankOf(finding) }))
     .sort(byRank)
     .flatMap(({ finding, rank }): Line[] => {
-      const { differences, reason } = finding;
+      const { differences, reason, verdict } = finding;
       const parts =
         reason === null || differences.some(isFatalResult)
           ? []
@@ -64,6 +63,7 @@ function listByXr({ findings, isInFull, unaffected = [] }: Comparison): Line[] {
         {
           rank,
           subject: originText(finding),
+          isUnchangedXr: verdict === "same" && reason === null,
           label: verdictLabel(finding),
           parts,
         },
@@ -80,7 +80,7 @@ function listByXr({ findings, isInFull, unaffected = [] }: Comparison): Line[] {
 /** Folds a label, annotation or tag that many of an XR's resources share. */
 function foldLabels(changes: readonly Change[]): NonEmpty<Change>[] {
   const keyOf = (one: FieldChange) =>
-    JSON.stringify([one.field, one.part, one.remark, one.values]);
+    JSON.stringify([one.field, one.part, one.description, one.values]);
   const fields = changes.filter((one) => one.type === "field");
   const equal = groupBy(
     fields.filter(({ rank }) => rank === "label"),
@@ -128,7 +128,7 @@ function verdictLabel(finding: Finding): string {
   const both = reason === null ? "" : ", both fail";
   switch (verdict) {
     case "same":
-      return `${UNCHANGED}${both}`;
+      return `the same${both}`;
     case "fails":
       return "fails";
     case "recovers":

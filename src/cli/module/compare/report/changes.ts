@@ -44,7 +44,7 @@ interface Ranked {
 export interface FieldChange extends Ranked, FieldLocation {
   readonly type: "field";
   /** How the field changes, apart from its values. Usually empty. */
-  readonly remark: string;
+  readonly description: string;
   readonly values?: Both<string>;
   /** Distinguishes added, changed and removed values, and the parts of a long value. */
   readonly variant?: string;
@@ -82,6 +82,10 @@ export function byRank(
   b: { readonly rank: Rank },
 ): number {
   return RANKS.indexOf(a.rank) - RANKS.indexOf(b.rank);
+}
+
+export function isFailureOrLoss(rank: Rank): boolean {
+  return rank === "failure" || rank === "loss";
 }
 
 export function countXrs(changes: readonly Change[]): number {
@@ -172,9 +176,13 @@ function reorderedLists(finding: Finding): Change[] {
   );
   return [...lists.values()].map(([one]) => {
     const field = one.reorderedList ?? "";
-    const remark =
+    const description =
       "the same items in another order: sort the list in the function";
-    return describedChange({ ...one, field, path: [field] }, remark, finding);
+    return describedChange(
+      { ...one, field, path: [field] },
+      description,
+      finding,
+    );
   });
 }
 
@@ -185,10 +193,10 @@ function differenceChanges(
 ): Change[] {
   const { change, field, reason, step } = difference;
   const scope = step === undefined ? [] : [`only in the step ${quoted(step)}`];
-  const describe = (remarks: readonly (string | undefined)[]) =>
+  const describe = (descriptions: readonly (string | undefined)[]) =>
     describedChange(
       difference,
-      [...remarks, ...scope].filter(Boolean).join(", "),
+      [...descriptions, ...scope].filter(Boolean).join(", "),
       origin,
     );
   if (field === "") {
@@ -200,20 +208,20 @@ function differenceChanges(
   }
   if (reason !== undefined && difference.old === undefined)
     return [describe([reason])];
-  const { pairs, remark } = valueTexts(maskedValues(difference), isInFull);
+  const { notice, pairs } = valueTexts(maskedValues(difference), isInFull);
   return [
     ...pairs.map((values, at) => ({
       ...describe([reason]),
       values,
       variant: `${change} ${at}`,
     })),
-    ...(remark === undefined ? [] : [describe([remark])]),
+    ...(notice === undefined ? [] : [describe([notice])]),
   ];
 }
 
 function describedChange(
   location: FieldLocation,
-  remark: string,
+  description: string,
   origin: Origin,
 ): FieldChange | ResourceChange {
   const { field, kind, name, part, path } = location;
@@ -225,10 +233,20 @@ function describedChange(
       kind,
       name,
       part,
-      verb: remark,
+      verb: description,
     };
   const rank = path.some((key) => LABEL_KEYS.includes(key)) ? "label" : "field";
-  return { type: "field", rank, origin, field, kind, name, part, path, remark };
+  return {
+    type: "field",
+    rank,
+    origin,
+    field,
+    kind,
+    name,
+    part,
+    path,
+    description,
+  };
 }
 
 function unstableText({ cause, sides, varies }: UnstableField): string {

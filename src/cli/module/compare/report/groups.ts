@@ -8,6 +8,7 @@
  */
 import { compare } from "../../../common/compare-strings.js";
 import { groupBy, type NonEmpty } from "../../../common/group-by.js";
+import { parseXrName } from "../samples.js";
 import { byRank, type Change, countXrs, valueOf } from "./changes.js";
 import { findPatterns, type Pattern } from "./patterns.js";
 
@@ -23,6 +24,15 @@ type ValueClass = "repeated" | "exception" | "data";
 /** The changes of a topic that have one value. */
 type Value = NonEmpty<Change>;
 
+/** The names that a value may contain. */
+type Names = Readonly<Record<"xr" | "resource" | "namespace", string>>;
+
+const REMOVABLE_NAMES: readonly (readonly (keyof Names)[])[] = [
+  [],
+  ["xr"],
+  ["xr", "resource"],
+  ["xr", "resource", "namespace"],
+];
 const MAX_LINES_PER_CLASS = 10;
 const MAX_LABEL_LINES_PER_CLASS = 3;
 
@@ -61,7 +71,7 @@ function subjectOf(change: Change, pattern: Pattern): string {
 function actionOf(change: Change): unknown[] {
   switch (change.type) {
     case "field":
-      return [change.part, change.remark, change.variant];
+      return [change.part, change.description, change.variant];
     case "resource":
       return [change.kind, change.verb, change.effect?.consequence];
     case "message":
@@ -72,10 +82,14 @@ function actionOf(change: Change): unknown[] {
 /** Values count as one if they differ only in the name of their XR, resource or namespace. */
 function groupByValue(topic: readonly Change[]): Value[] {
   // A name also occurs by chance, so it is removed only if that merges values.
-  const groupings = [0, 1, 2, 3].map((count) =>
-    groupBy(topic, (one) =>
-      withoutNames(fullValueOf(one), namesOf(one).slice(0, count)),
-    ),
+  const groupings = REMOVABLE_NAMES.map((removed) =>
+    groupBy(topic, (one) => {
+      const names = namesOf(one);
+      return withoutNames(
+        fullValueOf(one),
+        removed.map((which) => names[which]),
+      );
+    }),
   );
   const fewest = groupings.reduce((a, b) => (b.size < a.size ? b : a));
   return [...fewest.values()];
@@ -86,12 +100,10 @@ function fullValueOf(change: Change): string {
   return `${valueOf(change)} ${detail ?? ""}`;
 }
 
-function namesOf(change: Change): string[] {
-  const [xr = "", namespace = ""] = change.origin.name
-    .split("/")
-    .slice(1)
-    .reverse();
-  return [xr, change.type === "field" ? (change.name ?? "") : "", namespace];
+function namesOf(change: Change): Names {
+  const { name, namespace } = parseXrName(change.origin.name);
+  const resource = change.type === "field" ? (change.name ?? "") : "";
+  return { xr: name, resource, namespace };
 }
 
 function withoutNames(text: string, names: readonly string[]): string {

@@ -12,6 +12,7 @@ import {
   countXrs,
   type FieldChange,
   isCommon,
+  isFailureOrLoss,
   type Origin,
   type Rank,
   type ResourceChange,
@@ -26,6 +27,7 @@ export interface Line {
   /** An XR, or one of its resources. A fleet's lines have none. */
   readonly subject?: string;
   readonly isBelowXr?: true;
+  readonly isUnchangedXr?: boolean;
   readonly label?: string;
   /** The text, in the parts between which a long line may be wrapped. */
   readonly parts: readonly string[];
@@ -78,9 +80,12 @@ export function fleetLine(group: Group, totalXrs: number): Line {
   const [first] = changes;
   const { rank } = first;
   const xrs = xrsText(changes, totalXrs);
-  const max = rank === "label" ? MAX_NAMES : MAX_NAMED_VALUES;
   const values = (noun: string) =>
-    alternatives(changes, valueOf, noun, max, valueClass === "exception");
+    alternatives(changes, valueOf, {
+      noun,
+      maxNamed: rank === "label" ? MAX_NAMES : MAX_NAMED_VALUES,
+      areExceptions: valueClass === "exception",
+    });
   switch (first.type) {
     case "field": {
       const fields = changes.filter((one) => one.type === "field");
@@ -105,7 +110,7 @@ function fieldsParts(
 ): string[] {
   const oldOf = ({ values }: FieldChange) => values?.old ?? "";
   const values = first.values && {
-    old: alternatives(fields, oldOf, "value", 1),
+    old: alternatives(fields, oldOf, { noun: "value", maxNamed: 1 }),
     new: newValues,
   };
   if (fields.every(({ field }) => field === first.field))
@@ -114,7 +119,10 @@ function fieldsParts(
   if (!pattern.includes(ANY)) return parts;
   const keyOf = ({ path }: FieldChange) =>
     path.filter((_, at) => pattern[at] === ANY).join(".");
-  const keys = alternatives(fields, keyOf, "key", MAX_NAMED_VALUES);
+  const keys = alternatives(fields, keyOf, {
+    noun: "key",
+    maxNamed: MAX_NAMED_VALUES,
+  });
   return [...parts, "where * is", ...keys];
 }
 
@@ -132,16 +140,20 @@ function resourcesParts(
   ];
 }
 
-/**
- * For example `a`, `| b` and `(and 9 other values)`, the most frequent first. A long list keeps its
- * common items, and up to `max` other repeated ones.
- */
+interface ListOptions {
+  /** What the items are, in the singular. */
+  readonly noun: string;
+  /** A long list names its common items, and the repeated ones among this many. */
+  readonly maxNamed: number;
+  /** Exceptions are named although they are not repeated, unless they exceed `maxNamed`. */
+  readonly areExceptions?: boolean;
+}
+
+/** For example `a`, `| b` and `(and 9 other values)`, the most frequent first. */
 function alternatives<T extends Change>(
   changes: readonly T[],
   textOf: (change: T) => string,
-  noun: string,
-  max: number,
-  areExceptions = false,
+  { areExceptions = false, maxNamed, noun }: ListOptions,
 ): string[] {
   const total = countXrs(changes);
   const all = [...groupBy(changes, textOf)]
@@ -149,10 +161,13 @@ function alternatives<T extends Change>(
     .sort((a, b) => b.xrs - a.xrs);
   const isComplete =
     all.map(({ text }) => text).join("").length <= SHORT_LIST_CHARS ||
-    (areExceptions && all.length <= max);
+    (areExceptions && all.length <= maxNamed);
   const named = all.filter(
     ({ xrs }, at) =>
-      isComplete || at === 0 || isCommon(xrs, total) || (xrs > 1 && at < max),
+      isComplete ||
+      at === 0 ||
+      isCommon(xrs, total) ||
+      (xrs > 1 && at < maxNamed),
   );
   const others = all.length - named.length;
   return [
@@ -173,14 +188,14 @@ export function originText({ isCreation, name, step }: Origin): string {
 
 function fieldParts(
   field: string,
-  { remark }: FieldChange,
+  { description }: FieldChange,
   values: Both<readonly string[]> | undefined,
 ): string[] {
   const name = `${printable(field, 1_000)}:`;
-  if (values === undefined) return [name, remark];
+  if (values === undefined) return [name, description];
   const [first = "", ...rest] = values.new;
-  const remarks = remark === "" ? [] : [`(${remark})`];
-  return [name, ...values.old, `→ ${first}`, ...rest, ...remarks];
+  const descriptions = description === "" ? [] : [`(${description})`];
+  return [name, ...values.old, `→ ${first}`, ...rest, ...descriptions];
 }
 
 function patternText(pattern: Pattern): string {
@@ -235,6 +250,6 @@ function xrsText(changes: NonEmpty<Change>, totalXrs: number): string {
   if (length === 1) return listed(labels);
   if (length === totalXrs)
     return `all ${length} XRs${origins.every(({ isCreation }) => isCreation) ? " (creation)" : ""}`;
-  const isUrgent = ["failure", "loss"].includes(changes[0].rank);
-  return `${length} XRs: ${listed(labels, isUrgent || length <= MAX_NAMES ? MAX_NAMES : 1)}`;
+  const namesSeveral = isFailureOrLoss(changes[0].rank) || length <= MAX_NAMES;
+  return `${length} XRs: ${listed(labels, namesSeveral ? MAX_NAMES : 1)}`;
 }

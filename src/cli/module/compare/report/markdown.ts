@@ -2,8 +2,8 @@
 import { printable } from "../../../../common/errors.js";
 import { groupBy } from "../../../common/group-by.js";
 import { escapeForTerminal } from "../../../common/guest-log.js";
-import { bodyOf, UNCHANGED } from "./body.js";
-import type { Rank } from "./changes.js";
+import { bodyOf } from "./body.js";
+import { isFailureOrLoss, type Rank } from "./changes.js";
 import { type Comparison, summaryOf } from "./comparison.js";
 import type { Line } from "./lines.js";
 
@@ -29,9 +29,9 @@ export function markdownReport(comparison: Comparison): string {
   const lines = withoutUnchangedXrs(bodyOf(comparison));
   const room =
     MAX_COMMENT_CHARS - NOTICE_CHARS - heading.length - versions.length;
-  const urgent = lines.filter(({ rank }) => !CUTTABLE.has(rank));
+  const uncuttable = lines.filter(({ rank }) => !CUTTABLE.has(rank));
   const maxChars = SHORTER_CHARS.find(
-    (one) => items(urgent, one).length <= room,
+    (one) => items(uncuttable, one).length <= room,
   );
   if (maxChars === undefined)
     return `${heading}**The failures and losses are too many for a comment.** \`--output text\` lists them.\n\n${versions}`;
@@ -57,7 +57,7 @@ function noticeOf(cut: readonly Line[], maxChars: number): string {
 /** The summary counts them. */
 function withoutUnchangedXrs(lines: readonly Line[]): Line[] {
   return lines.filter(
-    ({ label }, at) => label !== UNCHANGED || lines[at + 1]?.isBelowXr,
+    ({ isUnchangedXr }, at) => !isUnchangedXr || lines[at + 1]?.isBelowXr,
   );
 }
 
@@ -102,8 +102,7 @@ function item(
   if (isBelowXr) return `  - ${code(subject ?? "")} ${text}\n`;
   const what = [label, text].filter(Boolean).join(": ");
   if (subject !== undefined) return `- **${code(subject)}** ${what}\n`;
-  const isUrgent = rank === "failure" || rank === "loss";
-  return `- ${isUrgent ? `**${what}**` : what}${where === undefined ? "" : ` in ${code(where)}`}\n`;
+  return `- ${isFailureOrLoss(rank) ? `**${what}**` : what}${where === undefined ? "" : ` in ${code(where)}`}\n`;
 }
 
 /**

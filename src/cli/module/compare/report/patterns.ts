@@ -11,6 +11,7 @@ export const ANY = "*";
 const MAX_RARE_KEYS = 10;
 const FEW_XRS = 3;
 const MAX_WORDS = 50;
+const MAX_SIMILAR_NOTES = 10;
 /** Keys in camel case below these are a schema's fields, however few XRs change each. */
 const SCHEMA_PARENTS: Pattern = ["spec", "forProvider", "initProvider"];
 
@@ -53,7 +54,7 @@ export function findPatterns(changes: readonly Change[]): Map<Change, Pattern> {
 export function foldSimilar(notes: readonly string[]): string[] {
   const similar = groupBy(notes, (note) => wordsOf(note).join(" "));
   return [...similar.values()].flatMap((some) =>
-    some.length <= MAX_RARE_KEYS
+    some.length <= MAX_SIMILAR_NOTES
       ? some
       : [`${some[0]} (and ${some.length - 1} similar)`],
   );

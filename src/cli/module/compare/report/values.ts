@@ -26,7 +26,7 @@ export interface ValueTexts {
   /** Both whole values, or an excerpt of both for each changed part. */
   readonly pairs: readonly Both<string>[];
   /** Set if the pairs omit a change. */
-  readonly remark?: string;
+  readonly notice?: string;
 }
 
 export function valueTexts(
@@ -52,7 +52,7 @@ export function valueTexts(
     parts.length <= maxParts && parts.every((one) => fits(one, maxChars));
   return isComplete
     ? { pairs }
-    : { pairs, remark: `has more changes: ${advice}` };
+    : { pairs, notice: `has more changes: ${advice}` };
 }
 
 function fits(texts: Both<string>, maxChars: number): boolean {

@@ -96,7 +96,7 @@ export function createPipelineRunner(
             addMissingInput(run, unmet, pipelines, obstacles);
           capabilities[side].push(...capabilitiesOf(run));
           return {
-            ...summarize(run, unmet),
+            ...explainByUnmet(summarize(run, unmet)),
             skipped: skippedSteps(steps[side], known, start, run.responses),
           };
         },
@@ -190,8 +190,6 @@ function skippedSteps(
 function summarize(run: StepsRun, unmet: Unmet): Omit<Run, "call"> {
   const { failure, replays, requests } = run;
   const failed = failedReplay(run)?.explanation;
-  // A failure without a required resource may not occur in the cluster.
-  const lacksResources = failure !== null && unmet.unmet.length > 0;
   return {
     ...unmet,
     stepRequests: requests.map(({ request }) => request),
@@ -206,11 +204,17 @@ function summarize(run: StepsRun, unmet: Unmet): Omit<Run, "call"> {
     denials: replays.flatMap(({ denials }) => denials),
     egressFailures: replays.flatMap(({ egressFailures }) => egressFailures),
     durationsMs: [],
-    ...(lacksResources && {
-      failure: `${failure.message}. The pipeline ${unmetText(unmet.unmet)}`,
-      isToolFailure: true,
-      unmet: [],
-    }),
+  };
+}
+
+/** A pipeline that fails without a required resource may not fail in the cluster. */
+function explainByUnmet(run: Omit<Run, "call">): Omit<Run, "call"> {
+  if (run.failure === null || run.unmet.length === 0) return run;
+  return {
+    ...run,
+    failure: `${run.failure}. The pipeline ${unmetText(run.unmet)}`,
+    isToolFailure: true,
+    unmet: [],
   };
 }
 

@@ -2,7 +2,6 @@
 import { create, merge } from "@bufbuild/protobuf";
 import { type Duration, durationMs } from "@bufbuild/protobuf/wkt";
 
-import { quoted } from "../../../../common/errors.js";
 import {
   RequirementsSchema,
   ResponseMetaSchema,
@@ -53,12 +52,10 @@ export function pipelineResponse(outcome: PipelineOutcome): ComparedResponse {
   const { conditions, context, desired, failure } = outcome;
   const results = outcome.results.map(({ result }) => result);
   if (failure !== null) {
-    // A renamed step does not fail for another reason.
-    const step = quoted(outcome.requests.at(-1)?.step ?? "");
-    const message = failure.message.replace(`step ${step}`, "step");
+    // The step is not part of the result, so a renamed step does not fail for another reason.
     return {
       conditions: [...conditions],
-      results: [...results, fatalResult(message)],
+      results: [...results, fatalResult(failure.reason)],
     };
   }
   const responses = outcome.responses.map(({ response }) => response);

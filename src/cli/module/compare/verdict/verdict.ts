@@ -60,6 +60,8 @@ export async function decide(
 ): Promise<Finding> {
   const { round, sample } = evaluation;
   const { allowDelete = [], allowRedacted = false } = options;
+  const accepts = (name: string) => isAccepted(name, allowDelete);
+
   let finding = withEffects(found, evaluation);
   finding = checkRejections(finding, evaluation, compareContext.kinds);
 
@@ -69,7 +71,6 @@ export async function decide(
   finding = checkMissingData(finding, sample, allowRedacted);
   finding = checkSharedFailure(finding, sample);
   // A resource that neither side returns is a doubt, unless a step that did not run may compose it.
-  const accepts = (name: string) => isAccepted(name, allowDelete);
   finding = await checkExistingResources(
     finding,
     evaluation,
@@ -144,10 +145,10 @@ function checkRejections(
   kinds: Kinds,
 ): Finding {
   const { reconcile, round, sample } = evaluation;
-  // A promoted XR runs neither side yet.
-  const isNew = sample.isPromoted === true && !sample.isBroken;
+  // A promoted XR runs neither side yet, so the old side's rejections do not affect it today.
+  const ignoresOldSide = sample.isPromoted === true && !sample.isBroken;
   const hasNewState =
-    isNew ||
+    ignoresOldSide ||
     finding.verdict === "recovers" ||
     appliedDifferences(finding).length > 0;
   if (
@@ -159,7 +160,7 @@ function checkRejections(
   const desired = desiredStates(evaluation);
   const current = rejectionsOf(reconcile, desired.new, kinds);
   const previous =
-    current.length === 0 || isNew
+    current.length === 0 || ignoresOldSide
       ? []
       : rejectionsOf(reconcile, desired.old, kinds);
   const rejections = newRejections(current, previous);

@@ -30,7 +30,11 @@ import type {
   Unusable,
 } from "../../samples.js";
 import { comparesCompositions, serverOf } from "../../versions.js";
-import { readCompositionFiles, stepsOf } from "./composition-files.js";
+import {
+  readCompositionFiles,
+  stepsOf,
+  untouchedCompositions,
+} from "./composition-files.js";
 import { stepKeyOf } from "./pending-samples.js";
 import { createPinnedCheck } from "./pinned-module.js";
 import { callsServer } from "./routes.js";
@@ -97,6 +101,11 @@ export async function compositionSamples(
     compositions,
     operationSteps,
     newCompositions: edited?.compositions ?? null,
+    untouched: new Set(
+      comparesCompositions(versions)
+        ? untouchedCompositions(compositions, edited?.compositions ?? [])
+        : [],
+    ),
     checkPinned: createPinnedCheck(compareContext, note),
     isCurrent: createRevisionCheck(exported),
     types,

@@ -1,4 +1,6 @@
 /** Reads `--composition` and `--new-composition`. */
+import { isDeepStrictEqual } from "node:util";
+
 import {
   readInputs,
   type Search,
@@ -68,4 +70,28 @@ function operationStepsIn(file: string, text: string): WrittenStep[] {
 export function stepsOf({ root }: KubernetesObject): Step[] {
   const spec = path(root, "spec");
   return list(path(spec, "pipeline")).length === 0 ? [] : readSteps(spec);
+}
+
+export function editedCopies(
+  { name }: KubernetesObject,
+  newCompositions: readonly KubernetesObject[],
+): KubernetesObject[] {
+  return newCompositions.filter((one) => one.name === name);
+}
+
+/** Returns the Compositions that a pull request does not change, if it changes another. */
+export function untouchedCompositions(
+  compositions: readonly KubernetesObject[],
+  newCompositions: readonly KubernetesObject[],
+): KubernetesObject[] {
+  const contentOf = ({ labels, object }: KubernetesObject) => [
+    labels,
+    object["spec"],
+  ];
+  const equal = compositions.filter((one) =>
+    isDeepStrictEqual(editedCopies(one, newCompositions).map(contentOf), [
+      contentOf(one),
+    ]),
+  );
+  return equal.length < compositions.length ? equal : [];
 }

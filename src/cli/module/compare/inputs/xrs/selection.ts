@@ -26,6 +26,8 @@ export interface CompositionOptions extends SampleChoice, PipelineOptions {
 export interface Shared extends CompositionFiles, Routing {
   /** Null without `--new-composition`. */
   readonly newCompositions: readonly KubernetesObject[] | null;
+  /** The Compositions whose XRs run the same on both sides. Empty if modules are compared. */
+  readonly untouched: ReadonlySet<KubernetesObject>;
   readonly checkPinned: CheckPinned;
   readonly isCurrent: IsCurrent;
   /** The XR types of the Compositions. */

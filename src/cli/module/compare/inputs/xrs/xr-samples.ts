@@ -1,6 +1,4 @@
 /** Decides whether an exported XR is compared, and with which pipelines. */
-import { isDeepStrictEqual } from "node:util";
-
 import { escaped, quoted } from "../../../../../common/errors.js";
 import { isSameKind } from "../../../../crossplane/kinds.js";
 import { versionGap } from "../../../../crossplane/observed.js";
@@ -20,7 +18,7 @@ import {
 } from "../../../../pipeline/read-xr.js";
 import type { PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, serverOf } from "../../versions.js";
-import { stepsOf } from "./composition-files.js";
+import { editedCopies, stepsOf } from "./composition-files.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { pendingSamples } from "./pending-samples.js";
@@ -55,7 +53,7 @@ export async function samplesOf(
   if (apiVersion !== found.xr.apiVersion)
     return [unusable(versionGap(found.xr, apiVersion).message)];
 
-  if (isUntouched(composition, shared) && !isSelected(options))
+  if (shared.untouched.has(composition) && !isSelected(options))
     return [{ kind: "unaffected", reason: "its Composition is not changed" }];
 
   const subject = { name, found, composition };
@@ -119,7 +117,9 @@ function holdOf(
   const hold = holdBy(composition);
   const isPromoted =
     hold?.cause === "selector" &&
-    editedCopies(composition, shared).some((copy) => holdBy(copy) === null);
+    editedCopies(composition, shared.newCompositions ?? []).some(
+      (copy) => holdBy(copy) === null,
+    );
   return { hold: isPromoted ? null : hold, isPromoted };
 }
 
@@ -141,30 +141,6 @@ function isComparedDespite(
   return cause === "selector" && shared.compareContext.allowsChanges;
 }
 
-/** Whether a pull request on several Compositions changes only others. */
-function isUntouched(composition: KubernetesObject, shared: Shared): boolean {
-  const contentOf = ({ labels, object }: KubernetesObject) => [
-    labels,
-    object["spec"],
-  ];
-  const isEqual = (one: KubernetesObject) =>
-    isDeepStrictEqual(editedCopies(one, shared).map(contentOf), [
-      contentOf(one),
-    ]);
-  return (
-    comparesCompositions(shared.compareContext.versions) &&
-    isEqual(composition) &&
-    !shared.compositions.every(isEqual)
-  );
-}
-
-function editedCopies(
-  { name }: KubernetesObject,
-  { newCompositions }: Shared,
-): KubernetesObject[] {
-  return (newCompositions ?? []).filter((one) => one.name === name);
-}
-
 /** Returns the steps of the new side, or what is wrong with `--new-composition`. */
 function newPipeline(
   old: readonly PipelineStep[],
@@ -174,7 +150,7 @@ function newPipeline(
 ): readonly PipelineStep[] | string {
   const { compareContext, files, newCompositions } = shared;
   if (newCompositions === null) return old;
-  const [copy, duplicate] = editedCopies(composition, shared);
+  const [copy, duplicate] = editedCopies(composition, newCompositions);
   if (copy === undefined || duplicate !== undefined)
     return `expected one ${namesOf([composition])}, got ${namesOf(newCompositions)}`;
   const edited = readPipeline(copy, found, files);
