@@ -20,6 +20,7 @@ _SERVER_WORK = re.compile(
 _LOG_SETUP = re.compile(
     r"\b(?:addFilter|addHandler|dictConfig|fileConfig|setFormatter|setLoggerClass"
     r"|setLogRecordFactory|basicConfig|handlers(?==)"
+    r"|(?<=\.)handlers(?= =|\.append|\.insert)"
     r"|setLevel(?=\(.*(?:DEBUG|INFO)|\((?!.*(?:WARN|ERROR|CRITICAL)))"
     r"|configure(?=(?:_once)?\(.*\bprocessors=)|get_config(?=\(\)\['processors))"
 )

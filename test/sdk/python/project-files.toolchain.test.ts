@@ -197,6 +197,8 @@ describe.skipIf(missingTool("python3"))("Python build: project files", () => {
         'structlog.get_config()["processors"].insert(0, redact)',
         "handler.addFilter(lambda record: False)",
         "handler.setFormatter(Mask())",
+        "logging.root.handlers = [library.RedactingHandler()]",
+        "logging.root.handlers.append(library.RedactingHandler())",
         "logging.basicConfig(handlers=[library.RedactingHandler()])",
         "logging.basicConfig(level=logging.INFO)",
         "logging.getLogger().setLevel(logging.INFO if verbose else logging.WARNING)",
