@@ -8,13 +8,14 @@ const WHITESPACE = /\s+/gu;
 const ESCAPE = String.raw`\\+`;
 /** A byte in a URL, or in a byte string as Go and Python print it. */
 const BYTE = String.raw`(?:%|${ESCAPE}x)`;
-const NEXT_BYTE = String.raw`${BYTE}[89ab][\da-f]`;
+/** Python's pprint splits a long value into one literal for each line, even within a character. */
+const LITERAL_BREAK = String.raw`\\*["'](?:\n|${ESCAPE}n|\\u\{a\}) *b?\\*["']`;
+const NEXT_BYTE = String.raw`(?:${LITERAL_BREAK})?${BYTE}[89ab][\da-f]`;
 const NEXT_OCTAL = `${ESCAPE}2[0-7]{2}`;
 const TOKEN = new RegExp(
   [
     String.raw`\s+`,
-    // Python's pprint splits a long value into one literal for each line.
-    String.raw`["'](?:\n|\\n|\\u\{a\}) *b?["']`,
+    LITERAL_BREAK,
     // One UTF-8 character.
     String.raw`${BYTE}(?:[0-7][\da-f]|[cd][\da-f]${NEXT_BYTE}|e[\da-f](?:${NEXT_BYTE}){2}|f[0-4](?:${NEXT_BYTE}){3})`,
     // The same in octal, as Python prints a protobuf message's bytes.

@@ -49,7 +49,7 @@ export function isPublicDetail(key: string, value: string): boolean {
 }
 
 /** Flux, for example, stores a webhook's URL under `address`. */
-const URL_WITH_LONG_PATH = /^\s*https?:\/\/[^/]+\/.{16}/iu;
+const URL_WITH_LONG_PATH = /^\s*https?:\/\/[^/]+\/.{8}/iu;
 
 /** {@link isPublicDetail} for any Secret, whose keys follow no convention. */
 export function isPublicInLog(key: string, value: string): boolean {

@@ -33,8 +33,11 @@ const prefixChars = minSecretChars;
 const probeChars = 24;
 /** Decoding a list of bytes takes as long as this many comparisons. */
 const comparisonsPerList = 2_000;
-/** Where a text is truncated, possibly in an escape. Python keeps the value's end after its dots. */
-const CUT = /(?:[%\\][\w%\\{]{0,14})?(?:(?=…)|\.{3}[^\s"']{0,64})/uy;
+/**
+ * Where a text is truncated, possibly in an escape or between two of pprint's literals. Python keeps
+ * the value's end after its dots.
+ */
+const CUT = /(?:[%\\][\w%\\{]{0,14})?(?:(?:["']b?)?(?=…)|\.{3}[^\s"']{0,64})/uy;
 
 export interface MatcherOptions extends FormOptions {
   /** The maximum total number of secret encodings. A typical secret has about ten. */

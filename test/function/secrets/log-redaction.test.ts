@@ -118,10 +118,33 @@ describe("a secret that is printed as bytes", () => {
       "hunter2-first-second",
       "hunter2-first'\n   b'-second",
     ],
+    [
+      "pprint's literals that split a character",
+      PASSWORD,
+      "hunter2-p\\xc3'\n   b'\\xa4ssword",
+    ],
+    [
+      "pprint's literals in a repr",
+      PASSWORD,
+      String.raw`hunter2-p\\xc3\'\n   b\'\\xa4ss\'\n   b\'word`,
+    ],
   ])("is redacted with Python's escapes for %s", (_name, value, printed) => {
     const redact = redactorOf(withDetails({ value }));
 
     expect(redact(`b'${printed}'`)).toMatch(/^b'\\?(?:\(redacted\)\n?)+'$/u);
+  });
+
+  it("is redacted wherever the sandbox cuts pprint's literals", () => {
+    const lines = noise("key", 120).match(/.{40}/gu);
+    const redact = redactorOf(withDetails({ key: lines.join("") }));
+    const characters = [...`b'${lines.join("'\n   b'")}'`].map((one) =>
+      one.replace("\n", "\\u{a}"),
+    );
+
+    for (let length = 12; length < characters.length; length += 1)
+      expect(redact(`${characters.slice(0, length).join("")}…`)).not.toContain(
+        lines[0].slice(0, 8),
+      );
   });
 
   it("withholds an output that has thousands of lists, which would block the server", () => {
@@ -203,6 +226,11 @@ describe("public values", () => {
       "a webhook under a public key",
       withSecrets({ address: "https://example.org/services/T1/hunter2" }),
       "/services/T1/hunter2",
+    ],
+    [
+      "a topic's URL under a public key",
+      withSecrets({ address: "https://example.org/hunter2-id" }),
+      "https://example.org/hunter2-id",
     ],
     ["a step credential", withCredential({ id: "hunter2-id" })],
     [
