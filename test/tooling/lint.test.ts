@@ -10,7 +10,7 @@ const files = [
   "src/engine/engine.ts",
   "src/engine/native.ts",
   "src/loader/loader.ts",
-  "scripts/demo.mjs",
+  "scripts/setup.mjs",
   "scripts/docs.ts",
   "bench/main.ts",
   "test/tooling/lint.test.ts",

@@ -1,5 +1,6 @@
 import { execFileSync } from "node:child_process";
 import {
+  appendFileSync,
   chmodSync,
   existsSync,
   mkdirSync,
@@ -124,6 +125,22 @@ describe("scripts/setup", () => {
     await setup(clone.machine, { install: true });
 
     expect(clone.calls()).toContain("npm ci --include=dev");
+  });
+
+  it("prints one line instead of npm's engine warnings, and keeps its other warnings", async () => {
+    const clone = newClone("a");
+    const warnings = ["EBADENGINE {", "EBADENGINE }", "deprecated left-pad"];
+    appendFileSync(
+      path.join(toolDir(), "npm"),
+      warnings.map((text) => `\necho "npm warn ${text}" >&2`).join(""),
+    );
+
+    await setup(clone.machine, { install: true });
+
+    expect(clone.log.filter((line) => /warn|newer Node/u.test(line))).toEqual([
+      expect.stringContaining("declare a newer Node, but work on 20.19.0"),
+      "npm warn deprecated left-pad",
+    ]);
   });
 
   it("does not install with --no-install", async () => {

@@ -32,7 +32,7 @@ export type Intercept = (
 
 /**
  * An in-process registry for faults that a real one cannot produce. It serves manifests and blobs
- * for GET and HEAD.
+ * for GET and HEAD. `npm run demo` uses it too, because it needs no installation.
  */
 export interface ScriptedRegistry extends Pick<
   RegistryContent,
@@ -46,6 +46,8 @@ export interface ScriptedRegistry extends Pick<
   readonly requests: readonly RegistryRequest[];
   /** Adds a handler that runs before earlier handlers, authentication and content. */
   intercept(handler: Intercept): void;
+  /** Accepts uploads of blobs and manifests, each in one request, and does not validate them. */
+  allowPush(): void;
   requireBasic(login: Login): void;
   /**
    * Requires a token from the registry's own /token.
@@ -111,6 +113,7 @@ export async function startScriptedRegistry(
     url,
     requests,
     intercept: (handler) => void intercepts.unshift(handler),
+    allowPush: () => void intercepts.push((push) => store(content, push)),
     requireBasic: (login) => void guards.push(basicGuard(login)),
     requireBearer(login, bearer = {}) {
       const { guard, tokens } = bearerGuard(login, url, bearer);
@@ -122,6 +125,24 @@ export async function startScriptedRegistry(
   };
 }
 
+const CONTENT_PATH =
+  /^\/v2\/(?<repository>.+)\/(?<kind>manifests|blobs)\/(?<reference>[^/]+)$/u;
+
+function store(
+  content: RegistryContent,
+  { method, path, headers, body }: RegistryRequest,
+): Reaction {
+  if (path.endsWith("/blobs/uploads/")) {
+    if (method === "POST") return { status: 202, headers: { location: path } };
+    content.addBlob(body);
+    return { status: 201 };
+  }
+  const { repository, reference } = CONTENT_PATH.exec(path)?.groups ?? {};
+  if (method !== "PUT" || repository === undefined) return "pass";
+  content.addManifest(repository, body, reference, headers["content-type"]);
+  return { status: 201 };
+}
+
 function serve(
   content: RegistryContent,
   { method, path }: RegistryRequest,
@@ -130,10 +151,7 @@ function serve(
     return registryError(405, "UNSUPPORTED");
   }
   if (path === "/v2/") return { status: 200, body: "{}" };
-  const { repository, kind, reference } =
-    /^\/v2\/(?<repository>.+)\/(?<kind>manifests|blobs)\/(?<reference>[^/]+)$/u.exec(
-      path,
-    )?.groups ?? {};
+  const { repository, kind, reference } = CONTENT_PATH.exec(path)?.groups ?? {};
   if (repository === undefined || reference === undefined) {
     return registryError(404, "NAME_UNKNOWN");
   }
