@@ -1,7 +1,10 @@
 import { existsSync, statSync } from "node:fs";
 import path from "node:path";
 import { describe, expect, it } from "vitest";
+import { parse } from "yaml";
 
+import { SERVE_COMMAND } from "../../scripts/lib/demo/server.js";
+import { codeBlock } from "../support/code-blocks.js";
 import { committedFiles, root, textOf } from "../support/committed-files.js";
 import { migrationCommands } from "../support/migration-guide.js";
 
@@ -52,6 +55,15 @@ describe("docs/commands", () => {
 
   it(".ci/run is executable", () => {
     expect(statSync(path.join(root, ".ci/run")).mode & 0o111).toBe(0o111);
+  });
+
+  it("the README has the demo's step and its serve command", () => {
+    const { spec } = parse(textOf("examples/demo/composition.yaml"));
+
+    expect(parse(codeBlock("README.md", "yaml", "from:"))).toEqual(
+      spec.pipeline,
+    );
+    expect(codeBlock("README.md", "sh", "serve --")).toBe(`${SERVE_COMMAND}\n`);
   });
 
   it("the README has the migration guide's commands, which other tests run", () => {

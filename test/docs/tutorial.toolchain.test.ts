@@ -98,7 +98,9 @@ describe.skipIf(!haveDockerRegistry())("docs/tutorial", () => {
   }
 
   it("runs the README's example, with the documented output", async () => {
-    const [, example = ""] = textOf("README.md").split(/^## .*$/mu);
+    const example = textOf("README.md")
+      .split(/^## /mu)
+      .find((section) => section.startsWith("Write a module"));
 
     expect(await follow(example, "buckets")).toEqual([
       expect.stringMatching(/^function-wasm module compare .*: 1$/u),
