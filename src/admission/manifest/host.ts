@@ -3,7 +3,9 @@ import { quoted } from "../../common/errors.js";
 import type { Parsed } from "../../common/ports.js";
 
 /** An IPv6 address without brackets. */
-const BARE_IPV6 = /^[0-9a-f:.]*:[0-9a-f:.]*$/iu;
+const BARE_IPV6 = /^[0-9a-f.]*:[0-9a-f:.]*$/iu;
+/** Decimal digits, and hexadecimal ones after `0x`. */
+const NUMERIC_PART = /^\d*(?:(?<=0)x[\da-f]*)*$/iu;
 
 /**
  * Parses a DNS name or IP address and normalizes it like {@link canonicalHost}, except that IPv6
@@ -51,7 +53,7 @@ function hint(text: string): string {
   if (/^[^:]*:\d*$|\]:\d*$/u.test(text)) return ": the port has its own field";
   if (/[^\p{ASCII}]/u.test(text))
     return ": write an international name in its ASCII form (xn--…)";
-  if (/^(?:[\d.]|0x[\da-f]*)+$/iu.test(text))
+  if (text !== "" && text.split(".").every((part) => NUMERIC_PART.test(part)))
     return ": an IPv4 address is four decimal numbers";
   return "";
 }

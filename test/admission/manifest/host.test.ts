@@ -173,6 +173,16 @@ describe("admission/manifest/host", () => {
       expect(parseHost(`${LONGEST_NAME}b`).kind).toBe("error");
     });
 
+    it.each([
+      { name: "hexadecimal numbers", filler: "0x11" },
+      { name: "colons", filler: ":" },
+    ])("refuses a long invalid host of $name", ({ filler }) => {
+      expect(parseHost(`${filler.repeat(16_000)}!`)).toEqual({
+        kind: "error",
+        message: expect.stringMatching(/^expected a DNS name .*…"$/u),
+      });
+    });
+
     it("returns only hosts that the URL parser leaves unchanged", () => {
       const text = fc.oneof(
         fc.domain(),
