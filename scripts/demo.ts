@@ -90,7 +90,8 @@ async function setUp(): Promise<Stage> {
 function printNextSteps(): void {
   const isOnPath = process.env["PATH"]?.split(path.delimiter).includes(bin);
   console.log(`
-Every scene gave its expected result. Edit these files, and run the demo again:
+Every scene gave its expected result. Edit these files, and run the demo again. If that changes a
+result, the demo also prints the server's log, and exits with 1.
 
   examples/demo/composition.yaml     the step, with module.from and the composition policy
   examples/demo/xrs.yaml             the XRs, which name the modules

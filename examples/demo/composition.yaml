@@ -12,9 +12,9 @@ spec:
       input:
         apiVersion: wasm.fn.crossplane.io/v1
         kind: Input
-        module: { type: OCI, from: spec.module } # each XR names its module
+        module: { type: OCI, from: spec.module } # the XR has { ref: "…/greeter:v1@sha256:…" }
         profile: restricted # the response may have only what the policy permits
-        namePrefix: greeting # the start of each added resource's name
+        namePrefix: greeting # with claims, add it to the chart's admissionPolicy.namePrefixes
         compositionPolicy: |
           permit (principal, action == Action::"pullModule",
                   resource in Repository::"registry.example.org/acme");

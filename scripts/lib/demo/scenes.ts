@@ -71,10 +71,25 @@ export const SCENES: readonly Scene[] = [
   },
 ];
 
-/** Sends the server the request that Crossplane would send for one XR. */
-function call({ shell, env, server }: Stage, xrName: string): Promise<Result> {
+/**
+ * Sends the server the request that Crossplane would send for one XR. Prints the composed ConfigMaps,
+ * or all of the output if there is none.
+ */
+async function call(
+  { shell, env, server }: Stage,
+  xrName: string,
+): Promise<Result> {
   const command = `function-wasm render out/xrs.yaml composition.yaml --target ${server.address} --xr-name ${xrName}`;
-  return shell.start(command, env).result;
+  const result = await shell.start(command, env).result;
+  const configMaps = configMapsOf(result);
+  for (const { metadata, data = {} } of configMaps)
+    printOutput(
+      `Composed the ConfigMap ${metadata.name}, with the data ${JSON.stringify(data)}`,
+    );
+  printOutput(
+    configMaps.length > 0 ? result.stderr : result.stdout + result.stderr,
+  );
+  return result;
 }
 
 interface Rendered {
@@ -83,24 +98,12 @@ interface Rendered {
   readonly data?: unknown;
 }
 
-/** Prints the ConfigMaps in the output of `render`, or all of its output if there is none. */
 async function composesConfigMap(
   stage: Stage,
   xrName: string,
 ): Promise<boolean> {
-  const { exitCode, stdout, stderr } = await call(stage, xrName);
-  const configMaps = parseAllDocuments(stdout)
-    .map((document) => document.toJS() as Rendered)
-    .filter(({ kind }) => kind === "ConfigMap");
-  if (exitCode !== 0 || configMaps.length === 0) {
-    printOutput(stdout + stderr);
-    return false;
-  }
-  for (const { metadata, data = {} } of configMaps)
-    printOutput(
-      `Composed the ConfigMap ${metadata.name}, with the data ${JSON.stringify(data)}`,
-    );
-  return true;
+  const result = await call(stage, xrName);
+  return result.exitCode === 0 && configMapsOf(result).length > 0;
 }
 
 async function isRefused(
@@ -108,9 +111,14 @@ async function isRefused(
   xrName: string,
   reason: RegExp,
 ): Promise<boolean> {
-  const { exitCode, stdout, stderr } = await call(stage, xrName);
-  printOutput(stdout + stderr);
+  const { exitCode, stderr } = await call(stage, xrName);
   return exitCode === 1 && reason.test(stderr);
+}
+
+function configMapsOf({ stdout }: Result): Rendered[] {
+  return parseAllDocuments(stdout)
+    .map((document) => document.toJS() as Rendered)
+    .filter(({ kind }) => kind === "ConfigMap");
 }
 
 function formatMs(ms: number): string {

@@ -22,7 +22,7 @@ export interface Shell {
    * @param command `function-wasm` and its arguments, which have no spaces
    */
   start(command: string, env: Environment): Started;
-  /** Stops every process that still runs, and waits for it. No further command starts. */
+  /** Stops every process that still runs, and waits for it. Its result is rejected, and no further command starts. */
   close(): Promise<void>;
 }
 
@@ -30,9 +30,12 @@ export interface Shell {
 export function createShell(program: string, cwd: string): Shell {
   const running = new Set<Started>();
   let isClosed = false;
+  const requireOpen = (): void => {
+    if (isClosed) throw new Error("the demo was stopped");
+  };
   return {
     start(command, env) {
-      if (isClosed) throw new Error("the demo was stopped");
+      requireOpen();
       console.log(`$ ${command}`);
       const [, ...args] = command.split(" ");
       const child = spawn(process.execPath, [program, ...args], {
@@ -40,7 +43,7 @@ export function createShell(program: string, cwd: string): Shell {
         env,
         stdio: ["ignore", "pipe", "pipe"],
       });
-      const started = { child, result: resultOf(child) };
+      const started = { child, result: resultOf(child).finally(requireOpen) };
       running.add(started);
       child.once("close", () => running.delete(started));
       return started;

@@ -70,6 +70,7 @@ describe("scripts/demo", () => {
     const [exitCode] = await demo.closed;
 
     expect(exitCode).toBe(130);
+    expect(demo.output()).not.toContain("not the expected result");
     await expectNothingLeft(demo.pid);
   });
 });
