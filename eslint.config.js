@@ -1,5 +1,6 @@
 import eslint from "@eslint/js";
 import { defineConfig, globalIgnores } from "eslint/config";
+import regexp from "eslint-plugin-regexp";
 import tseslint from "typescript-eslint";
 
 const listening = "/^(on|once|(prepend|add)(Once)?Listener)$/";
@@ -192,6 +193,17 @@ export default defineConfig(
         "error",
         { paths: [...noHttpClients, noUndici, noProcess, noRequire] },
       ],
+    },
+  },
+  {
+    // The server has one thread, which a super-linear pattern lets one caller block. Disable a rule
+    // only beside a length limit, and name that limit in the comment.
+    files: ["src/**"],
+    ignores: ["src/cli/**"],
+    plugins: { regexp },
+    rules: {
+      "regexp/no-super-linear-backtracking": ["error", { report: "potential" }],
+      "regexp/no-super-linear-move": ["error", { report: "potential" }],
     },
   },
   {

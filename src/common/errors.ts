@@ -30,8 +30,12 @@ export const CACHE_FULL =
 
 /** Returns the message of any thrown value as one line. Never throws. */
 export function errorText(thrown: unknown): string {
-  const text = thrown instanceof Error ? thrown.message : String(thrown);
-  return text.replace(/\s*[\r\n]+\s*/g, " ");
+  return joinLines(thrown instanceof Error ? thrown.message : String(thrown));
+}
+
+/** Replaces each line break, with the whitespace around it, by one space. */
+export function joinLines(text: string): string {
+  return text.replace(/\s+/gu, (run) => (/[\r\n]/u.test(run) ? " " : run));
 }
 
 /** A message followed by its detail, for logs and the CLI. Results omit the detail. */

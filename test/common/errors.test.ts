@@ -87,4 +87,10 @@ describe("errors", () => {
   ])("errorText returns one line for $name", ({ thrown, want }) => {
     expect(errorText(thrown)).toBe(want);
   });
+
+  it("errorText keeps a million spaces that have no line break", () => {
+    const spaces = " ".repeat(1_000_000);
+
+    expect(errorText(`a${spaces}b${spaces}\nc`)).toBe(`a${spaces}b c`);
+  });
 });

@@ -1,5 +1,7 @@
 import type { DetailedError, SourceLabel } from "@cedar-policy/cedar-wasm";
 
+import { joinLines } from "../../common/errors.js";
+
 const maxMessageChars = 600;
 
 /**
@@ -65,7 +67,10 @@ function ownHelp(message: string, text: string): string | null {
     return "this is a Kubernetes object, expected the rules alone";
   if (/^invalid token [\u2018-\u201f«»]/u.test(message))
     return 'strings must use straight quotes (")';
-  if (message === "invalid token `" && /^\s*```/mu.test(text))
+  if (
+    message === "invalid token `" &&
+    /^[^\S\r\n\u2028\u2029]*```/mu.test(text)
+  )
     return "remove the Markdown code fence";
   if (message.startsWith("invalid token \0"))
     return "this may be UTF-16, save it as UTF-8";
@@ -117,9 +122,7 @@ function oneLine(message: string): string {
     message.length > maxMessageChars
       ? `${message.slice(0, maxMessageChars)}…`
       : message;
-  return head
-    .replace(/\s*[\r\n]+\s*/g, " ")
-    .replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (character) => {
-      return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
-    });
+  return joinLines(head).replace(/[\p{C}\p{Zl}\p{Zp}]/gu, (character) => {
+    return `\\u{${(character.codePointAt(0) ?? 0).toString(16)}}`;
+  });
 }

@@ -19,7 +19,7 @@ export function foldedProblem(text: string, layer: PolicyLayer): string | null {
   return `line ${line}: a rule follows "//" and is treated as a comment: the text was probably folded, ${ADVICE[layer]}; to comment out a rule, put it on its own line`;
 }
 
-const STRING = /"(?:[^"\\]+|\\[^])*"?/g;
+const STRING = /"[^"\\]*(?:\\[^][^"\\]*)*"?/g;
 
 /** Tokenizes like Cedar: a comment runs to the end of its line, and either CR or LF ends a line. */
 const TOKEN = new RegExp(

@@ -85,7 +85,7 @@ function repositoryProblem(id: string): string | null {
     return 'expected a registry first, such as "index.docker.io/library"';
   if (DOCKER_HUB_NAMES.has(host))
     return 'Docker Hub is "index.docker.io", and its own images are under "index.docker.io/library"';
-  const untagged = host + rest.slice(host.length).replace(/[:@].*$/u, "");
+  const untagged = host + rest.slice(host.length).replace(/[:@].*/u, "");
   if (untagged !== rest) return `omit the tag or digest: ${quoted(untagged)}`;
   return rest === rest.toLowerCase() ? null : "a repository must be lower case";
 }

@@ -9,7 +9,7 @@ export interface ByteList {
 
 /** Commas, YAML's dashes and whitespace, which may be escaped, and then the key of a Uint8Array in JSON. */
 const SEPARATOR = String.raw`(?:[\s,-]|\\+[nrt]|\\u\{[9ad]\}){1,200}(?:\\*"\d+\\*": ?)?`;
-const SEPARATORS = new RegExp(SEPARATOR, "u");
+const SEPARATORS = new RegExp(String.raw`(?<!\\)${SEPARATOR}`, "u");
 
 const NOTATIONS = [
   { item: String.raw`\d{1,3}`, radix: 10 },

@@ -4,12 +4,12 @@
  */
 
 const WHITESPACE = /\s+/gu;
-/** Each level of quoting doubles the backslashes. */
-const ESCAPE = String.raw`\\+`;
+/** Each level of quoting doubles the backslashes. A match starts only at the first of them. */
+const ESCAPE = String.raw`(?<!\\)\\+`;
 /** A byte in a URL, or in a byte string as Go and Python print it. */
 const BYTE = String.raw`(?:%|${ESCAPE}x)`;
 /** Python's pprint splits a long value into one literal for each line, even within a character. */
-const LITERAL_BREAK = String.raw`\\*["'](?:\n|${ESCAPE}n|\\u\{a\}) *b?\\*["']`;
+const LITERAL_BREAK = String.raw`(?:${ESCAPE})?["'](?:\n|${ESCAPE}n|\\u\{a\}) *b?\\*["']`;
 const NEXT_BYTE = String.raw`(?:${LITERAL_BREAK})?${BYTE}[89ab][\da-f]`;
 const NEXT_OCTAL = `${ESCAPE}2[0-7]{2}`;
 const TOKEN = new RegExp(

@@ -10,7 +10,7 @@ const MAX_CHARS = 128;
 const MAX_EXPONENT = 1000;
 
 const QUANTITY =
-  /^(?<sign>[+-]?)(?<whole>[0-9]*)(?:\.(?<fraction>[0-9]*))?(?<suffix>.*)$/su;
+  /^(?<sign>[+-]?)(?<whole>[0-9]*)(?:\.(?<fraction>[0-9]*))?(?<suffix>.*)/su;
 /** `1E` is exa and `1E3` is an exponent, so single-letter suffixes are looked up first. */
 const EXPONENT = /^[eE](?<exponent>[+-]?[0-9]+)$/u;
 

@@ -17,8 +17,7 @@ const TOKEN = /^[\x21-\x7e]+$/u;
  */
 export function parseBasicAuth(auth: string): Parsed<Credential> {
   const base64 = auth.replace(/[ \t\r\n]+/gu, "");
-  const chars = base64.replace(/=+$/u, "").length;
-  if (!BASE64.test(base64) || chars % 4 === 1)
+  if (!BASE64.test(base64) || base64.replaceAll("=", "").length % 4 === 1)
     return error("auth is not base64");
   const text = decodeUtf8(Buffer.from(base64, "base64"));
   if (text === null) return error("auth is not base64 of UTF-8 text");

@@ -21,7 +21,7 @@ const MAX_CHARS = 1024;
 const KEY = /^(?:https?:\/\/)?(?<host>[^/?#@\s]+)(?:\/(?<path>[^?#@]*))?$/iu;
 const HOST_AND_PORT = /^(?<name>.*?)(?::(?<port>[0-9]{1,5}))?$/u;
 /** At most one `*` per label, so that matching needs no backtracking. */
-const GLOB_LABEL = /^[a-z0-9_-]*\*?[a-z0-9_-]*$/u;
+const GLOB_LABEL = /^[a-z0-9_-]*(?:\*[a-z0-9_-]*)?$/u;
 /** API version suffixes that clients append to a host. They are not repository paths. */
 const API_PATHS = new Set(["v1", "v2"]);
 

@@ -54,6 +54,11 @@ describe("loader/oci/auth/basic-auth", () => {
       want: "auth is not base64",
     },
     { name: "padding inside", auth: "dT=pw", want: "auth is not base64" },
+    {
+      name: "a megabyte of padding inside",
+      auth: `${"=".repeat(1_000_000)}!`,
+      want: "auth is not base64",
+    },
     { name: "too much padding", auth: "dTpw===", want: "auth is not base64" },
     {
       name: "an impossible base64 length",
