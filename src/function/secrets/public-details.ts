@@ -51,11 +51,17 @@ export function isPublicDetail(key: string, value: string): boolean {
 /** Flux, for example, stores a webhook's URL under `address`. */
 const URL_WITH_LONG_PATH = /^\s*https?:\/\/[^/]+\/.{8}/iu;
 
-/** {@link isPublicDetail} for any Secret, whose keys follow no convention. */
+/**
+ * {@link isPublicDetail} for any Secret, whose keys follow no convention. The Vault Secrets Operator,
+ * for example, reads a password from `id`.
+ */
 export function isPublicInLog(key: string, value: string): boolean {
   const isLogin = /^user/iu.test(key) && value.includes(":");
   return (
-    isPublicDetail(key, value) && !isLogin && !URL_WITH_LONG_PATH.test(value)
+    isPublicDetail(key, value) &&
+    key.toLowerCase() !== "id" &&
+    !isLogin &&
+    !URL_WITH_LONG_PATH.test(value)
   );
 }
 

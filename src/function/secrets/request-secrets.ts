@@ -43,6 +43,7 @@ export const SERVER_LIMITS: SearchLimits = {
   maxSecrets: 1_000,
   maxSecretChars: 256 * 1024,
   maxForms: 20_000,
+  maxFormChars: 8 * 1024 * 1024,
   maxComparisons: 10_000_000,
 };
 

@@ -91,6 +91,10 @@ export const REQUEST: Shape = {
 
 /** The Kubernetes limit for the total size of an object's annotations. */
 const maxAnnotationChars = 256 * 1024;
+/** Room for a request's own levels, and for an object as JSON text at the deepest of them. */
+const maxDepth = 256;
+/** A Docker config in Helm values in a Terraform state has three levels. */
+const maxTextDepth = 8;
 
 /**
  * Whether `kind` names a Secret or a list of Secrets. Kubernetes clients accept a kind in lower case
@@ -151,30 +155,50 @@ export function isReadInSecret(name: string): boolean {
 
 /**
  * Calls `visit` with each secret value in a request.
- * @throws Error when an annotation is larger than Kubernetes allows
+ * @throws Error when an annotation is larger than Kubernetes allows, or JSON text nests too deeply
  */
 export function forEachSecret(
   request: JsonObject,
   visit: (secret: SecretValue) => void,
 ): void {
-  const walk = (value: JsonValue, shape: Shape, key: string | null): void => {
+  const walk = (
+    value: JsonValue,
+    shape: Shape,
+    key: string | null,
+    depth: number,
+    textDepth: number,
+  ): void => {
     if (value === null) return;
+    if (depth > maxDepth)
+      throw new Error(`it nests deeper than ${maxDepth} levels`);
     if (typeof value === "object") {
       const shapeOf = shapesIn(value, shape);
       for (const [name, member] of Object.entries(value)) {
         const inner = shapeOf(name);
         const isCredential =
           key === null || (shape === REQUEST && name === "credentials");
-        if (inner !== null) walk(member, inner, isCredential ? null : name);
+        if (inner !== null)
+          walk(member, inner, isCredential ? null : name, depth + 1, textDepth);
       }
       return;
     }
     const text = String(value);
     if (isSecret(shape)) visit(secretValue(text, shape, key));
     if (shape === "applied" || (shape === "json" && mayBeSecretJson(text)))
-      walk(parseAnnotation(text), "json", "");
+      walk(parseAnnotation(text), "json", "", depth, deeperText(textDepth));
   };
-  walk(request, REQUEST, "");
+  walk(request, REQUEST, "", 0, 0);
+}
+
+/**
+ * Returns the depth of a text that is encoded inside a text at `depth`. Each level is scanned again.
+ * @throws Error if that is too deep
+ */
+export function deeperText(depth: number): number {
+  if (depth < maxTextDepth) return depth + 1;
+  throw new Error(
+    `it has text that is encoded more than ${maxTextDepth} times`,
+  );
 }
 
 function secretValue(

@@ -3,7 +3,8 @@ import { isUtf8 } from "node:buffer";
 
 import { normalize, withoutWhitespace } from "./normalized-text.js";
 import { isPublicField } from "./public-details.js";
-import type { SecretValue } from "./secret-fields.js";
+import { deeperText, type SecretValue } from "./secret-fields.js";
+import { settingValuesIn } from "./settings.js";
 
 /** One encoding of a secret, or of a part of it. */
 export interface Form {
@@ -32,14 +33,10 @@ const maxUrlChars = 4_096;
 const encodedPrefixChars = 200;
 
 /** Matches base64, also when it is wrapped across lines. */
-const BASE64 = /^[\w+/\s-]*={0,2}\s*$/u;
+const BASE64 = /^[\w+/\s-]*(?:={1,2}\s*)?$/u;
 const URL_PASSWORD = /^[a-z][\w+.:-]*:\/\/[^/:@]*:(?<password>[^/]*)@/iu;
-/**
- * What a module extracts from a value: a webhook's path, which the audit log has without the rest of
- * the URL, and a secret setting of an INI or YAML file or a connection string.
- */
-const EXTRACTED =
-  /^https?:\/\/[^/]+(\/[^?#]{16,})|(?:secret|password|pwd|token|sig|(?:access|account|api|secret)_?key)["']? {0,8}[=:] {0,8}["']?([^\s"'&;]+)/giu;
+/** A webhook's path, which the audit log has without the rest of the URL. */
+const URL_PATH = /^https?:\/\/[^/]+(?<path>\/[^?#]{16,})/iu;
 
 /** A kubeconfig's private key, in base64. */
 const KEY_DATA = /client-key-data["']?: {0,8}["']?([\w+/=]+)/gu;
@@ -47,10 +44,13 @@ const KEY_DATA = /client-key-data["']?: {0,8}["']?([\w+/=]+)/gu;
 /**
  * Yields the encodings of a secret. May yield duplicates, and encodings shorter than
  * {@link minSecretChars}.
+ * @param depth how many texts this one is encoded in
+ * @throws Error if the secret has too many levels of JSON or base64
  */
 export function* formsOf(
   { value, isBase64, kind }: Omit<SecretValue, "key">,
   options: FormOptions,
+  depth = 0,
 ): Generator<Form> {
   // Match the last-applied annotation only as a whole, because the values inside it also occur as
   // the object's ordinary fields.
@@ -59,18 +59,25 @@ export function* formsOf(
   } else if (isBase64 && BASE64.test(value)) {
     yield { text: value.trim(), isBase64 };
     const bytes = Buffer.from(value, "base64");
-    if (isUtf8(bytes)) yield* textForms(bytes.toString(), options);
+    if (isUtf8(bytes)) yield* textForms(bytes.toString(), options, depth);
     else yield* binaryForms(bytes.subarray(0, encodedLength(options)), options);
   } else {
-    yield* textForms(value, options);
+    yield* textForms(value, options, depth);
   }
 }
 
 /** Yields the encodings of the whole text, and of its long lines, JSON leaf values and URL password. */
-function* textForms(untrimmed: string, options: FormOptions): Generator<Form> {
+function* textForms(
+  untrimmed: string,
+  options: FormOptions,
+  depth: number,
+): Generator<Form> {
   const { findsLoggedForms = false } = options;
   const text = untrimmed.trim();
   if (text.length < minSecretChars) return;
+  // The leaves come first, so that too many levels are refused before any is encoded.
+  for (const leaf of leavesOf(parseContainer(text), findsLoggedForms))
+    yield* textForms(leaf, options, deeperText(depth));
   yield* wholeForms(text, options);
   if (text.includes("\n"))
     for (const spaced of text.split("\n")) {
@@ -78,15 +85,15 @@ function* textForms(untrimmed: string, options: FormOptions): Generator<Form> {
       if (line.length >= minLineChars && !line.startsWith("-----"))
         yield { text: line, isBase64: false };
     }
-  for (const leaf of leavesOf(parseContainer(text), findsLoggedForms))
-    yield* textForms(leaf, options);
   const password = URL_PASSWORD.exec(text)?.groups?.["password"];
   if (password !== undefined) yield* wholeForms(normalize(password), options);
   if (!findsLoggedForms) return;
-  for (const [, path, setting = ""] of text.matchAll(EXTRACTED))
-    yield* wholeForms(path ?? setting, options);
-  for (const [, value = ""] of text.matchAll(KEY_DATA))
-    yield* formsOf({ value, isBase64: true, kind: "secret" }, options);
+  yield* wholeForms(URL_PATH.exec(text)?.groups?.["path"] ?? "", options);
+  for (const value of settingValuesIn(text)) yield* wholeForms(value, options);
+  for (const [, value = ""] of text.matchAll(KEY_DATA)) {
+    const key = { value, isBase64: true, kind: "secret" } as const;
+    yield* formsOf(key, options, deeperText(depth));
+  }
 }
 
 function encodedLength({ prefixesOnly }: FormOptions): number {

@@ -197,6 +197,11 @@ describe("public values", () => {
       "postgresql.sql.crossplane.io",
     ],
     [
+      "a connection detail named id",
+      withDetails({ id: "shop-backups-eu", password: PASSWORD }),
+      "created shop-backups-eu",
+    ],
+    [
       "a host in JSON",
       withSecrets({
         config: JSON.stringify({
@@ -232,6 +237,8 @@ describe("public values", () => {
       withSecrets({ address: "https://example.org/hunter2-id" }),
       "https://example.org/hunter2-id",
     ],
+    ["a Secret's id", withSecrets({ id: "hunter2-id" })],
+    ["an id in a secret's JSON", withSecrets({ a: '{"ID": "hunter2-id"}' })],
     ["a step credential", withCredential({ id: "hunter2-id" })],
     [
       "a value that is also under a secret key",
@@ -247,6 +254,129 @@ describe("public values", () => {
     ],
   ])("does not keep %s", (_name, request, text = "hunter2-id") => {
     expect(redactorOf(request)(`got ${text}`)).toBe("got (redacted)");
+  });
+});
+
+describe("a generated password in a setting", () => {
+  /** Each format, with the characters that it cannot hold without further escapes. */
+  const FORMATS = {
+    ".env": [
+      (password) => `DB_HOST=db\nDB_PASSWORD=${password}\nDB_PORT=1`,
+      "",
+    ],
+    "a file with CRLF": [
+      (password) => `password = ${password}\r\nport = 1`,
+      "",
+    ],
+    "a template's quotes": [(password) => `export TOKEN="${password}"\n`, ""],
+    "ADO.NET": [
+      (password) => `User ID=app;Password=${password};Encrypt=1`,
+      ";",
+    ],
+    "ADO.NET with quotes": [
+      (password) => `Password="${password.replaceAll('"', '""')}";Encrypt=1`,
+      "\\",
+    ],
+    ODBC: [(password) => `PWD={${password.replaceAll("}", "}}")}};UID=a`, ""],
+    JDBC: [(password) => `jdbc:a://db/a?password=${password}&ssl=true`, "&"],
+    libpq: [(password) => `host=db password=${password} sslmode=require`, ""],
+    YAML: [(password) => stringify({ db: { password, port: 1 } }), ""],
+    "YAML with a comment": [
+      (password) => `password: ${JSON.stringify(password)} # generated\n`,
+      "",
+    ],
+  };
+
+  it.each(Object.keys(FORMATS))("is redacted whole, from %s", (name) => {
+    const [format, reserved] = FORMATS[name];
+    const characters = [..."aB3!\"#$&'()*+,-./:;<=>?@[\\]^_`{|}~"].filter(
+      (one) => !reserved.includes(one),
+    );
+    const unit = fc.constantFrom(...characters);
+
+    fc.assert(
+      fc.property(fc.string({ unit, minLength: 24, maxLength: 32 }), (one) => {
+        const redact = redactorOf(withSecrets({ settings: format(one) }));
+
+        expect(redact(`got ${one} here`)).toMatch(
+          /^got [\\"']*\(redacted\)[\\"']* here$/u,
+        );
+      }),
+    );
+  });
+
+  it("leaves the file's other settings in the log", () => {
+    const settings = "Server=orders-db;Password=hunter2&more;Database=orders-2";
+
+    expect(
+      redactorOf(withSecrets({ settings }))("orders-db orders-2 hunter2&more"),
+    ).toBe("orders-db orders-2 (redacted)");
+  });
+});
+
+describe("the limits of the search", () => {
+  const inJson = (text, levels) =>
+    levels === 0 ? text : inJson(JSON.stringify([text]), levels - 1);
+  const withNote = (note) => ({ context: { note } });
+  const secretJson = (data) => JSON.stringify({ kind: "Secret", data });
+
+  it("finds a secret in eight levels of JSON text, and withholds the output for nine", () => {
+    const line = `got ${PASSWORD}`;
+
+    expect(redactorOf(withSecrets({ a: inJson(PASSWORD, 8) }))(line)).toBe(
+      "got (redacted)",
+    );
+    expect(redactorOf(withSecrets({ a: inJson(PASSWORD, 9) }))(line)).toBe(
+      "(withheld)",
+    );
+  });
+
+  it.each([
+    {
+      name: "JSON text that nests deeply",
+      note: `${"[".repeat(300)}${secretJson({})}${"]".repeat(300)}`,
+      reason: "it nests deeper than 256 levels",
+    },
+    {
+      name: "a Secret in nine levels of JSON text",
+      note: inJson(secretJson({}), 8),
+      reason: "it has text that is encoded more than 8 times",
+    },
+  ])("withholds the output for $name", ({ note, reason }) => {
+    const reasons = [];
+    const { redact } = runSecretsOf(
+      requestBytes(withNote(note)),
+      SERVER_LIMITS,
+      (one) => reasons.push(one),
+    );
+
+    expect(redact("panic")).toBe("(withheld)");
+    expect(reasons).toEqual([reason]);
+  });
+
+  it("withholds the output if the encodings of the secrets are too long together", () => {
+    const long = noise("long", 250_000);
+    const redact = redactorOf(withSecrets({ a: inJson(long, 6) }));
+
+    expect(redact(`got ${long.slice(0, 30)}...`)).toBe("(withheld)");
+  });
+
+  it("searches kubeconfigs and JSON keys up to the size limit", () => {
+    const pem = (seed) => noise(seed, 2_300).replace(/.{64}/gu, "$&\n");
+    const files = Array.from({ length: 42 }, (_, at) => ({
+      kubeconfig: `users:\n- user:\n    client-key-data: ${btoa(pem(`a${at}`))}\n`,
+      key: JSON.stringify({ private_key: pem(`b${at}`), token: PASSWORD }),
+    }));
+
+    expect(redactorOf(withSecrets(...files))(`got ${PASSWORD}`)).toBe(
+      "got (redacted)",
+    );
+  });
+
+  it("logs a line beside a Secret whose value is 250,000 spaces and no base64", () => {
+    const note = secretJson({ a: `${" ".repeat(250_000)}!` });
+
+    expect(redactorOf(withNote(note))("composing")).toBe("composing");
   });
 });
 
