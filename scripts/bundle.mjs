@@ -39,6 +39,7 @@ await build({
   outdir,
   entryPoints: {
     main: "src/main.ts",
+    "keyless-worker": "src/loader/signatures/keyless-worker.ts",
     "policy-worker": "src/admission/cedar/worker/policy-worker.ts",
     "record-worker": "src/function/recording/record-worker.ts",
     // A separate entry point for the loader's benchmark.

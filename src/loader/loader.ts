@@ -62,6 +62,7 @@ import {
 } from "./store/signature-store.js";
 import { createPointerStore } from "./store/pointer-store.js";
 import type { SweptDirectory } from "./store/sweep-cache.js";
+import { createKeylessVerifier } from "./signatures/keyless-verifier.js";
 import { createSignatures } from "./signatures/signatures.js";
 import type { Trust } from "./signatures/evidence.js";
 import { createUseLog, type DigestUse } from "./cache/use-log.js";
@@ -238,6 +239,7 @@ export function createLoader(
     logger,
     metrics,
   });
+  const keyless = createKeylessVerifier(clock);
   const ociParts = {
     images,
     credentials: createCredentials({
@@ -254,6 +256,7 @@ export function createLoader(
       trust &&
       createSignatures({
         trust,
+        keyless,
         registry,
         store: options.bypassesCache
           ? withoutStoredSignatures(openSignatureStore())
@@ -412,6 +415,7 @@ export function createLoader(
       }),
     async close() {
       await network.close();
+      await keyless.close();
       await blobStore.close();
       for (const store of [
         manifestStore,

@@ -1,7 +1,10 @@
-/** Verifies one signature against one digest. Everything here is synchronous and offline. */
+/**
+ * Verifies one signature against one digest. Everything here is synchronous and offline, so a
+ * keyless signature is only prepared for the worker thread.
+ */
 import { type KeyObject, verify } from "node:crypto";
 
-import { errorText, escaped, quoted } from "../../common/errors.js";
+import { quoted } from "../../common/errors.js";
 import type { Digest, Signer } from "../../common/ports.js";
 import {
   fromBase64,
@@ -24,8 +27,8 @@ export interface Trust {
   readonly key: string;
   /** Null if --cosign-key is not set. */
   readonly keys: readonly TrustedKey[] | null;
-  /** Null if --cosign-trusted-root is not set. */
-  readonly root: TrustedRoot | null;
+  /** The validated text of --cosign-trusted-root. Null if that flag is not set. */
+  readonly root: string | null;
 }
 
 /** A public key from --cosign-key. */
@@ -35,15 +38,6 @@ export interface TrustedKey {
   readonly hash: "sha256" | "sha384";
   /** `sha256:` followed by the hex digest of the key's SPKI, for logging. */
   readonly fingerprint: string;
-}
-
-/** The Sigstore trusted root, which verifies keyless signatures. */
-export interface TrustedRoot {
-  /**
-   * Verifies a Sigstore bundle, given as parsed JSON, and returns its signer.
-   * @throws Error that describes the failed check
-   */
-  signerOf(bundle: unknown): Signer;
 }
 
 /** An unverified signature of a module, as stored in a registry. */
@@ -64,9 +58,19 @@ export type Evidence =
 export type VerifyResult =
   /** Signed with a trusted key. */
   | { readonly kind: "by-key"; readonly fingerprint: string }
-  /** A valid keyless signature. The policy still has to decide whether the signer is trusted. */
-  | { readonly kind: "by-signer"; readonly signer: Signer }
-  | { readonly kind: "invalid"; readonly reason: string };
+  /** A keyless signature that names the digest. It is not verified yet. */
+  | { readonly kind: "keyless"; readonly trustedRoot: string }
+  | Invalid;
+
+/** The result of verifying a keyless signature. */
+export type KeylessResult =
+  /** The policy still has to decide whether the signer is trusted. */
+  { readonly kind: "by-signer"; readonly signer: Signer } | Invalid;
+
+interface Invalid {
+  readonly kind: "invalid";
+  readonly reason: string;
+}
 
 /** The failure reasons for a malformed bundle and a malformed .sig tag. */
 export const UNREADABLE = "its bundle cannot be read";
@@ -77,7 +81,7 @@ const IN_TOTO = "application/vnd.in-toto+json";
 /** The in-toto predicate type of a cosign signature, as opposed to other attestations. */
 export const SIGNATURE_PREDICATE = "https://sigstore.dev/cosign/sign/v1";
 
-/** Verifies that `evidence` is a signature of `digest`, and identifies the signer. */
+/** Verifies that `evidence` is a signature of `digest`, and identifies its key. */
 export function verifyEvidence(
   evidence: Evidence,
   digest: Digest,
@@ -109,9 +113,7 @@ function verifyBundle(
   // A key-based signature may also have a certificate, which `cosign verify --key` ignores.
   const byKey = findKey(signedBytes(envelope), envelope.signature, trust);
   const result =
-    byKey.kind === "invalid" && isKeyless(bundle)
-      ? findSigner(bundle, trust)
-      : byKey;
+    byKey.kind === "invalid" && isKeyless(bundle) ? asKeyless(trust) : byKey;
   if (result.kind === "invalid" || hasSubject(statement, digest)) return result;
   return invalid(OTHER_DIGEST);
 }
@@ -175,18 +177,12 @@ function findKey(
     : { kind: "by-key", fingerprint: key.fingerprint };
 }
 
-function findSigner(bundle: JsonObject, { root }: Trust): VerifyResult {
+function asKeyless({ root }: Trust): VerifyResult {
   if (root === null)
     return invalid(
       "keyless signature cannot be verified: the runtime has no --cosign-trusted-root",
     );
-  try {
-    return { kind: "by-signer", signer: root.signerOf(bundle) };
-  } catch (thrown) {
-    return invalid(
-      `keyless signature does not verify against the trusted root: ${escaped(errorText(thrown), 200)}`,
-    );
-  }
+  return { kind: "keyless", trustedRoot: root };
 }
 
 /**

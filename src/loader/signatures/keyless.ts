@@ -1,12 +1,24 @@
 /**
  * The only file that imports the Sigstore libraries. It is loaded only if a trusted root is
- * configured. The two libraries used for verification never access the network.
+ * configured. The two libraries used for verification never access the network. The main thread
+ * only validates the trusted root with it; bundles go to `keyless-worker.ts`.
  */
 import { bundleFromJSON } from "@sigstore/bundle";
 import { TrustedRoot as RootMessage } from "@sigstore/protobuf-specs";
 import { toSignedEntity, toTrustMaterial, Verifier } from "@sigstore/verify";
 
-import type { TrustedRoot } from "./evidence.js";
+import { errorText, escaped } from "../../common/errors.js";
+import type { Signer } from "../../common/ports.js";
+import type { KeylessResult } from "./evidence.js";
+
+/** The Sigstore trusted root, which verifies keyless signatures. */
+export interface TrustedRoot {
+  /**
+   * Verifies a Sigstore bundle, given as parsed JSON, and returns its signer.
+   * @throws Error that describes the failed check
+   */
+  signerOf(bundle: unknown): Signer;
+}
 
 const MEDIA_TYPE = /^application\/vnd\.dev\.sigstore\.trustedroot[.+]/u;
 const UNREADABLE = "it has a value that cannot be read";
@@ -49,6 +61,21 @@ export function openTrustedRoot(text: string): TrustedRoot {
       return { issuer, identity: subject };
     },
   };
+}
+
+/** Verifies a bundle's JSON text. The reason for a refusal is truncated, because it may quote the bundle. */
+export function verifyKeyless(
+  bundle: string,
+  root: TrustedRoot,
+): KeylessResult {
+  try {
+    return { kind: "by-signer", signer: root.signerOf(JSON.parse(bundle)) };
+  } catch (thrown) {
+    return {
+      kind: "invalid",
+      reason: `keyless signature does not verify against the trusted root: ${escaped(errorText(thrown), 200)}`,
+    };
+  }
 }
 
 /** Appends the cause's message, where the library puts the useful detail. */

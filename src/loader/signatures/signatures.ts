@@ -14,7 +14,8 @@ import type {
   SignatureRequirement,
 } from "../../common/ports.js";
 import { detachedScope } from "../../common/request-scope.js";
-import { isCausedByOutage, LoaderError, refuse } from "../error.js";
+import { digestOf } from "../chunks.js";
+import { isCausedByOutage, LoaderError, refuse, withDetail } from "../error.js";
 import type { Timeouts } from "../limits.js";
 import {
   awaitBackgroundWork,
@@ -28,8 +29,9 @@ import {
   type SignedSubject,
 } from "../store/signature-store.js";
 import { entryLimit } from "../../util/lru.js";
-import { type Evidence, verifyEvidence, type Trust } from "./evidence.js";
-import { findEvidence } from "./referrers.js";
+import { verifyEvidence, type Trust } from "./evidence.js";
+import type { KeylessVerifier } from "./keyless-verifier.js";
+import { findEvidence, type SearchResult } from "./referrers.js";
 
 /** Enforces the operator's signature requirements. */
 export interface Signatures {
@@ -51,6 +53,7 @@ export interface Signatures {
 
 export interface SignaturesDeps {
   readonly trust: Pick<WatchedValue<Trust>, "current">;
+  readonly keyless: Pick<KeylessVerifier, "verify">;
   readonly registry: Registry;
   readonly store: SignatureStore;
   readonly clock: Clock;
@@ -64,6 +67,26 @@ interface SignatureCheck {
   readonly trusted: Trust;
 }
 
+/** The signer of a valid, trusted signature, the reason for rejecting it, or why that is unknown. */
+type Verdict =
+  | {
+      readonly kind: "trusted";
+      readonly signer: string;
+      readonly found: Candidate;
+    }
+  | Exclude<SearchResult, { kind: "evidence" }>;
+
+type Candidate = Omit<Extract<SearchResult, { kind: "evidence" }>, "kind">;
+
+/**
+ * The CPU limits of a keyless bundle. A valid one takes about 10 ms, or 50 ms in a new thread. One
+ * that exceeds the first limit gets the second after the module's other signatures, so that neither
+ * forged bundles nor a busy machine hide a valid one.
+ */
+const FIRST_LIMIT_MS = 250;
+const SECOND_LIMIT_MS = 2_000;
+const MAX_SLOW_BUNDLES = 10_000;
+
 const TIMEOUTS: Timeouts = { budgetMs: 10_000, coldBudgetMs: 60_000 };
 const MAX_ACCEPTED = 10_000;
 const MAX_REASONS = 5;
@@ -74,35 +97,53 @@ const MAX_REASONS = 5;
 const OUTAGE_RETRY_MS = 300_000;
 
 export function createSignatures(deps: SignaturesDeps): Signatures {
-  const { clock, logger, registry, store, trust } = deps;
+  const { clock, keyless, logger, registry, store, trust } = deps;
   /** The names of accepted records, keyed by repository, digest, requirement and trust material. */
   const accepted = new LRUCache<string, string>(entryLimit(MAX_ACCEPTED));
   /** When each legacy record was accepted during an outage. Uses the same keys as `accepted`. */
   const acceptedInOutage = new LRUCache<string, number>(
     entryLimit(MAX_ACCEPTED),
   );
+  /**
+   * The digests of bundles that exceeded the first limit. A lookup that timed out therefore gets
+   * further when it is retried.
+   */
+  const slowBundles = new LRUCache<Digest, true>(entryLimit(MAX_SLOW_BUNDLES));
   const flights = createSingleFlight<undefined>(
     { ...TIMEOUTS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
-  /** Returns the signer of a valid, trusted signature, or the reason for rejecting it. */
   async function evaluate(
-    evidence: Evidence,
+    found: Candidate,
     { requirement, digest, trusted }: SignatureCheck,
-  ): Promise<{ readonly signer: string } | { readonly reason: string }> {
-    const result = verifyEvidence(evidence, digest, trusted);
+    cpuLimitMs: number,
+    scope: RequestScope,
+  ): Promise<Verdict> {
+    const { evidence } = found;
+    const checked = verifyEvidence(evidence, digest, trusted);
+    const result =
+      checked.kind === "keyless"
+        ? await keyless.verify(
+            { bundle: evidence.text, trustedRoot: checked.trustedRoot },
+            cpuLimitMs,
+            scope,
+          )
+        : checked;
     switch (result.kind) {
       case "invalid":
         return result;
+      case "unfinished":
+        return { kind: "unavailable", error: unfinishedError(result.detail) };
       case "by-key":
-        return { signer: `key ${result.fingerprint}` };
+        return { kind: "trusted", signer: `key ${result.fingerprint}`, found };
       case "by-signer": {
         const { identity, issuer } = result.signer;
         const signer = `${escaped(identity, 400)} (issuer ${escaped(issuer, 400)})`;
         return (await requirement.trusts(result.signer))
-          ? { signer }
+          ? { kind: "trusted", signer, found }
           : {
+              kind: "invalid",
               reason: `keyless signature by ${signer} is not trusted for ${requirement.location}: no trustSigner rule in the operator policy permits it`,
             };
       }
@@ -112,15 +153,45 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   async function hasValidStored(
     target: SignatureCheck,
     subject: SignedSubject,
-    { logFields }: RequestScope,
+    scope: RequestScope,
   ): Promise<boolean> {
     for (const evidence of (await store.read(subject)) ?? []) {
-      const verdict = await evaluate(evidence, target);
-      if ("reason" in verdict) continue;
-      logSigner(verdict.signer, "the cache directory", target, logFields);
+      const found = { evidence, where: "the cache directory" };
+      const verdict = await evaluate(found, target, SECOND_LIMIT_MS, scope);
+      if (verdict.kind !== "trusted") continue;
+      logSigner(verdict.signer, found.where, target, scope.logFields);
       return true;
     }
     return false;
+  }
+
+  /** Yields the verdict on each signature in the repository, and last on the slow bundles. */
+  async function* verdictsIn(
+    target: SignatureCheck,
+    puller: Puller,
+    scope: RequestScope,
+  ): AsyncGenerator<Verdict> {
+    const slow: Candidate[] = [];
+    const repository = { registry, puller, scope };
+    for await (const found of findEvidence(repository, target.digest)) {
+      if (found.kind !== "evidence") {
+        yield found;
+        continue;
+      }
+      const id = digestOf(Buffer.from(found.evidence.text));
+      const verdict = slowBundles.has(id)
+        ? null
+        : await evaluate(found, target, FIRST_LIMIT_MS, scope);
+      if (verdict !== null && verdict.kind !== "unavailable") {
+        yield verdict;
+        continue;
+      }
+      // After the deadline, a bundle is not tried at all.
+      if (clock.monotonicMs() < scope.deadlineAtMs) slowBundles.set(id, true);
+      slow.push(found);
+    }
+    for (const found of slow)
+      yield await evaluate(found, target, SECOND_LIMIT_MS, scope);
   }
 
   /** Resolves as soon as one signature is valid, regardless of any invalid ones. */
@@ -129,28 +200,21 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     puller: Puller,
     scope: RequestScope,
   ): Promise<undefined> {
-    const { digest } = target;
     const reasons = new Set<string>();
     let lookupError: LoaderError | null = null;
     if (await hasValidStored(target, subjectOf(target), scope))
       return undefined;
-    for await (const found of findEvidence(
-      { registry, puller, scope },
-      digest,
-    )) {
-      if (found.kind === "unavailable") lookupError ??= found.error;
-      if (found.kind === "invalid") reasons.add(found.reason);
-      if (found.kind !== "evidence") continue;
-      const verdict = await evaluate(found.evidence, target);
-      if ("reason" in verdict) {
-        reasons.add(verdict.reason);
-        // Yield to the event loop, because verifying a keyless signature takes about 10 ms.
-        await nextTurn();
-        continue;
+    for await (const verdict of verdictsIn(target, puller, scope)) {
+      if (verdict.kind === "unavailable") lookupError ??= verdict.error;
+      if (verdict.kind === "invalid") reasons.add(verdict.reason);
+      if (verdict.kind === "trusted") {
+        const { found } = verdict;
+        logSigner(verdict.signer, found.where, target, scope.logFields);
+        await store.keep(subjectOf(target), found.evidence);
+        return undefined;
       }
-      logSigner(verdict.signer, found.where, target, scope.logFields);
-      await store.keep(subjectOf(target), found.evidence);
-      return undefined;
+      // Yield to the event loop, because a module may have hundreds of signatures.
+      await nextTurn();
     }
     throw refusalFor(reasons, lookupError);
   }
@@ -234,6 +298,16 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
 
 function subjectOf({ requirement, digest }: SignatureCheck): SignedSubject {
   return { location: requirement.location, digest };
+}
+
+function unfinishedError(detail: string): LoaderError {
+  return withDetail(
+    refuse(
+      "signature-unchecked",
+      "a keyless signature was not verified in time: it is malformed, or the runtime is busy",
+    ),
+    detail,
+  );
 }
 
 function refusalFor(

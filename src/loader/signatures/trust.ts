@@ -19,7 +19,7 @@ import {
   readKeyFile,
   flagFileError,
 } from "./key-file.js";
-import type { Trust, TrustedKey, TrustedRoot } from "./evidence.js";
+import type { Trust, TrustedKey } from "./evidence.js";
 
 /** The --cosign-key and --cosign-trusted-root files; null if the flag is not set. */
 export interface TrustFiles {
@@ -77,7 +77,7 @@ export async function readTrust(
   return {
     key: partsDigest([keyFile?.text ?? "", rootText ?? ""]),
     keys: keyFile && keyFile.keys,
-    root: root && rootText ? await readRoot(rootText, root) : null,
+    root: root && rootText ? await validRoot(rootText, root) : null,
   };
 }
 
@@ -109,15 +109,13 @@ function kindOf(key: KeyObject): string {
   return `${kind}: P-256 is what \`cosign generate-key-pair\` makes`;
 }
 
-async function readRoot(
-  text: string,
-  flagFile: FlagFile,
-): Promise<TrustedRoot> {
+async function validRoot(text: string, flagFile: FlagFile): Promise<string> {
   // Loaded lazily: most runtimes have no trusted root, and this import adds about 25% to the load
   // time.
   const { openTrustedRoot } = await import("./keyless.js");
   try {
-    return openTrustedRoot(text);
+    openTrustedRoot(text);
+    return text;
   } catch (cause) {
     throw flagFileError(
       flagFile,

@@ -6,7 +6,10 @@ import {
   verifyEvidence,
   type Trust,
 } from "../../../src/loader/signatures/evidence.js";
-import { openTrustedRoot } from "../../../src/loader/signatures/keyless.js";
+import {
+  openTrustedRoot,
+  verifyKeyless,
+} from "../../../src/loader/signatures/keyless.js";
 import {
   envelopeOf,
   newKey,
@@ -144,6 +147,19 @@ describe("loader/signatures/keyless", () => {
     );
   });
 
+  it("truncates an error that quotes the bundle", async () => {
+    const algorithm = `x${" ".repeat(250_000)}x`;
+    const messageSignature = { messageDigest: { algorithm } };
+    const bundle = await sigstore.sign(statement, signer);
+
+    expect(verdictOn({ ...bundle, messageSignature })).toEqual({
+      kind: "invalid",
+      reason: expect.stringMatching(
+        /^keyless signature does not .{200,300}…$/u,
+      ),
+    });
+  });
+
   // Up to 4.1.1, the Sigstore library used the signature's name as a regular expression. This name
   // would take years to match.
   it("refuses a checkpoint signature whose name is a ReDoS pattern", async () => {
@@ -204,9 +220,13 @@ function rootOf({ trustedRoot }: Sigstore) {
 
 /** Verifies a bundle as a signature of the test module. */
 function verdictOn(bundle: object, trusted = sigstore) {
-  const trust: Trust = { key: "", keys: null, root: rootOf(trusted) };
+  const root = JSON.stringify(trusted.trustedRoot);
+  const trust: Trust = { key: "", keys: null, root };
   const text = JSON.stringify(bundle);
-  return verifyEvidence({ kind: "bundle", text }, ours, trust);
+  const result = verifyEvidence({ kind: "bundle", text }, ours, trust);
+  return result.kind === "keyless"
+    ? verifyKeyless(text, rootOf(trusted))
+    : result;
 }
 
 function unverified(reason: string) {

@@ -15,7 +15,6 @@ import { createRequestScope } from "../../../src/common/request-scope.js";
 import { createNetwork } from "../../../src/loader/transport/network.js";
 import { createRegistry } from "../../../src/loader/oci/registry.js";
 import type { Trust } from "../../../src/loader/signatures/evidence.js";
-import { openTrustedRoot } from "../../../src/loader/signatures/keyless.js";
 import { createSignatures } from "../../../src/loader/signatures/signatures.js";
 import { createSignatureStore } from "../../../src/loader/store/signature-store.js";
 import { readProxies } from "../../../src/util/proxies.js";
@@ -42,7 +41,8 @@ import {
   statementFor,
   trustIn,
 } from "./signing.js";
-import { startSigstore } from "./sigstore.js";
+import { createTestVerifier } from "./keyless-thread.js";
+import { startSigstore, withEndlessCertificate } from "./sigstore.js";
 import { sha256 } from "../../support/digest.js";
 
 const SIGNATURE = "https://sigstore.dev/cosign/sign/v1";
@@ -604,7 +604,7 @@ describe("loader/signatures: a keyless signature", () => {
     });
     const referrers = [attach(registry, { text: JSON.stringify(signed) })];
     listReferrers(registry, { referrers });
-    const root = openTrustedRoot(JSON.stringify(sigstore.trustedRoot));
+    const root = JSON.stringify(sigstore.trustedRoot);
     const checks = createChecks({ key: "", keys: null, root });
     const trusts: SignatureRequirement["trusts"] = (signer) =>
       Promise.resolve(signer.issuer === issuer && signer.identity === identity);
@@ -623,6 +623,69 @@ describe("loader/signatures: a keyless signature", () => {
     await expect(
       checks.verdict({ demand, registries: [registry, registry] }),
     ).rejects.toThrow("crash");
+  });
+
+  describe("that exceeds its CPU limit", () => {
+    const demand = { trusts: () => Promise.resolve(true) };
+    const UNFINISHED = {
+      code: "signature-unchecked",
+      message:
+        "its signature could not be checked: a keyless signature was not verified in time: it is malformed, or the runtime is busy",
+    };
+    let valid: string;
+    let forged: string;
+    let checks: Checks;
+
+    beforeEach(async () => {
+      const sigstore = await startSigstore();
+      const signer = { issuer: "https://a.test", identity: "https://b.test" };
+      const bundle = await sigstore.sign(statementFor(MODULE), signer);
+      valid = JSON.stringify(bundle);
+      forged = JSON.stringify(withEndlessCertificate(bundle));
+      const root = JSON.stringify(sigstore.trustedRoot);
+      checks = createChecks({ key: "", keys: null, root });
+    });
+
+    const publish = (...texts: string[]) =>
+      listReferrers(registry, {
+        referrers: texts.map((text) => attach(registry, { text })),
+      });
+    const attempts = () =>
+      checks.verify.mock.calls.map(
+        ([{ bundle }, limitMs]) =>
+          `${bundle === valid ? "valid" : "forged"} ${limitMs}`,
+      );
+
+    it("is refused as a transient failure, after a second attempt", async () => {
+      publish(forged);
+
+      expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
+      expect(attempts()).toEqual(["forged 250", "forged 2000"]);
+    });
+
+    it("does not hide a valid one, and is tried last from then on", async () => {
+      publish(forged, valid);
+
+      expect(await checks.verdict({ demand })).toEqual(IN_BUNDLE);
+      expect(attempts().slice(0, 2)).toEqual(["forged 250", "valid 250"]);
+
+      checks.verify.mockClear();
+      const copy = { ...demand, location: "registry.example.test/acme/copy" };
+      expect(await checks.verdict({ demand: copy })).toEqual(IN_BUNDLE);
+      expect(attempts()).not.toContain("forged 250");
+    });
+
+    it("is accepted by a later call if only a busy machine slowed it down", async () => {
+      const unfinished = { kind: "unfinished", detail: "" } as const;
+      publish(valid);
+      checks.verify
+        .mockResolvedValueOnce(unfinished)
+        .mockResolvedValueOnce(unfinished);
+
+      expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
+      checks.clock.advance(5_000);
+      expect(await checks.verdict({ demand })).toEqual(IN_BUNDLE);
+    });
   });
 });
 
@@ -659,7 +722,10 @@ function createChecks(
     clock,
   );
   onTestFinished(() => network.close());
+  const keyless = createTestVerifier(clock);
+  const verify = vi.fn(keyless.verify);
   const signatures = createSignatures({
+    keyless: { verify },
     trust: { current: () => current },
     registry: createRegistry(
       network.authorizer,
@@ -672,6 +738,7 @@ function createChecks(
   });
   return {
     clock,
+    verify,
     trust(next: Trust) {
       current = next;
     },

@@ -250,3 +250,23 @@ function sha256(bytes: string | Buffer): Buffer {
 function base64({ buffer, byteLength, byteOffset }: ArrayBufferView): string {
   return Buffer.from(buffer, byteOffset, byteLength).toString("base64");
 }
+
+/**
+ * Replaces a bundle's certificate with 173 bytes that Sigstore's parser would read for months. Each
+ * OCTET STRING holds the header of a SEQUENCE that covers all the following ones.
+ */
+export function withEndlessCertificate(bundle: KeylessBundle): KeylessBundle {
+  const header = (tag: number, length: number) =>
+    length < 128 ? [tag, length] : [tag, 0x81, length];
+  let rest = [0x05, 0];
+  for (let count = 0; count < 40; count++) {
+    const sequence = header(0x30, rest.length);
+    rest = [...header(0x04, sequence.length), ...sequence, ...rest];
+  }
+  const rawBytes = base64(Buffer.from([...header(0x30, rest.length), ...rest]));
+  const certificate = { rawBytes };
+  return {
+    ...bundle,
+    verificationMaterial: { ...bundle.verificationMaterial, certificate },
+  };
+}

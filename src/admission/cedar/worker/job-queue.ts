@@ -1,4 +1,5 @@
 import { errorText } from "../../../common/errors.js";
+import { startCpuTimer } from "../../../util/cpu-timer.js";
 import { AdmissionError } from "../../error.js";
 import type { JobReply, PolicyJob, WorkerMessage } from "./messages.js";
 import type { PolicyWorker } from "./start-worker.js";
@@ -80,7 +81,8 @@ export function createJobQueue(
   let worker: PolicyWorker | undefined;
   let isReady = false;
   let isClosed = false;
-  let timer: NodeJS.Timeout | undefined;
+  let idleTimer: NodeJS.Timeout | undefined;
+  let cancelTimeout: (() => void) | undefined;
   let idleMs = limits.idleMs;
   let wasStoppedRecently = false;
 
@@ -89,7 +91,8 @@ export function createJobQueue(
     current ??= waiting.shift();
     if (current === undefined) {
       // The next job's timeout replaces this timer.
-      if (worker !== undefined) timer = setTimeout(stopIdle, idleMs).unref();
+      if (worker !== undefined)
+        idleTimer = setTimeout(stopIdle, idleMs).unref();
       return;
     }
     // A worker that exists at this point is idle and ready.
@@ -100,7 +103,7 @@ export function createJobQueue(
   function stopIdle(): void {
     void discard();
     wasStoppedRecently = true;
-    timer = setTimeout(() => {
+    idleTimer = setTimeout(() => {
       wasStoppedRecently = false;
       idleMs = limits.idleMs;
     }, earlyRestartMs).unref();
@@ -160,7 +163,7 @@ export function createJobQueue(
   function onMessage(message: WorkerMessage): void {
     if (message.kind === "ready") {
       isReady = true;
-      clearTimeout(timer);
+      clearTimers();
       advance();
       return;
     }
@@ -178,23 +181,15 @@ export function createJobQueue(
     }
   }
 
-  /**
-   * Stops the worker once `limitMs` has passed in both wall-clock time and process CPU time, so
-   * that a CPU shortage is not blamed on the policy. Node 20 cannot measure one thread's CPU time.
-   */
   function startTimeout(limitMs: number): void {
-    const limitAtCpuMs = processCpuMs() + limitMs;
-    const check = () => {
-      const remainingMs = limitAtCpuMs - processCpuMs();
-      if (remainingMs > 0) timer = setTimeout(check, remainingMs);
-      else
-        abandonWorker(
-          `it needs more than ${limitMs / 1000} s of CPU time`,
-          true,
-        );
-    };
-    clearTimeout(timer);
-    timer = setTimeout(check, limitMs);
+    clearTimers();
+    const reason = `it needs more than ${limitMs / 1000} s of CPU time`;
+    cancelTimeout = startCpuTimer(limitMs, () => abandonWorker(reason, true));
+  }
+
+  function clearTimers(): void {
+    clearTimeout(idleTimer);
+    cancelTimeout?.();
   }
 
   /**
@@ -219,7 +214,7 @@ export function createJobQueue(
   }
 
   function take(): PendingJob | undefined {
-    clearTimeout(timer);
+    clearTimers();
     const taken = current;
     current = undefined;
     return taken;
@@ -278,11 +273,6 @@ export function unavailableError(
     `the policy engine is not available: ${reason}`,
     { cause },
   );
-}
-
-function processCpuMs(): number {
-  const { user, system } = process.cpuUsage();
-  return (user + system) / 1000;
 }
 
 function shutdownError(): AdmissionError {
