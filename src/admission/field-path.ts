@@ -88,6 +88,20 @@ export function formatFieldPath(path: readonly PathSegment[]): string {
   );
 }
 
+/** The length of the longest label or annotation key. */
+const MAX_SHOWN_NAME_CHARS = 317;
+
+/** {@link formatFieldPath} for names that a module or a tenant chose, which it truncates. */
+export function formatUntrustedPath(path: readonly PathSegment[]): string {
+  return formatFieldPath(
+    path.map((name) =>
+      typeof name === "string" && name.length > MAX_SHOWN_NAME_CHARS
+        ? `${name.slice(0, MAX_SHOWN_NAME_CHARS)}…`
+        : name,
+    ),
+  );
+}
+
 /** Formats one segment for messages: `a`, `"a.b"` or `3`. */
 function formatSegment(segment: PathSegment): string {
   return typeof segment === "number" || isIdentifier(segment)

@@ -37,7 +37,11 @@ export {
   type AdmissionErrorCode,
   UndeclaredCredentialError,
 } from "./error.js";
-export { formatFieldPath, parseFieldPath } from "./field-path.js";
+export {
+  formatFieldPath,
+  formatUntrustedPath,
+  parseFieldPath,
+} from "./field-path.js";
 export { isName } from "./fields.js";
 export {
   admitInput,

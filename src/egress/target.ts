@@ -4,6 +4,7 @@ import {
   hasDotSegment,
   hasEncodedSeparator,
 } from "../util/formats/ambiguous-path.js";
+import { parseUrl } from "../util/formats/url.js";
 import { quoted } from "../common/errors.js";
 import { asInPod, type FailureText, refused } from "./failure.js";
 
@@ -33,7 +34,7 @@ export interface Target {
 export function parseTarget(text: string, base?: URL): Target {
   if (text.length > MAX_URL_CHARS)
     throw refused(`the URL is longer than ${MAX_URL_CHARS} characters`);
-  const url = URL.parse(text, base?.href);
+  const url = parseUrl(text, base?.href);
   if (url === null) throw asInPod(refused("the URL is not valid"));
   // URL parsers disagree on whether a backslash ends the host.
   if (/^[^?#]*\\/u.test(text)) throw refused("the URL has a backslash");

@@ -1,5 +1,7 @@
 import { isIPv4, isIPv6 } from "node:net";
 
+import { parseUrl } from "../../util/formats/url.js";
+
 /** Tests a string against a `format`, in linear time. */
 export type Format = (text: string) => boolean;
 
@@ -13,7 +15,7 @@ const UUID = /^[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/i;
 
 /** The supported `format` values. Others are ignored. */
 export const formats: ReadonlyMap<string, Format> = new Map([
-  ["uri", (text) => URI.test(text) && URL.parse(text) !== null],
+  ["uri", (text) => URI.test(text) && parseUrl(text) !== null],
   ["email", isEmail],
   ["ipv4", isIPv4],
   ["ipv6", (text) => isIPv6(text) && !text.includes("%")],

@@ -1,4 +1,5 @@
 import type { JsonObject } from "../../util/formats/json.js";
+import { parseUrl } from "../../util/formats/url.js";
 import { schemaError, unexpectedValue } from "./keyword.js";
 
 /** An index of a document's `$id` and `$anchor` values, for resolving `$ref`. */
@@ -17,6 +18,8 @@ export interface SchemaNames {
 
 /** The base URI of a document without `$id`. Only relative references resolve against it. */
 const DEFAULT_BASE_URI = "module:/config.schema";
+/** Limits a resolved `$id`, which is parsed again for each `$id` and `$ref` below it. */
+const MAX_ID_CHARS = 1024;
 const ANCHOR = /^[A-Za-z_][\w.:-]*$/;
 
 /** Nothing is ever fetched: an `$id` is only an identifier, even if it looks like a URL. */
@@ -41,6 +44,11 @@ export function createSchemaNames(): SchemaNames {
     if (address === null && pointer === "") return;
     const at = { value: id, pointer: `${pointer}/$id` };
     if (address === null) throw unexpectedValue(at, "a URL without fragment");
+    if (address.length > MAX_ID_CHARS)
+      throw schemaError(
+        at.pointer,
+        `it resolves to a URL of ${address.length} characters, expected at most ${MAX_ID_CHARS}`,
+      );
     if ((pointers.get(address) ?? pointer) !== pointer)
       throw schemaError(at.pointer, "another schema has the same $id");
     addresses.set(pointer, address);
@@ -97,7 +105,7 @@ function textAt(
 
 /** Returns null if `text` is not a valid URL or has a fragment. */
 function resolve(text: string, base: string): string | null {
-  const url = URL.parse(text, base);
+  const url = parseUrl(text, base);
   return url?.hash === "" ? url.href.replace(/#$/, "") : null;
 }
 

@@ -26,6 +26,7 @@ const NAMED_BACKREFERENCE = /(?<!\\)(?:\\\\)*\\k/u;
 const maxInstructions = 2000;
 /** The compile cost limit for all patterns of a schema together, equal to about 50 ms. */
 const maxCost = 5000;
+const TOO_LARGE = "it is too large, alone or together with the other patterns";
 /** The compile cost of a Unicode class, which expands to hundreds of ranges. */
 const unicodeClassCost = 12;
 /**
@@ -46,6 +47,8 @@ export function createPatterns(): Patterns {
     compile(source) {
       const same = known.get(source);
       if (same !== undefined) return { kind: "ok", value: same };
+      // Checked first, because measuring a pattern takes quadratic time.
+      if (source.length > maxCost) return patternError(source, TOO_LARGE);
       if (NAMED_BACKREFERENCE.test(source))
         return patternError(source, "backreferences are not supported");
       const text = RE2JS.translateRegExp(source);
@@ -54,10 +57,7 @@ export function createPatterns(): Patterns {
         return patternError(source, '"\\\\Q" and "[:" are not supported');
       cost += costOf(text, size);
       if (size.instructions > maxInstructions || cost > maxCost)
-        return patternError(
-          source,
-          "it is too large, alone or together with the other patterns",
-        );
+        return patternError(source, TOO_LARGE);
       const compiled = compileText(text);
       if (compiled.kind === "error")
         return patternError(source, compiled.message);

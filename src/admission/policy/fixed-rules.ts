@@ -11,7 +11,7 @@ import {
 } from "../../util/formats/json.js";
 import type { PathSegment } from "../composite.js";
 import { AdmissionError } from "../error.js";
-import { formatFieldPath } from "../field-path.js";
+import { formatUntrustedPath } from "../field-path.js";
 import type { RestrictedProfile } from "../profile.js";
 import type { Selectors } from "./required-resources.js";
 import {
@@ -265,7 +265,7 @@ function* bodyViolations(
   { before, after }: ResourceBodies,
 ): Generator<Violation> {
   const changed = (...path: PathSegment[]) =>
-    `${verb} ${pathText(path)} of ${subject}`;
+    `${verb} ${formatUntrustedPath(path)} of ${subject}`;
   if (!isJsonObject(after["metadata"] ?? {}))
     yield {
       rule: "metadata",
@@ -399,10 +399,4 @@ function isStringMap(value: JsonValue): boolean {
     isJsonObject(value) &&
     Object.values(value).every((item) => typeof item === "string")
   );
-}
-
-function pathText(path: readonly PathSegment[]): string {
-  const cut = (key: PathSegment) =>
-    typeof key === "string" && key.length > 317 ? `${key.slice(0, 317)}…` : key;
-  return formatFieldPath(path.map(cut));
 }

@@ -1,6 +1,6 @@
 /** The label and annotation keys that a change touches, for `composeResource` rules. */
 import { quoted } from "../../common/errors.js";
-import { objectAt } from "../../util/formats/json.js";
+import { type JsonObject, objectAt } from "../../util/formats/json.js";
 import type { DesiredChange } from "./desired-change.js";
 import { changedKeys, type ResourceBodies } from "./fixed-rules.js";
 
@@ -13,17 +13,33 @@ export interface MetadataKeys {
 export const MAX_KEY_CHARS = 16 * 1024;
 const MAX_LISTED_KEYS = 10;
 
-/** Returns the keys that the module set, changed or removed. Removing a resource has none. */
-export function metadataKeysOf(
-  { change, name, through }: DesiredChange,
+/**
+ * Creates a function that returns the keys that a change sets, changes or removes. Removing a resource
+ * has none. Any number of objects can be modified through one resource, which is decoded only once.
+ */
+export function createMetadataKeyReader(
   bodiesOf: (name: string | null) => ResourceBodies,
-): MetadataKeys {
-  if (change === "remove") return { labelKeys: [], annotationKeys: [] };
-  const { before, after } = bodiesOf(through ?? name);
-  // An object that is new to this composition resource name gets every key of the response.
-  const isNew = change === "add" || through !== undefined;
-  const old = isNew ? {} : objectAt(before, "metadata");
-  const now = objectAt(after, "metadata");
+): (change: DesiredChange) => MetadataKeys {
+  const keysByWriter = new Map<string, MetadataKeys>();
+  return ({ change, name, through }) => {
+    if (change === "remove") return { labelKeys: [], annotationKeys: [] };
+    if (through === undefined) {
+      const { before, after } = bodiesOf(name);
+      return keysBetween(change === "add" ? {} : before, after);
+    }
+    // An object that is new to this composition resource name gets every key of the response.
+    const keys =
+      keysByWriter.get(through) ?? keysBetween({}, bodiesOf(through).after);
+    keysByWriter.set(through, keys);
+    return keys;
+  };
+}
+
+function keysBetween(before: JsonObject, after: JsonObject): MetadataKeys {
+  const [old, now] = [
+    objectAt(before, "metadata"),
+    objectAt(after, "metadata"),
+  ];
   const keysIn = (field: string) =>
     changedKeys(objectAt(old, field), objectAt(now, field));
   return { labelKeys: keysIn("labels"), annotationKeys: keysIn("annotations") };

@@ -16,11 +16,11 @@ import {
   type ResourceBodies,
 } from "./fixed-rules.js";
 import {
+  createMetadataKeyReader,
   hasTooManyKeys,
   keysHint,
   MAX_KEY_CHARS,
   type MetadataKeys,
-  metadataKeysOf,
 } from "./metadata-keys.js";
 import {
   limitSelectors,
@@ -90,6 +90,9 @@ export const responseRefusalCodes = [
   ...Object.values(codeByAction),
   "profile-refused",
 ] as const;
+
+/** Each such resource is evaluated with the keys of another one, however small it is itself. */
+const MAX_SHARED_OBJECTS = 1_000;
 
 const NEEDS_PERMIT =
   "; the restricted profile denies by default: remove it from the response, or have the Composition's author permit it";
@@ -226,9 +229,16 @@ export function createResponsePolicy(
             "a composed resource has an empty composition resource name",
           );
       }
+      const shared = changes.filter(({ through }) => through !== undefined);
+      if (shared.length > MAX_SHARED_OBJECTS)
+        throw cannotEvaluate(
+          action,
+          `${shared.length} resources are the same object as another one, expected at most ${MAX_SHARED_OBJECTS}`,
+        );
+      const metadataKeysOf = createMetadataKeyReader(bodiesOf);
       const request = (change: DesiredChange, policy: CompiledPolicy) =>
         composeRequest(change, policy, () => {
-          const keys = metadataKeysOf(change, bodiesOf);
+          const keys = metadataKeysOf(change);
           if (!hasTooManyKeys(keys)) return keys;
           throw cannotEvaluate(
             action,

@@ -2,7 +2,7 @@ import {
   addPiece,
   bytesField,
   type Chunks,
-  decodeText,
+  decodeKey,
   fieldChunks,
   WireReader,
   wireType,
@@ -29,9 +29,14 @@ export interface MapEntry {
 /**
  * Reads one map entry as protobuf decoders do. If several entries have the same key, the last one
  * replaces the others.
- * @throws FunctionError wire-malformed, also when the value occurs too often
+ * @param decode `decodeText` accepts a key of any length
+ * @throws FunctionError wire-malformed, also when the key is too long or the value occurs too often
  */
-export function readMapEntry(bytes: Uint8Array, entry: WireRange): MapEntry {
+export function readMapEntry(
+  bytes: Uint8Array,
+  entry: WireRange,
+  decode = decodeKey,
+): MapEntry {
   const values: WireRange[] = [];
   const reader = new WireReader(bytes, entry);
   let keyStart = 0;
@@ -46,7 +51,7 @@ export function readMapEntry(bytes: Uint8Array, entry: WireRange): MapEntry {
       addPiece(values, reader.value(), "value");
   }
   // Decode only the last key, because a hostile entry may have millions.
-  const key = decodeText(bytes, { start: keyStart, end: keyEnd });
+  const key = decode(bytes, { start: keyStart, end: keyEnd });
   return { key, values };
 }
 

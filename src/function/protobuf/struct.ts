@@ -3,7 +3,13 @@ import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { FunctionError } from "../error.js";
 import { readMapEntry } from "./map-entry.js";
 import { contentOf } from "./value-content.js";
-import { bytesValues, decodeText, type WireRange } from "./wire.js";
+import {
+  bytesValues,
+  decodeText,
+  longKeyReason,
+  maxKeyChars,
+  type WireRange,
+} from "./wire.js";
 
 /** The limits for decoding a Struct or Value. */
 export interface StructRules {
@@ -108,7 +114,9 @@ function mergeStruct(
 ): void {
   const { bytes, rules } = decoding;
   for (const entry of bytesValues(bytes, range, structFieldsNumber)) {
-    const { key, values } = readMapEntry(bytes, entry);
+    const { key, values } = readMapEntry(bytes, entry, decodeText);
+    if (key.length > maxKeyChars)
+      throw unreadableError(rules.subject, longKeyReason(key));
     const content = depth === 1 && key === rules.opaqueKey ? "skip" : "decode";
     const selected = rules.select?.(key, entry) ?? "some";
     const inner =

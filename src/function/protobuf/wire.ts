@@ -253,6 +253,26 @@ export function decodeText(bytes: Uint8Array, range: WireRange): string {
   }
 }
 
+/**
+ * Maximum length of a key or name. V8 hashes a string of more than 16,383 characters only by its
+ * length, so a Map or an object with many of them takes quadratic time.
+ */
+export const maxKeyChars = 16_000;
+
+/**
+ * Decodes a protobuf `string` that may become the key of a Map or an object.
+ * @throws FunctionError wire-malformed, also when it is longer than {@link maxKeyChars}
+ */
+export function decodeKey(bytes: Uint8Array, range: WireRange): string {
+  const key = decodeText(bytes, range);
+  if (key.length <= maxKeyChars) return key;
+  throw new FunctionError("wire-malformed", longKeyReason(key));
+}
+
+export function longKeyReason({ length }: string): string {
+  return `it has a key or name of ${length} characters, expected at most ${maxKeyChars}`;
+}
+
 /** Encodes a length-delimited field into one buffer. */
 export function bytesField(fieldNumber: number, value: Uint8Array): Uint8Array {
   const tag = fieldNumber * 8 + wireType.bytes;

@@ -6,12 +6,15 @@ import {
   type JsonValue,
 } from "../../admission/index.js";
 import { Status, Target } from "../../gen/run_function_pb.js";
+import { FunctionError } from "../error.js";
 import { decodeValue } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import {
   bytesValues,
-  decodeText,
+  decodeKey,
   int32At,
+  longKeyReason,
+  maxKeyChars,
   tooManyOccurrences,
   WireReader,
   wireType,
@@ -86,7 +89,7 @@ function readCondition(bytes: Uint8Array, range: WireRange): ConditionChange {
     }
   }
   return {
-    type: decodeText(bytes, type),
+    type: decodeKey(bytes, type),
     status: statusNames.get(status) ?? "Unknown",
     target:
       target === Target.COMPOSITE_AND_CLAIM ? "compositeAndClaim" : "composite",
@@ -112,6 +115,8 @@ function statusConditions(composite: Part): Map<string, JsonValue[]> {
   for (const entry of Array.isArray(list) ? (list as JsonValue[]) : []) {
     const value = isJsonObject(entry) ? entry["type"] : undefined;
     const type = typeof value === "string" ? value : "";
+    if (type.length > maxKeyChars)
+      throw new FunctionError("wire-malformed", longKeyReason(type));
     const entries = byType.get(type);
     if (entries) entries.push(entry);
     else byType.set(type, [entry]);

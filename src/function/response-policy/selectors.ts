@@ -14,8 +14,11 @@ import {
   responseField,
 } from "../response/response-fields.js";
 import {
+  addPiece,
   bytesValues,
+  decodeKey,
   decodeText,
+  piecesOf,
   WireReader,
   wireType,
   type WireRange,
@@ -48,9 +51,16 @@ export function readSelectors(
 ): Selectors {
   const budget = { entries: maxScannedFields };
   const whole = { start: 0, end: response.length };
-  const pieces = [...bytesValues(response, whole, responseField.requirements)];
+  const pieces = piecesOf(
+    response,
+    [whole],
+    responseField.requirements,
+    "requirements",
+  );
   const entriesOf = (number: number) =>
-    [...readStringMap(response, pieces, number, budget)].sort(byKey);
+    [...readStringMap(response, pieces, number, budget, decodeText)].sort(
+      byKey,
+    );
   return {
     resources: maps.flatMap(({ field, number }) =>
       entriesOf(number).map(([key, selector]) => ({
@@ -78,12 +88,16 @@ interface Budget {
   entries: number;
 }
 
-/** Maps each key to the byte ranges of its value. For duplicate keys, the last entry wins. */
+/**
+ * Maps each key to the byte ranges of its value. For duplicate keys, the last entry wins.
+ * @param decode see {@link readMapEntry}
+ */
 function readStringMap(
   bytes: Uint8Array,
   message: readonly WireRange[],
   fieldNumber: number,
   budget: Budget,
+  decode = decodeKey,
 ): Map<string, readonly WireRange[]> {
   const entries = new Map<string, readonly WireRange[]>();
   for (const piece of message) {
@@ -95,7 +109,7 @@ function readStringMap(
         );
       }
       budget.entries -= 1;
-      const { key, values } = readMapEntry(bytes, entry);
+      const { key, values } = readMapEntry(bytes, entry, decode);
       entries.set(key, values);
     }
   }
@@ -139,7 +153,7 @@ function readSelector(
           labels = null;
           break;
         case selectorField.matchLabels:
-          (labels ??= []).push(value);
+          addPiece((labels ??= []), value, "match_labels");
           name = null;
       }
     }

@@ -1,6 +1,6 @@
 import {
   type ResponsePolicy,
-  formatFieldPath,
+  formatUntrustedPath,
   isJsonObject,
   type PathSegment,
   type RequiredObject,
@@ -13,6 +13,7 @@ import {
   bytesValues,
   type Chunks,
   concatChunks,
+  decodeText,
   fieldChunks,
   WireReader,
   wireType,
@@ -82,7 +83,7 @@ export async function restrictRequest(
     const { fieldNumber } = reader;
     const required = REQUIRED_FIELDS.get(fieldNumber);
     if (required !== undefined) {
-      const { key, values } = readMapEntry(bytes, reader.value());
+      const { key, values } = readMapEntry(bytes, reader.value(), decodeText);
       const items = await filter.required(
         { bytes, pieces: values },
         [required, key],
@@ -211,7 +212,7 @@ class RequestFilter {
   }
 
   #hide(path: readonly PathSegment[]): void {
-    this.#onHidden?.(formatFieldPath(path));
+    this.#onHidden?.(formatUntrustedPath(path));
   }
 }
 

@@ -3,7 +3,7 @@ import type { Cursor } from "../../util/formats/varint.js";
 import { tag } from "../protobuf/struct.js";
 import { findValue } from "../protobuf/struct-path.js";
 import { contentOf } from "../protobuf/value-content.js";
-import { decodeText } from "../protobuf/wire.js";
+import { decodeKey } from "../protobuf/wire.js";
 import { bytesEqual, readLength } from "../protobuf/quick-compare.js";
 import { bodyOf } from "./resource.js";
 import type { Part } from "../protobuf/same-struct.js";
@@ -19,7 +19,7 @@ export interface ObjectHeader {
 }
 
 /**
- * The string at a path of a resource's body; "" when there is none.
+ * The name at a path of a resource's body; "" when there is none.
  * @throws FunctionError wire-malformed
  */
 export function stringAt(resource: Part, ...path: string[]): string {
@@ -27,7 +27,7 @@ export function stringAt(resource: Part, ...path: string[]): string {
   const found = findValue(bytes, pieces, path);
   if (found.kind === "missing") return "";
   const content = contentOf(bytes, found.pieces);
-  return content.kind === "string" ? decodeText(bytes, content.scalar) : "";
+  return content.kind === "string" ? decodeKey(bytes, content.scalar) : "";
 }
 
 /**
@@ -118,7 +118,7 @@ class Field {
       const code = last.charCodeAt(at);
       isRepeated = code < 0x80 && code === bytes[start + at];
     }
-    if (!isRepeated) this.#lastText = decodeText(bytes, this);
+    if (!isRepeated) this.#lastText = decodeKey(bytes, this);
     return this.#lastText;
   }
 }

@@ -1,6 +1,8 @@
 import { ReadySchema } from "../../gen/run_function_pb.js";
+import { FunctionError } from "../error.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import {
+  addPiece,
   type Chunks,
   fieldChunks,
   int32At,
@@ -18,6 +20,9 @@ export const resourceField = {
   connectionDetails: 2,
   ready: 3,
 } as const;
+
+/** Maximum number of fields in one Resource. Each connection detail is one. */
+const maxResourceFields = 4_096;
 
 /** A Resource message whose top-level fields are located but not decoded. */
 interface ScannedResource {
@@ -58,18 +63,24 @@ export function bodyOf(resource: Part): Part {
   return readResource(resource).body;
 }
 
-/** @throws FunctionError wire-malformed */
+/** @throws FunctionError wire-malformed, also when it has too many fields */
 export function readResource({ bytes, pieces }: Part): ScannedResource {
   const body: WireRange[] = [];
   const connectionDetails: WireRange[] = [];
   const unknown: WireRange[] = [];
   let ready = 0;
+  let count = 0;
   for (const piece of pieces) {
     const reader = new WireReader(bytes, piece);
     while (reader.next()) {
+      if (++count > maxResourceFields)
+        throw new FunctionError(
+          "wire-malformed",
+          `a resource has more than ${maxResourceFields} fields and connection details`,
+        );
       switch (reader.fieldNumber * 8 + reader.wireType) {
         case resourceField.resource * 8 + wireType.bytes:
-          body.push(reader.value());
+          addPiece(body, reader.value(), "resource");
           break;
         case resourceField.connectionDetails * 8 + wireType.bytes:
           connectionDetails.push(reader.value());

@@ -1,4 +1,5 @@
 import { escaped } from "../../common/errors.js";
+import { parseUrl } from "../../util/formats/url.js";
 import type { Digest, OciReference, RequestScope } from "../../common/ports.js";
 import { hideRedirectedContent } from "../cache/blobs.js";
 import { digestOf } from "../chunks.js";
@@ -275,7 +276,7 @@ function nextQuery(response: HttpResponse, list: URL): string | null {
   const links = response.headers("link").join(", ");
   const target = /<(?<target>[^<>]*)>[^<]*;\s*rel="?next"?/iu.exec(links)
     ?.groups?.["target"];
-  const url = target === undefined ? null : URL.parse(target, list.href);
+  const url = target === undefined ? null : parseUrl(target, list.href);
   if (url === null) return null;
   const isSameList =
     url.origin === list.origin && url.pathname === list.pathname;

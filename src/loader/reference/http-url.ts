@@ -1,4 +1,5 @@
 import { quoted } from "../../common/errors.js";
+import { parseUrl } from "../../util/formats/url.js";
 import type { HttpUrl, Parsed } from "../../common/ports.js";
 import { allowsPlainHttp, parseHost } from "./host.js";
 
@@ -61,7 +62,7 @@ function findSyntaxProblem(text: string): string | undefined {
   if (character !== undefined)
     return `a URL must not contain ${quoted(character)}`;
   if (text.includes("#")) return "a URL with a fragment (#) is refused";
-  if (URL.parse(text) === null)
+  if (parseUrl(text) === null)
     return "the URL does not parse, expected one such as https://example.com/fn.wasm";
   return undefined;
 }

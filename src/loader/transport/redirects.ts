@@ -1,4 +1,5 @@
 import { escaped } from "../../common/errors.js";
+import { parseUrl } from "../../util/formats/url.js";
 import type { RequestScope } from "../../common/ports.js";
 import {
   LoaderError,
@@ -122,7 +123,7 @@ function targetOf(from: URL, response: HttpResponse, first: URL): URL {
   if (
     text === undefined ||
     others.length > 0 ||
-    URL.parse(text, from.href) === null
+    parseUrl(text, from.href) === null
   ) {
     throw withRedirect(
       refuse(

@@ -959,6 +959,19 @@ describe("admission/manifest/config-schema", () => {
         want: 'config.schema/items/$id: expected a URL without fragment, got "https://["',
       },
       {
+        name: "an $id that is too long",
+        schema: { $id: `https://a.example/${"s".repeat(1007)}` },
+        want: "config.schema/$id: it resolves to a URL of 1025 characters, expected at most 1024",
+      },
+      {
+        name: "an $id that is too long with its base",
+        schema: {
+          $id: `https://a.example/${"s".repeat(1000)}/`,
+          items: { $id: "nested.json" },
+        },
+        want: "config.schema/items/$id: it resolves to a URL of 1030 characters, expected at most 1024",
+      },
+      {
         name: "a duplicate $id",
         schema: { $id: "https://a.example/", items: { $id: "/" } },
         want: "config.schema/items/$id: another schema has the same $id",

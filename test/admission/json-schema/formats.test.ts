@@ -22,6 +22,14 @@ describe("admission/json-schema/formats", () => {
     expect(matches(name, text)).toBe(true);
   });
 
+  it("uri rejects a host that is too long to exist, and accepts that text elsewhere", () => {
+    const label = `xn--${"a".repeat(200_000)}-${"ba".repeat(100_000)}`;
+
+    expect(matches("uri", `https://${label}/`)).toBe(false);
+    expect(matches("uri", `https://example.org/${label}`)).toBe(true);
+    expect(matches("uri", `data:${label}`)).toBe(true);
+  });
+
   it.each([
     { name: "uri", text: "example.com/a" },
     { name: "uri", text: "/a" },

@@ -158,6 +158,8 @@ describe("admission/json-schema/pattern", () => {
       name: "many alternatives",
       source: Array.from({ length: 1500 }, (_, n) => `a${String(n)}`).join("|"),
     },
+    // Without the length check, the `[:` would be reported after a quadratic scan.
+    { name: "unclosed classes", source: `${"\\p{".repeat(16_000)}[a[:]` },
     { name: "Unicode classes", source: "\\p{L}".repeat(300) },
     {
       name: "wide case-insensitive classes",

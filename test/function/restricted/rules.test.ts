@@ -422,7 +422,14 @@ describe("function/restricted fixed rules", () => {
     },
     ...Object.entries({
       "a resource": (text) => withSpec({ text }),
-      "a resource's name": (text) => adding({ [`hook-${text}`]: configMap() }),
+      "the names of resources": (text) =>
+        adding(
+          Object.fromEntries(
+            text
+              .match(/.{1,15000}/gu)
+              .map((part, at) => [`hook-${at}${part}`, configMap()]),
+          ),
+        ),
       "a modified resource": (text) =>
         editing((body) => (body.spec.text = text)),
       "the XR's status": (text) => settingXr({ status: { text } }),

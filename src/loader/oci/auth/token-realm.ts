@@ -1,5 +1,6 @@
 import { isIP } from "node:net";
 import { escaped } from "../../../common/errors.js";
+import { parseUrl } from "../../../util/formats/url.js";
 import type { Parsed } from "../../../common/ports.js";
 import { isLoopbackHost } from "../../../util/formats/canonical-host.js";
 
@@ -104,7 +105,7 @@ function isAlibabaPair(registry: string, host: string): boolean {
 }
 
 function parseRealm(realm: string, registry: string): Parsed<URL> {
-  const url = URL.parse(realm) ?? undefined;
+  const url = parseUrl(realm) ?? undefined;
   if (url === undefined || !/^https?:$/u.test(url.protocol)) {
     return error(
       `${registry} directs token requests to a realm that is not an http or https URL`,

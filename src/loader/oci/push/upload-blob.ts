@@ -1,4 +1,5 @@
 import type { Digest, RequestScope } from "../../../common/ports.js";
+import { parseUrl } from "../../../util/formats/url.js";
 import { LoaderError, refuse } from "../../error.js";
 import { withRetries } from "../../transport/retries.js";
 import type {
@@ -115,7 +116,7 @@ export function uploadUrl(
       `${name}: expected one Location header in the response that opens an upload, got ${locations.length}`,
     );
   }
-  const url = URL.parse(location, response.url.href);
+  const url = parseUrl(location, response.url.href);
   if (url === null) {
     throw refuse(
       "answer-invalid",

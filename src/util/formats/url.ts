@@ -1,0 +1,20 @@
+/** Twice the length of a DNS name, which leaves room for a port and for escapes. */
+const MAX_HOST_CHARS = 512;
+
+/** The URL parser ignores tabs and line breaks, and leading spaces and control characters. */
+// eslint-disable-next-line no-control-regex -- as in the URL standard
+const IGNORED = /^[\0- ]+|[\t\n\r]/gu;
+/** The authority of a URL whose host is a domain name, or of a reference that starts with `//`. */
+const AUTHORITY =
+  /^(?:(?:https?|wss?|ftp|file):|(?=[/\\]{2}))[/\\]*(?<authority>[^/\\?#]*)/iu;
+
+/**
+ * `URL.parse` for untrusted text. It also returns null for a host that is far too long to exist,
+ * because converting an international host takes quadratic time.
+ */
+export function parseUrl(text: string, base?: string): URL | null {
+  const { authority = "" } =
+    AUTHORITY.exec(text.replace(IGNORED, ""))?.groups ?? {};
+  const hostChars = authority.length - (authority.lastIndexOf("@") + 1);
+  return hostChars > MAX_HOST_CHARS ? null : URL.parse(text, base);
+}

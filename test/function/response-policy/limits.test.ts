@@ -1,0 +1,171 @@
+/** The limits that keep reading a response, and a restricted request, linear in its size. */
+import { describe, expect, it } from "vitest";
+
+import { mapEntryChunks } from "../../../src/function/protobuf/map-entry.js";
+import { bytesField } from "../../../src/function/protobuf/wire.js";
+import { scanRequest } from "../../../src/function/request/request.js";
+import { restrictRequest } from "../../../src/function/restricted/index.js";
+import { createMetadataKeyReader } from "../../../src/admission/policy/metadata-keys.js";
+import { requestBytes } from "../fixtures.js";
+import { useHook } from "../restricted/hook.js";
+import { configMap, namespacedXr, useRefusals } from "./pipeline.js";
+
+const refusalOf = useRefusals();
+const call = useHook();
+
+const READS_KEYS = `permit (principal, action in [Action::"requireResource", Action::"setCondition", Action::"setContext"], resource);
+  permit (principal, action == Action::"composeResource", resource) when { context.annotationKeys.isEmpty() };`;
+const numbered = (count, make) =>
+  Object.fromEntries(
+    Array.from({ length: count }, (_, at) => [`a${at}`, make(at)]),
+  );
+
+describe("a long key or name", () => {
+  const RESPONSES = {
+    "a context key": (key) => ({ context: { [key]: true } }),
+    "a composition resource name": (key) => ({
+      desired: { resources: { [key]: configMap() } },
+    }),
+    "a key in a resource": (key) => ({
+      desired: { resources: { a: configMap({ [key]: "" }) } },
+    }),
+    "an object's name": (name) => ({
+      desired: { resources: { a: configMap({ name }) } },
+    }),
+    "a condition's type": (type) => ({ conditions: [{ type }] }),
+    "a type in status.conditions": (type) => ({
+      desired: {
+        composite: { resource: { status: { conditions: [{ type }] } } },
+      },
+    }),
+    "a selector's label": (key) => ({
+      requirements: {
+        resources: {
+          a: {
+            apiVersion: "v1",
+            kind: "ConfigMap",
+            match: { case: "matchLabels", value: { labels: { [key]: "" } } },
+          },
+        },
+      },
+    }),
+  };
+
+  it.each(Object.keys(RESPONSES))("is refused as %s", async (name) => {
+    const withLength = (length) =>
+      refusalOf({
+        composition: READS_KEYS,
+        response: RESPONSES[name]("k".repeat(length)),
+      });
+
+    expect(await withLength(16_000)).toBe("");
+    expect(await withLength(16_001)).toContain(
+      "it has a key or name of 16001 characters, expected at most 16000",
+    );
+  });
+
+  it("is refused under the restricted profile before the size limit", async () => {
+    const { refusal } = await call({
+      module(response) {
+        response.context = { ["k".repeat(300_000)]: true };
+      },
+    });
+
+    expect(refusal).toContain("it has a key or name of 300000 characters");
+  });
+
+  it("passes if no policy reads the response", async () => {
+    const response = RESPONSES["a context key"]("k".repeat(100_000));
+
+    expect(await refusalOf({ response })).toBe("");
+  });
+
+  it("is truncated in the path of a hidden required resource", async () => {
+    const items = [configMap({ name: "a" })];
+    const request = requestBytes({
+      observed: { composite: namespacedXr },
+      requiredResources: { ["k".repeat(250_000)]: { items } },
+    });
+    const hidden = [];
+
+    await restrictRequest(scanRequest(request), null, (path) =>
+      hidden.push(path),
+    );
+
+    expect(hidden).toEqual([`requiredResources["${"k".repeat(317)}…"]`]);
+  });
+});
+
+describe("a resource with many fields", () => {
+  const withFields = (count, fieldNumber) => {
+    const empty = bytesField(fieldNumber, new Uint8Array());
+    const fields = [Buffer.alloc(count * empty.length, empty)];
+    return bytesField(2, Buffer.concat(mapEntryChunks(2, "hook-a", fields)));
+  };
+
+  it.each([
+    {
+      name: "bodies",
+      fieldNumber: 1,
+      want: "the field resource occurs more than 64 times",
+    },
+    {
+      name: "connection details",
+      fieldNumber: 2,
+      want: "a resource has more than 4096 fields",
+    },
+    {
+      name: "unknown fields",
+      fieldNumber: 9,
+      want: "a resource has more than 4096 fields",
+    },
+  ])("is refused for its $name", async ({ fieldNumber, want }) => {
+    const response = withFields(100_000, fieldNumber);
+
+    expect(await refusalOf({ composition: READS_KEYS, response })).toContain(
+      want,
+    );
+  });
+
+  it("may have a thousand connection details", async () => {
+    const connectionDetails = numbered(1_000, () => Buffer.from("a"));
+    const response = { desired: { composite: { connectionDetails } } };
+
+    expect(await refusalOf({ composition: READS_KEYS, response })).toBe("");
+  });
+});
+
+describe("resources that are the same object", () => {
+  const sharing = (count, nameOf = () => "settings") =>
+    refusalOf({
+      composition: READS_KEYS,
+      response: {
+        desired: {
+          resources: numbered(count, (at) => configMap({ name: nameOf(at) })),
+        },
+      },
+    });
+
+  it("are limited to a thousand, unlike those with their own names", async () => {
+    expect(await sharing(1_000)).toBe("");
+    expect(await sharing(1_001)).toBe(
+      "1001 resources are the same object as another one, expected at most 1000, so the policies cannot evaluate it (composeResource)",
+    );
+    expect(await sharing(3_000, (at) => `settings-${at}`)).toBe("");
+  });
+
+  it("decode the resource that modifies them once", () => {
+    const decoded = [];
+    const keysOf = createMetadataKeyReader((name) => {
+      decoded.push(name);
+      return { before: {}, after: { metadata: { labels: { team: "a" } } } };
+    });
+
+    for (const name of ["b", "c", "d"])
+      expect(keysOf({ change: "modify", name, through: "a" })).toEqual({
+        labelKeys: ["team"],
+        annotationKeys: [],
+      });
+    expect(decoded).toEqual(["a"]);
+  });
+});

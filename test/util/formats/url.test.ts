@@ -1,0 +1,64 @@
+import fc from "fast-check";
+import { describe, expect, it } from "vitest";
+
+import { parseUrl } from "../../../src/util/formats/url.js";
+
+const BASE = "https://example.org/a/";
+const LONG = "a".repeat(513);
+
+describe("util/formats/url", () => {
+  it.each([
+    `https://${LONG}/`,
+    `WSS://user:password@${LONG}`,
+    `file://${LONG}/a`,
+    `http:${LONG}`,
+    `http:///\\${LONG}`,
+    ` \0ht\ttp:/\n/${LONG}`,
+    `//${LONG}`,
+    `\\/${LONG}`,
+  ])("refuses a long host in spelling %#", (text) => {
+    expect(URL.parse(text, BASE)?.hostname).toBe(LONG);
+    expect(parseUrl(text, BASE)).toBeNull();
+  });
+
+  it.each([
+    `https://${"a.".repeat(126)}a:8443/`,
+    `https://${encodeURIComponent("例え".repeat(9))}.example/`,
+    `https://${LONG}:${LONG}@example.org/${LONG}?${LONG}#${LONG}`,
+    `https://example.org?${LONG}`,
+    `urn:${LONG}`,
+    `/${LONG}`,
+    LONG,
+  ])("accepts the longest real host, and long text elsewhere (%#)", (text) => {
+    expect(parseUrl(text, BASE)?.href).toBe(new URL(text, BASE).href);
+  });
+
+  it("never returns a long domain name, and otherwise parses like URL.parse", () => {
+    const unit = fc.constantFrom(
+      "http:",
+      "ftp:",
+      "a:",
+      "/",
+      "//",
+      "\\",
+      "@",
+      "?",
+      "#",
+      ":",
+      "\t",
+      " ",
+      "a",
+      LONG,
+    );
+
+    fc.assert(
+      fc.property(fc.string({ unit }), (text) => {
+        const url = parseUrl(text, BASE);
+        if (!text.includes(LONG))
+          expect(url?.href).toBe(URL.parse(text, BASE)?.href);
+        else if (url !== null && /^(?:https?|ftp):$/u.test(url.protocol))
+          expect(url.hostname).not.toContain(LONG);
+      }),
+    );
+  });
+});
