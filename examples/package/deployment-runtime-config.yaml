@@ -7,7 +7,7 @@ spec:
   deploymentTemplate:
     metadata:
       annotations:
-        checksum/spec: "4c4c045792df"
+        checksum/spec: "de3aba774042"
     spec:
       replicas: 2
       revisionHistoryLimit: 10
@@ -94,17 +94,21 @@ spec:
                   path: /livez
                   port: 8081
                 periodSeconds: 1
+                timeoutSeconds: 10
                 failureThreshold: 600
+              # The probes share the server's one thread with every call, so a busy pod responds late.
               readinessProbe:
                 httpGet:
                   path: /readyz
                   port: 8081
                 periodSeconds: 5
+                timeoutSeconds: 10
               livenessProbe:
                 httpGet:
                   path: /livez
                   port: 8081
                 periodSeconds: 20
+                timeoutSeconds: 20
                 failureThreshold: 3
               # The runtime reads its memory limit only at startup.
               resizePolicy:

@@ -197,17 +197,21 @@ spec:
                   path: /livez
                   port: 8081
                 periodSeconds: 1
+                timeoutSeconds: 10
                 failureThreshold: 600
+              # The probes share the server's one thread with every call, so a busy pod responds late.
               readinessProbe:
                 httpGet:
                   path: /readyz
                   port: 8081
                 periodSeconds: 5
+                timeoutSeconds: 10
               livenessProbe:
                 httpGet:
                   path: /livez
                   port: 8081
                 periodSeconds: 20
+                timeoutSeconds: 20
                 failureThreshold: 3
               # The runtime reads its memory limit only at startup.
               resizePolicy:

@@ -113,6 +113,18 @@ describe.skipIf(missingTool("helm"))("chart: resources", () => {
     expect(() => render({ cache: { sizeLimit } })).toThrow(want);
   });
 
+  it("lets a busy pod respond to its probes late, and restarts a hung one within two minutes", () => {
+    const [{ livenessProbe, readinessProbe, startupProbe }] =
+      render().pod.containers;
+    const { failureThreshold, periodSeconds, timeoutSeconds } = livenessProbe;
+
+    for (const probe of [livenessProbe, readinessProbe, startupProbe])
+      expect(probe.timeoutSeconds).toBeGreaterThanOrEqual(10);
+    expect(
+      failureThreshold * (periodSeconds + timeoutSeconds),
+    ).toBeLessThanOrEqual(120);
+  });
+
   it("delays the liveness probe until the server has started", () => {
     const [{ livenessProbe, startupProbe }] = render().pod.containers;
 
