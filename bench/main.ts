@@ -28,7 +28,7 @@ try {
   process.exitCode = 2;
 }
 
-/** Returns the exit code: 1 if a case could not be measured, otherwise 0. */
+/** Returns the exit code: 1 if a case failed or could not be measured, otherwise 0. */
 async function main(): Promise<number> {
   const { values, positionals } = parseArgs({
     options: {
@@ -104,7 +104,10 @@ async function measure(
   for (const one of chosen) {
     progress(one.name);
     try {
-      rows.push(...(await one.run(bench)));
+      const measured = await one.run(bench);
+      rows.push(...measured);
+      for (const { isFailure, measurement, target } of measured)
+        if (isFailure) failures.push(`${one.name}: ${measurement}: ${target}`);
     } catch (error) {
       failures.push(`${one.name}: ${errorText(error)}`);
     }

@@ -5,6 +5,11 @@ export function cpuUs(pid: number): number {
   return sumOfThreads(pid, "schedstat", /^(\d+)/) / 1000;
 }
 
+/** The CPU time of a process's main thread, in microseconds. Linux only. */
+export function mainThreadCpuUs(pid: number): number {
+  return Number.parseInt(readFileSync(`/proc/${pid}/schedstat`, "utf8")) / 1000;
+}
+
 /** How often a process's threads have gone to sleep. Linux only. */
 export function wakeUps(pid: number): number {
   return sumOfThreads(pid, "status", /^voluntary_ctxt_switches:\s+(\d+)/m);

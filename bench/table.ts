@@ -9,6 +9,8 @@ export interface Row {
   readonly comparison: string;
   /** The target, with `met` or `missed`. */
   readonly target: string;
+  /** Fails the run. A missed target alone does not. */
+  readonly isFailure?: boolean;
 }
 
 /** A limit that a figure must meet. */

@@ -40,6 +40,7 @@ import { restarts } from "./restarts.js";
 import { restricted } from "./restricted.js";
 import { signatures } from "./signatures.js";
 import { sparse } from "./sparse.js";
+import { stalls } from "./stalls.js";
 import { start } from "./start.js";
 import { tenants } from "./tenants.js";
 import { throughput } from "./throughput.js";
@@ -77,6 +78,7 @@ export const cases: readonly Case[] = [
   signatures,
   presence,
   egress,
+  stalls,
   deadline,
   besideSpinners,
   failingStep,

@@ -1,0 +1,190 @@
+/** The ways in which the sweep inflates each part of a sample. */
+import { appendFieldPath } from "../../src/util/formats/field-path.js";
+import { type Container, COUNTER, type Member, type Tree } from "./tree.js";
+
+/** One string, object or list of a sample. */
+export interface Part {
+  readonly path: string;
+  readonly inflations: readonly Inflation[];
+}
+
+export interface Inflation {
+  readonly name: string;
+  /** Returns the tree with `count` fillers, copies or levels. */
+  readonly apply: (count: number) => Tree;
+}
+
+/** Each makes some parser scan again or backtrack. */
+const FILLERS = [
+  "a",
+  " ",
+  "\n",
+  "=",
+  ":",
+  "\\",
+  '"',
+  "0x11",
+  "%41",
+  "xn--",
+  "\\p{",
+  "\u4e16",
+  // Combining marks, which an international host must reorder.
+  "%CC%81%CC%A3",
+];
+
+/** Ends each run of fillers, so that a pattern for them fails as late as possible. */
+const MISFIT = "!";
+
+/** V8 hashes a string of more than 16,383 characters only by its length. */
+const COLLIDING_KEY = `\u4e16${"k".repeat(16_384)}${COUNTER}`;
+
+const URL_HOST = /(?<=:\/\/)[^/]*/u;
+
+/** Lists the parts of a sample. Their inflations return the whole sample. */
+export function* partsOf(
+  tree: Tree,
+  path = "",
+  inSample = (part: Tree): Tree => part,
+): Generator<Part> {
+  const inflations = [...inflationsOf(tree)].map(({ name, apply }) => ({
+    name,
+    apply: (count: number) => inSample(apply(count)),
+  }));
+  yield { path, inflations };
+  if (!isContainer(tree)) return;
+  for (const [at, member] of tree.members.entries())
+    yield* partsOf(
+      member.value,
+      appendFieldPath(path, tree.kind === "list" ? at : member.key),
+      (value) =>
+        inSample({
+          ...tree,
+          members: tree.members.with(at, { ...member, value }),
+        }),
+    );
+}
+
+function* inflationsOf(tree: Tree): Generator<Inflation> {
+  if (typeof tree === "string") yield* ofString(tree);
+  if (!isContainer(tree)) return;
+  yield* tree.kind === "list" ? ofList(tree) : ofObject(tree);
+  const firstKey = tree.members[0]?.key ?? "a";
+  for (const key of [null, firstKey])
+    yield {
+      name: `nested in ${key === null ? "lists" : "objects"}`,
+      apply: (levels) => ({ kind: "nesting", levels, key, inner: tree }),
+    };
+}
+
+function* ofString(text: string): Generator<Inflation> {
+  for (const filler of FILLERS) {
+    const shown = JSON.stringify(filler);
+    const run = (count: number) => filler.repeat(count) + MISFIT;
+    yield { name: `replaced by ${shown}`, apply: run };
+    yield { name: `followed by ${shown}`, apply: (count) => text + run(count) };
+    if (URL_HOST.test(text))
+      yield {
+        name: `with a host of ${shown}`,
+        apply: (count) => text.replace(URL_HOST, () => run(count)),
+      };
+  }
+  yield { name: "repeated", apply: (count) => `${text}\n`.repeat(count) };
+  yield {
+    name: "inside JSON in JSON",
+    apply: (count) => inJsonStrings(text + "%41".repeat(count)),
+  };
+}
+
+/** Encodes a text as a JSON list 80 times. Unicode escapes keep it from doubling in each round. */
+function inJsonStrings(text: string): string {
+  let [open, close] = ["", ""];
+  const escape = (part: string) =>
+    part.replace(/["\\]/gu, (one) => (one === '"' ? "\\u0022" : "\\u005c"));
+  for (let level = 0; level < 80; level++)
+    [open, close] = [`["${escape(open)}`, `${escape(close)}"]`];
+  return open + text + close;
+}
+
+function* ofList(list: Container): Generator<Inflation> {
+  const first = list.members[0]?.value ?? null;
+  const items = {
+    "copies of its first item": first,
+    "distinct items": numbered(first),
+    "empty items": emptied(first),
+  };
+  for (const [name, value] of Object.entries(items))
+    yield {
+      name: `with ${name}`,
+      apply: (copies) => withMember(list, { key: "", value, copies }),
+    };
+}
+
+function* ofObject(object: Container): Generator<Inflation> {
+  const { key: lastKey = "a", value = null } = object.members.at(-1) ?? {};
+  for (const filler of FILLERS)
+    yield {
+      name: `with a key of ${JSON.stringify(filler)}`,
+      apply: (count) =>
+        withMember(object, {
+          key: filler.repeat(count) + MISFIT,
+          value,
+          copies: 1,
+        }),
+    };
+  const keys = { "many keys": lastKey + COUNTER, "long keys": COLLIDING_KEY };
+  for (const [name, key] of Object.entries(keys))
+    yield {
+      name: `with ${name}`,
+      apply: (copies) => withMember(object, { key, value, copies }),
+    };
+  for (const { key, value } of object.members)
+    yield {
+      name: `with empty copies of ${JSON.stringify(key)}`,
+      apply: (copies) =>
+        withMember(object, { key, value: emptied(value), copies }),
+    };
+}
+
+function withMember(container: Container, member: Member): Container {
+  return { ...container, members: [...container.members, member] };
+}
+
+/** Appends a counter to a string, or to the first member of a container. */
+function numbered(tree: Tree): Tree {
+  if (typeof tree === "string") return tree + COUNTER;
+  if (!isContainer(tree)) return tree;
+  const members = tree.members.map((member, at) =>
+    at === 0 ? { ...member, value: numbered(member.value) } : member,
+  );
+  return { ...tree, members };
+}
+
+function emptied(tree: Tree): Tree {
+  if (typeof tree === "string") return "";
+  return isContainer(tree) ? { ...tree, members: [] } : tree;
+}
+
+function isContainer(tree: Tree): tree is Container {
+  return typeof tree === "object" && tree !== null && tree.kind !== "nesting";
+}
+
+/**
+ * Encodes an inflation with about the largest count that fits into `maxBytes`. Returns null if none
+ * does.
+ */
+export function inflateTo(
+  maxBytes: number,
+  { apply }: Inflation,
+  encode: (tree: Tree) => Buffer,
+): Buffer | null {
+  const oneBytes = encode(apply(1)).length;
+  const bytesEach = (encode(apply(3)).length - oneBytes) / 2;
+  if (oneBytes > maxBytes || bytesEach === 0) return null;
+  let count = 1 + Math.floor((maxBytes - oneBytes) / bytesEach);
+  for (;;) {
+    const bytes = encode(apply(count));
+    if (bytes.length <= maxBytes) return bytes;
+    // A protobuf length takes more bytes as it grows.
+    count = Math.max(1, Math.floor((0.999 * count * maxBytes) / bytes.length));
+  }
+}
