@@ -1,3 +1,5 @@
+import { hash } from "node:crypto";
+
 import { escaped, quoted } from "../../common/errors.js";
 import {
   actions,
@@ -133,7 +135,8 @@ export function createResponsePolicy(
         if (previous && isRepeated(request, previous)) continue;
         previous = request;
         if (!targetsOneResource(request)) {
-          const key = JSON.stringify(Object.values(request));
+          // A Set takes quadratic time for very long keys.
+          const key = hash("sha256", JSON.stringify(Object.values(request)));
           if (permitted.has(key)) continue;
           permitted.add(key);
         }

@@ -9,10 +9,10 @@ const maxValueChars = 256;
 
 /** A value in quotes, or in braces as in ODBC. A backslash or a second copy escapes the closing one. */
 const ENCLOSED =
-  /^(?:"(?<double>(?:[^"\\]|\\.|"")*)"|'(?<single>(?:[^'\\]|\\.|'')*)'|\{(?<braces>(?:[^}]|\}\})*)\})(?=[\s,;&}\]]|$)/u;
+  /^(?:"(?<double>(?:[^"\\]|\\.|"")*)"|'(?<single>(?:[^'\\]|\\.|'')*)'|\{(?<braces>(?:[^}]|\}\})*)\})(?=[\s,;&/>)}\]]|$)/u;
 
 /** What ends a value in a connection string, in a URL's query, and before a comment or another setting. */
-const SEPARATORS = [";", "&", " "];
+const SEPARATORS = [";", ",", "&", " ", "\t"];
 
 /**
  * Yields the value of each setting. The format is unknown, and a generated password may contain any
@@ -30,13 +30,12 @@ export function* settingValuesIn(text: string): Generator<string> {
 /** @param line the rest of the line, from the start of the value */
 function readingsOf(line: string): string[] {
   const { double, single, braces } = ENCLOSED.exec(line)?.groups ?? {};
-  const whole = [line, withoutQuotes(line)];
-  if (double !== undefined) return [...whole, double.replaceAll('""', '"')];
-  if (single !== undefined) return [...whole, single.replaceAll("''", "'")];
-  const parts = SEPARATORS.map((end) =>
-    withoutQuotes(line.split(end, 1).join()),
-  );
-  return [...whole, ...parts, braces?.replaceAll("}}", "}") ?? ""];
+  const parts = SEPARATORS.map((end) => line.split(end, 1).join());
+  const enclosed =
+    double?.replaceAll('""', '"') ??
+    single?.replaceAll("''", "'") ??
+    braces?.replaceAll("}}", "}");
+  return [line, ...[line, ...parts].map(withoutQuotes), enclosed ?? ""];
 }
 
 /** A template may put quotes around a password without escaping the quotes in it. */

@@ -2,6 +2,7 @@
  * Verifies keyless signatures in a worker thread, each under a CPU limit. Anyone who can push to a
  * repository can write a bundle, and Sigstore's ASN.1 parser takes exponential time on some.
  */
+import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
 
 import { demandOf } from "../../common/demand.js";
@@ -22,6 +23,8 @@ export interface Unfinished {
   readonly kind: "unfinished";
   /** For the log. */
   readonly detail: string;
+  /** False if the bundle did not get a turn. */
+  readonly hasRun: boolean;
 }
 
 export interface KeylessVerifier {
@@ -39,6 +42,7 @@ const START_LIMIT_MS = 30_000;
 /** Verified signatures are cached, so the thread is rarely needed. */
 const IDLE_MS = 30_000;
 const MAX_HEAP_MB = 128;
+const FULL_QUEUE_RETRY_MS = 100;
 
 /**
  * The thread starts with the first bundle, and stops when it is idle.
@@ -86,7 +90,7 @@ export function createKeylessVerifier(
       return (await nextMessage(current, cpuLimitMs)) as KeylessResult;
     } catch (thrown) {
       await stop();
-      return unfinished(errorText(thrown));
+      return { kind: "unfinished", detail: errorText(thrown), hasRun: true };
     } finally {
       idleTimer = setTimeout(() => void stop(), IDLE_MS).unref();
     }
@@ -94,13 +98,18 @@ export function createKeylessVerifier(
 
   return {
     async verify(job, cpuLimitMs, scope) {
-      const turn = await queue.enter(null, demandOf(scope));
+      const isLate = () => clock.monotonicMs() >= scope.deadlineAtMs;
+      let turn = await queue.enter(null, demandOf(scope));
+      while (turn.kind === "full" && !isLate()) {
+        await sleep(FULL_QUEUE_RETRY_MS);
+        turn = await queue.enter(null, demandOf(scope));
+      }
       if (turn.kind !== "started")
-        return unfinished("too many signatures are queued");
+        return notRun("too many signatures are queued");
       try {
-        if (isClosed) return unfinished("the runtime is shutting down");
-        if (clock.monotonicMs() >= scope.deadlineAtMs)
-          return unfinished("the lookup's deadline passed before its turn");
+        if (isClosed) return notRun("the runtime is shutting down");
+        if (isLate())
+          return notRun("the lookup's deadline passed before its turn");
         return await run(job, cpuLimitMs);
       } finally {
         turn.end();
@@ -129,6 +138,6 @@ function nextMessage(worker: Worker, cpuLimitMs: number): Promise<unknown> {
   }).finally(() => cleanUp());
 }
 
-function unfinished(detail: string): Unfinished {
-  return { kind: "unfinished", detail };
+function notRun(detail: string): Unfinished {
+  return { kind: "unfinished", detail, hasRun: false };
 }

@@ -105,14 +105,16 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     entryLimit(MAX_ACCEPTED),
   );
   /**
-   * The digests of bundles that exceeded the first limit. A lookup that timed out therefore gets
+   * How often each bundle has exceeded a limit, by its digest. A lookup that timed out therefore gets
    * further when it is retried.
    */
-  const slowBundles = new LRUCache<Digest, true>(entryLimit(MAX_SLOW_BUNDLES));
+  const overruns = new LRUCache<Digest, number>(entryLimit(MAX_SLOW_BUNDLES));
   const flights = createSingleFlight<undefined>(
     { ...TIMEOUTS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
+
+  const overrunsOf = (found: Candidate) => overruns.get(idOf(found)) ?? 0;
 
   async function evaluate(
     found: Candidate,
@@ -134,6 +136,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       case "invalid":
         return result;
       case "unfinished":
+        if (result.hasRun) overruns.set(idOf(found), overrunsOf(found) + 1);
         return { kind: "unavailable", error: unfinishedError(result.detail) };
       case "by-key":
         return { kind: "trusted", signer: `key ${result.fingerprint}`, found };
@@ -165,32 +168,29 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     return false;
   }
 
-  /** Yields the verdict on each signature in the repository, and last on the slow bundles. */
+  /** Yields the verdict on each signature in the repository, and last on the slow bundles, the least tried first. */
   async function* verdictsIn(
     target: SignatureCheck,
     puller: Puller,
     scope: RequestScope,
   ): AsyncGenerator<Verdict> {
-    const slow: Candidate[] = [];
+    const slow: { found: Candidate; count: number }[] = [];
     const repository = { registry, puller, scope };
     for await (const found of findEvidence(repository, target.digest)) {
       if (found.kind !== "evidence") {
-        yield found;
+        // If slow bundles have used up the time, the registry is not to blame.
+        if (slow.length === 0 || clock.monotonicMs() < scope.deadlineAtMs)
+          yield found;
         continue;
       }
-      const id = digestOf(Buffer.from(found.evidence.text));
-      const verdict = slowBundles.has(id)
-        ? null
-        : await evaluate(found, target, FIRST_LIMIT_MS, scope);
-      if (verdict !== null && verdict.kind !== "unavailable") {
-        yield verdict;
-        continue;
-      }
-      // After the deadline, a bundle is not tried at all.
-      if (clock.monotonicMs() < scope.deadlineAtMs) slowBundles.set(id, true);
-      slow.push(found);
+      const verdict =
+        overrunsOf(found) > 0
+          ? null
+          : await evaluate(found, target, FIRST_LIMIT_MS, scope);
+      if (verdict !== null && verdict.kind !== "unavailable") yield verdict;
+      else slow.push({ found, count: overrunsOf(found) });
     }
-    for (const found of slow)
+    for (const { found } of slow.sort((a, b) => a.count - b.count))
       yield await evaluate(found, target, SECOND_LIMIT_MS, scope);
   }
 
@@ -294,6 +294,10 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       await awaitBackgroundWork(searching, scope, clock);
     },
   };
+}
+
+function idOf({ evidence }: Candidate): Digest {
+  return digestOf(Buffer.from(evidence.text));
 }
 
 function subjectOf({ requirement, digest }: SignatureCheck): SignedSubject {

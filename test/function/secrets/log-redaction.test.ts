@@ -279,6 +279,9 @@ describe("a generated password in a setting", () => {
     ],
     ODBC: [(password) => `PWD={${password.replaceAll("}", "}}")}};UID=a`, ""],
     JDBC: [(password) => `jdbc:a://db/a?password=${password}&ssl=true`, "&"],
+    Redis: [(password) => `cache:6380,password=${password},ssl=True`, ","],
+    XML: [(password) => `<db user="a" password="${password}"/>`, '"\\'],
+    "INI with a tab": [(password) => `password=${password}\t; generated`, ""],
     libpq: [(password) => `host=db password=${password} sslmode=require`, ""],
     YAML: [(password) => stringify({ db: { password, port: 1 } }), ""],
     "YAML with a comment": [

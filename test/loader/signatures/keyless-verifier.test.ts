@@ -40,6 +40,7 @@ describe("loader/signatures/keyless-verifier", () => {
     expect(await verifier.verify(forged, 50, scopeOf())).toEqual({
       kind: "unfinished",
       detail: "it needs more than 50 ms of CPU time",
+      hasRun: true,
     });
     expect(await verifier.verify(valid, HOUR_MS, scopeOf())).toEqual(VERIFIED);
   });
@@ -64,6 +65,18 @@ describe("loader/signatures/keyless-verifier", () => {
       VERIFIED,
     );
     expect(refused).toBe(1);
+  });
+
+  it("verifies more bundles of one tenant than its queue holds", async () => {
+    const verifier = createTestVerifier(manualClock());
+
+    const results = await Promise.all(
+      Array.from({ length: 70 }, () =>
+        verifier.verify(valid, HOUR_MS, scopeOf("a")),
+      ),
+    );
+
+    expect(results).toEqual(Array(70).fill(VERIFIED));
   });
 
   it("starts no thread before the first bundle, or for a lookup that has timed out", async () => {

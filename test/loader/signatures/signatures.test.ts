@@ -663,6 +663,21 @@ describe("loader/signatures: a keyless signature", () => {
       expect(attempts()).toEqual(["forged 250", "forged 2000"]);
     });
 
+    it("is tried after a valid one that has exceeded its limit less often", async () => {
+      const overrun = { kind: "unfinished", detail: "", hasRun: true };
+      const noTurn = { ...overrun, hasRun: false };
+      publish(forged, valid);
+      // On a busy machine, both exceed the first limit, and the forged one uses up the rest of the time.
+      for (const result of [overrun, overrun, overrun, noTurn])
+        checks.verify.mockResolvedValueOnce(result);
+      expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
+
+      checks.verify.mockClear();
+      const copy = { ...demand, location: "registry.example.test/acme/copy" };
+      expect(await checks.verdict({ demand: copy })).toEqual(IN_BUNDLE);
+      expect(attempts()).toEqual(["valid 2000"]);
+    });
+
     it("does not hide a valid one, and is tried last from then on", async () => {
       publish(forged, valid);
 

@@ -1,5 +1,5 @@
 import fc from "fast-check";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, onTestFinished, vi } from "vitest";
 
 import { parseUrl } from "../../../src/util/formats/url.js";
 
@@ -31,6 +31,15 @@ describe("util/formats/url", () => {
     LONG,
   ])("accepts the longest real host, and long text elsewhere (%#)", (text) => {
     expect(parseUrl(text, BASE)?.href).toBe(new URL(text, BASE).href);
+  });
+
+  it("does not parse a file URL's long authority, which has no user name", () => {
+    const parse = vi.spyOn(URL, "parse");
+    onTestFinished(() => parse.mockRestore());
+
+    expect(parseUrl(`FILE://${LONG}.@a/`, BASE)).toBeNull();
+    expect(parseUrl(`//${LONG}.@a/`, "file:///a")).toBeNull();
+    expect(parse).not.toHaveBeenCalled();
   });
 
   it("never returns a long domain name, and otherwise parses like URL.parse", () => {
