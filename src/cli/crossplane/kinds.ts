@@ -2,8 +2,16 @@
 import type { JsonObject } from "@bufbuild/protobuf";
 
 import { escaped } from "../../common/errors.js";
-import { objectOrEmpty, textOrEmpty } from "../files/objects/fields.js";
-import type { TypeMeta } from "../files/objects/kubernetes-object.js";
+import {
+  objectOrEmpty,
+  optionalText,
+  path,
+  textOrEmpty,
+} from "../files/objects/fields.js";
+import type {
+  KubernetesObject,
+  TypeMeta,
+} from "../files/objects/kubernetes-object.js";
 
 type Scope = "namespaced" | "cluster" | "unknown";
 
@@ -13,6 +21,8 @@ export interface KindDefinition {
   readonly scope: Scope;
   /** If false, `status` is an ordinary field. */
   readonly hasStatusSubresource: boolean;
+  /** Set only if the API server does not serve this version: the versions that it serves. */
+  readonly otherVersions?: readonly string[];
 }
 
 /**
@@ -91,6 +101,17 @@ export function isSameKind(a: JsonObject, b: JsonObject): boolean {
   );
 }
 
+/** Whether a CRD or an XRD defines a kind, in any version. */
+export function definesKind(
+  { root }: KubernetesObject,
+  { apiVersion, kind }: TypeMeta,
+): boolean {
+  return (
+    optionalText(path(root, "spec", "names", "kind")) === kind &&
+    optionalText(path(root, "spec", "group")) === groupOf(apiVersion)
+  );
+}
+
 /** A key that is equal for the same object in any API version. */
 export function identityOf({ apiVersion, kind, metadata }: JsonObject): string {
   const { name, namespace } = objectOrEmpty(metadata);
@@ -112,8 +133,8 @@ export function describeResource(resource: JsonObject): string {
 /** For example `team-a/settings`. Empty if the object has no name. */
 export function objectName({ metadata }: JsonObject): string {
   const { name, namespace } = objectOrEmpty(metadata);
-  const path = [namespace, name].map(textOrEmpty).filter(Boolean).join("/");
-  return textOrEmpty(name) && path;
+  const parts = [namespace, name].map(textOrEmpty).filter(Boolean);
+  return textOrEmpty(name) && parts.join("/");
 }
 
 /** As `describeResource`, for an owner reference or a resource reference. */

@@ -135,10 +135,13 @@ async function compare(
     moduleDir: given.moduleDir ?? process.cwd(),
   };
   const allowsEgress = options.allowEgress ?? false;
+  // Each XR gets the XRD of its own kind later.
+  const { xrd, ...requestOptions } = options;
   const files = await readRequestFiles(
-    options,
+    requestOptions,
     createDiagnostics(print),
     [
+      xrd,
       options.requests,
       options.liveXrs,
       options.xrs,
@@ -157,7 +160,7 @@ async function compare(
   };
   const isComplete = options.allowUnmatched === true;
   const pool =
-    hasRequired(options) || isComplete
+    hasRequired(requestOptions) || isComplete
       ? { ...files.pool, keepsGiven: true, isComplete }
       : null;
   const parts = await openRunRuntime(
@@ -268,7 +271,12 @@ async function compare(
       for (const advice of adviceFor(compareContext.needs, manifest, options))
         printAdvice(advice, print);
     }
-    return exitCodeOf(findings, options.allowChanges);
+    // An export without XRs is an error, so each of its XRs is then listed as not reached.
+    const isGateOnExport =
+      options.xrs !== undefined &&
+      servers.length === 0 &&
+      compareContext.allowsChanges;
+    return exitCodeOf(findings, options.allowChanges, isGateOnExport);
   } finally {
     for (const server of servers) await server.close();
     await parts.close();

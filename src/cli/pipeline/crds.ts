@@ -27,15 +27,24 @@ import { readInputs, type Search } from "../files/directories/input-files.js";
 import { CRDS } from "../files/directories/wanted.js";
 import { fileLabel, nameOfFile } from "../files/stdin.js";
 import {
+  definesKind,
   type FindKind,
   groupOf,
   type KindDefinition,
 } from "../crossplane/kinds.js";
+import { OPEN } from "../crossplane/api-server/structural-schema.js";
 import { compositeSchema } from "../crossplane/xr/definition.js";
 import { scopeOf } from "../crossplane/xr/own-fields.js";
 
 const CRD = "CustomResourceDefinition";
 const XRD = "CompositeResourceDefinition";
+
+/** A version that is not served has no schema to violate. */
+const UNSERVED: KindDefinition = {
+  schema: OPEN,
+  scope: "unknown",
+  hasStatusSubresource: true,
+};
 
 /** Parses those objects of a file that may define a kind. */
 type SearchFile = (group: string, kind: string) => readonly YamlDocument[];
@@ -147,18 +156,20 @@ export function findDefinition(
   definitions: readonly KubernetesObject[],
   { apiVersion, kind }: TypeMeta,
 ): KindDefinition | null {
-  for (const definition of definitions.toReversed()) {
-    const spec = member(definition.root, "spec");
-    if (optionalText(path(spec, "names", "kind")) !== kind) continue;
-    const group = optionalText(member(spec, "group"));
-    const version = list(member(spec, "versions")).find(
-      (one) =>
-        `${group}/${optionalText(member(one, "name"))}` === apiVersion &&
-        member(one, "served").value !== false,
-    );
-    if (version !== undefined) return definitionOf(version, definition);
-  }
-  return null;
+  const definition = definitions.findLast((one) =>
+    definesKind(one, { apiVersion, kind }),
+  );
+  if (definition === undefined) return null;
+  const served = list(path(definition.root, "spec", "versions")).filter(
+    (one) => member(one, "served").value !== false,
+  );
+  const names = served.map((one) => optionalText(member(one, "name")));
+  const group = groupOf(apiVersion);
+  const version =
+    served[names.findIndex((one) => `${group}/${one}` === apiVersion)];
+  return version === undefined
+    ? { ...UNSERVED, otherVersions: names }
+    : definitionOf(version, definition);
 }
 
 function definitionOf(

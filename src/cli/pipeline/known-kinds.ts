@@ -78,8 +78,8 @@ export async function readKinds(
       const hasObject = pool.resources.some(
         (one) => one.apiVersion === apiVersion && one.kind === kind,
       );
-      if (definition === null && !hasObject)
-        undefinedKinds.add(nameOf(selector));
+      const isServed = definition !== null && !definition.otherVersions;
+      if (!isServed && !hasObject) undefinedKinds.add(nameOf(selector));
       return scopeOfKind(apiVersion, kind, definition);
     },
     reportUnchecked({ note, warn }) {

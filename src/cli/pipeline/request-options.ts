@@ -1,5 +1,5 @@
 /** The options that describe a request. `render`, `module run` and `module compare` all take them. */
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 
 import { append, appendPair, type Pair } from "../common/options.js";
 import { excludeOption } from "../files/directories/input-files.js";
@@ -59,20 +59,27 @@ export function requestFiles(options: RequestOptions): string[] {
     .filter((file) => file !== undefined);
 }
 
-export function addXrOptions(command: Command): Command {
+/** @param xrdOption replaces the option for one XRD */
+export function addXrOptions(
+  command: Command,
+  xrdOption: Option = new Option(
+    "--xrd <file>",
+    "YAML file of the XRD, which is used to default, prune and validate the XR",
+  ),
+): Command {
   return command
     .option(
       "--xr-name <name>",
       "select one XR from a file with several: name or namespace/name",
     )
-    .option(
-      "--xrd <file>",
-      "YAML file of the XRD, which is used to default, prune and validate the XR",
-    );
+    .addOption(xrdOption);
 }
 
-export function addRequestOptions(command: Command): Command {
-  return addXrOptions(command)
+export function addRequestOptions(
+  command: Command,
+  xrdOption?: Option,
+): Command {
+  return addXrOptions(command, xrdOption)
     .option(
       "-o, --observed-resources <path>",
       "YAML file or directory of existing composed resources and their connection Secrets; repeatable",

@@ -127,13 +127,28 @@ describe("cli/render --crds", () => {
   const withCrd = async (definition = crd()) =>
     `--crds=${await writeList("crds.yaml", definition)}`;
 
-  it("warns about a kind or version that no schema defines", async () => {
-    const resource = { ...bucket({}), apiVersion: "s3.example.org/v2" };
+  it("warns about a kind that no schema defines", async () => {
+    const resource = { ...bucket({}), apiVersion: "gcs.example.org/v1" };
 
     expect(warningsIn(await stderrOf(resource, await withCrd()))).toEqual([
-      expect.stringContaining("do not define s3.example.org/v2 Bucket"),
+      expect.stringContaining("do not define gcs.example.org/v1 Bucket"),
     ]);
   });
+
+  it.each([
+    ["lacks", "v2", true, "(v1)"],
+    ["does not serve", "v1", false, "(none)"],
+  ])(
+    "rejects a version that the CRD %s",
+    async (_name, version, served, others) => {
+      const apiVersion = `s3.example.org/${version}`;
+      const flag = await withCrd(crd({}, { served }));
+
+      expect(await stderrOf({ ...bucket({}), apiVersion }, flag)).toBe(
+        `render: warning: the API server rejects the resource "a": apiVersion: expected a version that the kind's CRD serves ${others}, got "${apiVersion}" [resource-rejected]\n`,
+      );
+    },
+  );
 
   it("says that CEL rules were not evaluated", async () => {
     const rules = {

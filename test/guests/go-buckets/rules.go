@@ -10,9 +10,9 @@ import (
 	"google.golang.org/protobuf/encoding/protowire"
 )
 
-// pipelineState is what one step passes to the next, with the XR's spec.
+// pipelineState is what one step passes to the next, with the XR's spec and the required resources.
 type pipelineState struct {
-	resources, context, status, spec object
+	resources, context, status, spec, required object
 }
 
 // rulesOf returns the rules in the step's config. The second version prefers `nextRules`.
@@ -27,13 +27,16 @@ func rulesOf(request []byte) ([]any, bool) {
 
 // applyRules acts as an ordinary step of a pipeline: it keeps the desired state and context, and edits them.
 func applyRules(rules []any, request []byte) []byte {
-	state := pipelineState{resources: object{}, context: decode(at(request, 5)), status: object{}}
+	state := pipelineState{resources: object{}, context: decode(at(request, 5)), status: object{}, required: object{}}
 	state.spec, _ = decode(at(request, 2, 1, 1))["spec"].(object)
 	if status, ok := decode(at(request, 3, 1, 1))["status"].(object); ok {
 		state.status = status
 	}
 	for _, entry := range all(at(request, 3), 2) {
 		state.resources[string(at(entry, 1))] = decode(at(entry, 2, 1))
+	}
+	for _, entry := range all(request, 8) {
+		state.required[string(at(entry, 1))] = decode(at(entry, 2, 1, 1))
 	}
 	for _, item := range rules {
 		rule := item.(object)
@@ -57,7 +60,7 @@ func applyRules(rules []any, request []byte) []byte {
 
 // has looks up a path such as `context.vpc` or `resources.db.metadata.labels.tier`.
 func (s pipelineState) has(path string) bool {
-	var value any = object{"resources": s.resources, "context": s.context, "status": s.status, "spec": s.spec}
+	var value any = object{"resources": s.resources, "context": s.context, "status": s.status, "spec": s.spec, "required": s.required}
 	for key := range strings.SplitSeq(path, ".") {
 		parent, _ := value.(object)
 		value = parent[key]

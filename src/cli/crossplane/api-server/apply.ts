@@ -1,7 +1,7 @@
 /** Predicts what the API server does with a server-side apply. */
 import type { JsonObject } from "@bufbuild/protobuf";
 
-import { quoted } from "../../../common/errors.js";
+import { listed, quoted } from "../../../common/errors.js";
 import {
   fieldList,
   objectOrEmpty,
@@ -17,7 +17,11 @@ import {
   withoutEmptyEnums,
 } from "./built-in-kinds.js";
 import { allErrors } from "./embedded-resource.js";
-import { type FieldError, fieldError } from "./field-error.js";
+import {
+  type FieldError,
+  fieldError,
+  isAboutMissingField,
+} from "./field-error.js";
 import { applyTo, fieldsOfOthers } from "./field-ownership.js";
 import {
   emptyVersionErrors,
@@ -127,10 +131,6 @@ function contentErrors(
   };
 }
 
-function isAboutMissingField({ message }: FieldError): boolean {
-  return /: (?:missing propert|expected the key)/u.test(message);
-}
-
 /** The errors that do not depend on the other fields of the stored object. */
 function requestErrors({
   definition,
@@ -152,6 +152,13 @@ function requestErrors({
   const isUpdated = existing !== undefined || !isPatch;
   if (isUpdated && !isBuiltInGroup(apiVersion))
     errors.push(...emptyVersionErrors(metadata));
+  if (definition?.otherVersions !== undefined)
+    errors.push(
+      fieldError(
+        "apiVersion",
+        `expected a version that the kind's CRD serves (${listed(definition.otherVersions) || "none"}), got ${quoted(apiVersion)}`,
+      ),
+    );
   if (!API_VERSION.test(apiVersion))
     errors.push(
       fieldError(

@@ -8,3 +8,7 @@ export interface FieldError {
 export function fieldError(field: string, problem: string): FieldError {
   return { fields: [field], message: `${field}: ${problem}` };
 }
+
+export function isAboutMissingField({ message }: FieldError): boolean {
+  return /: (?:missing propert|expected the key)/u.test(message);
+}

@@ -59,10 +59,8 @@ export function applyDefinition(
   namespace: string,
   diagnostics: Diagnostics,
 ): KubernetesObject {
-  const { spec: schema, status: statusSchema } = schemasOf(
-    versionOf(given, definition),
-    definition,
-  );
+  const version = versionOf(given, definition);
+  const { spec: schema } = schemasOf(version, definition);
   requireReferencesInPlace(given, definition);
   const xr = inScope(given, definition, namespace, diagnostics);
   const { spec: givenSpec = null, status } = xr.object;
@@ -78,16 +76,23 @@ export function applyDefinition(
       `the XRD does not declare ${fieldList(unknown)}, so kubectl rejects the XR, and functions never see those fields`,
     );
   // An exported XR may predate a stricter XRD.
-  const proviso =
-    storedUid(xr.object) === "" ? "" : ", unless that value is already stored";
+  const isExported = storedUid(xr.object) !== "";
+  const proviso = isExported ? ", unless that value is already stored" : "";
   for (const error of allErrors(checked))
     warn(`the API server rejects ${printable(error.message, 600)}${proviso}`);
   if (checked.unchecked.length > 0)
     diagnostics.note(uncheckedNote("the XR", checked.unchecked));
+  const spec = withSelection(objectOrEmpty(checked.pruned), definition);
+  if (status === undefined) return withObject(xr, { ...xr.object, spec });
+  const statusSchema = storedStatusSchema(version, definition);
+  const defaulted = withDefaults(status, statusSchema);
   return withObject(xr, {
     ...xr.object,
-    spec: withSelection(objectOrEmpty(checked.pruned), definition),
-    ...(status !== undefined && { status: withDefaults(status, statusSchema) }),
+    spec,
+    // The API server prunes a stored status whenever it reads the XR.
+    status: isExported
+      ? check(defaulted, statusSchema, "status", defaulted).pruned
+      : defaulted,
   });
 }
 
@@ -133,13 +138,23 @@ export function storedSchema(
 ): JsonObject | null {
   const version = findVersion(type, definition);
   if (version === undefined) return null;
-  const { spec, status } = schemasOf(version, definition);
+  const { spec } = schemasOf(version, definition);
+  return {
+    properties: { spec, status: storedStatusSchema(version, definition) },
+  };
+}
+
+function storedStatusSchema(
+  version: Field,
+  definition: KubernetesObject,
+): JsonObject {
+  const { status } = schemasOf(version, definition);
   const properties = {
     ...objectOrEmpty(status["properties"]),
     // Crossplane 2.5 adds status.crossplane.
     ...open([...ownStatusFields(definition), "crossplane"]),
   };
-  return { properties: { spec, status: { ...status, properties } } };
+  return { ...status, properties };
 }
 
 /** The schema of the CRD that Crossplane generates for one version of an XRD. */

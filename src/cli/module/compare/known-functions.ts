@@ -1,8 +1,12 @@
 /** What the well-known functions do, for steps that cannot run here. */
-import type { JsonObject } from "@bufbuild/protobuf";
-
 import type { Reconcile } from "../../crossplane/reconcile.js";
-import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import { textOrEmpty } from "../../files/objects/fields.js";
+import type { Difference } from "./diff/differences.js";
+import {
+  isPatchAndTransform,
+  patchedResource,
+  patchesField,
+} from "./patch-and-transform.js";
 import type { PipelineStep } from "./pipelines.js";
 
 /** Each pattern matches a function's name, its package or its input's API group. */
@@ -11,7 +15,6 @@ const ONLY_ANNOTATES =
 const ONLY_SETS_CONTEXT = /environment-?configs|extra-resources/u;
 const FILTERS = /cel-filter/u;
 const SEQUENCER = /sequencer/u;
-const PATCH_AND_TRANSFORM = "pt.fn.crossplane.io/";
 
 /** Whether a step may add or drop any resource, depending on its request. */
 export function isUnpredictable(step: PipelineStep): boolean {
@@ -59,19 +62,9 @@ export function mayChange(
   );
 }
 
-function isPatchAndTransform({ input }: PipelineStep): boolean {
-  return textOrEmpty(input?.["apiVersion"]).startsWith(PATCH_AND_TRANSFORM);
-}
-
-/** The entry for a resource in the input of function-patch-and-transform. */
-function patchedResource(
-  step: PipelineStep,
-  name: string,
-): JsonObject | undefined {
-  const resources = step.input?.["resources"];
-  return isPatchAndTransform(step) && Array.isArray(resources)
-    ? resources.map(objectOrEmpty).find((one) => one["name"] === name)
-    : undefined;
+/** Whether a step's response may depend on a field of the XR. */
+export function mayReadXr(step: PipelineStep, field: Difference): boolean {
+  return isUnpredictable(step) || patchesField(step, field);
 }
 
 function matches(

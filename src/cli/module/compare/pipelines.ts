@@ -4,11 +4,14 @@ import type { FoundModule } from "../../common/find-module.js";
 import type { Step } from "../../pipeline/composition.js";
 import type { Route } from "../../pipeline/functions.js";
 import type { RenderInputs } from "../../pipeline/inputs.js";
+import type { Difference } from "./diff/differences.js";
 import type { Both, Side } from "./sides.js";
 
 export interface Pipelines {
-  /** The data from which the requests of both sides are built. */
-  readonly inputs: RenderInputs;
+  /** The data from which each side's requests are built. They differ only by `xrdEdits`. */
+  readonly inputs: Both<RenderInputs>;
+  /** The XR's fields that the XRD defaults or prunes, on the new side only. */
+  readonly xrdEdits: readonly Difference[];
   /** The first steps, which both sides share. They run once. */
   readonly earlier: readonly PipelineStep[];
   /** The remaining steps of each side. */

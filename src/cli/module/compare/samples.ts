@@ -25,7 +25,7 @@ export interface Sample {
   readonly exportedXr?: { readonly file: string; readonly name: string };
   /** The request in protojson. Without a compared step, it has the output of the shared steps. */
   readonly request: JsonObject;
-  /** The request of the new version, if its step is edited. */
+  /** The request of the new version, if its step or its XR is edited. */
   readonly newRequest?: JsonObject | undefined;
   /** The credentials and required resources of the earlier steps, for redaction. */
   readonly suppliedEarlier?: readonly RunFunctionRequest[];
@@ -33,6 +33,12 @@ export interface Sample {
   readonly stepKey?: string | undefined;
   /** Whether the exported XR shows that its pipeline succeeds in the cluster. */
   readonly isSynced?: boolean;
+  /**
+   * Whether the export is what the release starts from, so that a loss or a rejection counts even if
+   * both sides have it. The old side is not what the cluster runs if a pull request also edits the
+   * XRD or another input of both sides, or promotes the XR.
+   */
+  readonly isBaseline?: boolean;
   /** Whether the exported XR shows that it already fails in the cluster. */
   readonly isBroken?: boolean;
   /** Why the XR may run another revision. Its state in the cluster then shows nothing about this one. */

@@ -10,6 +10,7 @@ import {
   composes,
   compositionOf,
   containerStep,
+  expectReport,
   listOf,
   moduleStep,
   synced,
@@ -44,11 +45,6 @@ const SETTINGS = {
 
 const network = (nextRules, rules: object[] = VPC) =>
   moduleStep("network", { rules, nextRules });
-
-function expectReport({ code, stderr, stdout }, wantCode, text) {
-  expect(stdout + stderr).toMatch(text);
-  expect(code, stdout + stderr).toBe(wantCode);
-}
 
 describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
   const { compare, write, writeExport, writePipeline } = usePipelines();
@@ -289,7 +285,7 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
       },
     );
 
-    it("calls a later function at --target only if the compared step's responses differ", async () => {
+    it("calls a later function at --target for each side only if the compared step's responses differ", async () => {
       const server = await serve(({ context, desired }) =>
         "vpcId" in context ? { desired } : {},
       );
@@ -298,7 +294,7 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
 
       writePipeline("base.yaml", [network(VPC), TEMPLATES]);
       expectReport(await gate(`${MODULES} ${flags}`), 0, /1 of 1 the same/u);
-      expect(server.requests).toEqual([]);
+      expect(server.requests).toHaveLength(1);
       writePipeline("base.yaml", [network(RENAMED_KEY), TEMPLATES]);
       expectReport(
         await gate(`${MODULES} ${flags}`),
@@ -729,7 +725,7 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
           ],
         },
       });
-      writeExport({ resources: [] });
+      writeExport({ resources: [], status: synced("False") });
       const release = (old, next) => {
         writePipeline("base.yaml", withSpec(old));
         writePipeline("head.yaml", withSpec(next));
@@ -833,6 +829,71 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         await gate(`${COMPOSITIONS} --allow-delete archive`),
         0,
         /archive \(ConfigMap\) +removed, accepted/u,
+      );
+    });
+
+    it("a revert loses only the exported resources, and says how many XRs move", async () => {
+      const release = [
+        { compose: "vpc", fields: { data: { cidr: "0.0.0.0/0" } } },
+        { compose: "archive" },
+      ];
+      const revert = [{ compose: "vpc", fields: { data: null } }];
+      const stable = selecting({ channel: "stable" }, "one");
+      const fleet = ["a", "b"].map((name) => ({
+        name,
+        resources: ["vpc"],
+        own: stable,
+      }));
+      writePipeline("base.yaml", [moduleStep("network", release)], {
+        channel: "canary",
+      });
+      writePipeline("head.yaml", [moduleStep("network", revert)], {
+        channel: "stable",
+      });
+
+      writeExport(...fleet);
+      const result = await gate(COMPOSITIONS);
+      expectReport(
+        result,
+        0,
+        /move 2 XRs from an older revision.* changed fields/u,
+      );
+      expect(result.stdout).not.toContain("archive");
+      writeExport(...fleet, { resources: ["vpc", "archive"], own: stable });
+      expectReport(await gate(COMPOSITIONS), 1, /delete 1 \(1 ConfigMap\)/u);
+    });
+
+    it("a revert passes although the canary's module fails for the XRs that move", async () => {
+      writeExport({
+        resources: ["vpc"],
+        own: selecting({ channel: "stable" }, "one"),
+      });
+      writePipeline("base.yaml", [moduleStep("network", [{ fatal: "no" }])], {
+        channel: "canary",
+      });
+      writePipeline("head.yaml", [moduleStep("network", VPC)], {
+        channel: "stable",
+      });
+
+      expectReport(await gate(COMPOSITIONS), 0, /1 runs that failed before/u);
+    });
+
+    it("a promotion of containers needs them to run", async () => {
+      const server = await serve(() => ({}));
+      writeExport({
+        resources: ["vpc"],
+        own: selecting({ channel: "stable" }, "one"),
+      });
+      writePipeline("base.yaml", [TEMPLATES], { channel: "canary" });
+      writePipeline("head.yaml", [TEMPLATES], { channel: "stable" });
+
+      expectReport(await gate(COMPOSITIONS), 2, /pass --target/u);
+      expectReport(
+        await gate(
+          `${COMPOSITIONS} --target function-go-templating=127.0.0.1:${server.port}`,
+        ),
+        2,
+        /the existing resource "vpc"/u,
       );
     });
 

@@ -1,5 +1,5 @@
 /** Pipelines of modules that follow the rules in their config: see `test/guests/go-buckets/rules.go`. */
-import { beforeAll } from "vitest";
+import { beforeAll, expect } from "vitest";
 
 import {
   composition,
@@ -33,6 +33,32 @@ export const containerStep = (step, input = undefined) => ({
 export function compositionOf(pipeline, labels = {}, name = "buckets") {
   const { spec, ...rest } = composition({});
   return { ...rest, metadata: { name, labels }, spec: { ...spec, pipeline } };
+}
+
+/** @param spec the schemas of the fields besides `region`; likewise `status` */
+export function xrdOf(spec = {}, status = {}, kind = "XBucket") {
+  const object = (properties) => ({ type: "object", properties });
+  const openAPIV3Schema = object({
+    spec: object({ region: { type: "string" }, ...spec }),
+    status: object(status),
+  });
+  return {
+    apiVersion: "apiextensions.crossplane.io/v2",
+    kind: "CompositeResourceDefinition",
+    metadata: { name: `${kind.toLowerCase()}s.example.org` },
+    spec: {
+      group: "example.org",
+      names: { kind },
+      versions: [
+        { name: "v1", referenceable: true, schema: { openAPIV3Schema } },
+      ],
+    },
+  };
+}
+
+export function expectReport({ code, stderr, stdout }, wantCode, text) {
+  expect(stdout + stderr).toMatch(text);
+  expect(code, stdout + stderr).toBe(wantCode);
 }
 
 export function usePipelines() {

@@ -23,7 +23,7 @@ import type { CompositionOptions } from "./xrs/selection.js";
 
 export interface Options
   extends
-    RequestOptions,
+    Omit<RequestOptions, "xrd">,
     VerdictOptions,
     KindOptions,
     PipelineOptions,
@@ -91,9 +91,13 @@ export function addCompareOptions(command: Command): void {
   addServerOptions(command.optionsGroup("Comparing with a function's server:"));
   addRecordingOptions(command.optionsGroup("On recorded requests:"));
   addExportOptions(command.optionsGroup(EXPORT_HEADING));
-  addRequestOptions(command.optionsGroup("On either kind of input:")).addOption(
-    crdsOption(),
-  );
+  addRequestOptions(
+    command.optionsGroup("On either kind of input:"),
+    new Option(
+      "--xrd <path>",
+      "YAML file or directory of XRDs, which default, prune and validate the XRs of their kinds; an XR from a cluster gets that only on the new side, except against a server; repeatable",
+    ).argParser(append),
+  ).addOption(crdsOption());
   for (const option of command.options)
     if (REQUEST_CONTENT_OPTIONS.some((name) => name === option.attributeName()))
       option.helpGroup(EXPORT_HEADING);

@@ -23,7 +23,6 @@ const SINGLE_PATH_OPTIONS = [
   "composition",
   "new-composition",
   "functions",
-  "xrd",
   "required-schemas",
 ];
 

@@ -28,7 +28,7 @@ import {
 } from "./lines.js";
 import { foldSimilar } from "./patterns.js";
 
-/** Up to this many XRs are listed by name if they fit on a screen, and three even if they do not. */
+/** Up to this many XRs are listed by name if they fit on a screen. */
 const MAX_LISTED_XRS = 10;
 const SCREEN_LINES = 45;
 
@@ -40,7 +40,7 @@ export function bodyOf(comparison: Comparison): Line[] {
   const footer = [...generatedLines(findings), ...noteLines(comparison)];
   if (isInFull || size <= MAX_LISTED_XRS) {
     const lines = [...listByXr(comparison), ...footer];
-    if (isInFull || size <= 3 || lines.length <= SCREEN_LINES) return lines;
+    if (isInFull || lines.length <= SCREEN_LINES) return lines;
   }
   return [...listByChange(comparison), ...footer];
 }

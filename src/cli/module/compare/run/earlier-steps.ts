@@ -22,7 +22,7 @@ import { requirementText } from "../needs.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
 import { redactSelector, suppliedPart } from "../redaction.js";
 import type { PendingSample, Sample, Samples } from "../samples.js";
-import { mapSides } from "../sides.js";
+import { type Both, mapSides } from "../sides.js";
 import { runSteps, sharedCallOptions, type StepsRun } from "./steps.js";
 
 /** Stands for the compared step if there is none. */
@@ -50,7 +50,7 @@ export async function runEarlierSteps(
     const run = await runSteps(
       earlier.filter(hasRoute),
       undefined,
-      inputs,
+      inputs.old,
       options,
       compareContext,
     );
@@ -96,18 +96,25 @@ function completeSample(
   note: Print,
 ): Sample {
   const { pipelines } = pending;
-  const { startsWithComparedStep, steps } = pipelines;
+  const { inputs, startsWithComparedStep, steps, xrdEdits } = pipelines;
   const compared = mapSides(steps, ([first = NO_STEP]) =>
     startsWithComparedStep ? first : NO_STEP,
   );
-  const request = firstRequest(withPlaceholders(pipelines), compared.old, run);
+  const complete = withPlaceholders(pipelines);
+  const request = firstRequest(complete.old, compared.old, run);
+  const { context, desired } = run;
   // Both sides get one tag, because a module may derive a value from it.
-  const newRequest = pending.hasEditedStep
-    ? {
-        ...firstRequest(pipelines.inputs, compared.new, run),
-        meta: request.meta,
-      }
-    : undefined;
+  const newRequest =
+    pending.hasEditedStep || xrdEdits.length > 0
+      ? {
+          ...firstRequest(
+            pending.hasEditedStep ? inputs.new : complete.new,
+            compared.new,
+            { context, desired },
+          ),
+          meta: request.meta,
+        }
+      : undefined;
   const unmet = [...run.unmet, ...unmatchedDeclarations(compared.old, request)];
   const lack = recordNeeds(
     pending,
@@ -134,14 +141,17 @@ function completeSample(
 }
 
 /** Gives the compared step an empty credential for each Secret that no file has. */
-export function withPlaceholders({ inputs, steps }: Pipelines): RenderInputs {
+export function withPlaceholders({
+  inputs,
+  steps,
+}: Pipelines): Both<RenderInputs> {
   const empty = steps.old
     .filter(({ isCompared }) => isCompared)
     .flatMap(({ credentials }) => credentials.map((one) => [one, {}] as const));
-  return {
-    ...inputs,
-    credentialData: new Map([...empty, ...inputs.credentialData]),
-  };
+  return mapSides(inputs, (own) => ({
+    ...own,
+    credentialData: new Map([...empty, ...own.credentialData]),
+  }));
 }
 
 /** Records what the steps lack. Returns a message if the files lack resources that they require. */
@@ -163,7 +173,7 @@ function recordNeeds(
         .map((one) => redactSelector(one, redact)),
       secrets: steps
         .flatMap((one) => one.credentials)
-        .filter((one) => !inputs.credentialData.has(one)),
+        .filter((one) => !inputs.old.credentialData.has(one)),
     });
   const texts = unmet.map((one) =>
     redact(requirementText(one, selectors.get(one))),

@@ -57,20 +57,20 @@ export function addObstacle(run: StepsRun, obstacles: Obstacles): boolean {
 
 /**
  * Records an unchanged later step that fails in the deployed pipeline, if it lacks a required
- * resource or the output of a step that did not run.
+ * resource or the output of a step that did not run. Returns whether it does.
  */
 export function addMissingInput(
   { failure, requests }: StepsRun,
   { unmet }: Unmet,
   { earlier, steps }: Pipelines,
   obstacles: Obstacles,
-): void {
+): boolean {
   const at = steps.old.findIndex(({ name }) => name === requests.at(-1)?.step);
   const step = steps.old[at];
-  if (failure?.code !== "pipeline-fatal" || step?.change !== null) return;
+  if (failure?.code !== "pipeline-fatal" || step?.change !== null) return false;
   // In equal pipelines, no step is a later one.
   if ([...steps.old, ...steps.new].every(({ change }) => change === null))
-    return;
+    return false;
   const absent = [...earlier, ...steps.old.slice(0, at)]
     .filter((one) => isUnpredictable(one) || onlySetsContext(one))
     .find((one) => !hasRoute(one) || obstacles.has(one.name));
@@ -80,6 +80,8 @@ export function addMissingInput(
       step.name,
       `it fails without the step ${quoted(absent.name)} (${obstacles.get(absent.name) ?? whyNoRoute(absent)})`,
     );
+  else return false;
+  return true;
 }
 
 export function callsText(hosts: readonly string[]): string {

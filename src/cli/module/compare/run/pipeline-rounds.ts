@@ -61,13 +61,21 @@ export function createPipelineRunner(
 ): RunRound {
   const request = requestOf(sample.request, sample.where);
   const { context, desired, observed } = request;
-  const start = { context, desired, observed };
+  const starts = mapSides(
+    {
+      old: request,
+      new: sample.newRequest
+        ? requestOf(sample.newRequest, sample.where)
+        : request,
+    },
+    (own) => ({ context, desired, observed: own.observed }),
+  );
   const requests = new Set([encodeSorted(request)]);
   const { steps } = pipelines;
   const inputs = withPlaceholders(pipelines);
   const obstacles = knownObstacles(
     [...steps.old, ...steps.new],
-    inputs,
+    inputs.new,
     compareContext,
   );
 
@@ -86,8 +94,8 @@ export function createPipelineRunner(
           const runnable = steps[side].filter(({ name }) => !known.has(name));
           const run = await runSteps(
             runnable,
-            start,
-            inputs,
+            starts[side],
+            inputs[side],
             options,
             compareContext,
           );
@@ -97,7 +105,12 @@ export function createPipelineRunner(
           capabilities[side].push(...capabilitiesOf(run));
           return {
             ...explainByUnmet(summarize(run, unmet)),
-            skipped: skippedSteps(steps[side], known, start, run.responses),
+            skipped: skippedSteps(
+              steps[side],
+              known,
+              starts[side],
+              run.responses,
+            ),
           };
         },
         options,
@@ -122,7 +135,7 @@ export function skipLaterSteps(round: Round, pipelines: Pipelines): Round {
     skipped: laterSteps(pipelines, side).map((step) => ({
       step,
       reason: whyNoRoute(step),
-      context: run.response.context,
+      given: run.response,
     })),
   }));
   return { ...round, ...runs };
@@ -132,7 +145,9 @@ export function skipLaterSteps(round: Round, pipelines: Pipelines): Round {
 export interface PipelineEnd {
   readonly desired: State | undefined;
   readonly failure: string | null;
-  readonly skipped: readonly PipelineStep[];
+  /** Whether the failure may occur only here, because a step lacks its module or an input. */
+  readonly isLocalFailure: boolean;
+  readonly skipped: readonly SkippedStep[];
 }
 
 /** Runs the old side's later steps once. */
@@ -142,7 +157,7 @@ export async function runLaterSteps(
   pipelines: Pipelines,
   compareContext: CompareContext,
 ): Promise<PipelineEnd> {
-  const { inputs } = pipelines;
+  const inputs = pipelines.inputs.old;
   const steps = laterSteps(pipelines, "old");
   const options = sharedCallOptions(sample, compareContext);
   // Against a server, a module that lacks its network or credentials fails instead.
@@ -162,10 +177,14 @@ export async function runLaterSteps(
       compareContext,
     );
     if (skipsModules && addObstacle(run, obstacles)) continue;
+    const skipped = skippedSteps(steps, obstacles, response, run.responses);
+    const unmet = unmetOf(run, runnable, sample, compareContext);
     return {
       desired: run.desired,
       failure: run.failure && run.redact(run.failure.message),
-      skipped: steps.filter(({ name }) => obstacles.has(name)),
+      isLocalFailure:
+        isToolFailure(run) || addMissingInput(run, unmet, pipelines, obstacles),
+      skipped,
     };
   }
 }
@@ -180,8 +199,7 @@ function skippedSteps(
   let state = start;
   for (const step of steps) {
     const reason = obstacles.get(step.name);
-    if (reason !== undefined)
-      skipped.push({ step, reason, context: state.context });
+    if (reason !== undefined) skipped.push({ step, reason, given: state });
     state = responses.find((one) => one.step === step.name)?.response ?? state;
   }
   return skipped;

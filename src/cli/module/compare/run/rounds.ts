@@ -8,6 +8,7 @@ import type {
   ReplayOptions,
   ReplayResult,
 } from "../../../../runtime/replay.js";
+import type { PipelineState } from "../../../pipeline/pipeline.js";
 import type { CompareContext } from "../context.js";
 import type { PipelineStep } from "../pipelines.js";
 import type { ComparedResponse, Sample } from "../samples.js";
@@ -44,8 +45,8 @@ export interface SkippedStep {
   readonly step: PipelineStep;
   /** For example `it needs the Secret "a/b"`. */
   readonly reason: string;
-  /** The context that it would receive. */
-  readonly context: JsonObject | undefined;
+  /** The desired state and context that it would receive. */
+  readonly given: PipelineState;
 }
 
 /** The results of both versions. */

@@ -20,18 +20,20 @@ import { redactSelector, sampleRedactor } from "../redaction.js";
 import { lacksGrant, probeGrants } from "../run/grants.js";
 import {
   createPipelineRunner,
+  runLaterSteps,
   skipLaterSteps,
 } from "../run/pipeline-rounds.js";
 import { missingCredentials } from "../run/placeholders.js";
 import type { Round, RunRound } from "../run/rounds.js";
 import { createStepRunner } from "../run/step-rounds.js";
 import type { Sample } from "../samples.js";
-import { SIDES } from "../sides.js";
+import { mapSides, SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
 import type { Evaluation } from "./evaluation.js";
 import {
   type Finding,
   findingOf,
+  hasFailure,
   isOnlyUnstable,
   isUnchanged,
   notCompared,
@@ -94,11 +96,9 @@ export function createComparer(
     const step = await compareStep(sample, rounds);
     if (pipelines === undefined || serverOf(versions) !== undefined)
       return step;
-    if (
-      step.round === null ||
-      !reachesLaterSteps(step.finding, step.round, sample, pipelines)
-    )
-      return step;
+    if (step.round === null) return step;
+    if (!reachesLaterSteps(step.finding, step.round, sample, pipelines))
+      return await withLaterSteps(step.finding, step.round, sample, pipelines);
     if (!SIDES.some((side) => laterSteps(pipelines, side).some(hasRoute)))
       return {
         ...step,
@@ -112,6 +112,38 @@ export function createComparer(
       ...whole,
       finding: withStepChanges(whole.finding, step.finding, name),
     };
+  }
+
+  /** Later steps get equal requests, but may not fit the export if a pull request edits their inputs. */
+  async function withLaterSteps(
+    finding: Finding,
+    round: Round,
+    sample: Sample,
+    pipelines: Pipelines,
+  ): Promise<Compared> {
+    const alone: Compared = { finding, round, scope: "step" };
+    const hasLaterSteps = laterSteps(pipelines, "new").some(hasRoute);
+    if (!sample.isBaseline || !hasLaterSteps || pipelines.lacksInput)
+      return alone;
+    if (!isUnchanged(finding) || hasFailure(round)) return alone;
+    const { desired, failure, isLocalFailure, skipped } = await runLaterSteps(
+      round.new.response,
+      sample,
+      pipelines,
+      compareContext,
+    );
+    if (isLocalFailure) return alone;
+    if (failure !== null)
+      return incomparable(
+        sample,
+        `both versions fail in a later step: ${failure}`,
+      );
+    const runs = mapSides(round, (run) => ({
+      ...run,
+      response: { ...run.response, desired },
+      skipped,
+    }));
+    return { finding, round: { ...round, ...runs }, scope: "pipeline" };
   }
 
   async function compareStep(
@@ -195,7 +227,7 @@ function incomparable({ name }: Sample, reason: string): Compared {
 
 function reconcileOf({ pipelines }: Sample, round: Round): Reconcile {
   // An index of the whole export for each XR would take quadratic time.
-  if (pipelines !== undefined) return { ...pipelines.inputs, objects: [] };
+  if (pipelines !== undefined) return { ...pipelines.inputs.new, objects: [] };
   return requestReconcile(
     create(RunFunctionRequestSchema, round.new.stepRequests[0]),
   );
@@ -213,6 +245,7 @@ function reachesLaterSteps(
   if (finding.verdict === "unknown" && !isOnlyUnstable(finding)) return false;
   if (!isUnchanged(finding) || later.some(({ change }) => change !== null))
     return true;
+  if (pipelines.xrdEdits.length > 0) return true;
   // A later step may read a field that Crossplane ignores.
   return differencesOf(round.old.response, round.new.response).some((one) =>
     isIgnored(one, round.observed, sample.style),

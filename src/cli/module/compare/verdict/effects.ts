@@ -30,10 +30,34 @@ export function withEffects(finding: Finding, evaluation: Evaluation): Finding {
     return finding;
   if (finding.verdict === "recovers")
     return withRecoveryEffects(finding, evaluation);
-  return {
-    ...finding,
-    effects: effectsOf(appliedDifferences(finding), evaluation),
-  };
+  const real = startsFromExport(evaluation)
+    ? withoutCanaryState(finding, evaluation)
+    : finding;
+  return { ...real, effects: effectsOf(appliedDifferences(real), evaluation) };
+}
+
+/** A promoted XR has never run the old side, so only its export shows what it has. */
+function startsFromExport({ reconcile, sample }: Evaluation): boolean {
+  return sample.isPromoted === true && reconcile.observed.size > 0;
+}
+
+/** Removes the differences in which the new side agrees with the export, as in a canary's revert. */
+function withoutCanaryState(finding: Finding, { round }: Evaluation): Finding {
+  const pending = differencesOf(
+    { desired: round.observed },
+    round.new.response,
+  );
+  const isPending = ({ name, path }: Difference) =>
+    pending.some(
+      (one) =>
+        one.name === name &&
+        one.path.slice(0, path.length).every((key, at) => key === path[at]),
+    );
+  const differences = finding.differences.filter(
+    (one) => one.part !== "resource" || isPending(one),
+  );
+  const isSame = finding.verdict === "changed" && differences.length === 0;
+  return { ...finding, differences, ...(isSame && { verdict: "same" }) };
 }
 
 /** A failing XR has kept its resources, so a version that recovers is compared with those. */
@@ -71,7 +95,8 @@ function effectsOf(
     sentResources(reconcile, state, () => undefined),
   );
   const observed = observedResources(reconcile);
-  const before = stateBeforeRelease(observed, sent.old);
+  const previous = startsFromExport(evaluation) ? undefined : sent.old;
+  const before = stateBeforeRelease(observed, previous ?? observed);
   const after = new Map(sent.new);
   for (const { kind, name } of differences.filter(isOmission)) {
     after.delete(name ?? "");
@@ -81,7 +106,7 @@ function effectsOf(
   const changed = new Set(
     differences.filter(({ field }) => field !== READY).map(({ name }) => name),
   );
-  return planOf(before, after, sent.old)
+  return planOf(before, after, previous)
     .filter(({ name }) => changed.has(name))
     .map((entry) => effectOf(entry, observed));
 }

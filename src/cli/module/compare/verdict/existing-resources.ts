@@ -46,7 +46,7 @@ export async function checkExistingResources(
   const end = await pipelineEnd(evaluation, pipelines, compareContext);
   const notRun = [
     ...pipelines.earlier.filter((one) => !hasRoute(one)),
-    ...end.skipped,
+    ...end.skipped.map(({ step }) => step),
   ];
   const absent = omitted.filter(
     (name) => !Object.hasOwn(end.desired?.resources ?? {}, name),
@@ -67,13 +67,14 @@ export async function checkExistingResources(
   return noteOtherStep(withDeletions(checked, accepted, reconcile), assumed);
 }
 
-/** A promoted XR has the resources of an older revision, which both sides may leave behind. */
-export function checkPromotion(
+/** Checks the exported resources that both sides leave behind. */
+export function checkLeftBehind(
   finding: Finding,
   evaluation: Evaluation,
   isAccepted: (name: string) => boolean,
 ): Finding {
-  const { reconcile } = evaluation;
+  const { reconcile, sample } = evaluation;
+  if (!sample.isBaseline) return finding;
   const { effects = [] } = finding;
   const observed = observedResources(reconcile);
   const desired = desiredStates(evaluation).new;
@@ -119,7 +120,7 @@ async function pipelineEnd(
   { round, sample, scope }: Evaluation,
   pipelines: Pipelines,
   compareContext: CompareContext,
-): Promise<PipelineEnd> {
+): Promise<Omit<PipelineEnd, "isLocalFailure">> {
   // Two modules get here only with equal responses, or without later steps.
   const side = serverOf(compareContext.versions) === undefined ? "new" : "old";
   if (scope === "step")
@@ -129,9 +130,7 @@ async function pipelineEnd(
       pipelines,
       compareContext,
     );
-  const skipped = SIDES.flatMap((side) => round[side].skipped ?? []).map(
-    ({ step }) => step,
-  );
+  const skipped = SIDES.flatMap((side) => round[side].skipped ?? []);
   return { desired: round.new.response.desired, failure: null, skipped };
 }
 
@@ -139,7 +138,7 @@ async function pipelineEnd(
 function checkUnexplained(
   finding: Finding,
   names: readonly string[],
-  { desired, failure }: PipelineEnd,
+  { desired, failure }: Pick<PipelineEnd, "desired" | "failure">,
   { reconcile, sample: { heldReason, isBroken } }: Evaluation,
   { kinds }: CompareContext,
 ): Finding {

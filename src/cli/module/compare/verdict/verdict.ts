@@ -3,25 +3,28 @@
  *
  * - It fails if its new pipeline fails or is rejected, or if a resource is deleted or left behind.
  * - It is inconclusive if the responses do not predict what happens in the cluster. `unproven`
- *   records such a doubt. A failure or a loss that was found stands despite it.
+ *   records such a doubt. A failure or a loss that was found stands despite it, unless an edited step
+ *   could not run.
  * - Otherwise it passes.
  */
-import { listed, printable, quoted } from "../../../../common/errors.js";
 import type { ExitCode } from "../../../common/exit-code.js";
+import { isAboutMissingField } from "../../../crossplane/api-server/field-error.js";
 import type { Kinds } from "../../../crossplane/kinds.js";
-import { newRejections, rejectionsOf } from "../../../crossplane/rejections.js";
+import {
+  newRejections,
+  type Rejection,
+  rejectionsOf,
+} from "../../../crossplane/rejections.js";
 import {
   pathsText,
   redactedSettings,
 } from "../../../files/requests/recorded-requests.js";
 import type { CompareContext } from "../context.js";
-import { differencesOf } from "../diff/responses.js";
 import type { VerdictOptions } from "../inputs/options.js";
+import { xrdChangeText } from "../inputs/xrs/definitions.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
-import { isUnpredictable, onlySetsContext } from "../known-functions.js";
-import { hasRoute } from "../pipelines.js";
 import { callsText } from "../run/obstacles.js";
-import type { Round, SkippedStep } from "../run/rounds.js";
+import type { Round } from "../run/rounds.js";
 import type { Sample } from "../samples.js";
 import { acceptLosses, isAccepted } from "./allow-delete.js";
 import { checkDenials } from "./denials.js";
@@ -34,22 +37,21 @@ import {
 } from "./evaluation.js";
 import {
   checkExistingResources,
-  checkPromotion,
+  checkLeftBehind,
 } from "./existing-resources.js";
 import {
   appliedDifferences,
   type Effect,
   type Finding,
-  hasFailure,
   isDestructive,
   isOnlyUnstable,
   isUnchanged,
   notCompared,
   secretsIn,
   unproven,
-  withDoubt,
   withNotes,
 } from "./finding.js";
+import { checkSkippedSteps } from "./skipped-steps.js";
 
 /** Applies the rules to the differences that were found. */
 export async function decide(
@@ -77,7 +79,10 @@ export async function decide(
     accepts,
     compareContext,
   );
-  if (sample.isPromoted) finding = checkPromotion(finding, evaluation, accepts);
+  finding = checkLeftBehind(finding, evaluation, accepts);
+  const { xrdEdits = [] } = sample.pipelines ?? {};
+  if (xrdEdits.length > 0 && !sample.isCreation)
+    finding = withNotes(finding, [xrdChangeText(xrdEdits)]);
 
   finding = acceptLosses(finding, allowDelete);
   if (options.allowGenerated) finding = acceptGenerated(finding);
@@ -87,10 +92,12 @@ export async function decide(
 /**
  * Returns 1 if any XR is known to change, or with `allowsChanges`, to fail or lose a resource.
  * Otherwise returns 0 if at least one XR was compared and no result is inconclusive, and else 2.
+ * @param acceptsNone whether it is also a pass if no XR was compared
  */
 export function exitCodeOf(
   findings: readonly Finding[],
   allowsChanges = false,
+  acceptsNone = false,
 ): ExitCode {
   const known = findings.filter(({ verdict }) => verdict !== "unknown");
   if (
@@ -99,7 +106,8 @@ export function exitCodeOf(
     )
   )
     return 1;
-  return known.length < findings.length || findings.length === 0 ? 2 : 0;
+  if (findings.length === 0) return acceptsNone ? 0 : 2;
+  return known.length < findings.length ? 2 : 0;
 }
 
 /** Whether the finding fails `--allow-changes`. */
@@ -116,7 +124,7 @@ export function isFailing({ reason, verdict }: Finding): boolean {
 /** Why a round cannot be compared at all, or null if it can. */
 export function inconclusiveReason(
   { old, new: next }: Round,
-  { isBroken, leftOut, outcome }: Sample,
+  { isBaseline, isBroken, isPromoted, leftOut, outcome }: Sample,
 ): string | null {
   const calls = [...old.calls, ...next.calls];
   if (calls.length > 0) return callsText(calls);
@@ -133,22 +141,23 @@ export function inconclusiveReason(
     return `neither module is run: ${old.failure}${lack}`;
   if ([old, next].every(({ code }) => code === "run-timeout"))
     return `both modules time out: ${old.failure}`;
-  if (outcome === "ok")
+  // A promoted XR has never run the old side. If both sides fail, `checkSharedFailure` decides.
+  const isKnownToWork = isBaseline && !isPromoted && next.failure === null;
+  if (outcome === "ok" || isKnownToWork)
     return `the old module ran in the cluster, and fails here: ${old.failure}${lack}`;
   return null;
 }
 
-/** A field that only the new side gets wrong fails the XR, unless a step that did not run may repair it. */
+/** A field that is not rejected today fails the XR, unless a step that did not run may repair it. */
 function checkRejections(
   finding: Finding,
   evaluation: Evaluation,
   kinds: Kinds,
 ): Finding {
   const { reconcile, round, sample } = evaluation;
-  // A promoted XR runs neither side yet, so the old side's rejections do not affect it today.
-  const ignoresOldSide = sample.isPromoted === true && !sample.isBroken;
+  const worksToday = sample.isBaseline === true && !sample.isBroken;
   const hasNewState =
-    ignoresOldSide ||
+    worksToday ||
     finding.verdict === "recovers" ||
     appliedDifferences(finding).length > 0;
   if (
@@ -159,20 +168,24 @@ function checkRejections(
     return finding;
   const desired = desiredStates(evaluation);
   const current = rejectionsOf(reconcile, desired.new, kinds);
+  const isCertain = ({ resources }: Rejection) =>
+    resources.every((name) => isFinal(name, evaluation));
   const previous =
-    current.length === 0 || ignoresOldSide
-      ? []
-      : rejectionsOf(reconcile, desired.old, kinds);
-  const rejections = newRejections(current, previous);
+    current.length === 0 ? [] : rejectionsOf(reconcile, desired.old, kinds);
+  // An XR that works has no rejection today, so a later step completes what the old side omits.
+  const isCompleted = (one: Rejection) =>
+    !isCertain(one) && (one.isBeforeApply || isAboutMissingField(one));
+  const rejections = newRejections(
+    current,
+    worksToday ? previous.filter(isCompleted) : previous,
+  );
   const [first] = rejections;
   if (first === undefined) return finding;
 
   const note = `unless a later step completes the response, it fails: ${first.message}`;
   if (stepsNotRun(evaluation) === null || sample.missing.length > 0)
     return withNotes(unproven(finding, sample.missing[0] ?? note), [note]);
-  const certain = rejections.filter(({ resources }) =>
-    resources.every((name) => isFinal(name, evaluation)),
-  );
+  const certain = rejections.filter(isCertain);
   const [cause] = certain;
   // A later step may well add a missing field, but rarely corrects a value.
   if (cause === undefined)
@@ -183,76 +196,6 @@ function checkRejections(
     ? []
     : (finding.effects ?? []);
   return { ...finding, effects, verdict: "fails", reason: cause.message };
-}
-
-/** The rules for the steps of a pipeline that cannot run here. */
-function checkSkippedSteps(
-  finding: Finding,
-  { round, sample: { pipelines } }: Evaluation,
-): Finding {
-  const {
-    old: { skipped: before = [] },
-    new: { skipped: after = [] },
-  } = round;
-  // Nothing shows what the edit does, and the other differences may be due to its absence.
-  const changed = [...after, ...before].find(
-    ({ step }) => step.change !== null,
-  );
-  if (changed !== undefined) {
-    const { reason, step } = changed;
-    return {
-      ...finding,
-      verdict: "unknown",
-      reason: `the step ${quoted(step.name)} is ${step.change ?? ""}, and was not run, because ${reason}`,
-      unstable: undefined,
-    };
-  }
-  let checked = finding;
-  for (const skipped of after) {
-    const { step } = skipped;
-    const steps = pipelines?.steps.new ?? [];
-    const following = steps.slice(steps.indexOf(step) + 1);
-    const feedsChangedStep = following.some(({ change }) => change !== null);
-    const mayReact =
-      isUnpredictable(step) ||
-      (onlySetsContext(step) && following.some(hasRoute));
-    if (feedsChangedStep && !step.isSkipped)
-      checked = unproven(
-        checked,
-        `the earlier step ${quoted(step.name)} was not run, because ${skipped.reason}`,
-      );
-    else if (mayReact && !hasFailure(round))
-      checked = checkLaterStep(
-        checked,
-        skipped,
-        before.find((one) => one.step.name === step.name),
-      );
-  }
-  return checked;
-}
-
-/** Such a step most likely depends on the context keys that it gets today. */
-function checkLaterStep(
-  finding: Finding,
-  { context, reason, step }: SkippedStep,
-  before: SkippedStep | undefined,
-): Finding {
-  const lost = differencesOf({ context: before?.context }, { context }).filter(
-    ({ change }) => change !== "added",
-  );
-  const notRun = `was not run, because ${reason}`;
-  if (lost.length > 0) {
-    const keys = listed(
-      lost.map(({ field }) => printable(field, 200)),
-      3,
-    );
-    const doubt = `the step ${quoted(step.name)} may depend on ${keys} of the context, and ${notRun}`;
-    return withDoubt(finding, doubt);
-  }
-  if (isUnchanged(finding)) return finding;
-  return withNotes(finding, [
-    `the later step ${quoted(step.name)} may react to the change, and ${notRun}`,
-  ]);
 }
 
 /** The request lacks data that the modules may read. */

@@ -1,5 +1,6 @@
 import { describe, expect, it } from "vitest";
 
+import { codeBlock } from "../../../../support/code-blocks.js";
 import {
   changedResources,
   changes,
@@ -37,6 +38,18 @@ describe.each(["text", "markdown"])("the %s report of a fleet", (format) => {
 
   it("only counts the unchanged XRs", () => {
     expect(report(() => ({}), 3_000)).toEqual([]);
+  });
+
+  it("groups three XRs too if they do not fit on a screen", () => {
+    const finding = () =>
+      changedResources(
+        ofEachKind(() => forProvider({ size: 1 })),
+        ofEachKind(() => forProvider({ size: 2 })),
+      );
+
+    expect(report(finding, 3)).toEqual(
+      containing("spec.forProvider.size: 1 → 2"),
+    );
   });
 
   it("lists failures, losses, additions and other fields before labels, annotations and tags", () => {
@@ -519,4 +532,20 @@ describe("a Markdown report that exceeds the limit of a comment", () => {
     expect(comment).toContain("too many for a comment");
     expect(comment.length).toBeLessThanOrEqual(60_000);
   });
+});
+
+it("the manual's example is the report of a fleet", () => {
+  const special = new Map([
+    [30, fails("spec.region is required")],
+    [64, deletes("archive", "Bucket", "team-2/store-64-archive")],
+  ]);
+  const release = changes(
+    { ...forProvider({ versioning: false }), ...labels({ version: "v1" }) },
+    { ...forProvider({ versioning: true }), ...labels({ version: "v2" }) },
+  );
+  const updated = { ...effect("update", "bucket"), ...release };
+
+  expect(fleetReport("text", (at) => special.get(at) ?? updated)).toBe(
+    codeBlock("docs/module-compare.md", "text", "of 300"),
+  );
 });

@@ -35,12 +35,14 @@ import {
   stepsOf,
   untouchedCompositions,
 } from "./composition-files.js";
+import { readDefinitions } from "./definitions.js";
 import { stepKeyOf } from "./pending-samples.js";
 import { createPinnedCheck } from "./pinned-module.js";
 import { callsServer } from "./routes.js";
 import type { CompositionOptions, SampleResult, Shared } from "./selection.js";
 import { findServerFunction } from "./server-function.js";
 import { createRevisionCheck } from "./unaffected.js";
+import { untestedEdits } from "./untested-edits.js";
 import {
   missingXrOfClaim,
   type NamedXr,
@@ -93,8 +95,11 @@ export async function compositionSamples(
   const all = await withFlagPrefix("--xrs", () =>
     readXrs(options.xrs, xrsOfKinds(types.map(({ kind }) => kind)), search),
   );
+  const definitionOf = await withFlagPrefix("--xrd", () =>
+    readDefinitions(options.xrd ?? [], types, search),
+  );
   const exported = await withFlagPrefix("--observed", () =>
-    Promise.resolve(withObjects(all, types, files, note)),
+    Promise.resolve(withObjects(all, types, definitionOf, files, note)),
   );
   const shared: Shared = {
     serverFunction,
@@ -124,9 +129,10 @@ export async function compositionSamples(
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
   for (const { file, name, ...found } of selected(exported, options)) {
     const reason = missingXrOfClaim(found.xr, names, types);
+    const ownFiles = { ...files, definition: definitionOf(found.xr) };
     const results: SampleResult[] =
       reason === null
-        ? await samplesOf(name, found, shared)
+        ? await samplesOf(name, found, { ...shared, files: ownFiles })
         : [{ kind: "unusable", reason }];
     const { name: xrName, namespace } = found.xr;
     const exportedXr = {
@@ -149,18 +155,33 @@ export async function compositionSamples(
     ),
     ...skippedNote(withoutStep, whyNoStep(shared)),
   ];
-  if (samples.length + unusable.length + unaffected.length > 0)
-    return {
-      samples,
-      unusable,
-      unaffected,
-      notes: [...notes, ...skipped],
-      replacement: replacementOf(samples, shared),
-    };
-  throw new FileError(
-    "file-invalid",
-    `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
+  if (samples.length + unusable.length + unaffected.length === 0)
+    throw new FileError(
+      "file-invalid",
+      `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
+    );
+  const untested = untestedEdits(
+    all.map(({ xr }) => xr),
+    new Set(samples.map(({ pipelines }) => pipelines.inputs.new.composition)),
+    shared,
   );
+  return {
+    samples,
+    unusable: [...unusable, ...untested.unusable],
+    unaffected,
+    notes: [...promotionNote(samples), ...untested.notes, ...notes, ...skipped],
+    replacement: replacementOf(samples, shared),
+  };
+}
+
+function promotionNote(samples: readonly PendingSample[]): string[] {
+  const { size } = new Set(
+    samples.filter(({ isPromoted }) => isPromoted).map(({ name }) => name),
+  );
+  if (size === 0) return [];
+  return [
+    `the new labels move ${size} ${size === 1 ? "XR" : "XRs"} from an older revision. The report has the failures and losses of that move, but does not show its changed fields`,
+  ];
 }
 
 /**
@@ -186,8 +207,6 @@ function whyNoStep({
   options,
   serverFunction,
 }: Shared): string {
-  if (comparesCompositions(versions))
-    return "their pipeline is unchanged, and runs no module";
   if (serverFunction === null)
     return `no step is known to run ${escaped(options.module ?? versions.old.name, 1_000)} for them (select one with --step or --module)`;
   return `their Composition has no ${options.step === undefined ? "step" : `step ${quoted(options.step)}`} that calls ${quoted(serverFunction)}`;

@@ -84,14 +84,20 @@ export function untouchedCompositions(
   compositions: readonly KubernetesObject[],
   newCompositions: readonly KubernetesObject[],
 ): KubernetesObject[] {
-  const contentOf = ({ labels, object }: KubernetesObject) => [
-    labels,
-    object["spec"],
-  ];
-  const equal = compositions.filter((one) =>
-    isDeepStrictEqual(editedCopies(one, newCompositions).map(contentOf), [
-      contentOf(one),
-    ]),
-  );
+  const equal = compositions.filter((one) => {
+    const [copy, duplicate] = editedCopies(one, newCompositions);
+    return copy && duplicate === undefined && isSameComposition(one, copy);
+  });
   return equal.length < compositions.length ? equal : [];
+}
+
+/** Whether the labels, which XRs select, and the specs are equal. */
+export function isSameComposition(
+  a: KubernetesObject,
+  b: KubernetesObject,
+): boolean {
+  return isDeepStrictEqual(
+    [a.labels, a.object["spec"]],
+    [b.labels, b.object["spec"]],
+  );
 }

@@ -31,14 +31,19 @@ import {
   type Shared,
   type Subject,
 } from "./selection.js";
-import { splitPipelines, type SplitPipelines } from "./step-changes.js";
+import {
+  type Release,
+  splitPipelines,
+  type SplitPipelines,
+} from "./step-changes.js";
 
-interface PlannedXr extends Subject {
+interface PlannedXr extends Subject, Release {
+  /** The XR of the old side, if the XRD changes it. */
+  readonly exported: ExportedXr;
   readonly heldReason: string | undefined;
-  readonly isPromoted: boolean;
-  /** The whole pipelines. */
-  readonly steps: Both<readonly PipelineStep[]>;
 }
+
+const NO_MODULE = "its pipeline is unchanged, and runs no module";
 
 /** Returns a sample for each compared step, and with `--include-creation`, a second one. */
 export async function pendingSamples(
@@ -47,8 +52,10 @@ export async function pendingSamples(
   shared: Shared,
 ): Promise<SampleResult[]> {
   const { compareContext, options } = shared;
-  const { composition, found, heldReason, isPromoted, name, steps } = planned;
+  const { composition, found, heldReason, isPromoted, name, steps, xrdEdits } =
+    planned;
   const files = filesFor(found, shared);
+  const hasServer = serverOf(compareContext.versions) !== undefined;
   const atUnixMs = compareContext.parts.clock.nowMs();
   const phases =
     options.includeCreation && !isDeleting(found.xr.object)
@@ -57,14 +64,10 @@ export async function pendingSamples(
   const results: SampleResult[] = [];
   for (const isCreation of phases)
     for (const step of compared.length > 0 ? compared : [null]) {
-      const split = splitPipelines(steps, step, compareContext.versions);
-      if (split === null) return [{ kind: "other-module" }];
-      const readInputs = isCreation ? creationInputsOf : inputsOf;
-      const inputs = readInputs(
-        found,
-        { composition, steps: [...steps.old, ...steps.new] },
-        files,
-      );
+      const split = splitPipelines(planned, step, compareContext.versions);
+      if (split === null) return [{ kind: "unaffected", reason: NO_MODULE }];
+      const sideInputs = inputsOfSides(planned, isCreation, files);
+      const inputs = sideInputs.new;
       const label = compared.length > 1 ? step?.name : undefined;
       const edited =
         shared.newCompositions === null
@@ -81,18 +84,26 @@ export async function pendingSamples(
         step === null ? [] : await pinProblems(step, edited, found.xr, shared);
       [...lacking, ...mismatch].forEach(shared.note);
       noteGaps(inputs, isCreation, shared);
+      const isSynced =
+        files.observed !== null && hasTrueCondition(inputs.xr, "Synced");
       const sample: PendingSample = {
         name,
         step: label,
         where: found.xr.root.where,
-        pipelines: { ...split, inputs, lacksInput: lacking.length > 0 },
+        pipelines: {
+          ...split,
+          inputs: sideInputs,
+          lacksInput: lacking.length > 0,
+          xrdEdits,
+        },
         hasEditedStep: edited !== undefined,
         isCreation,
         absent: inputs.pool.absent,
         stepKey: `${stepKeyOf(composition, step?.name ?? "")}${isCreation ? " creation" : ""}`,
         isSelected: isSelected(options),
-        isSynced:
-          files.observed !== null && hasTrueCondition(inputs.xr, "Synced"),
+        isSynced,
+        isBaseline:
+          isPromoted || (isSynced && heldReason === undefined && !hasServer),
         isBroken: isFailingToSync(found.xr),
         heldReason,
         isPromoted,
@@ -111,6 +122,20 @@ export async function pendingSamples(
       results.push({ kind: "sample", sample });
     }
   return results;
+}
+
+function inputsOfSides(
+  { composition, exported, found, steps, xrdEdits }: PlannedXr,
+  isCreation: boolean,
+  files: RequestFiles,
+): Both<RenderInputs> {
+  const readInputs = isCreation ? creationInputsOf : inputsOf;
+  const pipeline = { composition, steps: [...steps.old, ...steps.new] };
+  const inputs = readInputs(found, pipeline, files);
+  return {
+    old: xrdEdits.length === 0 ? inputs : readInputs(exported, pipeline, files),
+    new: inputs,
+  };
 }
 
 export function stepKeyOf(

@@ -16,13 +16,14 @@ import type { IsCurrent } from "./unaffected.js";
 export interface CompositionOptions extends SampleChoice, PipelineOptions {
   readonly xrs: readonly string[];
   readonly xrName?: string;
+  readonly xrd?: readonly string[];
   readonly composition: string;
   readonly newComposition?: string;
   readonly functions?: string;
   readonly includeCreation?: true;
 }
 
-/** State shared by all XRs. */
+/** State shared by the XRs. */
 export interface Shared extends CompositionFiles, Routing {
   /** Null without `--new-composition`. */
   readonly newCompositions: readonly KubernetesObject[] | null;
@@ -33,12 +34,14 @@ export interface Shared extends CompositionFiles, Routing {
   /** The XR types of the Compositions. */
   readonly types: readonly TypeMeta[];
   readonly options: CompositionOptions;
+  /** Its `definition` is the XRD of the XR's own kind. */
   readonly files: RequestFiles;
 }
 
 /** An XR with its old Composition. */
 export interface Subject {
   readonly name: string;
+  /** With the defaults and pruning of its XRD. */
   readonly found: ExportedXr;
   readonly composition: KubernetesObject;
 }

@@ -2,7 +2,11 @@
 import { isDeepStrictEqual } from "node:util";
 
 import type { Step } from "../../../../pipeline/composition.js";
-import type { Pipelines, PipelineStep } from "../../pipelines.js";
+import {
+  hasRoute,
+  type Pipelines,
+  type PipelineStep,
+} from "../../pipelines.js";
 import { type Both, mapSides, SIDES } from "../../sides.js";
 import {
   isModule,
@@ -11,15 +15,25 @@ import {
   type Versions,
 } from "../../versions.js";
 
-export type SplitPipelines = Omit<Pipelines, "inputs" | "lacksInput">;
+export type SplitPipelines = Pick<
+  Pipelines,
+  "earlier" | "startsWithComparedStep" | "steps"
+>;
+
+/** What a release changes for one XR. */
+export interface Release extends Pick<Pipelines, "xrdEdits"> {
+  /** The whole pipelines. */
+  readonly steps: Both<readonly PipelineStep[]>;
+  readonly isPromoted: boolean;
+}
 
 /**
  * Splits two pipelines into the steps that they share and those that each side runs. Returns null if
- * they are equal and have no module.
+ * the release changes nothing, and they have no module.
  * @param compared the step that runs `<old>` and `<new>`, if they are given
  */
 export function splitPipelines(
-  whole: Both<readonly PipelineStep[]>,
+  release: Release,
   compared: Step | null,
   versions: Versions,
 ): SplitPipelines | null {
@@ -32,14 +46,14 @@ export function splitPipelines(
         }
       : step;
   const steps = withChanges(
-    mapSides(whole, (own, side) =>
+    mapSides(release.steps, (own, side) =>
       own.map((step) => withVersion(step, versions[side])),
     ),
   );
   // Against a server, the earlier steps run unswitched, even if they call that server too.
   const start =
     serverOf(versions) === undefined
-      ? (firstDifference(steps) ?? steps.old.findIndex(runsModule))
+      ? countSharedSteps({ ...release, steps })
       : steps.old.findIndex((one) => one.isCompared);
   if (start === -1) return null;
   return {
@@ -49,6 +63,20 @@ export function splitPipelines(
       (side) => steps[side][start]?.isCompared,
     ),
   };
+}
+
+/** Returns -1 if there is nothing to compare. */
+function countSharedSteps({ isPromoted, steps, xrdEdits }: Release): number {
+  const changed = firstDifference(steps);
+  // The sides get different XRs, so they share no step that runs.
+  if (xrdEdits.length > 0)
+    return Math.min(
+      changed ?? Infinity,
+      Math.max(steps.old.findIndex(hasRoute), 0),
+    );
+  const start = changed ?? steps.old.findIndex(runsModule);
+  // A promoted XR moves to this pipeline, so all of it must run.
+  return start === -1 && isPromoted ? steps.old.length : start;
 }
 
 function runsModule({ route }: PipelineStep): boolean {

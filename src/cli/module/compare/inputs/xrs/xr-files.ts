@@ -3,7 +3,7 @@ import { listed } from "../../../../../common/errors.js";
 import { logXrOf } from "../../../../../function/index.js";
 import { compare } from "../../../../common/compare-strings.js";
 import type { Print } from "../../../../common/exit-code.js";
-import { identityOf, isSameKind } from "../../../../crossplane/kinds.js";
+import { identityOf } from "../../../../crossplane/kinds.js";
 import { assignObjects } from "../../../../crossplane/ownership.js";
 import {
   boundXrName,
@@ -27,6 +27,7 @@ import type { Wanted } from "../../../../files/directories/wanted.js";
 import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import { EMPTY_EXPORT } from "../unread-inputs.js";
+import type { DefinitionOf } from "./definitions.js";
 
 export interface NamedXr {
   /** The XR's name in the format that recordings use. */
@@ -68,6 +69,7 @@ export async function readXrs(
 export function withObjects(
   all: readonly NamedXr[],
   types: readonly TypeMeta[],
+  definitionOf: DefinitionOf,
   files: RequestFiles,
   note: Print,
 ): (NamedXr & ExportedXr)[] {
@@ -78,11 +80,10 @@ export function withObjects(
     if (isWanted || !copies.has(identityOf(object)))
       copies.set(identityOf(object), one);
   }
-  const xrs = [...copies.values()].map((one) => {
-    const { object } = one.xr;
-    const isDefined = types.some((type) => isSameKind({ ...type }, object));
-    return { ...one, ...styleOf(object, isDefined ? files.definition : null) };
-  });
+  const xrs = [...copies.values()].map((one) => ({
+    ...one,
+    ...styleOf(one.xr.object, definitionOf(one.xr)),
+  }));
   const { assigned, ignored } = assignObjects(xrs, files.observed ?? [], note);
   const isUnrelated = xrs.every(
     (one) => storedReferences(one) === null && assigned.get(one)?.length === 0,

@@ -1,6 +1,6 @@
 /** Decides whether an exported XR is compared, and with which pipelines. */
 import { escaped, quoted } from "../../../../../common/errors.js";
-import { isSameKind } from "../../../../crossplane/kinds.js";
+import { isSameKind, storedUid } from "../../../../crossplane/kinds.js";
 import { versionGap } from "../../../../crossplane/observed.js";
 import { candidateOf } from "../../../../crossplane/selection.js";
 import {
@@ -16,9 +16,11 @@ import {
   type ExportedXr,
   withDefinition,
 } from "../../../../pipeline/read-xr.js";
+import type { Difference } from "../../diff/differences.js";
 import type { PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, serverOf } from "../../versions.js";
 import { editedCopies, stepsOf } from "./composition-files.js";
+import { describeType, xrdChanges } from "./definitions.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { pendingSamples } from "./pending-samples.js";
@@ -37,7 +39,7 @@ export async function samplesOf(
   given: ExportedXr,
   shared: Shared,
 ): Promise<SampleResult[]> {
-  const { compositions, files, options, types } = shared;
+  const { compareContext, compositions, files, options, types } = shared;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
     return [{ kind: "other-composition" }];
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
@@ -53,7 +55,14 @@ export async function samplesOf(
   if (apiVersion !== found.xr.apiVersion)
     return [unusable(versionGap(found.xr, apiVersion).message)];
 
-  if (shared.untouched.has(composition) && !isSelected(options))
+  // A switch from a server changes no XRD, so both of its sides get the same XR.
+  const exported = serverOf(compareContext.versions) ? found : given;
+  if (storedUid(exported.xr.object) !== "" && !serves(composition, exported))
+    return [unusable(`the XRD moves it to ${namesOf([composition])}`)];
+  const xrdEdits = xrdChanges(exported, found);
+  // An XRD has no revisions, so its edit also reaches an XR that the Composition's edit does not.
+  const isReached = xrdEdits.length > 0 || isSelected(options);
+  if (shared.untouched.has(composition) && !isReached)
     return [{ kind: "unaffected", reason: "its Composition is not changed" }];
 
   const subject = { name, found, composition };
@@ -61,18 +70,29 @@ export async function samplesOf(
   const compared = await findComparedSteps(old, subject, shared);
   if (!Array.isArray(compared)) return [compared];
   const { hold, isPromoted } = holdOf(subject, compared, shared);
-  if (hold !== null && !isComparedDespite(hold, compared, shared))
+  if (hold !== null && !isComparedDespite(hold, compared, xrdEdits, shared))
     return [{ kind: "unaffected", reason: hold.reason }];
   const next = newPipeline(old, compared, subject, shared);
   if (typeof next === "string") return [unusable(`--new-composition: ${next}`)];
   noteOtherSteps(old, compared, shared);
+  if (options.xrd !== undefined && files.definition === null)
+    shared.note(
+      `--xrd does not define ${describeType(found.xr)}, so those XRs got no defaults, pruning or validation`,
+    );
 
   const heldReason =
     hold === null || shared.isCurrent(found, composition)
       ? undefined
       : hold.reason;
   return await pendingSamples(
-    { ...subject, heldReason, isPromoted, steps: { old, new: next } },
+    {
+      ...subject,
+      exported,
+      heldReason,
+      isPromoted,
+      steps: { old, new: next },
+      xrdEdits,
+    },
     compared,
     shared,
   );
@@ -126,10 +146,12 @@ function holdOf(
 function isComparedDespite(
   { cause }: Hold,
   compared: readonly PipelineStep[],
+  xrdEdits: readonly Difference[],
   shared: Shared,
 ): boolean {
   if (isSelected(shared.options)) return true;
   if (cause === "idle") return false;
+  if (xrdEdits.length > 0) return true;
   // Every XR must move before the container can be removed.
   if (compared.some((one) => callsServer(one, shared))) {
     shared.note(

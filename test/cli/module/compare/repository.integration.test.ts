@@ -1,0 +1,236 @@
+/** The gate on a repository of several Compositions and kinds. */
+import { beforeEach, describe, expect, it } from "vitest";
+
+import { xr } from "../../../support/buckets.js";
+import { missingTool } from "../../../support/tools.js";
+import {
+  composes,
+  compositionOf,
+  containerStep,
+  expectReport,
+  listOf,
+  moduleStep,
+  usePipelines,
+  xrdOf,
+} from "./pipelines.js";
+
+const TEXT = { type: "string" };
+const DB = [
+  moduleStep("main", [
+    { compose: "db" },
+    { when: "spec.large", compose: "replica" },
+  ]),
+];
+const EDITED = [moduleStep("main", composes("db", "replica", "cache"))];
+const SHOP = {
+  resources: ["db", "replica"],
+  spec: { large: "yes" },
+  own: { compositionRef: { name: "buckets" } },
+};
+const QUEUE = { ...xr("a/example", {}, { uid: undefined }), kind: "XQueue" };
+
+function composition(name, pipeline, kind = "XBucket") {
+  const one = compositionOf(pipeline, {}, name);
+  one.spec.compositeTypeRef.kind = kind;
+  return one;
+}
+
+const DEPLOYED = {
+  buckets: composition("buckets", DB),
+  spare: composition("spare", DB),
+  queues: composition("queues", DB, "XQueue"),
+};
+
+describe.skipIf(missingTool("go"))("module compare of a repository", () => {
+  const { compare, write, writeExport } = usePipelines();
+
+  /** @param edits Compositions by name; null deletes one */
+  function run(edits, flags = "--allow-changes") {
+    write("base.yaml", listOf(Object.values(DEPLOYED)));
+    write(
+      "head.yaml",
+      listOf(Object.values({ ...DEPLOYED, ...edits }).filter(Boolean)),
+    );
+    return compare(
+      `--xrs xrs.yaml -o observed.yaml --composition base.yaml --new-composition head.yaml ${flags}`,
+    );
+  }
+  const gate = (edits, flags = "") => run(edits, `--allow-changes ${flags}`);
+
+  beforeEach(() => {
+    writeExport(SHOP);
+    write("queue.yaml", QUEUE);
+    write("apis/bucket/definition.yaml", xrdOf({ large: TEXT }));
+    write("apis/bucket/composition.yaml", DEPLOYED.buckets);
+    write(
+      "apis/queue/definition.yaml",
+      xrdOf({ large: { ...TEXT, default: "yes" } }, {}, "XQueue"),
+    );
+  });
+
+  describe("--xrd", () => {
+    const QUEUES = {
+      queues: composition(
+        "queues",
+        [moduleStep("main", composes("db"))],
+        "XQueue",
+      ),
+    };
+
+    it.each([
+      "--xrd apis",
+      "--xrd apis/bucket/definition.yaml --xrd apis/queue/definition.yaml",
+      "--xrd apis --xrd apis/queue",
+    ])("applies each XRD to its own kind: %s", async (flags) => {
+      expectReport(
+        await gate(QUEUES, `--xrs queue.yaml ${flags}`),
+        1,
+        /XQueue\/a\/example +changes .*\n +replica \(ConfigMap\) +removed[^]*1 not reached/u,
+      );
+    });
+
+    it("compares the XRs of an unchanged Composition if their XRD changes them", async () => {
+      write("apis/bucket/definition.yaml", xrdOf());
+
+      expectReport(
+        await gate({ spare: composition("spare", EDITED) }, "--xrd apis"),
+        1,
+        /replica \(ConfigMap\) +removed/u,
+      );
+    });
+
+    it("names a compared kind that it does not define", async () => {
+      expectReport(
+        await gate(QUEUES, "--xrs queue.yaml --xrd apis/bucket"),
+        0,
+        /note: --xrd does not define example.org\/v1 XQueue/u,
+      );
+    });
+
+    it.each([
+      [
+        xrdOf({}, {}, "XOther"),
+        "",
+        /--xrd: expected the definition of example.org\/v1 XBucket, .* got .*xothers/u,
+      ],
+      [
+        xrdOf(),
+        "--xrd apis",
+        /--xrd: expected one XRD of example.org\/v1 XBucket, got other.yaml.* and apis/u,
+      ],
+      [
+        DEPLOYED.buckets,
+        "",
+        /--xrd: other.yaml.*: expected an .* CompositeResourceDefinition, got /u,
+      ],
+      ["", "", /--xrd: expected the definition of .* got nothing/u],
+    ])("refuses a wrong file (%#)", async (content, flags, text) => {
+      write("other.yaml", content);
+
+      expectReport(await gate({}, `--xrd other.yaml ${flags}`), 2, text);
+    });
+  });
+
+  describe("an edit that no XR tests", () => {
+    it("is inconclusive if the export lacks the kind, until an example XR is given", async () => {
+      const edits = { queues: composition("queues", EDITED, "XQueue") };
+
+      expectReport(
+        await gate(edits),
+        2,
+        /Composition\/queues +could not be compared: it is edited, and --xrs has no example.org\/v1 XQueue: export that kind, or pass an example XR/u,
+      );
+      expectReport(
+        await gate(edits, "--xrs queue.yaml"),
+        0,
+        /cache \(ConfigMap\) +added/u,
+      );
+      expectReport(
+        await gate(edits, "--only XBucket/a/shop"),
+        0,
+        /1 of 1 the same/u,
+      );
+    });
+
+    it.each([
+      ["edited", { spare: composition("spare", EDITED) }, "spare"],
+      ["added", { topics: composition("topics", DB, "XTopic") }, "topics"],
+    ])("passes with a note for an %s Composition", async (how, edits, name) => {
+      const { code, stdout } = await gate(edits, "--output json");
+
+      expect(JSON.parse(stdout).notes).toEqual([
+        `the Composition "${name}" is ${how}, and no XR was compared for it`,
+      ]);
+      expect(code).toBe(0);
+    });
+
+    it("names a step's new Function", async () => {
+      const functionRef = { name: "function-wsam" };
+
+      expectReport(
+        await gate({
+          buckets: composition("buckets", [{ ...DB[0], functionRef }]),
+        }),
+        0,
+        /the step "main" of the Composition "buckets" now calls the Function "function-wsam"/u,
+      );
+    });
+  });
+
+  describe("a pull request that reaches no XR", () => {
+    const BUCKETS = { buckets: composition("buckets", EDITED) };
+
+    it("passes the gate, but is no result without --allow-changes", async () => {
+      expectReport(
+        await gate({ spare: null }),
+        0,
+        /0 of 0 the same, 1 not reached/u,
+      );
+      expectReport(await run({ spare: null }, ""), 2, /1 not reached/u);
+    });
+
+    it("passes if every XR is held back", async () => {
+      const own = {
+        ...SHOP.own,
+        compositionUpdatePolicy: "Manual",
+        compositionRevisionRef: { name: "one" },
+      };
+      writeExport({ ...SHOP, own });
+
+      expectReport(
+        await gate(BUCKETS),
+        0,
+        /"buckets" is edited, and no XR was compared/u,
+      );
+    });
+
+    it("passes for an unchanged pipeline of containers", async () => {
+      write(
+        "containers.yaml",
+        composition("buckets", [containerStep("go-templating")]),
+      );
+
+      expectReport(
+        await compare(
+          "--xrs xrs.yaml --composition containers.yaml --new-composition containers.yaml --allow-changes",
+        ),
+        0,
+        /shop +its pipeline is unchanged, and runs no module/u,
+      );
+    });
+
+    it("does not pass with an empty export, or without a Composition that is in use", async () => {
+      expectReport(
+        await gate({ buckets: null }),
+        2,
+        /expected one Composition buckets/u,
+      );
+      writeExport();
+      expectReport(
+        await gate(BUCKETS),
+        2,
+        /expected composite resources to compare, got none/u,
+      );
+    });
+  });
+});
