@@ -2,7 +2,6 @@
 const MAX_HOST_CHARS = 512;
 
 /** The URL parser ignores tabs and line breaks, and leading spaces and control characters. */
-// eslint-disable-next-line no-control-regex -- as in the URL standard
 const IGNORED = /^[\0- ]+|[\t\n\r]/gu;
 /** The authority of a URL whose host is a domain name, or of a reference that starts with `//`. */
 const AUTHORITY =

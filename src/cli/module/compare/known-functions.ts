@@ -1,13 +1,12 @@
 /** What the well-known functions do, for steps that cannot run here. */
 import type { Reconcile } from "../../crossplane/reconcile.js";
 import { textOrEmpty } from "../../files/objects/fields.js";
-import type { Difference } from "./diff/differences.js";
 import {
   isPatchAndTransform,
   patchedResource,
   patchesField,
 } from "./patch-and-transform.js";
-import type { PipelineStep } from "./pipelines.js";
+import type { FieldEdit, PipelineStep } from "./pipelines.js";
 
 /** Each pattern matches a function's name, its package or its input's API group. */
 const ONLY_ANNOTATES =
@@ -63,7 +62,7 @@ export function mayChange(
 }
 
 /** Whether a step's response may depend on a field of the XR. */
-export function mayReadXr(step: PipelineStep, field: Difference): boolean {
+export function mayReadXr(step: PipelineStep, field: FieldEdit): boolean {
   return isUnpredictable(step) || patchesField(step, field);
 }
 

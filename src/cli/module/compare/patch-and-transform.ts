@@ -2,8 +2,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
-import type { Difference } from "./diff/differences.js";
-import type { PipelineStep } from "./pipelines.js";
+import type { FieldEdit, PipelineStep } from "./pipelines.js";
 
 const GROUP = "pt.fn.crossplane.io/";
 const ENVIRONMENT_KEY = "apiextensions.crossplane.io/environment";
@@ -34,7 +33,7 @@ export function requiredNames(step: PipelineStep): string[] {
 /** Whether a patch may get another value because of a difference in the context. */
 export function readsEnvironment(
   step: PipelineStep,
-  { change, path: [key, ...path] }: Difference,
+  { change, path: [key, ...path] }: FieldEdit,
 ): boolean {
   if (key !== ENVIRONMENT_KEY) return false;
   const { environment, resources } = patchesOf(step);
@@ -48,10 +47,7 @@ export function readsEnvironment(
 }
 
 /** Whether a patch may read a field of the XR, or write that field of its status. */
-export function patchesField(
-  step: PipelineStep,
-  { path }: Difference,
-): boolean {
+export function patchesField(step: PipelineStep, { path }: FieldEdit): boolean {
   const { environment, resources } = patchesOf(step);
   return [...environment, ...resources].some((patch) => {
     const targets =
@@ -86,7 +82,7 @@ function sourcesOf(patch: JsonObject): string[] {
 }
 
 /** Whether one field is the other, or contains it. */
-function overlaps(fieldPath: string, path: Difference["path"]): boolean {
+function overlaps(fieldPath: string, path: FieldEdit["path"]): boolean {
   const segmentsOf = (text: string) => text.split(/[.[\]'"]/u).filter(Boolean);
   const own = segmentsOf(fieldPath);
   const other = segmentsOf(path.join("."));

@@ -4,14 +4,13 @@ import type { FoundModule } from "../../common/find-module.js";
 import type { Step } from "../../pipeline/composition.js";
 import type { Route } from "../../pipeline/functions.js";
 import type { RenderInputs } from "../../pipeline/inputs.js";
-import type { Difference } from "./diff/differences.js";
 import type { Both, Side } from "./sides.js";
 
 export interface Pipelines {
   /** The data from which each side's requests are built. They differ only by `xrdEdits`. */
   readonly inputs: Both<RenderInputs>;
   /** The XR's fields that the XRD defaults or prunes, on the new side only. */
-  readonly xrdEdits: readonly Difference[];
+  readonly xrdEdits: readonly FieldEdit[];
   /** The first steps, which both sides share. They run once. */
   readonly earlier: readonly PipelineStep[];
   /** The remaining steps of each side. */
@@ -20,6 +19,12 @@ export interface Pipelines {
   readonly startsWithComparedStep: boolean;
   /** Whether an earlier step did not run or lacked data, so that the remaining ones lack input. */
   readonly lacksInput: boolean;
+}
+
+/** A field of the XR or of the context that differs between the sides. */
+export interface FieldEdit {
+  readonly path: readonly (number | string)[];
+  readonly change: "added" | "changed" | "removed";
 }
 
 export interface PipelineStep extends Step {

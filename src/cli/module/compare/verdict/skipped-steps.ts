@@ -2,7 +2,7 @@
 import { quoted } from "../../../../common/errors.js";
 import { fieldList } from "../../../files/objects/fields.js";
 import { differencesOf } from "../diff/responses.js";
-import { xrdChangeText } from "../inputs/xrs/definitions.js";
+import { xrdEditText } from "../inputs/xrs/definitions.js";
 import {
   isUnpredictable,
   mayReadXr,
@@ -62,7 +62,7 @@ export function checkSkippedSteps(
     else if (edits.length > 0 && !step.isSkipped)
       checked = withDoubt(
         checked,
-        `${xrdChangeText(edits)}, which the step ${quoted(step.name)} may read, and it was not run, because ${reason}`,
+        `${xrdEditText(edits)}, which the step ${quoted(step.name)} may read, and it was not run, because ${reason}`,
       );
     else if (!hasFailure(round))
       checked = checkLaterStep(

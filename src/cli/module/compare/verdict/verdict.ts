@@ -21,7 +21,7 @@ import {
 } from "../../../files/requests/recorded-requests.js";
 import type { CompareContext } from "../context.js";
 import type { VerdictOptions } from "../inputs/options.js";
-import { xrdChangeText } from "../inputs/xrs/definitions.js";
+import { xrdEditText } from "../inputs/xrs/definitions.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round } from "../run/rounds.js";
@@ -82,7 +82,7 @@ export async function decide(
   finding = checkLeftBehind(finding, evaluation, accepts);
   const { xrdEdits = [] } = sample.pipelines ?? {};
   if (xrdEdits.length > 0 && !sample.isCreation)
-    finding = withNotes(finding, [xrdChangeText(xrdEdits)]);
+    finding = withNotes(finding, [xrdEditText(xrdEdits)]);
 
   finding = acceptLosses(finding, allowDelete);
   if (options.allowGenerated) finding = acceptGenerated(finding);

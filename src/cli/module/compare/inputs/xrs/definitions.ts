@@ -1,10 +1,13 @@
 /** Reads the XRDs of `--xrd`, and finds what they change in an XR from a cluster. */
 import { isDeepStrictEqual } from "node:util";
 
-import type { JsonObject } from "@bufbuild/protobuf";
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { escaped, listed } from "../../../../../common/errors.js";
+import { appendFieldPath } from "../../../../../util/formats/field-path.js";
+import { isJsonObject } from "../../../../../util/formats/json.js";
 import { definesKind, storedUid } from "../../../../crossplane/kinds.js";
+import { valueAt } from "../../../../crossplane/overrides.js";
 import { requireDefinition } from "../../../../crossplane/xr/definition.js";
 import {
   type FoundXr,
@@ -27,8 +30,7 @@ import {
   readObjects,
   type TypeMeta,
 } from "../../../../files/objects/kubernetes-object.js";
-import type { Difference } from "../../diff/differences.js";
-import { differencesOf } from "../../diff/responses.js";
+import type { FieldEdit } from "../../pipelines.js";
 
 /** Returns the XRD of a kind that a Composition is for, or null. */
 export type DefinitionOf = (type: TypeMeta) => KubernetesObject | null;
@@ -78,11 +80,27 @@ export function describeType({ apiVersion, kind }: TypeMeta): string {
  * Returns the fields that an XRD defaults or prunes in an XR from a cluster. The deployed XRD has
  * already done that, so they show an edit. An XR from Git shows nothing about the deployed XRD.
  */
-export function xrdChanges(given: FoundXr, applied: FoundXr): Difference[] {
-  if (storedUid(given.xr.object) === "") return [];
-  const [before, after] = [userFields(given), userFields(applied)];
-  if (isDeepStrictEqual(before, after)) return [];
-  return differencesOf({ context: before }, { context: after });
+export function xrdEditsOf(given: FoundXr, applied: FoundXr): FieldEdit[] {
+  if (given === applied || storedUid(given.xr.object) === "") return [];
+  return editsBelow([], userFields(given), userFields(applied));
+}
+
+/** Neither defaults nor pruning change the length of a list. */
+function editsBelow(
+  path: FieldEdit["path"],
+  before: JsonValue | undefined,
+  after: JsonValue | undefined,
+): FieldEdit[] {
+  if (Array.isArray(before) && Array.isArray(after))
+    return before.flatMap((item, at) =>
+      editsBelow([...path, at], item, after[at]),
+    );
+  if (isJsonObject(before) && isJsonObject(after))
+    return Object.keys({ ...before, ...after }).flatMap((key) =>
+      editsBelow([...path, key], valueAt(before, [key]), valueAt(after, [key])),
+    );
+  if (before === after) return [];
+  return [{ path, change: after === undefined ? "removed" : "added" }];
 }
 
 /** The spec and status, without the fields of the spec that Crossplane manages. */
@@ -95,18 +113,15 @@ function userFields({ isLegacy, xr: { object } }: FoundXr): JsonObject {
 }
 
 /** For example `the XRD removes spec.size, and sets spec.tier`. */
-export function xrdChangeText(changes: readonly Difference[]): string {
-  const clause = (verb: string, some: readonly Difference[]) =>
-    some.length === 0
-      ? []
-      : [
-          `${verb} ${fieldList(
-            some.map(({ field }) => field),
-            3,
-          )}`,
-        ];
-  const removed = changes.filter(({ change }) => change === "removed");
-  const defaulted = changes.filter(({ change }) => change !== "removed");
-  const clauses = [...clause("removes", removed), ...clause("sets", defaulted)];
+export function xrdEditText(edits: readonly FieldEdit[]): string {
+  const clause = (verb: string, wanted: FieldEdit["change"]) => {
+    const fields = edits
+      .filter(({ change }) => change === wanted)
+      .map(({ path }) =>
+        path.reduce<string>((parent, key) => appendFieldPath(parent, key), ""),
+      );
+    return fields.length === 0 ? [] : [`${verb} ${fieldList(fields, 3)}`];
+  };
+  const clauses = [...clause("removes", "removed"), ...clause("sets", "added")];
   return `the XRD ${clauses.join(", and ")}`;
 }

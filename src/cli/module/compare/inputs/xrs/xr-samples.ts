@@ -16,11 +16,10 @@ import {
   type ExportedXr,
   withDefinition,
 } from "../../../../pipeline/read-xr.js";
-import type { Difference } from "../../diff/differences.js";
-import type { PipelineStep } from "../../pipelines.js";
+import type { FieldEdit, PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, serverOf } from "../../versions.js";
 import { editedCopies, stepsOf } from "./composition-files.js";
-import { describeType, xrdChanges } from "./definitions.js";
+import { describeType, xrdEditsOf } from "./definitions.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { pendingSamples } from "./pending-samples.js";
@@ -59,7 +58,7 @@ export async function samplesOf(
   const exported = serverOf(compareContext.versions) ? found : given;
   if (storedUid(exported.xr.object) !== "" && !serves(composition, exported))
     return [unusable(`the XRD moves it to ${namesOf([composition])}`)];
-  const xrdEdits = xrdChanges(exported, found);
+  const xrdEdits = xrdEditsOf(exported, found);
   // An XRD has no revisions, so its edit also reaches an XR that the Composition's edit does not.
   const isReached = xrdEdits.length > 0 || isSelected(options);
   if (shared.untouched.has(composition) && !isReached)
@@ -146,7 +145,7 @@ function holdOf(
 function isComparedDespite(
   { cause }: Hold,
   compared: readonly PipelineStep[],
-  xrdEdits: readonly Difference[],
+  xrdEdits: readonly FieldEdit[],
   shared: Shared,
 ): boolean {
   if (isSelected(shared.options)) return true;
