@@ -56,7 +56,11 @@ import type { Side } from "./compare/sides.js";
 import { unusedPatternNotes } from "./compare/verdict/allow-delete.js";
 import { createComparer } from "./compare/verdict/compare-sample.js";
 import { type Finding, notCompared } from "./compare/verdict/finding.js";
-import { checkFailures, exitCodeOf } from "./compare/verdict/verdict.js";
+import {
+  checkFailures,
+  exitCodeOf,
+  splitUntouched,
+} from "./compare/verdict/verdict.js";
 import {
   type FunctionServer,
   isServerAddress,
@@ -234,8 +238,12 @@ async function compare(
       );
     await withProgress(print, compileVersions(compareContext.versions, parts));
     const compared = await compareAll(samples, compareContext, options, print);
+    const { reported, untouched } = splitUntouched(
+      checkFailures(compared, samples),
+      samples,
+    );
     const findings = [
-      ...checkFailures(compared, samples),
+      ...reported,
       ...[...unusable, ...unread].map(({ isCreation, name, reason, step }) => ({
         ...notCompared(name, reason),
         isCreation,
@@ -246,7 +254,7 @@ async function compare(
       REPORTS[options.output]({
         versions: compareContext.versions,
         findings,
-        unaffected,
+        unaffected: [...unaffected, ...untouched],
         notes: [
           ...modulesOf(compareContext.versions).flatMap(
             ({ warnings }) => warnings,

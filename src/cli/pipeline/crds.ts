@@ -149,27 +149,34 @@ export function isDefinition({ kind }: JsonObject): boolean {
 }
 
 /**
- * @param definitions CRDs and XRDs; of several for one kind, the last takes precedence
+ * @param definitions CRDs and XRDs; of several that serve the version, the last takes precedence
  * @throws FileError file-invalid
  */
 export function findDefinition(
   definitions: readonly KubernetesObject[],
   { apiVersion, kind }: TypeMeta,
 ): KindDefinition | null {
-  const definition = definitions.findLast((one) =>
-    definesKind(one, { apiVersion, kind }),
+  const served = definitions
+    .filter((one) => definesKind(one, { apiVersion, kind }))
+    .map((definition) => ({
+      definition,
+      versions: servedVersions(definition),
+    }));
+  const wanted = apiVersion.slice(apiVersion.lastIndexOf("/") + 1);
+  for (const { definition, versions } of served.toReversed()) {
+    const version = versions.get(wanted);
+    if (version !== undefined) return definitionOf(version, definition);
+  }
+  const otherVersions = served.flatMap(({ versions }) => [...versions.keys()]);
+  return served.length === 0 ? null : { ...UNSERVED, otherVersions };
+}
+
+function servedVersions({ root }: KubernetesObject): Map<string, Field> {
+  return new Map(
+    list(path(root, "spec", "versions"))
+      .filter((one) => member(one, "served").value !== false)
+      .map((one) => [optionalText(member(one, "name")), one]),
   );
-  if (definition === undefined) return null;
-  const served = list(path(definition.root, "spec", "versions")).filter(
-    (one) => member(one, "served").value !== false,
-  );
-  const names = served.map((one) => optionalText(member(one, "name")));
-  const group = groupOf(apiVersion);
-  const version =
-    served[names.findIndex((one) => `${group}/${one}` === apiVersion)];
-  return version === undefined
-    ? { ...UNSERVED, otherVersions: names }
-    : definitionOf(version, definition);
 }
 
 function definitionOf(

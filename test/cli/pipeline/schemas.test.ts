@@ -150,6 +150,12 @@ describe("cli/render --crds", () => {
     },
   );
 
+  it("accepts a version that one of several copies of the CRD serves", async () => {
+    const file = await writeList("crds.yaml", crd(), crd({}, { name: "v2" }));
+
+    expect(await stderrOf(bucket({}), `--crds=${file}`)).toBe("");
+  });
+
   it("says that CEL rules were not evaluated", async () => {
     const rules = {
       ...schema,

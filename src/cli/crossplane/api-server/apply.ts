@@ -119,6 +119,7 @@ function contentErrors(
   const isSameVersion = existing["apiVersion"] === sent["apiVersion"];
   if (isPatch && isSameVersion)
     return { errors: errorsBeside(existing), possibleErrors: [] };
+  if (own.length === 0) return { errors: [], possibleErrors: [] };
   const others = isSameVersion ? fieldsOfOthers(existing) : null;
   const beside = new Set(
     errorsBeside(others ?? existing).map(({ message }) => message),

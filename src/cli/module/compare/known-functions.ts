@@ -1,10 +1,11 @@
 /** What the well-known functions do, for steps that cannot run here. */
 import type { Reconcile } from "../../crossplane/reconcile.js";
 import { textOrEmpty } from "../../files/objects/fields.js";
+import { fieldPathsIn, overlaps } from "./field-paths.js";
 import {
   isPatchAndTransform,
   patchedResource,
-  patchesField,
+  patchesStatus,
 } from "./patch-and-transform.js";
 import type { FieldEdit, PipelineStep } from "./pipelines.js";
 
@@ -14,6 +15,8 @@ const ONLY_ANNOTATES =
 const ONLY_SETS_CONTEXT = /environment-?configs|extra-resources/u;
 const FILTERS = /cel-filter/u;
 const SEQUENCER = /sequencer/u;
+/** The keys with which their inputs name a field of the XR, such as `valueFromFieldPath`. */
+const SOURCE_PATH = /fromFieldPath$/iu;
 
 /** Whether a step may add or drop any resource, depending on its request. */
 export function isUnpredictable(step: PipelineStep): boolean {
@@ -61,9 +64,17 @@ export function mayChange(
   );
 }
 
-/** Whether a step's response may depend on a field of the XR. */
-export function mayReadXr(step: PipelineStep, field: FieldEdit): boolean {
-  return isUnpredictable(step) || patchesField(step, field);
+/** Whether a step may read a field of the XR, or write that field of its status. */
+export function mayUseXrField(
+  step: PipelineStep,
+  { path }: FieldEdit,
+): boolean {
+  const field = path.join(".");
+  return (
+    isUnpredictable(step) ||
+    patchesStatus(step, field) ||
+    fieldPathsIn(step.input, SOURCE_PATH).some((one) => overlaps(one, field))
+  );
 }
 
 function matches(

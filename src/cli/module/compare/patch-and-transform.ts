@@ -2,6 +2,7 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { objectOrEmpty, textOrEmpty } from "../../files/objects/fields.js";
+import { fieldPathsIn, overlaps } from "./field-paths.js";
 import type { FieldEdit, PipelineStep } from "./pipelines.js";
 
 const GROUP = "pt.fn.crossplane.io/";
@@ -9,6 +10,8 @@ const ENVIRONMENT_KEY = "apiextensions.crossplane.io/environment";
 const FROM_ENVIRONMENT = /FromEnvironment/u;
 /** In `environment.patches`, a patch to the XR is from the environment too. */
 const TO_COMPOSITE = /ToComposite/u;
+const SOURCE = /^fromFieldPath$/u;
+const TARGET = /^toFieldPath$/u;
 
 export function isPatchAndTransform({ input }: PipelineStep): boolean {
   return textOrEmpty(input?.["apiVersion"]).startsWith(GROUP);
@@ -36,24 +39,46 @@ export function readsEnvironment(
   { change, path: [key, ...path] }: FieldEdit,
 ): boolean {
   if (key !== ENVIRONMENT_KEY) return false;
-  const { environment, resources } = patchesOf(step);
-  const hasType = (pattern: RegExp) => (patch: JsonObject) =>
-    pattern.test(textOrEmpty(patch["type"]));
-  const sources = [
-    ...[...environment, ...resources].filter(hasType(FROM_ENVIRONMENT)),
-    ...environment.filter(hasType(TO_COMPOSITE)),
-  ].flatMap(sourcesOf);
-  return sources.some((one) => change !== "added" || overlaps(one, path));
+  const { environment, patchSets, resources } = inputOf(step);
+  const own = patchesIn([environment]);
+  const all = [
+    ...own,
+    ...patchesIn([...objectsIn(resources), ...objectsIn(patchSets)]),
+  ];
+  const sources = fieldPathsIn(
+    [
+      ...all.filter(hasType(FROM_ENVIRONMENT)),
+      ...own.filter(hasType(TO_COMPOSITE)),
+    ],
+    SOURCE,
+  );
+  if (change !== "added" || path.length === 0) return sources.length > 0;
+  return sources.some((one) => overlaps(one, path.join(".")));
 }
 
-/** Whether a patch may read a field of the XR, or write that field of its status. */
-export function patchesField(step: PipelineStep, { path }: FieldEdit): boolean {
-  const { environment, resources } = patchesOf(step);
-  return [...environment, ...resources].some((patch) => {
-    const targets =
-      path[0] === "status" ? [textOrEmpty(patch["toFieldPath"])] : [];
-    return [...sourcesOf(patch), ...targets].some((one) => overlaps(one, path));
-  });
+/** Whether a patch, or a `base`, replaces a field of a resource that an earlier step returns. */
+export function setsField(
+  step: PipelineStep,
+  name: string,
+  field: string,
+): boolean {
+  const resource = patchedResource(step, name);
+  if (resource === undefined) return false;
+  const patches = patchesIn([
+    resource,
+    ...objectsIn(inputOf(step)["patchSets"]),
+  ]);
+  return (
+    resource["base"] !== undefined ||
+    patches.some((one) => overlaps(targetOf(one), field))
+  );
+}
+
+/** Whether a patch writes a field of the XR's status. */
+export function patchesStatus(step: PipelineStep, field = "status"): boolean {
+  return fieldPathsIn(inputOf(step), TARGET).some(
+    (one) => overlaps(one, "status") && overlaps(one, field),
+  );
 }
 
 /** Empty for a step of another function. */
@@ -61,35 +86,16 @@ function inputOf(step: PipelineStep): JsonObject {
   return isPatchAndTransform(step) ? objectOrEmpty(step.input) : {};
 }
 
-function patchesOf(
-  step: PipelineStep,
-): Record<"environment" | "resources", JsonObject[]> {
-  const { environment, patchSets, resources } = inputOf(step);
-  return {
-    environment: objectsIn(objectOrEmpty(environment)["patches"]),
-    resources: [...objectsIn(resources), ...objectsIn(patchSets)].flatMap(
-      ({ patches }) => objectsIn(patches),
-    ),
-  };
+function patchesIn(parents: readonly (JsonValue | undefined)[]): JsonObject[] {
+  return parents.flatMap((one) => objectsIn(objectOrEmpty(one)["patches"]));
 }
 
-/** The field paths that a patch reads. */
-function sourcesOf(patch: JsonObject): string[] {
-  const { variables } = objectOrEmpty(patch["combine"]);
-  return [patch, ...objectsIn(variables)]
-    .map(({ fromFieldPath }) => textOrEmpty(fromFieldPath))
-    .filter(Boolean);
+function hasType(pattern: RegExp): (patch: JsonObject) => boolean {
+  return ({ type }) => pattern.test(textOrEmpty(type));
 }
 
-/** Whether one field is the other, or contains it. */
-function overlaps(fieldPath: string, path: FieldEdit["path"]): boolean {
-  const segmentsOf = (text: string) => text.split(/[.[\]'"]/u).filter(Boolean);
-  const own = segmentsOf(fieldPath);
-  const other = segmentsOf(path.join("."));
-  return (
-    own.length > 0 &&
-    own.slice(0, other.length).every((one, at) => one === other[at])
-  );
+function targetOf({ fromFieldPath, toFieldPath }: JsonObject): string {
+  return textOrEmpty(toFieldPath ?? fromFieldPath);
 }
 
 function objectsIn(list: JsonValue | undefined): JsonObject[] {

@@ -45,6 +45,8 @@ export interface Sample {
   readonly heldReason?: string | undefined;
   /** Whether only the new Composition's labels match its revision selector. */
   readonly isPromoted?: boolean;
+  /** Whether it is reported only if it does not fit its export, and otherwise as {@link UNTOUCHED}. */
+  readonly isUntouched?: boolean;
   /** Undefined if only the request is known. */
   readonly pipelines?: Pipelines;
   readonly style: XrStyle;
@@ -111,6 +113,8 @@ export interface Unaffected {
   readonly name: string;
   readonly reason: string;
 }
+
+export const UNTOUCHED = "its Composition is not changed";
 
 /**
  * The fields of a response that are compared. A request's desired state and context also fit this

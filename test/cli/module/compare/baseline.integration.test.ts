@@ -22,6 +22,7 @@ const BOTH_COMMANDS = [
   ["two Compositions", COMPOSITIONS],
 ];
 
+const EXTERNAL_NAME = "crossplane.io/external-name";
 const TEXT = { type: "string" };
 const OTHER_KIND = { apiVersion: "a.org/v1" };
 const sized = (size) => ({ compose: "db", fields: { data: { size } } });
@@ -126,20 +127,40 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         );
       });
 
-      it("compares an XR that a revision holds back, because an XRD has none", async () => {
-        keepPipeline(moduleStep("db", BY_SIZE));
+      it("reaches an XR that a revision holds back, although an edit of the pipeline does not", async () => {
+        const step = { rules: composes("db"), nextRules: [] };
+        writePipeline("base.yaml", [moduleStep("db", step)]);
+        writePipeline("head.yaml", [moduleStep("db", [])]);
         writeExport({ ...LARGE, own: HELD_BACK });
+        const tier = { ...TEXT, default: "basic" };
 
         expectReport(
           await gateWith(xrdOf({ large: TEXT })),
           0,
           /1 not reached/u,
         );
-        expectReport(await gateWith(xrdOf()), 0, /1 changed/u);
+        expectReport(
+          await gateWith(xrdOf({ large: TEXT, tier })),
+          0,
+          /sets spec\.tier, and the XR's own revision was not run/u,
+        );
+        expectReport(
+          await gateWith(xrdOf()),
+          2,
+          /removes spec\.large, .* stays on revision one/u,
+        );
       });
 
       it.each([
         ["a template", TEMPLATES, "", 2],
+        [
+          "a selector with the field",
+          containerStep("environment-configs", {
+            selector: [{ valueFromFieldPath: "spec.large" }],
+          }),
+          "",
+          2,
+        ],
         [
           "a skipped template",
           TEMPLATES,
@@ -173,6 +194,95 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
       });
     },
   );
+
+  it("says if the XRD rejects the XRs as they are", async () => {
+    keepPipeline(moduleStep("db", composes("db")));
+    writeExport(LARGE);
+    write("xrd.yaml", xrdOf({ large: { type: "boolean" } }));
+
+    expectReport(
+      await gate(`${COMPOSITIONS} --xrd xrd.yaml`),
+      0,
+      /note: some XRs are invalid under their XRD/u,
+    );
+  });
+
+  it.each([
+    ["a template", TEMPLATES, 0],
+    [
+      "a patch of the name",
+      patching({
+        resources: [
+          {
+            name: "db",
+            patches: [
+              { toFieldPath: `metadata.annotations[${EXTERNAL_NAME}]` },
+            ],
+          },
+        ],
+      }),
+      0,
+    ],
+    [
+      "another patch",
+      patching({
+        resources: [{ name: "db", patches: [{ toFieldPath: "spec.size" }] }],
+      }),
+      2,
+    ],
+  ])(
+    "evaluates another external name on both sides, before %s",
+    async (_name, step, code) => {
+      const named = (name) => ({
+        ...OTHER_KIND,
+        kind: "Database",
+        metadata: {
+          name: "db",
+          namespace: "a",
+          annotations: {
+            [EXTERNAL_NAME]: name,
+            "crossplane.io/composition-resource-name": "db",
+          },
+        },
+      });
+      keepPipeline(
+        moduleStep("db", [{ compose: "db", fields: named("default") }]),
+        step,
+      );
+      const resourceRefs = [{ ...OTHER_KIND, kind: "Database", name: "db" }];
+      write("xrs.yaml", {
+        ...xr("a/shop", { crossplane: { resourceRefs } }),
+        status: synced(),
+      });
+      write("observed.yaml", named("chosen"));
+
+      expectReport(
+        await gate(COMPOSITIONS),
+        code,
+        /both versions leave the existing resource "db" behind/u,
+      );
+    },
+  );
+
+  it("assumes that a later template adds a required field of the status", async () => {
+    const first = moduleStep("db", [{ status: { db: { host: "a" } } }]);
+    const db = {
+      type: "object",
+      required: ["port"],
+      properties: { host: TEXT, port: TEXT },
+    };
+    write("xrd.yaml", xrdOf({}, { db }));
+    writeExport({ resources: [] });
+
+    keepPipeline(first, TEMPLATES);
+    expectReport(await gate(`${COMPOSITIONS} --xrd xrd.yaml`), 0, /1 of 1/u);
+    keepPipeline(first);
+    expectReport(
+      await gate(`${COMPOSITIONS} --xrd xrd.yaml`),
+      1,
+      /the old side is rejected too/u,
+    );
+  });
 
   it("prunes the exported status on the new side", async () => {
     const server = await serve(({ observed }) => ({
@@ -313,7 +423,7 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
           },
         },
       ]);
-    function gateWithCrd() {
+    function gateWithCrd(flags = "") {
       const spec = {
         type: "object",
         required: ["size"],
@@ -334,7 +444,7 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
         },
       });
       writeExport({ resources: [] });
-      return gate(`${COMPOSITIONS} --crds crds.yaml`);
+      return gate(`${COMPOSITIONS} --crds crds.yaml ${flags}`);
     }
 
     it("fails for an API version that the CRD does not serve", async () => {
@@ -353,6 +463,18 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
       expectReport(await gateWithCrd(), 0, /1 of 1 the same/u);
       keepPipeline(database("v1", { size: "1" }), TEMPLATES);
       expectReport(await gateWithCrd(), 2, /spec\.size: got string/u);
+      const patches = [{ toFieldPath: "spec.size" }];
+      keepPipeline(
+        database("v1", { size: "1" }),
+        patching({ resources: [{ name: "db", patches }] }),
+      );
+      expectReport(await gateWithCrd(), 0, /1 of 1 the same/u);
+      keepPipeline(TEMPLATES, database("v1", {}));
+      expectReport(
+        await gateWithCrd("--skip-function function-go-templating"),
+        0,
+        /1 of 1 the same/u,
+      );
       keepPipeline(database("v1", {}));
       expectReport(await gateWithCrd(), 1, /missing propert/u);
     });

@@ -1,7 +1,7 @@
 /** The gate on a repository of several Compositions and kinds. */
 import { beforeEach, describe, expect, it } from "vitest";
 
-import { xr } from "../../../support/buckets.js";
+import { inputOf, xr } from "../../../support/buckets.js";
 import { missingTool } from "../../../support/tools.js";
 import {
   composes,
@@ -128,6 +128,59 @@ describe.skipIf(missingTool("go"))("module compare of a repository", () => {
       write("other.yaml", content);
 
       expectReport(await gate({}, `--xrd other.yaml ${flags}`), 2, text);
+    });
+  });
+
+  describe("the XRs of an unchanged Composition, if a file that all XRs get may be edited too", () => {
+    function gateBeside(pipeline) {
+      const buckets = composition("buckets", pipeline);
+      write("base.yaml", listOf([buckets, DEPLOYED.spare]));
+      write("head.yaml", listOf([buckets, composition("spare", EDITED)]));
+      return compare(
+        "--xrs xrs.yaml -o observed.yaml --composition base.yaml --new-composition head.yaml --context-values isNew=true --include-creation --allow-changes",
+      );
+    }
+    const withRule = (rule) => [
+      moduleStep("main", [...composes("db", "replica"), rule]),
+    ];
+    const unloadable = {
+      ...DB[0],
+      input: inputOf({ module: { type: "Path", path: "absent.wasm" } }),
+    };
+
+    it.each([
+      [
+        "loses a resource",
+        { drop: "db" },
+        /neither version returns the existing resource "db"/u,
+      ],
+      [
+        "fails",
+        { fatal: "no way" },
+        /is Synced in the cluster, and both versions fail here/u,
+      ],
+    ])("stop the gate if one %s", async (_name, rule, text) => {
+      expectReport(
+        await gateBeside(withRule({ when: "context.isNew", ...rule })),
+        2,
+        text,
+      );
+    });
+
+    it.each([
+      ["fit their export", DB],
+      ["need a container", [containerStep("environment-configs"), ...DB]],
+      ["need a module that is absent", [unloadable]],
+      ["have an invalid pipeline", []],
+    ])("are not reached if they %s", async (_name, pipeline) => {
+      const { code, stderr, stdout } = await gateBeside(pipeline);
+
+      expect(stdout + stderr).toBe(`not reached by the rollout:
+  XBucket/a/shop    its Composition is not changed
+note: the Composition "spare" is edited, and no XR was compared for it
+0 of 0 the same, 1 not reached by the rollout
+`);
+      expect(code).toBe(0);
     });
   });
 

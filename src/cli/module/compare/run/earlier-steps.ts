@@ -21,9 +21,19 @@ import { heldNote } from "../inputs/xrs/unaffected.js";
 import { requirementText } from "../needs.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
 import { redactSelector, suppliedPart } from "../redaction.js";
-import type { PendingSample, Sample, Samples } from "../samples.js";
+import {
+  type PendingSample,
+  type Sample,
+  type Samples,
+  UNTOUCHED,
+} from "../samples.js";
 import { type Both, mapSides } from "../sides.js";
-import { runSteps, sharedCallOptions, type StepsRun } from "./steps.js";
+import {
+  isToolFailure,
+  runSteps,
+  sharedCallOptions,
+  type StepsRun,
+} from "./steps.js";
 
 /** Stands for the compared step if there is none. */
 const NO_STEP: Step = {
@@ -79,11 +89,12 @@ export async function runEarlierSteps(
 
 /** Returns null if the failure may occur only here. */
 function whyUnaffected(
-  { heldReason, isBroken, isSelected }: PendingSample,
+  { heldReason, isBroken, isSelected, isUntouched }: PendingSample,
   run: StepsRun,
   problem: string,
 ): string | null {
   if (isSelected) return null;
+  if (isUntouched) return isToolFailure(run) ? UNTOUCHED : null;
   if (heldReason !== undefined) return heldNote(heldReason, problem);
   const isFatal = run.failure?.code === "pipeline-fatal";
   return isBroken && isFatal ? `it is not Synced, and ${problem}` : null;

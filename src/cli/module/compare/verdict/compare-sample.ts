@@ -71,6 +71,9 @@ export function createComparer(
     rounds: Round[],
   ): Promise<Finding> {
     const { finding, round, scope } = await compareSides(sample, rounds);
+    // Both sides of an untouched XR are equal, so any other verdict means that it cannot run here.
+    if (sample.isUntouched && finding.verdict !== "same")
+      return { ...notCompared(sample.name, ""), verdict: "same", reason: null };
     if (round === null) return finding;
     const reconcile = reconcileOf(sample, round);
     const notes = [

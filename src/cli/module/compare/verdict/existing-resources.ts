@@ -10,15 +10,17 @@ import { rejectionsOf } from "../../../crossplane/rejections.js";
 import { isDeleting } from "../../../crossplane/xr/deletion.js";
 import type { CompareContext } from "../context.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
-import { mayCompose } from "../known-functions.js";
+import { isUnpredictable, mayCompose } from "../known-functions.js";
+import { setsField } from "../patch-and-transform.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
 import { type PipelineEnd, runLaterSteps } from "../run/pipeline-rounds.js";
 import type { Round } from "../run/rounds.js";
 import { SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
 import { effectOf } from "./effects.js";
-import { desiredStates, type Evaluation } from "./evaluation.js";
+import { desiredStates, type Evaluation, stepsNotRun } from "./evaluation.js";
 import {
+  type Effect,
   type Finding,
   hasFailure,
   isDestructive,
@@ -89,13 +91,38 @@ export function checkLeftBehind(
       ({ action, name }) => action === "leave behind" && !planned.has(name),
     )
     .map((entry) => effectOf(entry, observed));
-  const unaccepted = abandoned.find(({ name }) => !isAccepted(name));
+  const problemOf = ({ detail, name }: Effect) =>
+    `both versions leave the existing resource ${quoted(name)} behind: ${detail}`;
+  const assumed = abandoned.filter((one) => isRenamedLater(one, evaluation));
+  const lost = abandoned.filter((one) => !assumed.includes(one));
+  const noted = withNotes(
+    finding,
+    assumed.map(
+      (one) => `unless a later step sets its name, ${problemOf(one)}`,
+    ),
+  );
+  const unaccepted = lost.find(({ name }) => !isAccepted(name));
   return unaccepted === undefined
-    ? { ...finding, effects: [...effects, ...abandoned] }
-    : withDoubt(
-        finding,
-        `both versions leave the existing resource ${quoted(unaccepted.name)} behind: ${unaccepted.detail}`,
-      );
+    ? { ...noted, effects: [...effects, ...lost] }
+    : withDoubt(noted, problemOf(unaccepted));
+}
+
+/** The fields whose change leaves an external resource behind. */
+const NAME_FIELDS = new Map([
+  ["other-external-name", "metadata.annotations[crossplane.io/external-name]"],
+  ["other-manifest", "spec.forProvider.manifest"],
+]);
+
+/** Whether a step that did not run can explain why the XR has kept the resource under the old side. */
+function isRenamedLater(
+  { consequence, name }: Effect,
+  evaluation: Evaluation,
+): boolean {
+  const field = NAME_FIELDS.get(consequence ?? "");
+  if (field === undefined || evaluation.sample.isPromoted) return false;
+  return (stepsNotRun(evaluation) ?? []).some(
+    (step) => isUnpredictable(step) || setsField(step, name, field),
+  );
 }
 
 function omittedResources(round: Round): string[] {

@@ -5,7 +5,7 @@ import { differencesOf } from "../diff/responses.js";
 import { xrdEditText } from "../inputs/xrs/definitions.js";
 import {
   isUnpredictable,
-  mayReadXr,
+  mayUseXrField,
   onlySetsContext,
 } from "../known-functions.js";
 import { readsEnvironment, requiredNames } from "../patch-and-transform.js";
@@ -53,7 +53,7 @@ export function checkSkippedSteps(
       isUnpredictable(step) ||
       (onlySetsContext(step) && following.some(hasRoute));
     const edits =
-      pipelines?.xrdEdits.filter((one) => mayReadXr(step, one)) ?? [];
+      pipelines?.xrdEdits.filter((one) => mayUseXrField(step, one)) ?? [];
     if (feedsChangedStep && !step.isSkipped)
       checked = unproven(
         checked,
@@ -62,7 +62,7 @@ export function checkSkippedSteps(
     else if (edits.length > 0 && !step.isSkipped)
       checked = withDoubt(
         checked,
-        `${xrdEditText(edits)}, which the step ${quoted(step.name)} may read, and it was not run, because ${reason}`,
+        `${xrdEditText(edits)}, which the step ${quoted(step.name)} may use, and it was not run, because ${reason}`,
       );
     else if (!hasFailure(round))
       checked = checkLaterStep(

@@ -8,13 +8,6 @@
  * - Otherwise it passes.
  */
 import type { ExitCode } from "../../../common/exit-code.js";
-import { isAboutMissingField } from "../../../crossplane/api-server/field-error.js";
-import type { Kinds } from "../../../crossplane/kinds.js";
-import {
-  newRejections,
-  type Rejection,
-  rejectionsOf,
-} from "../../../crossplane/rejections.js";
 import {
   pathsText,
   redactedSettings,
@@ -25,22 +18,16 @@ import { xrdEditText } from "../inputs/xrs/definitions.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round } from "../run/rounds.js";
-import type { Sample } from "../samples.js";
+import { type Sample, type Unaffected, UNTOUCHED } from "../samples.js";
 import { acceptLosses, isAccepted } from "./allow-delete.js";
 import { checkDenials } from "./denials.js";
 import { withEffects } from "./effects.js";
-import {
-  desiredStates,
-  type Evaluation,
-  isFinal,
-  stepsNotRun,
-} from "./evaluation.js";
+import type { Evaluation } from "./evaluation.js";
 import {
   checkExistingResources,
   checkLeftBehind,
 } from "./existing-resources.js";
 import {
-  appliedDifferences,
   type Effect,
   type Finding,
   isDestructive,
@@ -49,8 +36,10 @@ import {
   notCompared,
   secretsIn,
   unproven,
+  withDoubt,
   withNotes,
 } from "./finding.js";
+import { checkRejections } from "./rejections.js";
 import { checkSkippedSteps } from "./skipped-steps.js";
 
 /** Applies the rules to the differences that were found. */
@@ -80,9 +69,7 @@ export async function decide(
     compareContext,
   );
   finding = checkLeftBehind(finding, evaluation, accepts);
-  const { xrdEdits = [] } = sample.pipelines ?? {};
-  if (xrdEdits.length > 0 && !sample.isCreation)
-    finding = withNotes(finding, [xrdEditText(xrdEdits)]);
+  finding = checkXrdEdits(finding, sample);
 
   finding = acceptLosses(finding, allowDelete);
   if (options.allowGenerated) finding = acceptGenerated(finding);
@@ -148,54 +135,19 @@ export function inconclusiveReason(
   return null;
 }
 
-/** A field that is not rejected today fails the XR, unless a step that did not run may repair it. */
-function checkRejections(
+/** Names what the XRD changes. An older revision may still read a field that the new one does not. */
+function checkXrdEdits(
   finding: Finding,
-  evaluation: Evaluation,
-  kinds: Kinds,
+  { heldReason, isCreation, pipelines }: Sample,
 ): Finding {
-  const { reconcile, round, sample } = evaluation;
-  const worksToday = sample.isBaseline === true && !sample.isBroken;
-  const hasNewState =
-    worksToday ||
-    finding.verdict === "recovers" ||
-    appliedDifferences(finding).length > 0;
-  if (
-    round.new.failure !== null ||
-    finding.verdict === "unknown" ||
-    !hasNewState
-  )
-    return finding;
-  const desired = desiredStates(evaluation);
-  const current = rejectionsOf(reconcile, desired.new, kinds);
-  const isCertain = ({ resources }: Rejection) =>
-    resources.every((name) => isFinal(name, evaluation));
-  const previous =
-    current.length === 0 ? [] : rejectionsOf(reconcile, desired.old, kinds);
-  // An XR that works has no rejection today, so a later step completes what the old side omits.
-  const isCompleted = (one: Rejection) =>
-    !isCertain(one) && (one.isBeforeApply || isAboutMissingField(one));
-  const rejections = newRejections(
-    current,
-    worksToday ? previous.filter(isCompleted) : previous,
-  );
-  const [first] = rejections;
-  if (first === undefined) return finding;
-
-  const note = `unless a later step completes the response, it fails: ${first.message}`;
-  if (stepsNotRun(evaluation) === null || sample.missing.length > 0)
-    return withNotes(unproven(finding, sample.missing[0] ?? note), [note]);
-  const certain = rejections.filter(isCertain);
-  const [cause] = certain;
-  // A later step may well add a missing field, but rarely corrects a value.
-  if (cause === undefined)
-    return withNotes(first.isBeforeApply ? finding : unproven(finding, note), [
-      note,
-    ]);
-  const effects = certain.some(({ isBeforeApply }) => isBeforeApply)
-    ? []
-    : (finding.effects ?? []);
-  return { ...finding, effects, verdict: "fails", reason: cause.message };
+  const { xrdEdits = [] } = pipelines ?? {};
+  if (xrdEdits.length === 0 || isCreation) return finding;
+  const text = xrdEditText(xrdEdits);
+  if (heldReason === undefined) return withNotes(finding, [text]);
+  const doubt = `${text}, and the XR's own revision was not run: it ${heldReason}`;
+  return xrdEdits.some(({ change }) => change === "removed")
+    ? withDoubt(finding, doubt)
+    : withNotes(finding, [doubt]);
 }
 
 /** The request lacks data that the modules may read. */
@@ -247,6 +199,24 @@ export function checkFailures(
     const reason = `both fail for every request, so nothing was composed: ${failure ?? ""}`;
     return { ...notCompared(name, reason), isCreation, notes, step };
   });
+}
+
+/**
+ * Separates the XRs of unchanged Compositions that still fit their export.
+ * @param findings one for each sample
+ */
+export function splitUntouched(
+  findings: readonly Finding[],
+  samples: readonly Sample[],
+): { reported: Finding[]; untouched: Unaffected[] } {
+  const isUntouched = ({ effects = [], verdict }: Finding, at: number) =>
+    samples[at]?.isUntouched && verdict === "same" && effects.length === 0;
+  return {
+    reported: findings.filter((one, at) => !isUntouched(one, at)),
+    untouched: findings
+      .filter(isUntouched)
+      .map(({ name }) => ({ name, reason: UNTOUCHED })),
+  };
 }
 
 function failsWithBoth(finding: Finding): boolean {

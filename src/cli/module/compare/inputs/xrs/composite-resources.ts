@@ -160,6 +160,10 @@ export async function compositionSamples(
       "file-invalid",
       `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
     );
+  if (options.xrd && files.pool.diagnostics.codes.has("xr-invalid"))
+    note(
+      "some XRs are invalid under their XRD, so the API server may reject their creation or update: see the warnings xr-invalid on stderr",
+    );
   const untested = untestedEdits(
     all.map(({ xr }) => xr),
     new Set(samples.map(({ pipelines }) => pipelines.inputs.new.composition)),

@@ -32,6 +32,11 @@ import {
 } from "../../../../files/objects/kubernetes-object.js";
 import type { FieldEdit } from "../../pipelines.js";
 
+const CROSSPLANE_1_FIELDS = [
+  "environmentConfigRefs",
+  "publishConnectionDetailsTo",
+];
+
 /** Returns the XRD of a kind that a Composition is for, or null. */
 export type DefinitionOf = (type: TypeMeta) => KubernetesObject | null;
 
@@ -105,7 +110,9 @@ function editsBelow(
 
 /** The spec and status, without the fields of the spec that Crossplane manages. */
 function userFields({ isLegacy, xr: { object } }: FoundXr): JsonObject {
-  const own = isLegacy ? OWN_FIELDS : ["crossplane"];
+  const own = isLegacy
+    ? [...OWN_FIELDS, ...CROSSPLANE_1_FIELDS]
+    : ["crossplane"];
   return {
     spec: own.reduce(without, objectOrEmpty(object["spec"])),
     status: object["status"] ?? {},

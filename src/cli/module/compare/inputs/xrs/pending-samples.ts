@@ -38,8 +38,6 @@ import {
 } from "./step-changes.js";
 
 interface PlannedXr extends Subject, Release {
-  /** The XR of the old side, if the XRD changes it. */
-  readonly exported: ExportedXr;
   readonly heldReason: string | undefined;
 }
 

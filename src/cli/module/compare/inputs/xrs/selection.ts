@@ -3,9 +3,11 @@ import type {
   KubernetesObject,
   TypeMeta,
 } from "../../../../files/objects/kubernetes-object.js";
+import type { KindOptions } from "../../../../pipeline/known-kinds.js";
 import type { PipelineOptions } from "../../../../pipeline/pipeline-options.js";
 import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
+import type { FieldEdit } from "../../pipelines.js";
 import type { PendingSample, SampleChoice, Unusable } from "../../samples.js";
 import type { CompositionFiles } from "./composition-files.js";
 import type { CheckPinned } from "./pinned-module.js";
@@ -13,7 +15,8 @@ import type { Routing } from "./routes.js";
 import type { IsCurrent } from "./unaffected.js";
 
 /** Options for building requests from XRs and a Composition instead of a recording. */
-export interface CompositionOptions extends SampleChoice, PipelineOptions {
+export interface CompositionOptions
+  extends KindOptions, SampleChoice, PipelineOptions {
   readonly xrs: readonly string[];
   readonly xrName?: string;
   readonly xrd?: readonly string[];
@@ -43,6 +46,9 @@ export interface Subject {
   readonly name: string;
   /** With the defaults and pruning of its XRD. */
   readonly found: ExportedXr;
+  /** The XR of the old side, if there are `xrdEdits`. */
+  readonly exported: ExportedXr;
+  readonly xrdEdits: readonly FieldEdit[];
   readonly composition: KubernetesObject;
 }
 

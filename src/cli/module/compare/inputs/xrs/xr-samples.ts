@@ -16,7 +16,7 @@ import {
   type ExportedXr,
   withDefinition,
 } from "../../../../pipeline/read-xr.js";
-import type { FieldEdit, PipelineStep } from "../../pipelines.js";
+import type { PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, serverOf } from "../../versions.js";
 import { editedCopies, stepsOf } from "./composition-files.js";
 import { describeType, xrdEditsOf } from "./definitions.js";
@@ -31,6 +31,7 @@ import {
   type Subject,
 } from "./selection.js";
 import { findHold, type Hold } from "./unaffected.js";
+import { untouchedSamples } from "./untouched.js";
 
 /** Returns one result for each compared step of the XR, or for its whole pipeline. */
 export async function samplesOf(
@@ -41,6 +42,10 @@ export async function samplesOf(
   const { compareContext, compositions, files, options, types } = shared;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
     return [{ kind: "other-composition" }];
+  if (options.xrd !== undefined && files.definition === null)
+    shared.note(
+      `--xrd does not define ${describeType(given.xr)}, so those XRs got no defaults, pruning or validation`,
+    );
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
   const found = withDefinition(given, files);
   if (!compositions.some((one) => serves(one, found)))
@@ -59,39 +64,44 @@ export async function samplesOf(
   if (storedUid(exported.xr.object) !== "" && !serves(composition, exported))
     return [unusable(`the XRD moves it to ${namesOf([composition])}`)];
   const xrdEdits = xrdEditsOf(exported, found);
-  // An XRD has no revisions, so its edit also reaches an XR that the Composition's edit does not.
+  const subject = { name, found, composition, exported, xrdEdits };
   const isReached = xrdEdits.length > 0 || isSelected(options);
-  if (shared.untouched.has(composition) && !isReached)
-    return [{ kind: "unaffected", reason: "its Composition is not changed" }];
+  return shared.untouched.has(composition) && !isReached
+    ? await untouchedSamples(shared, (own) => pipelineSamples(subject, own))
+    : await pipelineSamples(subject, shared);
+}
 
-  const subject = { name, found, composition };
-  const old = routeSteps(readPipeline(composition, found, files), shared);
+async function pipelineSamples(
+  subject: Subject,
+  shared: Shared,
+): Promise<SampleResult[]> {
+  const { composition, found, xrdEdits } = subject;
+  const old = routeSteps(
+    readPipeline(composition, found, shared.files),
+    shared,
+  );
   const compared = await findComparedSteps(old, subject, shared);
   if (!Array.isArray(compared)) return [compared];
   const { hold, isPromoted } = holdOf(subject, compared, shared);
-  if (hold !== null && !isComparedDespite(hold, compared, xrdEdits, shared))
-    return [{ kind: "unaffected", reason: hold.reason }];
-  const next = newPipeline(old, compared, subject, shared);
-  if (typeof next === "string") return [unusable(`--new-composition: ${next}`)];
-  noteOtherSteps(old, compared, shared);
-  if (options.xrd !== undefined && files.definition === null)
-    shared.note(
-      `--xrd does not define ${describeType(found.xr)}, so those XRs got no defaults, pruning or validation`,
-    );
-
   const heldReason =
     hold === null || shared.isCurrent(found, composition)
       ? undefined
       : hold.reason;
+  const planned = { ...subject, heldReason, isPromoted };
+  if (hold !== null && !isComparedDespite(hold, compared, shared))
+    // An XRD has no revisions, so its edit reaches the XR, although that of the pipeline does not.
+    return xrdEdits.length > 0 && hold.cause !== "idle"
+      ? await pendingSamples(
+          { ...planned, steps: { old, new: old } },
+          [],
+          shared,
+        )
+      : [{ kind: "unaffected", reason: hold.reason }];
+  const next = newPipeline(old, compared, subject, shared);
+  if (typeof next === "string") return [unusable(`--new-composition: ${next}`)];
+  noteOtherSteps(old, compared, shared);
   return await pendingSamples(
-    {
-      ...subject,
-      exported,
-      heldReason,
-      isPromoted,
-      steps: { old, new: next },
-      xrdEdits,
-    },
+    { ...planned, steps: { old, new: next } },
     compared,
     shared,
   );
@@ -145,12 +155,10 @@ function holdOf(
 function isComparedDespite(
   { cause }: Hold,
   compared: readonly PipelineStep[],
-  xrdEdits: readonly FieldEdit[],
   shared: Shared,
 ): boolean {
   if (isSelected(shared.options)) return true;
   if (cause === "idle") return false;
-  if (xrdEdits.length > 0) return true;
   // Every XR must move before the container can be removed.
   if (compared.some((one) => callsServer(one, shared))) {
     shared.note(

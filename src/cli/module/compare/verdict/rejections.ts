@@ -1,0 +1,119 @@
+/** The parts of the new side's desired state that Crossplane or the API server rejects. */
+import type { State } from "../../../../gen/run_function_pb.js";
+import { isAboutMissingField } from "../../../crossplane/api-server/field-error.js";
+import type { Kinds } from "../../../crossplane/kinds.js";
+import { unmetPaths } from "../../../crossplane/overrides.js";
+import type { Reconcile } from "../../../crossplane/reconcile.js";
+import {
+  newRejections,
+  type Rejection,
+  rejectionsOf,
+} from "../../../crossplane/rejections.js";
+import { isUnpredictable } from "../known-functions.js";
+import { patchesStatus, setsField } from "../patch-and-transform.js";
+import {
+  desiredStates,
+  type Evaluation,
+  isFinal,
+  stepsNotRun,
+} from "./evaluation.js";
+import {
+  appliedDifferences,
+  type Finding,
+  unproven,
+  withNotes,
+} from "./finding.js";
+
+const BOTH_SIDES =
+  "the old side is rejected too, so check that --crds, --xrd and the other inputs are up to date";
+
+/** A field that is not rejected today fails the XR, unless a step that did not run may repair it. */
+export function checkRejections(
+  finding: Finding,
+  evaluation: Evaluation,
+  kinds: Kinds,
+): Finding {
+  const { reconcile, round, sample } = evaluation;
+  const worksToday = sample.isBaseline === true && !sample.isBroken;
+  const hasNewState =
+    finding.verdict === "recovers" || appliedDifferences(finding).length > 0;
+  if (
+    round.new.failure !== null ||
+    finding.verdict === "unknown" ||
+    !(hasNewState || worksToday)
+  )
+    return finding;
+  const desired = desiredStates(evaluation);
+  const current = rejectionsOf(
+    reconcile,
+    hasNewState ? desired.new : withoutAccepted(desired.new, reconcile, kinds),
+    kinds,
+  );
+  const previous =
+    current.length === 0 ? [] : rejectionsOf(reconcile, desired.old, kinds);
+  const rejections = newRejections(
+    current,
+    previous.filter((one) => !worksToday || isRepaired(one, evaluation)),
+  );
+  const [first] = rejections;
+  if (first === undefined) return finding;
+
+  const note = `unless a later step completes the response, it fails: ${first.message}`;
+  if (stepsNotRun(evaluation) === null || sample.missing.length > 0)
+    return withNotes(unproven(finding, sample.missing[0] ?? note), [note]);
+  const certain = rejections.filter(({ resources }) =>
+    resources.every((name) => isFinal(name, evaluation)),
+  );
+  const [cause] = certain;
+  // A later step may well add a missing field, but rarely corrects a value.
+  if (cause === undefined)
+    return withNotes(first.isBeforeApply ? finding : unproven(finding, note), [
+      note,
+    ]);
+  const effects = certain.some(({ isBeforeApply }) => isBeforeApply)
+    ? []
+    : (finding.effects ?? []);
+  const isShared =
+    !sample.isPromoted && newRejections([cause], previous).length === 0;
+  return withNotes(
+    { ...finding, effects, verdict: "fails", reason: cause.message },
+    isShared ? [BOTH_SIDES] : [],
+  );
+}
+
+/**
+ * Omits the resources that the API server has accepted as they are, and for which no schema can say
+ * otherwise. Checking those would take a quarter of the time for an unchanged fleet.
+ */
+function withoutAccepted(
+  desired: State,
+  { observed }: Reconcile,
+  kinds: Kinds,
+): State {
+  const all = Object.entries(desired.resources);
+  // A new resource may get the name of an existing one.
+  if (!all.every(([name]) => observed.has(name))) return desired;
+  const toCheck = all.filter(
+    ([name, { resource = {} }]) =>
+      kinds.find(resource) !== null ||
+      unmetPaths(resource, observed.get(name)?.object, "").length > 0,
+  );
+  return { ...desired, resources: Object.fromEntries(toCheck) };
+}
+
+/** Whether a step that did not run can explain why the XR works despite a rejection of the old side. */
+function isRepaired(rejection: Rejection, evaluation: Evaluation): boolean {
+  const { fields, isBeforeApply, resources } = rejection;
+  const later = stepsNotRun(evaluation) ?? [];
+  const [name] = resources;
+  if (!isBeforeApply && !isAboutMissingField(rejection))
+    return (
+      name !== undefined &&
+      fields.every((field) => later.some((one) => setsField(one, name, field)))
+    );
+  const { earlier = [] } = evaluation.sample.pipelines ?? {};
+  if (earlier.some(({ isSkipped }) => isSkipped)) return true;
+  return name === undefined
+    ? later.some((one) => isUnpredictable(one) || patchesStatus(one))
+    : !isFinal(name, evaluation);
+}
