@@ -56,11 +56,8 @@ import type { Side } from "./compare/sides.js";
 import { unusedPatternNotes } from "./compare/verdict/allow-delete.js";
 import { createComparer } from "./compare/verdict/compare-sample.js";
 import { type Finding, notCompared } from "./compare/verdict/finding.js";
-import {
-  checkFailures,
-  exitCodeOf,
-  splitUntouched,
-} from "./compare/verdict/verdict.js";
+import { splitUntouched } from "./compare/verdict/untouched.js";
+import { checkFailures, exitCodeOf } from "./compare/verdict/verdict.js";
 import {
   type FunctionServer,
   isServerAddress,

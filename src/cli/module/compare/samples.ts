@@ -45,7 +45,7 @@ export interface Sample {
   readonly heldReason?: string | undefined;
   /** Whether only the new Composition's labels match its revision selector. */
   readonly isPromoted?: boolean;
-  /** Whether it is reported only if it does not fit its export, and otherwise as {@link UNTOUCHED}. */
+  /** Whether it is reported only if it does not fit its export, and otherwise as unaffected. */
   readonly isUntouched?: boolean;
   /** Undefined if only the request is known. */
   readonly pipelines?: Pipelines;
@@ -114,7 +114,13 @@ export interface Unaffected {
   readonly reason: string;
 }
 
-export const UNTOUCHED = "its Composition is not changed";
+/** @param obstacle why the gate could not check the XR against its export */
+export function untouchedReason(obstacle: string | null = null): string {
+  const reason = "its Composition is not changed";
+  return obstacle === null
+    ? reason
+    : `${reason}, and it was not checked against its export: ${obstacle}`;
+}
 
 /**
  * The fields of a response that are compared. A request's desired state and context also fit this

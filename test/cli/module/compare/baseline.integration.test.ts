@@ -1,7 +1,7 @@
 /** The gate judges a pull request against the export, also if it edits a file that both sides get. */
 import { describe, expect, it } from "vitest";
 
-import { xr } from "../../../support/buckets.js";
+import { inputOf, xr } from "../../../support/buckets.js";
 import { missingTool } from "../../../support/tools.js";
 import { serve } from "./compared-server.js";
 import {
@@ -194,6 +194,22 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
       });
     },
   );
+
+  it("runs <old> for a held-back XR that only the XRD reaches, without pulling the step's module", async () => {
+    const input = inputOf({
+      module: { type: "Path", path: "absent.wasm" },
+      config: { rules: composes("db"), nextRules: [] },
+    });
+    keepPipeline(moduleStep("db", [], { input }));
+    writeExport({ resources: ["db"], own: HELD_BACK });
+    write("xrd.yaml", xrdOf({ tier: { ...TEXT, default: "basic" } }));
+
+    expectReport(
+      await gate(`${MODULES} --xrd xrd.yaml`),
+      0,
+      /1 of 1 the same/u,
+    );
+  });
 
   it("says if the XRD rejects the XRs as they are", async () => {
     keepPipeline(moduleStep("db", composes("db")));

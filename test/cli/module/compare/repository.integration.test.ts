@@ -132,12 +132,12 @@ describe.skipIf(missingTool("go"))("module compare of a repository", () => {
   });
 
   describe("the XRs of an unchanged Composition, if a file that all XRs get may be edited too", () => {
-    function gateBeside(pipeline) {
+    function gateBeside(pipeline, flags = "--context-values isNew=true") {
       const buckets = composition("buckets", pipeline);
       write("base.yaml", listOf([buckets, DEPLOYED.spare]));
       write("head.yaml", listOf([buckets, composition("spare", EDITED)]));
       return compare(
-        "--xrs xrs.yaml -o observed.yaml --composition base.yaml --new-composition head.yaml --context-values isNew=true --include-creation --allow-changes",
+        `--xrs xrs.yaml -o observed.yaml --composition base.yaml --new-composition head.yaml ${flags} --include-creation --allow-changes`,
       );
     }
     const withRule = (rule) => [
@@ -167,13 +167,23 @@ describe.skipIf(missingTool("go"))("module compare of a repository", () => {
       );
     });
 
-    it.each([
-      ["fit their export", DB],
-      ["need a container", [containerStep("environment-configs"), ...DB]],
-      ["need a module that is absent", [unloadable]],
-      ["have an invalid pipeline", []],
-    ])("are not reached if they %s", async (_name, pipeline) => {
-      const { code, stderr, stdout } = await gateBeside(pipeline);
+    it("stop the gate if the required resources lack one that they need", async () => {
+      write("required.yaml", {
+        apiVersion: "v1",
+        kind: "ConfigMap",
+        metadata: { name: "other" },
+      });
+      writeExport({ ...SHOP, resources: [], spec: { does: "require" } });
+
+      expectReport(
+        await gateBeside([moduleStep("main", {})], "-e required.yaml"),
+        2,
+        /could not be compared: .*settings/u,
+      );
+    });
+
+    it("are not reached if they fit their export", async () => {
+      const { code, stderr, stdout } = await gateBeside(DB);
 
       expect(stdout + stderr).toBe(`not reached by the rollout:
   XBucket/a/shop    its Composition is not changed
@@ -182,6 +192,33 @@ note: the Composition "spare" is edited, and no XR was compared for it
 `);
       expect(code).toBe(0);
     });
+
+    it.each([
+      [
+        "need a container",
+        [containerStep("environment-configs"), ...DB],
+        "--target",
+      ],
+      ["need a module that is absent", [unloadable], "absent.wasm"],
+      ["have an invalid pipeline", [], "expected at least one step"],
+      [
+        "fail, which an XRD alone cannot cause",
+        withRule({ fatal: "no way" }),
+        "no way",
+      ],
+    ])(
+      "are listed as not checked if they %s",
+      async (_name, pipeline, cause) => {
+        expectReport(
+          await gateBeside(pipeline, "--xrd apis"),
+          0,
+          new RegExp(
+            `not changed, and it was not checked against its export: .*${cause}`,
+            "u",
+          ),
+        );
+      },
+    );
   });
 
   describe("an edit that no XR tests", () => {

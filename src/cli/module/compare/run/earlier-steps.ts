@@ -25,7 +25,7 @@ import {
   type PendingSample,
   type Sample,
   type Samples,
-  UNTOUCHED,
+  untouchedReason,
 } from "../samples.js";
 import { type Both, mapSides } from "../sides.js";
 import {
@@ -94,7 +94,7 @@ function whyUnaffected(
   problem: string,
 ): string | null {
   if (isSelected) return null;
-  if (isUntouched) return isToolFailure(run) ? UNTOUCHED : null;
+  if (isUntouched) return isToolFailure(run) ? untouchedReason(problem) : null;
   if (heldReason !== undefined) return heldNote(heldReason, problem);
   const isFatal = run.failure?.code === "pipeline-fatal";
   return isBroken && isFatal ? `it is not Synced, and ${problem}` : null;

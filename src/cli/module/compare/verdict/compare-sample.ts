@@ -43,6 +43,7 @@ import { redactFinding } from "./redact-finding.js";
 import { roundsPerRequest } from "./sampler.js";
 import { createSamplingComparer } from "./sampling-comparer.js";
 import { createSeededComparer } from "./seeded-comparer.js";
+import { canCheck, mayBeDueToEdit, unchecked } from "./untouched.js";
 import { decide, inconclusiveReason } from "./verdict.js";
 
 interface Compared extends Pick<Evaluation, "scope"> {
@@ -71,21 +72,24 @@ export function createComparer(
     rounds: Round[],
   ): Promise<Finding> {
     const { finding, round, scope } = await compareSides(sample, rounds);
-    // Both sides of an untouched XR are equal, so any other verdict means that it cannot run here.
-    if (sample.isUntouched && finding.verdict !== "same")
-      return { ...notCompared(sample.name, ""), verdict: "same", reason: null };
+    if (sample.isUntouched && !canCheck(finding, rounds, compareContext))
+      return unchecked(finding);
     if (round === null) return finding;
     const reconcile = reconcileOf(sample, round);
     const notes = [
       ...(isUnchanged(finding) ? [] : withheldNotes(versions, sample)),
       ...(reconcile.absentNote === undefined ? [] : [reconcile.absentNote]),
     ];
-    return await decide(
+    const decided = await decide(
       withNotes(finding, notes),
       { reconcile, round, sample, scope },
       options,
       compareContext,
     );
+    return sample.isUntouched &&
+      !mayBeDueToEdit(decided, sample, compareContext)
+      ? unchecked(decided)
+      : decided;
   }
 
   /** Compares the step, and then the pipelines, unless the step's result is also theirs. */

@@ -18,7 +18,7 @@ import { xrdEditText } from "../inputs/xrs/definitions.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
 import { callsText } from "../run/obstacles.js";
 import type { Round } from "../run/rounds.js";
-import { type Sample, type Unaffected, UNTOUCHED } from "../samples.js";
+import type { Sample } from "../samples.js";
 import { acceptLosses, isAccepted } from "./allow-delete.js";
 import { checkDenials } from "./denials.js";
 import { withEffects } from "./effects.js";
@@ -199,24 +199,6 @@ export function checkFailures(
     const reason = `both fail for every request, so nothing was composed: ${failure ?? ""}`;
     return { ...notCompared(name, reason), isCreation, notes, step };
   });
-}
-
-/**
- * Separates the XRs of unchanged Compositions that still fit their export.
- * @param findings one for each sample
- */
-export function splitUntouched(
-  findings: readonly Finding[],
-  samples: readonly Sample[],
-): { reported: Finding[]; untouched: Unaffected[] } {
-  const isUntouched = ({ effects = [], verdict }: Finding, at: number) =>
-    samples[at]?.isUntouched && verdict === "same" && effects.length === 0;
-  return {
-    reported: findings.filter((one, at) => !isUntouched(one, at)),
-    untouched: findings
-      .filter(isUntouched)
-      .map(({ name }) => ({ name, reason: UNTOUCHED })),
-  };
 }
 
 function failsWithBoth(finding: Finding): boolean {

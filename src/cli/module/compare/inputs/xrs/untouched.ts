@@ -1,7 +1,7 @@
 /** The XRs of a Composition that a pull request does not change, while it changes another. */
 import { createDiagnostics } from "../../../../common/diagnostics.js";
 import { FileError } from "../../../../files/error.js";
-import { UNTOUCHED } from "../../samples.js";
+import { untouchedReason } from "../../samples.js";
 import type { SampleResult, Shared } from "./selection.js";
 
 /**
@@ -13,20 +13,24 @@ export async function untouchedSamples(
   shared: Shared,
   build: (shared: Shared) => Promise<SampleResult[]>,
 ): Promise<SampleResult[]> {
-  const unaffected: SampleResult = { kind: "unaffected", reason: UNTOUCHED };
   if (!shared.compareContext.allowsChanges || !hasSharedFiles(shared))
-    return [unaffected];
-  const [result] = await build(withoutMessages(shared)).catch(
-    (thrown: unknown) => {
-      if (thrown instanceof FileError) return [];
-      throw thrown;
-    },
-  );
-  if (result?.kind !== "sample") return [unaffected];
-  const { sample } = result;
-  return sample.isBaseline && sample.missing.length === 0
-    ? [{ kind: "sample", sample: { ...sample, isUntouched: true } }]
-    : [unaffected];
+    return unaffected();
+  try {
+    const [result] = await build(withoutMessages(shared));
+    if (result?.kind !== "sample" || !result.sample.isBaseline)
+      return unaffected();
+    const [obstacle] = result.sample.missing;
+    return obstacle === undefined
+      ? [{ ...result, sample: { ...result.sample, isUntouched: true } }]
+      : unaffected(obstacle);
+  } catch (thrown) {
+    if (!(thrown instanceof FileError)) throw thrown;
+    return unaffected(thrown.message);
+  }
+}
+
+function unaffected(obstacle?: string): SampleResult[] {
+  return [{ kind: "unaffected", reason: untouchedReason(obstacle) }];
 }
 
 function hasSharedFiles({ compareContext, files, options }: Shared): boolean {

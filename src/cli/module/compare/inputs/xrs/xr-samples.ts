@@ -17,7 +17,7 @@ import {
   withDefinition,
 } from "../../../../pipeline/read-xr.js";
 import type { PipelineStep } from "../../pipelines.js";
-import { comparesCompositions, serverOf } from "../../versions.js";
+import { comparesCompositions, isModule, serverOf } from "../../versions.js";
 import { editedCopies, stepsOf } from "./composition-files.js";
 import { describeType, xrdEditsOf } from "./definitions.js";
 import { editProblem } from "./edited-step.js";
@@ -88,15 +88,22 @@ async function pipelineSamples(
       ? undefined
       : hold.reason;
   const planned = { ...subject, heldReason, isPromoted };
-  if (hold !== null && !isComparedDespite(hold, compared, shared))
+  if (hold !== null && !isComparedDespite(hold, compared, shared)) {
+    if (xrdEdits.length === 0 || hold.cause === "idle")
+      return [{ kind: "unaffected", reason: hold.reason }];
     // An XRD has no revisions, so its edit reaches the XR, although that of the pipeline does not.
-    return xrdEdits.length > 0 && hold.cause !== "idle"
-      ? await pendingSamples(
-          { ...planned, steps: { old, new: old } },
-          [],
-          shared,
-        )
-      : [{ kind: "unaffected", reason: hold.reason }];
+    const { old: version } = shared.compareContext.versions;
+    const kept = old.map((step) =>
+      compared.includes(step) && isModule(version)
+        ? { ...step, module: version }
+        : step,
+    );
+    return await pendingSamples(
+      { ...planned, steps: { old: kept, new: kept } },
+      [],
+      shared,
+    );
+  }
   const next = newPipeline(old, compared, subject, shared);
   if (typeof next === "string") return [unusable(`--new-composition: ${next}`)];
   noteOtherSteps(old, compared, shared);
