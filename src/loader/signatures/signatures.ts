@@ -79,7 +79,7 @@ type Verdict =
 type Candidate = Omit<Extract<SearchResult, { kind: "evidence" }>, "kind">;
 
 /**
- * The CPU limits of a keyless bundle. A valid one takes about 10 ms, or 50 ms in a new thread. One
+ * The CPU limits of a keyless bundle. A valid one takes about 20 ms, or 70 ms in a new thread. One
  * that exceeds the first limit gets the second after the module's other signatures, so that neither
  * forged bundles nor a busy machine hide a valid one.
  */
