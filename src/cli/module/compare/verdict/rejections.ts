@@ -1,7 +1,9 @@
 /** The parts of the new side's desired state that Crossplane or the API server rejects. */
+import type { JsonObject } from "@bufbuild/protobuf";
+
 import type { State } from "../../../../gen/run_function_pb.js";
 import { isAboutMissingField } from "../../../crossplane/api-server/field-error.js";
-import type { Kinds } from "../../../crossplane/kinds.js";
+import { isBuiltInGroup, type Kinds } from "../../../crossplane/kinds.js";
 import { unmetPaths } from "../../../crossplane/overrides.js";
 import type { Reconcile } from "../../../crossplane/reconcile.js";
 import {
@@ -9,6 +11,7 @@ import {
   type Rejection,
   rejectionsOf,
 } from "../../../crossplane/rejections.js";
+import { textOrEmpty } from "../../../files/objects/fields.js";
 import { isUnpredictable } from "../known-functions.js";
 import { patchesStatus, setsField } from "../patch-and-transform.js";
 import {
@@ -82,7 +85,7 @@ export function checkRejections(
 }
 
 /**
- * Omits the resources that the API server has accepted as they are, and for which no schema can say
+ * Omits the resources that the API server has accepted as they are, and for which no given CRD can say
  * otherwise. Checking those would take a quarter of the time for an unchanged fleet.
  */
 function withoutAccepted(
@@ -93,9 +96,12 @@ function withoutAccepted(
   const all = Object.entries(desired.resources);
   // A new resource may get the name of an existing one.
   if (!all.every(([name]) => observed.has(name))) return desired;
+  const hasGivenSchema = (resource: JsonObject) =>
+    kinds.find(resource) !== null &&
+    !isBuiltInGroup(textOrEmpty(resource["apiVersion"]));
   const toCheck = all.filter(
     ([name, { resource = {} }]) =>
-      kinds.find(resource) !== null ||
+      hasGivenSchema(resource) ||
       unmetPaths(resource, observed.get(name)?.object, "").length > 0,
   );
   return { ...desired, resources: Object.fromEntries(toCheck) };
