@@ -124,6 +124,11 @@ export function storedUid({ metadata }: JsonObject): string {
   return textOrEmpty(objectOrEmpty(metadata)["uid"]);
 }
 
+/** For example `apps/v1 Deployment`, escaped. */
+export function describeType({ apiVersion, kind }: TypeMeta): string {
+  return escaped(`${apiVersion} ${kind}`, 600);
+}
+
 /** For example `ConfigMap team-a/settings`, escaped. */
 export function describeResource(resource: JsonObject): string {
   const name = objectName(resource);

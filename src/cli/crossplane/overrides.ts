@@ -111,8 +111,8 @@ export function valueAt(
 }
 
 /** Formats a path of member names, such as `metadata.labels["example.org/team"]`. */
-export function pathText(path: readonly string[]): string {
-  return path.reduce((text, name) => appendFieldPath(text, name), "");
+export function pathText(path: readonly (number | string)[]): string {
+  return path.reduce<string>((text, name) => appendFieldPath(text, name), "");
 }
 
 /**

@@ -2,12 +2,13 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 import { Option } from "commander";
 
-import { escaped, listed } from "../../common/errors.js";
+import { listed } from "../../common/errors.js";
 import type { Diagnostics } from "../common/diagnostics.js";
 import { append } from "../common/options.js";
 import { builtInDefinition } from "../crossplane/api-server/built-in-kinds.js";
 import { mapSchema, OPEN } from "../crossplane/api-server/structural-schema.js";
 import {
+  describeType,
   isBuiltInGroup,
   type KindDefinition,
   type Kinds,
@@ -47,7 +48,7 @@ export async function readKinds(
   const stored = pool.resources.filter(({ object }) => isDefinition(object));
   const definitions = new Map<string, KindDefinition | null>();
   const lookUp = (selector: TypeMeta): KindDefinition | null => {
-    const name = nameOf(selector);
+    const name = describeType(selector);
     if (!definitions.has(name))
       definitions.set(
         name,
@@ -67,8 +68,8 @@ export async function readKinds(
         kind: textOrEmpty(resource["kind"]),
       };
       const definition = lookUp(selector);
-      if (definition === null) undefinedKinds.add(nameOf(selector));
-      else appliedKinds.add(nameOf(selector));
+      if (definition === null) undefinedKinds.add(describeType(selector));
+      else appliedKinds.add(describeType(selector));
       return definition;
     },
     scopeOfRequired(selector) {
@@ -79,7 +80,7 @@ export async function readKinds(
         (one) => one.apiVersion === apiVersion && one.kind === kind,
       );
       const isServed = definition !== null && !definition.otherVersions;
-      if (!isServed && !hasObject) undefinedKinds.add(nameOf(selector));
+      if (!isServed && !hasObject) undefinedKinds.add(describeType(selector));
       return scopeOfKind(apiVersion, kind, definition);
     },
     reportUnchecked({ note, warn }) {
@@ -97,10 +98,6 @@ export async function readKinds(
         );
     },
   };
-}
-
-function nameOf({ apiVersion, kind }: TypeMeta): string {
-  return escaped(`${apiVersion} ${kind}`, 600);
 }
 
 function fromOpenApi(

@@ -3,11 +3,14 @@ import { isDeepStrictEqual } from "node:util";
 
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
-import { escaped, listed } from "../../../../../common/errors.js";
-import { appendFieldPath } from "../../../../../util/formats/field-path.js";
+import { listed } from "../../../../../common/errors.js";
 import { isJsonObject } from "../../../../../util/formats/json.js";
-import { definesKind, storedUid } from "../../../../crossplane/kinds.js";
-import { valueAt } from "../../../../crossplane/overrides.js";
+import {
+  definesKind,
+  describeType,
+  storedUid,
+} from "../../../../crossplane/kinds.js";
+import { pathText, valueAt } from "../../../../crossplane/overrides.js";
 import { requireDefinition } from "../../../../crossplane/xr/definition.js";
 import {
   type FoundXr,
@@ -77,10 +80,6 @@ function onlyDefinition(
   );
 }
 
-export function describeType({ apiVersion, kind }: TypeMeta): string {
-  return escaped(`${apiVersion} ${kind}`, 600);
-}
-
 /**
  * Returns the fields that an XRD defaults or prunes in an XR from a cluster. The deployed XRD has
  * already done that, so they show an edit. An XR from Git shows nothing about the deployed XRD.
@@ -124,9 +123,7 @@ export function xrdEditText(edits: readonly FieldEdit[]): string {
   const clause = (verb: string, wanted: FieldEdit["change"]) => {
     const fields = edits
       .filter(({ change }) => change === wanted)
-      .map(({ path }) =>
-        path.reduce<string>((parent, key) => appendFieldPath(parent, key), ""),
-      );
+      .map(({ path }) => pathText(path));
     return fields.length === 0 ? [] : [`${verb} ${fieldList(fields, 3)}`];
   };
   const clauses = [...clause("removes", "removed"), ...clause("sets", "added")];

@@ -1,12 +1,11 @@
 /** Finds the edits of `--new-composition` that the compared XRs do not test. */
 import { quoted } from "../../../../../common/errors.js";
-import { isSameKind } from "../../../../crossplane/kinds.js";
+import { describeType, isSameKind } from "../../../../crossplane/kinds.js";
 import { candidateOf } from "../../../../crossplane/selection.js";
 import type { KubernetesObject } from "../../../../files/objects/kubernetes-object.js";
 import type { Samples, Unusable } from "../../samples.js";
 import { serverOf } from "../../versions.js";
 import { isSameComposition, stepsOf } from "./composition-files.js";
-import { describeType } from "./definitions.js";
 import { isSelected, type Shared } from "./selection.js";
 
 /**

@@ -35,7 +35,9 @@ function unaffected(obstacle?: string): SampleResult[] {
 
 function hasSharedFiles({ compareContext, files, options }: Shared): boolean {
   return (
-    (options.crds ?? files.definition ?? compareContext.pool) !== null ||
+    options.crds !== undefined ||
+    files.definition !== null ||
+    compareContext.pool !== null ||
     Object.keys(files.context).length > 0
   );
 }

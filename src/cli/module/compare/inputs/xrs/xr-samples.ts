@@ -1,6 +1,10 @@
 /** Decides whether an exported XR is compared, and with which pipelines. */
 import { escaped, quoted } from "../../../../../common/errors.js";
-import { isSameKind, storedUid } from "../../../../crossplane/kinds.js";
+import {
+  describeType,
+  isSameKind,
+  storedUid,
+} from "../../../../crossplane/kinds.js";
 import { versionGap } from "../../../../crossplane/observed.js";
 import { candidateOf } from "../../../../crossplane/selection.js";
 import {
@@ -19,7 +23,7 @@ import {
 import type { PipelineStep } from "../../pipelines.js";
 import { comparesCompositions, isModule, serverOf } from "../../versions.js";
 import { editedCopies, stepsOf } from "./composition-files.js";
-import { describeType, xrdEditsOf } from "./definitions.js";
+import { xrdEditsOf } from "./definitions.js";
 import { editProblem } from "./edited-step.js";
 import { findStep } from "./find-step.js";
 import { pendingSamples } from "./pending-samples.js";
