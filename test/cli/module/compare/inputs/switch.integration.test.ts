@@ -11,6 +11,7 @@ import { cannedModule } from "../../../../support/canned-module.js";
 import { assembleText } from "../../../../support/guests.js";
 import { xrdJson } from "../../../render/fixtures.js";
 import { serve } from "../compared-server.js";
+import { expectReport } from "../pipelines.js";
 import { useInProcessWorkspace } from "../../../../support/harness/in-process.js";
 import {
   REDACTED_BASE64,
@@ -116,11 +117,6 @@ function moduleCalling(name: "http" | "log", message: object) {
 
 const printedManifest = (stderr) =>
   /^abi: .*\n(?:(?!module compare).+\n)*/mu.exec(stderr)[0];
-
-function expectReport({ code, stderr, stdout }, wantCode, text) {
-  expect(stdout + stderr).toContain(text);
-  expect(code, stdout + stderr).toBe(wantCode);
-}
 
 beforeAll(async () => {
   write(

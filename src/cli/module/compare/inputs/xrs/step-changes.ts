@@ -54,8 +54,8 @@ export function splitPipelines(
   const start =
     serverOf(versions) === undefined
       ? countSharedSteps({ ...release, steps })
-      : steps.old.findIndex((one) => one.isCompared);
-  if (start === -1) return null;
+      : firstIndex(steps.old, (one) => one.isCompared);
+  if (start === null) return null;
   return {
     earlier: steps.old.slice(0, start),
     steps: mapSides(steps, (own) => own.slice(start)),
@@ -65,18 +65,29 @@ export function splitPipelines(
   };
 }
 
-/** Returns -1 if there is nothing to compare. */
-function countSharedSteps({ isPromoted, steps, xrdEdits }: Release): number {
+/** Returns null if there is nothing to compare. */
+function countSharedSteps({
+  isPromoted,
+  steps,
+  xrdEdits,
+}: Release): number | null {
   const changed = firstDifference(steps);
-  // The sides get different XRs, so they share no step that runs.
-  if (xrdEdits.length > 0)
-    return Math.min(
-      changed ?? Infinity,
-      Math.max(steps.old.findIndex(hasRoute), 0),
-    );
-  const start = changed ?? steps.old.findIndex(runsModule);
+  if (xrdEdits.length > 0) {
+    // The sides get different XRs, so they share no step that runs.
+    const firstRun = firstIndex(steps.old, hasRoute) ?? 0;
+    return Math.min(changed ?? firstRun, firstRun);
+  }
+  const start = changed ?? firstIndex(steps.old, runsModule);
   // A promoted XR moves to this pipeline, so all of it must run.
-  return start === -1 && isPromoted ? steps.old.length : start;
+  return start ?? (isPromoted ? steps.old.length : null);
+}
+
+function firstIndex(
+  steps: readonly PipelineStep[],
+  matches: (step: PipelineStep) => boolean,
+): number | null {
+  const index = steps.findIndex(matches);
+  return index === -1 ? null : index;
 }
 
 function runsModule({ route }: PipelineStep): boolean {
@@ -110,8 +121,8 @@ function withChanges(
 /** The index of the first changed step of either pipeline, or null if they are equal. */
 function firstDifference(steps: Both<readonly PipelineStep[]>): number | null {
   const indexes = SIDES.map((side) =>
-    steps[side].findIndex(({ change }) => change !== null),
-  ).filter((at) => at !== -1);
+    firstIndex(steps[side], ({ change }) => change !== null),
+  ).filter((at) => at !== null);
   return indexes.length === 0 ? null : Math.min(...indexes);
 }
 
