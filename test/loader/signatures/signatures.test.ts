@@ -632,6 +632,8 @@ describe("loader/signatures: a keyless signature", () => {
       message:
         "its signature could not be checked: a keyless signature was not verified in time: it is malformed, or the runtime is busy",
     };
+    const OVERRUN = { kind: "unfinished", detail: "", hasRun: true };
+    const NO_TURN = { ...OVERRUN, hasRun: false };
     let valid: string;
     let forged: string;
     let checks: Checks;
@@ -664,11 +666,9 @@ describe("loader/signatures: a keyless signature", () => {
     });
 
     it("is tried after a valid one that has exceeded its limit less often", async () => {
-      const overrun = { kind: "unfinished", detail: "", hasRun: true };
-      const noTurn = { ...overrun, hasRun: false };
       publish(forged, valid);
       // On a busy machine, both exceed the first limit, and the forged one uses up the rest of the time.
-      for (const result of [overrun, overrun, overrun, noTurn])
+      for (const result of [OVERRUN, OVERRUN, OVERRUN, NO_TURN])
         checks.verify.mockResolvedValueOnce(result);
       expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
 
@@ -691,15 +691,37 @@ describe("loader/signatures: a keyless signature", () => {
     });
 
     it("is accepted by a later call if only a busy machine slowed it down", async () => {
-      const unfinished = { kind: "unfinished", detail: "" } as const;
       publish(valid);
       checks.verify
-        .mockResolvedValueOnce(unfinished)
-        .mockResolvedValueOnce(unfinished);
+        .mockResolvedValueOnce(OVERRUN)
+        .mockResolvedValueOnce(OVERRUN);
 
       expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
       checks.clock.advance(5_000);
       expect(await checks.verdict({ demand })).toEqual(IN_BUNDLE);
+    });
+
+    it("is not tried last if it only waited for a turn", async () => {
+      publish(valid);
+      checks.verify
+        .mockResolvedValueOnce(NO_TURN)
+        .mockResolvedValueOnce(NO_TURN);
+      expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
+
+      checks.verify.mockClear();
+      checks.clock.advance(5_000);
+      expect(await checks.verdict({ demand })).toEqual(IN_BUNDLE);
+      expect(attempts()[0]).toBe("valid 250");
+    });
+
+    it("is named as the cause, instead of the registry, if it uses up the lookup's time", async () => {
+      publish(forged);
+      checks.verify.mockImplementationOnce(() => {
+        checks.clock.advance(120_000);
+        return Promise.resolve(OVERRUN);
+      });
+
+      expect(await checks.verdict({ demand })).toEqual(UNFINISHED);
     });
   });
 });
