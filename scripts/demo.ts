@@ -94,7 +94,7 @@ Every scene gave its expected result. Edit these files, and run the demo again. 
 result, the demo also prints the server's log, and exits with 1.
 
   examples/demo/composition.yaml     the step, with module.from and the composition policy
-  examples/demo/xrs.yaml             the XRs, which name the modules
+  examples/demo/xrs.yaml             the five XRs that the scenes call; an added XR is not called
   examples/demo/policy.cedar         the operator policy
   examples/demo/modules/egress.yaml  the module manifest of scene 3
   examples/typescript/src            the module of scene 1

@@ -27,10 +27,15 @@ export const SCENES: readonly Scene[] = [
     sentence:
       "An XR names a permitted module, which runs and composes a ConfigMap.",
     async play(stage) {
-      if (!(await composesConfigMap(stage, "world"))) return false;
-      const cold = formatMs(await stage.server.latencyMs());
+      const startedAtMs = performance.now();
+      const { isExpected, retries } = await call(stage, "world", hasConfigMap);
+      if (!isExpected) return false;
+      const waitedMs = performance.now() - startedAtMs;
+      const serverMs = await stage.server.latencyMs();
       printOutput(
-        `The cold call took ${cold} in the server, which pulled and compiled the module.`,
+        retries === 0
+          ? `The cold call took ${formatMs(serverMs)} in the server, which pulled and compiled the module.`
+          : `The cold call took ${formatMs(waitedMs)} with its retries, while the server pulled and compiled the module.`,
       );
       if (!(await composesConfigMap(stage, "world"))) return false;
       const next = formatMs(await stage.server.latencyMs());
@@ -71,11 +76,59 @@ export const SCENES: readonly Scene[] = [
   },
 ];
 
+/** The server continues this work after the call's deadline, so a later call gets further. */
+const STILL_LOADING = /is still (?:compiling|being fetched)/u;
+/**
+ * A busy machine can exceed any wall-clock limit: that of the call, of a pull or of a run. So can an
+ * edited module, and these retries are therefore limited.
+ */
+const TIMED_OUT =
+  /did not respond within|no response in time|deadline (?:passed|exceeded)|ran longer than|made no progress|is throttled/u;
+const MAX_TIMEOUT_RETRIES = 5;
+/** The server caches a failed pull for 5 s, and throttles a tenant for up to 10 s after timeouts. */
+const RETRY_DELAY_MS = 5_000;
+
+interface Outcome {
+  readonly isExpected: boolean;
+  readonly retries: number;
+}
+
+/** Calls the server for one XR. Like Crossplane, it calls again if the server needs more time. */
+async function call(
+  stage: Stage,
+  xrName: string,
+  isExpected: (result: Result) => boolean,
+): Promise<Outcome> {
+  let timeouts = 0;
+  for (let retries = 0; ; retries++) {
+    const result = await render(stage, xrName);
+    if (isExpected(result)) return { isExpected: true, retries };
+    if (STILL_LOADING.test(result.stderr)) {
+      printOutput(
+        "The demo is waiting for the module, and calls again as Crossplane would. On a busy machine, a compile can take many minutes.",
+      );
+    } else if (
+      TIMED_OUT.test(result.stderr) &&
+      timeouts < MAX_TIMEOUT_RETRIES
+    ) {
+      timeouts += 1;
+      printOutput(
+        `The machine may be busy, so the demo waits and calls again (${timeouts} of ${MAX_TIMEOUT_RETRIES}).`,
+      );
+      await new Promise((resolve) =>
+        setTimeout(resolve, RETRY_DELAY_MS).unref(),
+      );
+    } else {
+      return { isExpected: false, retries };
+    }
+  }
+}
+
 /**
  * Sends the server the request that Crossplane would send for one XR. Prints the composed ConfigMaps,
  * or all of the output if there is none.
  */
-async function call(
+async function render(
   { shell, env, server }: Stage,
   xrName: string,
 ): Promise<Result> {
@@ -102,7 +155,10 @@ async function composesConfigMap(
   stage: Stage,
   xrName: string,
 ): Promise<boolean> {
-  const result = await call(stage, xrName);
+  return (await call(stage, xrName, hasConfigMap)).isExpected;
+}
+
+function hasConfigMap(result: Result): boolean {
   return result.exitCode === 0 && configMapsOf(result).length > 0;
 }
 
@@ -111,8 +167,9 @@ async function isRefused(
   xrName: string,
   reason: RegExp,
 ): Promise<boolean> {
-  const { exitCode, stderr } = await call(stage, xrName);
-  return exitCode === 1 && reason.test(stderr);
+  const hasReason = ({ exitCode, stderr }: Result) =>
+    exitCode === 1 && reason.test(stderr);
+  return (await call(stage, xrName, hasReason)).isExpected;
 }
 
 function configMapsOf({ stdout }: Result): Rendered[] {
