@@ -7,6 +7,9 @@ import type { RequestScope } from "../common/ports.js";
  */
 export const MAX_IMAGE_MANIFEST_BYTES = 256 * 1024;
 
+/** Size limit for one page of a referrers list, and for the index at the referrers tag. */
+export const MAX_REFERRERS_BYTES = 1024 * 1024;
+
 /** Size limit for a module manifest from any source. */
 export const MAX_MODULE_MANIFEST_BYTES = 64 * 1024;
 

@@ -1,6 +1,7 @@
 import type { Digest, RequestScope } from "../../common/ports.js";
 import { parseDigest } from "../reference/digest.js";
 import { LoaderError, refuse } from "../error.js";
+import { MAX_REFERRERS_BYTES } from "../limits.js";
 import {
   isJsonObject,
   type JsonValue,
@@ -30,27 +31,36 @@ export interface Referrer {
   readonly annotations: ReadonlyMap<string, string>;
 }
 
-const MAX_PAGES = 10;
+/** Some registries put only a few dozen referrers on a page. */
+const MAX_PAGES = 200;
+/** Size limit for all pages of a list together. */
+const MAX_LIST_BYTES = 4 * MAX_REFERRERS_BYTES;
 
 /**
  * Lists a manifest's referrers page by page, using the registry's referrers API.
- * @throws LoaderError, including when there are more than 10 pages
+ * @throws LoaderError, including when the list exceeds its limits
  */
 export async function* listReferrers(
   { puller, registry, scope }: RepositoryContext,
   digest: Digest,
 ): AsyncGenerator<readonly Referrer[], void, undefined> {
   let next: string | null = null;
-  for (let pages = 0; pages < MAX_PAGES; pages++) {
+  let listedBytes = 0;
+  for (
+    let pages = 0;
+    pages < MAX_PAGES && listedBytes < MAX_LIST_BYTES;
+    pages++
+  ) {
     const page = await registry.referrers(digest, next, puller, scope);
     yield parseReferrers(page.bytes);
     // Guard against a page that links to itself.
     if (page.next === null || page.next === next) return;
     next = page.next;
+    listedBytes += page.bytes.length;
   }
   throw refuse(
     "answer-too-large",
-    `the referrers list has more than ${MAX_PAGES} pages`,
+    `the referrers list has more than ${MAX_PAGES} pages or ${MAX_LIST_BYTES} bytes`,
   );
 }
 
@@ -63,7 +73,13 @@ export async function* listReferrersByTag(
   digest: Digest,
 ): AsyncGenerator<readonly Referrer[], void, undefined> {
   const tag = referrersTag(digest);
-  yield parseReferrers((await registry.manifest(tag, puller, scope)).bytes);
+  const index = await registry.manifest(
+    tag,
+    puller,
+    scope,
+    MAX_REFERRERS_BYTES,
+  );
+  yield parseReferrers(index.bytes);
 }
 
 /** Fetches a referrer's manifest. Returns null if its content does not match `digest`. */

@@ -8,7 +8,7 @@ import { readBounded, streamBounded } from "../transport/bounded-body.js";
 import { statusErrorAfterRedirects } from "../transport/status.js";
 import type { HttpResponse, Send } from "../transport/transport.js";
 import { HTML_PAGE, sniffContent } from "../transport/content-sniffing.js";
-import { MAX_IMAGE_MANIFEST_BYTES } from "../limits.js";
+import { MAX_IMAGE_MANIFEST_BYTES, MAX_REFERRERS_BYTES } from "../limits.js";
 import { isRefusal, refuse, withDetail, withRedirect } from "../error.js";
 import type { Authorizer } from "./auth/authorizer.js";
 import type { Credential } from "./credentials/credential.js";
@@ -80,11 +80,15 @@ export interface ReferrersPage {
  * name in the message.
  */
 export interface Registry {
-  /** Fetches an OCI manifest of at most 256 KiB with one GET. Does not verify its digest. */
+  /**
+   * Fetches an OCI manifest with one GET. Does not verify its digest.
+   * @param maxBytes default: 256 KiB
+   */
   manifest(
     reference: string,
     puller: Puller,
     scope: RequestScope,
+    maxBytes?: number,
   ): Promise<DeliveredManifest>;
   /**
    * Returns the `Docker-Content-Digest` of a manifest or blob, with one HEAD request. Null is not a
@@ -116,8 +120,6 @@ export interface Registry {
     scope: RequestScope,
   ): Promise<DeliveredBlob>;
 }
-
-const MAX_REFERRERS_BYTES = 1024 * 1024;
 
 const ACCEPT = [...MANIFEST_MEDIA_TYPES, ...INDEX_MEDIA_TYPES].join(", ");
 
@@ -187,7 +189,12 @@ export function createRegistry(
   }
 
   return {
-    async manifest(reference, puller, scope) {
+    async manifest(
+      reference,
+      puller,
+      scope,
+      maxBytes = MAX_IMAGE_MANIFEST_BYTES,
+    ) {
       const path = `manifests/${reference}`;
       const { response, usedCredential, redirectedTo } = await request(
         "GET",
@@ -198,7 +205,7 @@ export function createRegistry(
       const subject = `the manifest of ${puller.at.location}`;
       const bytes = await readBounded(
         await requireRegistry(response, puller, scope, isManifest),
-        MAX_IMAGE_MANIFEST_BYTES,
+        maxBytes,
         subject,
       ).catch((thrown: unknown) => {
         throw hideRedirectedContent(thrown, { redirectedTo });

@@ -2,6 +2,7 @@ import type { KeyObject } from "node:crypto";
 
 import type { Digest } from "../../common/ports.js";
 import { refuse } from "../error.js";
+import { MAX_REFERRERS_BYTES } from "../limits.js";
 import { findModuleFile } from "../sources/path/module-file.js";
 import { IMAGE_MANIFEST } from "../oci/images/artifact.js";
 import { OCI_INDEX } from "../oci/images/image-manifest.js";
@@ -179,7 +180,7 @@ async function addToReferrersTag(
 ): Promise<void> {
   const tag = referrersTag(subject);
   const readEntries = async (): Promise<readonly JsonValue[]> => {
-    const found = await findTag(tag, repository, scope);
+    const found = await findTag(tag, repository, scope, MAX_REFERRERS_BYTES);
     return found === null ? [] : entriesIn(found.bytes);
   };
   let wanted = [...(await readEntries())];

@@ -29,9 +29,13 @@ import {
   type SignedSubject,
 } from "../store/signature-store.js";
 import { entryLimit } from "../../util/lru.js";
-import { verifyEvidence, type Trust } from "./evidence.js";
+import { verifyEvidence, type Trust, type VerifyResult } from "./evidence.js";
 import type { KeylessVerifier } from "./keyless-verifier.js";
-import { findEvidence, type SearchResult } from "./referrers.js";
+import {
+  findEvidence,
+  type KnownOthers,
+  type SearchResult,
+} from "./referrers.js";
 
 /** Enforces the operator's signature requirements. */
 export interface Signatures {
@@ -76,7 +80,12 @@ type Verdict =
     }
   | Exclude<SearchResult, { kind: "evidence" }>;
 
-type Candidate = Omit<Extract<SearchResult, { kind: "evidence" }>, "kind">;
+type Found = Omit<Extract<SearchResult, { kind: "evidence" }>, "kind">;
+
+/** A signature, with the result of the checks that need no worker thread. */
+interface Candidate extends Found {
+  readonly checked: VerifyResult;
+}
 
 /**
  * The CPU limits of a keyless bundle. A valid one takes about 20 ms, or 70 ms in a new thread. One
@@ -86,6 +95,10 @@ type Candidate = Omit<Extract<SearchResult, { kind: "evidence" }>, "kind">;
 const FIRST_LIMIT_MS = 250;
 const SECOND_LIMIT_MS = 2_000;
 const MAX_SLOW_BUNDLES = 10_000;
+/** The limit on the keyless signatures that one lookup verifies. Attestations are not verified. */
+const MAX_KEYLESS_BUNDLES = 101;
+const TOO_MANY_KEYLESS = `only its first ${MAX_KEYLESS_BUNDLES} keyless signatures were checked: delete the ones that are not trusted`;
+const MAX_KNOWN_OTHERS = 20_000;
 
 const TIMEOUTS: Timeouts = { budgetMs: 10_000, coldBudgetMs: 60_000 };
 const MAX_ACCEPTED = 10_000;
@@ -109,6 +122,11 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
    * further when it is retried.
    */
   const overruns = new LRUCache<Digest, number>(entryLimit(MAX_SLOW_BUNDLES));
+  const others = new LRUCache<Digest, true>(entryLimit(MAX_KNOWN_OTHERS));
+  const knownOthers: KnownOthers = {
+    has: (referrer) => others.get(referrer) === true,
+    add: (referrer) => others.set(referrer, true),
+  };
   const flights = createSingleFlight<undefined>(
     { ...TIMEOUTS, failureTtlMs: FAILURE_TTL_MS },
     clock,
@@ -118,12 +136,11 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
 
   async function evaluate(
     found: Candidate,
-    { requirement, digest, trusted }: SignatureCheck,
+    { requirement }: SignatureCheck,
     cpuLimitMs: number,
     scope: RequestScope,
   ): Promise<Verdict> {
-    const { evidence } = found;
-    const checked = verifyEvidence(evidence, digest, trusted);
+    const { checked, evidence } = found;
     const result =
       checked.kind === "keyless"
         ? await keyless.verify(
@@ -159,7 +176,8 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     scope: RequestScope,
   ): Promise<boolean> {
     for (const evidence of (await store.read(subject)) ?? []) {
-      const found = { evidence, where: "the cache directory" };
+      const where = "the cache directory";
+      const found = candidateOf({ evidence, where }, target);
       const verdict = await evaluate(found, target, SECOND_LIMIT_MS, scope);
       if (verdict.kind !== "trusted") continue;
       logSigner(verdict.signer, found.where, target, scope.logFields);
@@ -176,11 +194,22 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   ): AsyncGenerator<Verdict> {
     const slow: { found: Candidate; count: number }[] = [];
     const repository = { registry, puller, scope };
-    for await (const found of findEvidence(repository, target.digest)) {
-      if (found.kind !== "evidence") {
+    const results = findEvidence(repository, target.digest, knownOthers);
+    let keylessBundles = 0;
+    for await (const result of results) {
+      if (result.kind !== "evidence") {
         // If slow bundles have used up the time, the registry is not to blame.
         if (slow.length === 0 || clock.monotonicMs() < scope.deadlineAtMs)
-          yield found;
+          yield result;
+        continue;
+      }
+      const found = candidateOf(result, target);
+      if (found.checked.kind === "keyless") keylessBundles += 1;
+      if (
+        found.checked.kind === "keyless" &&
+        keylessBundles > MAX_KEYLESS_BUNDLES
+      ) {
+        yield { kind: "over-limit", reason: TOO_MANY_KEYLESS };
         continue;
       }
       const verdict =
@@ -201,12 +230,14 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     scope: RequestScope,
   ): Promise<undefined> {
     const reasons = new Set<string>();
+    const limits = new Set<string>();
     let lookupError: LoaderError | null = null;
     if (await hasValidStored(target, subjectOf(target), scope))
       return undefined;
     for await (const verdict of verdictsIn(target, puller, scope)) {
       if (verdict.kind === "unavailable") lookupError ??= verdict.error;
       if (verdict.kind === "invalid") reasons.add(verdict.reason);
+      if (verdict.kind === "over-limit") limits.add(verdict.reason);
       if (verdict.kind === "trusted") {
         const { found } = verdict;
         logSigner(verdict.signer, found.where, target, scope.logFields);
@@ -216,7 +247,8 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       // Yield to the event loop, because a module may have hundreds of signatures.
       await nextTurn();
     }
-    throw refusalFor(reasons, lookupError);
+    const firstReasons = [...reasons].slice(0, MAX_REASONS);
+    throw refusalFor([...firstReasons, ...limits], lookupError);
   }
 
   /**
@@ -296,6 +328,14 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   };
 }
 
+function candidateOf(
+  { evidence, where }: Found,
+  { digest, trusted }: SignatureCheck,
+): Candidate {
+  const checked = verifyEvidence(evidence, digest, trusted);
+  return { evidence, where, checked };
+}
+
 function idOf({ evidence }: Candidate): Digest {
   return digestOf(Buffer.from(evidence.text));
 }
@@ -315,7 +355,7 @@ function unfinishedError(detail: string): LoaderError {
 }
 
 function refusalFor(
-  reasons: ReadonlySet<string>,
+  reasons: readonly string[],
   lookupError: LoaderError | null,
 ): LoaderError {
   if (lookupError !== null)
@@ -324,14 +364,14 @@ function refusalFor(
       `its signature could not be checked: ${lookupError.message}`,
       lookupError,
     );
-  if (reasons.size === 0)
+  if (reasons.length === 0)
     return refuse(
       "signature-missing",
       "it carries no cosign signature (neither a Sigstore bundle among its referrers nor a .sig tag): sign it with `cosign sign`, or if it is a copy, copy it again with its signatures (`oras cp -r`)",
     );
   return refuse(
     "signature-invalid",
-    `no valid cosign signature: ${[...reasons].slice(0, MAX_REASONS).join("; ")}`,
+    `no valid cosign signature: ${reasons.join("; ")}`,
   );
 }
 

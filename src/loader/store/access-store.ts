@@ -16,7 +16,7 @@ export interface AccessStore {
   record(key: AccessKey, atMs: number): Promise<void>;
   /** Deletes the record. */
   forget(key: AccessKey): Promise<void>;
-  /** Lists a tag's record in an image's record, if that exists and has room. */
+  /** Lists a tag's record in an image's record, if that exists. A full list drops its oldest tag. */
   addTag(image: AccessKey, tag: AccessKey): Promise<void>;
   /** Whether a record that `provedAt` has just found lists the tag. Reads no file. */
   hasTag(image: AccessKey, tag: AccessKey): Promise<boolean>;
@@ -121,10 +121,11 @@ export function createAccessStore(
 
     addTag: (image, tag) =>
       withRecord(image, async (present) => {
-        if (present === null || present.tags.length >= MAX_TAGS) return;
+        if (present === null) return;
         const name = await nameOf(tag);
-        if (!present.tags.includes(name))
-          await write(image, { ...present, tags: [...present.tags, name] });
+        if (present.tags.includes(name)) return;
+        const tags = [...present.tags, name].slice(-MAX_TAGS);
+        await write(image, { ...present, tags });
       }),
 
     async hasTag(image, tag) {

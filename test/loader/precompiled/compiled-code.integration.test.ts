@@ -386,6 +386,8 @@ describe.skipIf(!haveDockerRegistry())(
         digest,
         size: 1,
         artifactType: "x",
+        // As large as the entries of 1,000 attestations.
+        annotations: { padding: "x".repeat(400_000) },
       };
       await put(`shared/manifests/${digest.replace(":", "-")}`, INDEX, {
         schemaVersion: 2,
@@ -398,6 +400,7 @@ describe.skipIf(!haveDockerRegistry())(
       const { manifests } = await referrersOf(ref);
       expect(manifests).toHaveLength(2);
       expect(manifests[0]).toEqual(theirs);
+      expect(await call(await startTrusting(), ref)).toEqual([GREETING]);
     });
 
     const refused = [

@@ -26,6 +26,7 @@ import { createRig, type Rig } from "../pulling.js";
 import { manualClock, recordingLogger } from "../store/fixtures.js";
 import {
   attach,
+  attachAnnotated,
   listReferrers,
   MODULE,
   REPOSITORY,
@@ -221,17 +222,6 @@ describe("loader/signatures: refuses a module", () => {
     });
   });
 
-  it("with more referrers than the limit", async () => {
-    const all = Array.from({ length: 102 }, (_, at) => attestation(at));
-    listReferrers(registry, { referrers: all });
-
-    expect(await createChecks().verdict()).toMatchObject({
-      message: expect.stringMatching(
-        /; only its first 101 referrers were checked$/u,
-      ) as unknown,
-    });
-  });
-
   it.each([400, 405, 501])(
     "with signature-missing when the referrers API returns %i",
     async (status) => {
@@ -303,6 +293,163 @@ describe("loader/signatures: refuses a module", () => {
     expect(await createChecks().verdict({ registries })).toMatchObject({
       code: "signature-unchecked",
     });
+  });
+});
+
+describe("loader/signatures: a module with years of attestations or signatures", () => {
+  const times = <T>(length: number, create: (at: number) => T) =>
+    Array.from({ length }, (_, at) => create(at));
+  const scan = attestationBy(PROVENANCE).text;
+  const nightly = (nights: number) =>
+    times(nights, (night) =>
+      attachAnnotated(registry, scan + " ".repeat(night), PROVENANCE),
+    );
+  const signature = () => attachAnnotated(registry, good.text, SIGNATURE);
+  /** The annotations that a registry or ORAS copies into the list. */
+  const listedAs = (predicateType: string) => (referrer) => ({
+    ...referrer,
+    annotations: {
+      "dev.sigstore.bundle.content": "dsse-envelope",
+      "dev.sigstore.bundle.predicateType": predicateType,
+      "org.opencontainers.image.created": "2027-01-01T00:00:00Z",
+    },
+  });
+  const annotatedList = (nights: number) => [
+    ...nightly(nights).map(listedAs(PROVENANCE)),
+    listedAs(SIGNATURE)(signature()),
+  ];
+
+  function listInPages(referrers, size: number): void {
+    const count = Math.ceil(referrers.length / size);
+    const urlOf = (page: number) => (page === 0 ? LIST : `${LIST}?p=${page}`);
+    const pages = times(count, (page) => ({
+      at: urlOf(page),
+      referrers: referrers.slice(page * size, (page + 1) * size),
+      link: page + 1 < count ? `<${urlOf(page + 1)}>; rel="next"` : undefined,
+    }));
+    listReferrers(registry, ...pages);
+  }
+
+  it("is accepted from a referrers tag without annotations, and no attestation is downloaded", async () => {
+    tagReferrers(registry, ...nightly(1_023), signature());
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+    expect(requestPaths("/blobs/")).toHaveLength(1);
+  });
+
+  it("is accepted from a referrers tag with annotations, which is larger than an OCI manifest may be", async () => {
+    tagReferrers(registry, ...annotatedList(1_500));
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+    expect(registry.requests).toHaveLength(4);
+  });
+
+  it("is accepted from a referrers API with 20 entries on a page", async () => {
+    listInPages(annotatedList(1_000), 20);
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+  });
+
+  it("is accepted without the further pages if the first one lists its signature", async () => {
+    listInPages(annotatedList(40).toReversed(), 20);
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+    expect(requestPaths("/referrers/")).toHaveLength(1);
+  });
+
+  it("is accepted if its signature's OCI manifest specifies another predicate type", async () => {
+    tagReferrers(registry, attachAnnotated(registry, good.text, PROVENANCE));
+
+    expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
+  });
+
+  it("is accepted by a later lookup, if each has time for only some of its referrers", async () => {
+    tagReferrers(registry, ...nightly(200), signature());
+    const checks = createChecks();
+    registry.intercept(() => {
+      checks.clock.advance(400);
+      return "pass";
+    });
+
+    expect((await checks.verdict()).code).toBe("signature-unchecked");
+    checks.clock.advance(5_000);
+    expect(await checks.verdict()).toEqual(IN_BUNDLE);
+  });
+
+  it.each([
+    { name: "last, after a key rotation", isLast: true, isKeyless: false },
+    { name: "first, before keyless ones", isLast: false, isKeyless: true },
+  ])(
+    "is accepted from a .sig tag of 1,000 layers if the valid one is $name",
+    async ({ isKeyless, isLast }) => {
+      const other = { ...signedPayload(MODULE, untrusted), isKeyless };
+      const layers = [...times(999, () => other), signedPayload(MODULE, ours)];
+      tagSignatures(registry, ...(isLast ? layers : layers.toReversed()));
+
+      expect(await createChecks().verdict()).toEqual(UNDER_SIG_TAG);
+      expect(requestPaths("/blobs/")).toHaveLength(1);
+    },
+  );
+
+  it("is refused above the limit on referrers, with the remedy and the same message each time", async () => {
+    const others = [1, 2, 3, 4, 5].map((n) =>
+      attach(registry, attestationBy(`type ${n}`)),
+    );
+    tagReferrers(registry, ...others, ...nightly(1_200), signature());
+    const checks = createChecks();
+
+    const first = await checks.verdict();
+    checks.clock.advance(5_000);
+
+    expect(first.code).toBe("signature-invalid");
+    expect(first.message).toMatch(
+      /; only its first 1024 referrers were checked: delete its old attestations$/u,
+    );
+    expect(await checks.verdict()).toEqual(first);
+  });
+
+  it("is refused above the limit on a .sig tag, with the remedy", async () => {
+    const other = signedPayload(MODULE, untrusted);
+    tagSignatures(
+      registry,
+      signedPayload(MODULE, ours),
+      ...times(1_024, () => other),
+    );
+
+    expect((await createChecks().verdict()).message).toMatch(
+      /1024 signatures of its \.sig tag .*: delete that tag, and sign again$/u,
+    );
+  });
+
+  it.each([
+    {
+      name: "pages",
+      publish: () => listInPages(annotatedList(200), 1),
+      limit: "200 pages",
+    },
+    {
+      name: "bytes",
+      publish: () => tagReferrers(registry, ...annotatedList(3_000)),
+      limit: "1048576 bytes",
+    },
+  ])(
+    "is refused above the limit on a list's $name, with the remedy",
+    async ({ limit, publish }) => {
+      publish();
+
+      const { message } = await createChecks().verdict();
+
+      expect(message).toContain(limit);
+      expect(message).toMatch(/: delete its old attestations$/u);
+    },
+  );
+
+  it("does not use up a rate limit", async () => {
+    tagReferrers(registry, ...nightly(1_000), signature());
+    respondWith({ status: 429 }, "/manifests/sha256:");
+
+    expect((await createChecks().verdict()).message).toContain("HTTP 429");
+    expect(registry.requests.length).toBeLessThan(120);
   });
 });
 
@@ -657,6 +804,18 @@ describe("loader/signatures: a keyless signature", () => {
         ([{ bundle }, limitMs]) =>
           `${bundle === valid ? "valid" : "forged"} ${limitMs}`,
       );
+
+    it("is one of at most 101 that a lookup sends to the thread", async () => {
+      publish(
+        ...Array.from({ length: 150 }, (_, at) => forged + " ".repeat(at)),
+      );
+      checks.verify.mockResolvedValue({ kind: "invalid", reason: "forged" });
+
+      expect((await checks.verdict({ demand })).message).toMatch(
+        /forged; only its first 101 keyless signatures were checked: delete /u,
+      );
+      expect(checks.verify).toHaveBeenCalledTimes(101);
+    });
 
     it("is refused as a transient failure, after a second attempt", async () => {
       publish(forged);

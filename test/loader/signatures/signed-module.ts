@@ -12,6 +12,7 @@ const INDEX = "application/vnd.oci.image.index.v1+json";
 const CONFIG = "application/vnd.oci.image.config.v1+json";
 const BUNDLE = "application/vnd.dev.sigstore.bundle.v0.3+json";
 const EMPTY = "application/vnd.oci.empty.v1+json";
+const PREDICATE_TYPE = "dev.sigstore.bundle.predicateType";
 const TAG = MODULE.replace(":", "-");
 const LIST = `/v2/${REPOSITORY}/referrers/${MODULE}`;
 
@@ -33,17 +34,39 @@ export function attach(
   subject = MODULE,
   repository = REPOSITORY,
 ): Referrer {
-  const digest = registry.addManifest(repository, {
+  const manifest = bundleManifest(registry, text, subject);
+  const digest = registry.addManifest(repository, manifest);
+  if (listedPredicate === undefined) return { digest, artifactType: BUNDLE };
+  const annotations = { [PREDICATE_TYPE]: listedPredicate };
+  return { digest, artifactType: BUNDLE, annotations };
+}
+
+/** Like {@link attach}, with the predicate type in the referrer's OCI manifest, but not in its list entry. */
+export function attachAnnotated(
+  registry: ScriptedRegistry,
+  text: string,
+  predicateType: string,
+): Referrer {
+  const digest = registry.addManifest(REPOSITORY, {
+    ...bundleManifest(registry, text, MODULE),
+    annotations: { [PREDICATE_TYPE]: predicateType },
+  });
+  return { digest, artifactType: BUNDLE };
+}
+
+function bundleManifest(
+  registry: ScriptedRegistry,
+  text: string,
+  subject: Digest,
+) {
+  return {
     schemaVersion: 2,
     mediaType: MANIFEST,
     artifactType: BUNDLE,
     config: describe(registry, EMPTY, "{}"),
     layers: [describe(registry, BUNDLE, text)],
     subject: { mediaType: MANIFEST, digest: subject, size: 24 },
-  });
-  if (listedPredicate === undefined) return { digest, artifactType: BUNDLE };
-  const annotations = { "dev.sigstore.bundle.predicateType": listedPredicate };
-  return { digest, artifactType: BUNDLE, annotations };
+  };
 }
 
 /** Makes a bundle the only signature of any module. */
@@ -96,9 +119,14 @@ export function tagSignatures(
   ...payloads: readonly Extract<Evidence, { kind: "payload" }>[]
 ): void {
   const type = "application/vnd.dev.cosign.simplesigning.v1+json";
-  const layers = payloads.map(({ signature, text }) => ({
+  const layers = payloads.map(({ isKeyless, signature, text }) => ({
     ...describe(registry, type, text),
-    annotations: { "dev.cosignproject.cosign/signature": signature },
+    annotations: {
+      "dev.cosignproject.cosign/signature": signature,
+      ...(isKeyless && {
+        "dev.sigstore.cosign/certificate": "c".repeat(3_500),
+      }),
+    },
   }));
   const config = describe(registry, CONFIG, "{}");
   const manifest = { schemaVersion: 2, mediaType: MANIFEST, config, layers };

@@ -83,6 +83,20 @@ describe("loader/store/access-store", () => {
     expect(log.lines).toEqual([]);
   });
 
+  it("lists the latest 50 tags of an image that gets a new tag every day", async () => {
+    const store = open();
+    const tagOf = (day: number) => ({ ...key, location: `a.test/b:${day}` });
+    await store.record(key, nowMs);
+
+    for (let day = 0; day < 60; day++) await store.addTag(key, tagOf(day));
+
+    const restarted = open();
+    await restarted.provedAt(key);
+    expect(await restarted.hasTag(key, tagOf(59))).toBe(true);
+    expect(await restarted.hasTag(key, tagOf(10))).toBe(true);
+    expect(await restarted.hasTag(key, tagOf(9))).toBe(false);
+  });
+
   it.each([
     { name: "another location", other: { location: "https://example.com/" } },
     { name: "another digest", other: { digest: sha256("other") } },

@@ -50,6 +50,8 @@ const SCHEMA_1_MEDIA_TYPES: readonly string[] = [
 ];
 
 const MAX_LAYERS = 128;
+/** Room for about 2,000 layers with cosign's annotations. Cosign itself accepts 1,000. */
+const MAX_SIG_TAG_DELIMITERS = 40_000;
 const MAX_CHILDREN_SHOWN = 5;
 
 /** An image index with exactly one image. */
@@ -103,9 +105,24 @@ export function readImageManifest(
   return imageManifestOf(document, mediaType);
 }
 
+/**
+ * Returns the layers of a cosign .sig tag, which has one for each signature and therefore more than
+ * a module may have.
+ * @throws LoaderError artifact-invalid
+ */
+export function readSigTagLayers(
+  bytes: Uint8Array,
+  contentType: string | null,
+): readonly Descriptor[] {
+  const document = readDocument(bytes, MAX_SIG_TAG_DELIMITERS);
+  const mediaType = mediaTypeOf(document, contentType);
+  return imageManifestOf(document, mediaType, Infinity).layers;
+}
+
 function imageManifestOf(
   document: JsonObject,
   mediaType: string | null,
+  maxLayers: number = MAX_LAYERS,
 ): ImageManifest {
   const schemaVersion = member(document, "schemaVersion");
   if (schemaVersion === 1 || SCHEMA_1_MEDIA_TYPES.includes(mediaType ?? ""))
@@ -118,16 +135,16 @@ function imageManifestOf(
     mediaType: mediaType ?? OCI_MANIFEST,
     artifactType: textOrNull(document, "artifactType"),
     config: readDescriptor(member(document, "config"), "manifest.config"),
-    layers: readLayers(member(document, "layers")),
+    layers: readLayers(member(document, "layers"), maxLayers),
     annotations: readAnnotations(member(document, "annotations"), "manifest"),
   };
 }
 
-function readDocument(bytes: Uint8Array): JsonObject {
+function readDocument(bytes: Uint8Array, maxDelimiters?: number): JsonObject {
   const head = Buffer.from(bytes.subarray(0, 1024)).toString("utf8").trim();
   if (head === "") throw notAManifest("an empty response");
   if (head.startsWith("<")) throw notAManifest("an HTML or XML page");
-  const parsed = parseStrictJson(bytes);
+  const parsed = parseStrictJson(bytes, maxDelimiters);
   if (parsed.kind === "error")
     throw withDetail(
       refuse("artifact-invalid", `the manifest is invalid: ${parsed.message}`),
@@ -223,14 +240,17 @@ function formatChild(child: JsonValue): readonly string[] {
   return [text === "" ? digest : `${digest} (${escaped(text, 40)})`];
 }
 
-function readLayers(value: JsonValue): readonly Descriptor[] {
+function readLayers(
+  value: JsonValue,
+  maxLayers: number,
+): readonly Descriptor[] {
   if (!Array.isArray(value))
     throw invalidFieldError("manifest.layers", "a list", value);
   const list: readonly JsonValue[] = value;
-  if (list.length > MAX_LAYERS) {
+  if (list.length > maxLayers) {
     throw refuse(
       "artifact-invalid",
-      `the manifest has ${list.length} layers, at most ${MAX_LAYERS} are allowed`,
+      `the manifest has ${list.length} layers, at most ${maxLayers} are allowed`,
     );
   }
   return list.map((layer, i) => readDescriptor(layer, `manifest.layers[${i}]`));

@@ -16,11 +16,12 @@ const MAX_DELIMITERS = 10_000;
  */
 export function parseStrictJson(
   bytes: Uint8Array,
+  maxDelimiters: number = MAX_DELIMITERS,
 ): Parsed<JsonValue> & { readonly detail?: string } {
-  if (hasTooManyDelimiters(bytes))
+  if (hasTooManyDelimiters(bytes, maxDelimiters))
     return {
       kind: "error",
-      message: `it has more than ${MAX_DELIMITERS} brackets, colons and commas`,
+      message: `it has more than ${maxDelimiters} brackets, colons and commas`,
     };
   let text: string;
   try {
@@ -48,7 +49,10 @@ export function parseStrictJson(
 }
 
 /** Counts brackets, colons and commas outside strings. */
-function hasTooManyDelimiters(bytes: Uint8Array): boolean {
+function hasTooManyDelimiters(
+  bytes: Uint8Array,
+  maxDelimiters: number,
+): boolean {
   let delimiters = 0;
   let isInString = false;
   for (let at = 0; at < bytes.length; at++) {
@@ -56,7 +60,7 @@ function hasTooManyDelimiters(bytes: Uint8Array): boolean {
     if (byte === QUOTE) isInString = !isInString;
     else if (isInString && byte === BACKSLASH) at += 1;
     else if (!isInString && isDelimiter(byte)) delimiters += 1;
-    if (delimiters > MAX_DELIMITERS) return true;
+    if (delimiters > maxDelimiters) return true;
   }
   return false;
 }

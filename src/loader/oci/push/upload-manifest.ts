@@ -34,9 +34,10 @@ export async function findTag(
   reference: string,
   repository: PushRepository,
   scope: RequestScope,
+  maxBytes: number = MAX_IMAGE_MANIFEST_BYTES,
 ): Promise<FoundManifest | null> {
   const response = await getManifest(reference, repository, scope);
-  if (response.status !== 404) return readFound(response, repository);
+  if (response.status !== 404) return readFound(response, repository, maxBytes);
   await response.discard();
   return null;
 }
@@ -135,9 +136,10 @@ function manifestUrl(reference: string, { baseUrl }: PushRepository): URL {
 async function readFound(
   response: HttpResponse,
   repository: PushRepository,
+  maxBytes: number,
 ): Promise<FoundManifest> {
   await expectStatus(response, 200, repository);
   const subject = `${repository.name}: the manifest`;
-  const bytes = await readBounded(response, MAX_IMAGE_MANIFEST_BYTES, subject);
+  const bytes = await readBounded(response, maxBytes, subject);
   return { bytes, digest: digestOf(bytes) };
 }
