@@ -30,41 +30,64 @@ import {
 const BOTH_SIDES =
   "the old side is rejected too, so check that --crds, --xrd and the other inputs are up to date";
 
+interface Rejections {
+  /** The new side's rejections that the cluster does not have today. */
+  readonly added: readonly Rejection[];
+  /** All rejections of the old side. */
+  readonly previous: readonly Rejection[];
+}
+
+const NONE: Rejections = { added: [], previous: [] };
+
 /** A field that is not rejected today fails the XR, unless a step that did not run may repair it. */
 export function checkRejections(
   finding: Finding,
   evaluation: Evaluation,
   kinds: Kinds,
 ): Finding {
+  const rejections = findRejections(finding, evaluation, kinds);
+  return decideRejections(finding, rejections, evaluation);
+}
+
+function findRejections(
+  finding: Finding,
+  evaluation: Evaluation,
+  kinds: Kinds,
+): Rejections {
   const { reconcile, round, sample } = evaluation;
+  if (round.new.failure !== null || finding.verdict === "unknown") return NONE;
   const worksToday = sample.isBaseline === true && !sample.isBroken;
   const hasNewState =
     finding.verdict === "recovers" || appliedDifferences(finding).length > 0;
-  if (
-    round.new.failure !== null ||
-    finding.verdict === "unknown" ||
-    !(hasNewState || worksToday)
-  )
-    return finding;
+  if (!hasNewState && !worksToday) return NONE;
+
   const desired = desiredStates(evaluation);
   const current = rejectionsOf(
     reconcile,
     hasNewState ? desired.new : withoutAccepted(desired.new, reconcile, kinds),
     kinds,
   );
-  const previous =
-    current.length === 0 ? [] : rejectionsOf(reconcile, desired.old, kinds);
-  const rejections = newRejections(
-    current,
-    previous.filter((one) => !worksToday || isRepaired(one, evaluation)),
-  );
-  const [first] = rejections;
+  if (current.length === 0) return NONE;
+  const previous = rejectionsOf(reconcile, desired.old, kinds);
+  const tolerated = worksToday
+    ? previous.filter((one) => isRepaired(one, evaluation))
+    : previous;
+  return { added: newRejections(current, tolerated), previous };
+}
+
+function decideRejections(
+  finding: Finding,
+  { added, previous }: Rejections,
+  evaluation: Evaluation,
+): Finding {
+  const { sample } = evaluation;
+  const [first] = added;
   if (first === undefined) return finding;
 
   const note = `unless a later step completes the response, it fails: ${first.message}`;
   if (stepsNotRun(evaluation) === null || sample.missing.length > 0)
     return withNotes(unproven(finding, sample.missing[0] ?? note), [note]);
-  const certain = rejections.filter(({ resources }) =>
+  const certain = added.filter(({ resources }) =>
     resources.every((name) => isFinal(name, evaluation)),
   );
   const [cause] = certain;
