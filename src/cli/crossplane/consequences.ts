@@ -41,6 +41,14 @@ const EXTERNAL_NAME = [
   "annotations",
   "crossplane.io/external-name",
 ];
+const MANIFEST = ["spec", "forProvider", "manifest"];
+
+/** The fields whose change leaves an external resource behind. */
+export const NAME_FIELDS: ReadonlyMap<Consequence["kind"], string> = new Map([
+  ["other-external-name", pathText(EXTERNAL_NAME)],
+  ["other-manifest", pathText(MANIFEST)],
+]);
+
 const PROVIDER_KUBERNETES = [
   "kubernetes.crossplane.io",
   "kubernetes.m.crossplane.io",
@@ -123,7 +131,7 @@ function otherManifest(
 /** For example `Deployment.apps shop/web`. Null if the Object has no manifest with a kind. */
 function manifestIdentity(object: JsonObject): string | null {
   const patched = patchedPaths(object);
-  const manifest = valueAt(object, ["spec", "forProvider", "manifest"]);
+  const manifest = valueAt(object, MANIFEST);
   const field = (...path: string[]) =>
     patched.includes(pathText(path))
       ? "(patched)"

@@ -20,6 +20,12 @@ export const OWN_FIELDS = [
   "resourceRefs",
 ];
 
+/** The fields that only Crossplane 1 manages, which an exported legacy XR may still have. */
+export const CROSSPLANE_1_FIELDS = [
+  "environmentConfigRefs",
+  "publishConnectionDetailsTo",
+];
+
 /** Crossplane's default `compositionUpdatePolicy`. */
 export const DEFAULT_UPDATE_POLICY = "Automatic";
 

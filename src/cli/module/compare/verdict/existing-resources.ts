@@ -4,6 +4,7 @@ import { create } from "@bufbuild/protobuf";
 import { listed, quoted } from "../../../../common/errors.js";
 import { StateSchema } from "../../../../gen/run_function_pb.js";
 import { sentResources } from "../../../crossplane/composed-resource.js";
+import { NAME_FIELDS } from "../../../crossplane/consequences.js";
 import { observedResources, planOf } from "../../../crossplane/plan.js";
 import type { Reconcile } from "../../../crossplane/reconcile.js";
 import { rejectionsOf } from "../../../crossplane/rejections.js";
@@ -107,18 +108,12 @@ export function checkLeftBehind(
     : withDoubt(noted, problemOf(unaccepted));
 }
 
-/** The fields whose change leaves an external resource behind. */
-const NAME_FIELDS = new Map([
-  ["other-external-name", "metadata.annotations[crossplane.io/external-name]"],
-  ["other-manifest", "spec.forProvider.manifest"],
-]);
-
 /** Whether a step that did not run can explain why the XR has kept the resource under the old side. */
 function isRenamedLater(
   { consequence, name }: Effect,
   evaluation: Evaluation,
 ): boolean {
-  const field = NAME_FIELDS.get(consequence ?? "");
+  const field = consequence && NAME_FIELDS.get(consequence);
   if (field === undefined || evaluation.sample.isPromoted) return false;
   return (stepsNotRun(evaluation) ?? []).some(
     (step) => isUnpredictable(step) || setsField(step, name, field),

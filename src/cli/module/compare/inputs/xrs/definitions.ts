@@ -13,6 +13,7 @@ import {
 import { pathText, valueAt } from "../../../../crossplane/overrides.js";
 import { requireDefinition } from "../../../../crossplane/xr/definition.js";
 import {
+  CROSSPLANE_1_FIELDS,
   type FoundXr,
   OWN_FIELDS,
 } from "../../../../crossplane/xr/own-fields.js";
@@ -34,11 +35,6 @@ import {
   type TypeMeta,
 } from "../../../../files/objects/kubernetes-object.js";
 import type { FieldEdit } from "../../pipelines.js";
-
-const CROSSPLANE_1_FIELDS = [
-  "environmentConfigRefs",
-  "publishConnectionDetailsTo",
-];
 
 /** Returns the XRD of a kind that a Composition is for, or null. */
 export type DefinitionOf = (type: TypeMeta) => KubernetesObject | null;
