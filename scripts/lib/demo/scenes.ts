@@ -27,15 +27,17 @@ export const SCENES: readonly Scene[] = [
     sentence:
       "An XR names a permitted module, which runs and composes a ConfigMap.",
     async play(stage) {
-      const startedAtMs = performance.now();
-      const { isExpected, retries } = await call(stage, "world", hasConfigMap);
+      const { isExpected, retries, elapsedMs } = await call(
+        stage,
+        "world",
+        hasConfigMap,
+      );
       if (!isExpected) return false;
-      const waitedMs = performance.now() - startedAtMs;
       const serverMs = await stage.server.latencyMs();
       printOutput(
         retries === 0
           ? `The cold call took ${formatMs(serverMs)} in the server, which pulled and compiled the module.`
-          : `The cold call took ${formatMs(waitedMs)} with its retries, while the server pulled and compiled the module.`,
+          : `The cold call took ${formatMs(elapsedMs)} with its retries, while the server pulled and compiled the module.`,
       );
       if (!(await composesConfigMap(stage, "world"))) return false;
       const next = formatMs(await stage.server.latencyMs());
@@ -91,6 +93,8 @@ const RETRY_DELAY_MS = 5_000;
 interface Outcome {
   readonly isExpected: boolean;
   readonly retries: number;
+  /** For all calls, and the time between them. */
+  readonly elapsedMs: number;
 }
 
 /** Calls the server for one XR. Like Crossplane, it calls again if the server needs more time. */
@@ -99,13 +103,15 @@ async function call(
   xrName: string,
   isExpected: (result: Result) => boolean,
 ): Promise<Outcome> {
+  const startedAtMs = performance.now();
   let timeouts = 0;
   for (let retries = 0; ; retries++) {
     const result = await render(stage, xrName);
-    if (isExpected(result)) return { isExpected: true, retries };
+    const elapsedMs = performance.now() - startedAtMs;
+    if (isExpected(result)) return { isExpected: true, retries, elapsedMs };
     if (STILL_LOADING.test(result.stderr)) {
       printOutput(
-        "The demo is waiting for the module, and calls again as Crossplane would. On a busy machine, a compile can take many minutes.",
+        `The demo is waiting for the module, for ${formatMs(elapsedMs)} so far, and calls again as Crossplane would. On a busy machine, a compile can take many minutes.`,
       );
     } else if (
       TIMED_OUT.test(result.stderr) &&
@@ -119,7 +125,7 @@ async function call(
         setTimeout(resolve, RETRY_DELAY_MS).unref(),
       );
     } else {
-      return { isExpected: false, retries };
+      return { isExpected: false, retries, elapsedMs };
     }
   }
 }

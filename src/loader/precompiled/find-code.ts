@@ -56,6 +56,8 @@ export interface ListedCode {
 const FIND_BUDGET_MS = 5_000;
 const FETCH_BUDGET_MS = 120_000;
 const MAX_ARTIFACTS = 50;
+/** Once compatible code is listed, further pages of attestations would only use up the lookup's time. */
+const ENOUGH_PAGES = 10;
 const CONCURRENCY = 8;
 
 export function createCodeFinder(
@@ -177,11 +179,16 @@ export async function listCode(
   keys: readonly CodeKey[],
   wanted: readonly string[] = [],
 ): Promise<readonly ListedCode[]> {
+  const isCompatible = ({ annotations }: Referrer) =>
+    (annotations.get(COMPATIBILITY) ?? "")
+      .split(",")
+      .some((hash) => wanted.includes(hash));
   const artifacts = new Map<Digest, Referrer>();
   for (const list of [listReferrers, listReferrersByTag]) {
     let hasCode = false;
+    let pages = 0;
     try {
-      for await (const page of list(repo, subject))
+      for await (const page of list(repo, subject)) {
         for (const referrer of page) {
           const { artifactType, digest } = referrer;
           hasCode ||= artifactType === CODE_ARTIFACT;
@@ -189,6 +196,10 @@ export async function listCode(
           if (artifactType === CODE_ARTIFACT || artifactType === null)
             artifacts.set(digest, referrer);
         }
+        pages += 1;
+        if (pages >= ENOUGH_PAGES && [...artifacts.values()].some(isCompatible))
+          break;
+      }
     } catch (thrown) {
       // Harbor 2.7 responds to the referrers API with 401, whatever the credential.
       const isAbsent = list === listReferrers ? isRefusal : isNotFound;
@@ -197,10 +208,6 @@ export async function listCode(
     // A registry with the referrers API does not need the fallback tag.
     if (hasCode) break;
   }
-  const isCompatible = ({ annotations }: Referrer) =>
-    (annotations.get(COMPATIBILITY) ?? "")
-      .split(",")
-      .some((hash) => wanted.includes(hash));
   const all = [...artifacts.values()];
   const compatible = all.filter(isCompatible);
   const read = (compatible.length > 0 ? compatible : all).slice(

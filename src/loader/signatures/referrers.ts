@@ -12,7 +12,6 @@ import {
   listReferrersByTag,
   type RepositoryContext,
   readReferrer,
-  type Referrer,
   referrersTag,
 } from "../oci/referrers.js";
 import {
@@ -21,6 +20,12 @@ import {
   UNREADABLE,
   UNREADABLE_SIG_TAG,
 } from "./evidence.js";
+import {
+  BUNDLE,
+  PREDICATE_TYPE,
+  type Rank,
+  ReferrerQueue,
+} from "./referrer-queue.js";
 
 /** One result of searching a repository for signatures. */
 export type SearchResult =
@@ -29,6 +34,8 @@ export type SearchResult =
       /** Where the signature was found, for logging. */
       readonly where: string;
       readonly evidence: Evidence;
+      /** Set if this is the referrer's only signature. */
+      readonly referrer?: Digest;
     }
   /** A signature that is malformed or cannot be read. */
   | { readonly kind: "invalid"; readonly reason: string }
@@ -37,26 +44,27 @@ export type SearchResult =
   /** The registry was unavailable or denied access, so more signatures may exist. */
   | { readonly kind: "unavailable"; readonly error: LoaderError };
 
-/** The digests of referrers whose OCI manifests an earlier lookup found to describe no signature. */
-export interface KnownOthers {
-  has(digest: Digest): boolean;
-  add(digest: Digest): void;
+/**
+ * The referrers in which earlier lookups found no valid signature, with the reasons. A lookup that
+ * timed out therefore gets further when it is retried.
+ */
+export interface RejectedReferrers {
+  get(referrer: Digest): readonly string[] | undefined;
+  set(referrer: Digest, reasons: readonly string[]): void;
 }
 
+/** This many referrers are read first and completely, whatever their metadata says. */
+const FIRST_REFERRERS = 101;
 /**
- * The limit on the referrers that may be signatures according to their list, and on the layers of a
- * .sig tag. A daily job reaches it after almost three years.
+ * The limit on the referrers that are read, and on the layers of a .sig tag. A job that adds one each
+ * day reaches it after almost three years.
  */
 const MAX_CANDIDATES = 1_024;
-/**
- * The limit on the referrers that are read although their metadata describes something else. They
- * explain a refusal, and the metadata may be wrong.
- */
-const MAX_OTHERS = 101;
 const MAX_EVIDENCE_BYTES = 256 * 1024;
 /** As much as registries accept. A layer with a certificate chain takes about 7 KB. */
 const MAX_SIG_TAG_BYTES = 4 * 1024 * 1024;
-const CONCURRENCY = 8;
+/** As many as there are connections to a registry. */
+const CONCURRENCY = 16;
 const MAX_FAILURES = 100;
 /**
  * Cosign appends a new signature after the existing ones from the .sig tag, so only this many of a
@@ -64,87 +72,87 @@ const MAX_FAILURES = 100;
  */
 const MAX_PAYLOADS_PER_REFERRER = 8;
 
-const BUNDLE = "application/vnd.dev.sigstore.bundle.v0.3+json";
-/** Some registries report this type for every artifact with an empty config, including bundles. */
-const EMPTY = "application/vnd.oci.empty.v1+json";
-/**
- * With `--registry-referrers-mode oci-1-1`, cosign stores .sig-format layers in a referrer of this
- * type.
- */
-const COSIGN_SIGNATURE = "application/vnd.dev.cosign.artifact.sig.v1+json";
 const SIMPLE_SIGNING = "application/vnd.dev.cosign.simplesigning.v1+json";
-const PREDICATE_TYPE = "dev.sigstore.bundle.predicateType";
-
-/** What a referrers list says about an entry, in the order in which the entries are read. */
-const RANKS = { signature: 0, unknown: 1, attestation: 2, other: 3 } as const;
 
 const DELETE_REFERRERS = "delete its old attestations";
+const DELETE_SIG_TAG = "delete that tag, and sign again";
 
 /**
- * Yields the candidate signatures of a digest, most likely first: those of the referrers API, of the
- * referrers tag and of the .sig tag, and then attestations and other referrers. Candidates are fetched
- * lazily, so the caller can stop at the first valid one.
- * @param knownOthers lets a lookup that timed out get further when it is retried
+ * Yields the candidate signatures of a digest, most likely first: those of the first referrers from the
+ * API and from the referrers tag, the layers of the .sig tag, and those of the further referrers.
+ * Candidates are fetched lazily, so the caller can stop at the first valid one.
  */
 export async function* findEvidence(
   repo: RepositoryContext,
   digest: Digest,
-  knownOthers: KnownOthers,
+  rejected: RejectedReferrers,
 ): AsyncGenerator<SearchResult, void, undefined> {
-  // Pages overlap if a referrer is added during pagination, and both lists may have the same entry.
-  const ranks = new Map<Digest, number>();
-  const candidates = new Set<Digest>();
-  const unreadUpTo = (maxRank: number) =>
-    [...ranks]
-      .filter(
-        ([referrer, rank]) => rank <= maxRank && !candidates.has(referrer),
-      )
-      .sort(([, a], [, b]) => a - b)
-      .map(([referrer]) => referrer);
+  const referrers = new ReferrerQueue();
+  const stages = [
+    inFirstReferrers(repo, digest, referrers),
+    underSigTag(repo, digest),
+    inFurtherReferrers(repo, referrers, rejected),
+  ];
+  for (const stage of stages)
+    for await (const result of stage) yield withRemedy(result, referrers.size);
+}
 
-  function readUpTo(maxRank: number) {
-    const room = MAX_CANDIDATES - candidates.size;
-    const selected = unreadUpTo(maxRank).slice(0, room);
-    for (const referrer of selected) candidates.add(referrer);
-    return inBatches(
-      selected.filter((referrer) => !knownOthers.has(referrer)),
-      (referrer) => inCandidate(repo, referrer, knownOthers),
+async function* inFirstReferrers(
+  repo: RepositoryContext,
+  digest: Digest,
+  referrers: ReferrerQueue,
+): AsyncGenerator<SearchResult, void, undefined> {
+  const readUpTo = (rank: Rank) =>
+    inBatches(referrers.take(rank, FIRST_REFERRERS), (referrer) =>
+      inReferrer(repo, referrer, () => true),
     );
-  }
-
   for (const list of [listReferrers, listReferrersByTag]) {
     try {
       for await (const page of list(repo, digest)) {
-        for (const referrer of page)
-          ranks.set(referrer.digest, rankOf(referrer));
-        yield* readUpTo(RANKS.signature);
+        referrers.add(page);
+        yield* readUpTo("signature");
       }
     } catch (thrown) {
-      yield* resultsOfError(withListRemedy(thrown), null);
+      yield* resultsOfError(thrown, null);
     }
-    yield* readUpTo(RANKS.unknown);
+    yield* readUpTo("other");
   }
-  if (unreadUpTo(RANKS.unknown).length > 0)
+}
+
+/** Skips the referrers that their list or their OCI manifest describes as something else. */
+async function* inFurtherReferrers(
+  repo: RepositoryContext,
+  referrers: ReferrerQueue,
+  rejected: RejectedReferrers,
+): AsyncGenerator<SearchResult, void, undefined> {
+  const read = async (referrer: Digest) =>
+    rejected.get(referrer)?.map(invalid) ??
+    (await inReferrer(repo, referrer, (manifest) => {
+      if (describesSignature(manifest)) return true;
+      rejected.set(referrer, []);
+      return false;
+    }));
+  yield* inBatches(referrers.take("unknown", MAX_CANDIDATES), read);
+  if (referrers.take("unknown", Infinity).length > 0)
     yield overLimit(
       `only its first ${MAX_CANDIDATES} referrers were checked: ${DELETE_REFERRERS}`,
     );
-
-  yield* underSigTag(repo, digest);
-
-  const others = [
-    ...[...candidates].filter((referrer) => knownOthers.has(referrer)),
-    ...unreadUpTo(RANKS.other),
-  ];
-  yield* inBatches(others.slice(0, MAX_OTHERS), (referrer) =>
-    inReferrer(repo, referrer, (manifest) => signaturesIn(repo, manifest)),
-  );
 }
 
-/** Adds the remedy to the error of a referrers list that is too large. */
-function withListRemedy(thrown: unknown): unknown {
-  return thrown instanceof LoaderError && thrown.code === "answer-too-large"
-    ? refuse(thrown.code, `${thrown.message}: ${DELETE_REFERRERS}`, thrown)
-    : thrown;
+/** Adds the remedy to an error that the number of referrers may have caused. */
+function withRemedy(result: SearchResult, referrerCount: number): SearchResult {
+  if (result.kind !== "unavailable") return result;
+  const { error } = result;
+  const append = (text: string): SearchResult => ({
+    kind: "unavailable",
+    error: refuse(error.code, error.message + text, error),
+  });
+  if (error.code === "answer-too-large") return append(`: ${DELETE_REFERRERS}`);
+  if (error.code !== "registry-unreachable" || referrerCount <= FIRST_REFERRERS)
+    return result;
+  return append(
+    `; it has over ${FIRST_REFERRERS} referrers, which can take several calls to read: if this recurs, ${DELETE_REFERRERS}`,
+  );
 }
 
 /**
@@ -166,70 +174,46 @@ async function* inBatches<T>(
   }
 }
 
-/** Metadata from the referrers list is not verified, so it affects only the order. */
-function rankOf({ annotations, artifactType }: Referrer): number {
-  const predicate = annotations.get(PREDICATE_TYPE);
-  if (predicate === SIGNATURE_PREDICATE || artifactType === COSIGN_SIGNATURE)
-    return RANKS.signature;
-  if (predicate !== undefined) return RANKS.attestation;
-  return [BUNDLE, EMPTY, null].includes(artifactType)
-    ? RANKS.unknown
-    : RANKS.other;
-}
-
-/** Downloads a referrer's layers only if its OCI manifest describes a signature. */
-function inCandidate(
-  repo: RepositoryContext,
-  referrer: Digest,
-  knownOthers: KnownOthers,
-): Promise<readonly SearchResult[]> {
-  return inReferrer(repo, referrer, async (manifest) => {
-    if (describesSignature(manifest)) return await signaturesIn(repo, manifest);
-    knownOthers.add(referrer);
-    return [];
-  });
-}
-
 function describesSignature({ annotations, layers }: ImageManifest): boolean {
   const predicate = annotations.get(PREDICATE_TYPE) ?? SIGNATURE_PREDICATE;
   return (
     predicate === SIGNATURE_PREDICATE &&
-    layers.some(({ mediaType }) => [BUNDLE, SIMPLE_SIGNING].includes(mediaType))
+    layers.some(
+      ({ mediaType, sizeBytes }) =>
+        [BUNDLE, SIMPLE_SIGNING].includes(mediaType) &&
+        sizeBytes <= MAX_EVIDENCE_BYTES,
+    )
   );
 }
 
-/** Fetches a referrer's OCI manifest, and passes it to `read`. */
+/** Fetches a referrer's OCI manifest, and its signatures if `isWanted` accepts that manifest. */
 function inReferrer(
   repo: RepositoryContext,
   referrer: Digest,
-  read: (manifest: ImageManifest) => Promise<readonly SearchResult[]>,
+  isWanted: (manifest: ImageManifest) => boolean,
 ): Promise<readonly SearchResult[]> {
   return attempt(UNREADABLE, async () => {
     const manifest = await readReferrer(repo, referrer);
-    return manifest === null ? [invalid(UNREADABLE)] : await read(manifest);
+    if (manifest === null) return [invalid(UNREADABLE)];
+    if (!isWanted(manifest)) return [];
+    // A signature has one bundle layer, so any further layers are ignored.
+    const layer = manifest.layers.find(({ mediaType }) => mediaType === BUNDLE);
+    if (layer === undefined) {
+      const payloads = manifest.layers
+        .filter(({ mediaType }) => mediaType === SIMPLE_SIGNING)
+        .slice(-MAX_PAYLOADS_PER_REFERRER)
+        .map((payload) =>
+          attempt(UNREADABLE, () =>
+            payloadIn(repo, payload, "a signature that refers to the module"),
+          ),
+        );
+      return (await Promise.all(payloads)).flat();
+    }
+    const text = await readLayer(repo, layer);
+    const where = "a bundle that refers to the module";
+    const evidence = { kind: "bundle", text } as const;
+    return [{ kind: "evidence", where, evidence, referrer }];
   });
-}
-
-async function signaturesIn(
-  repo: RepositoryContext,
-  { layers }: ImageManifest,
-): Promise<readonly SearchResult[]> {
-  // A signature has one bundle layer, so any further layers are ignored.
-  const layer = layers.find(({ mediaType }) => mediaType === BUNDLE);
-  if (layer === undefined) {
-    const payloads = layers
-      .filter(({ mediaType }) => mediaType === SIMPLE_SIGNING)
-      .slice(-MAX_PAYLOADS_PER_REFERRER)
-      .map((payload) =>
-        attempt(UNREADABLE, () =>
-          payloadIn(repo, payload, "a signature that refers to the module"),
-        ),
-      );
-    return (await Promise.all(payloads)).flat();
-  }
-  const text = await readLayer(repo, layer);
-  const where = "a bundle that refers to the module";
-  return [{ kind: "evidence", where, evidence: { kind: "bundle", text } }];
 }
 
 async function* underSigTag(
@@ -238,7 +222,7 @@ async function* underSigTag(
 ): AsyncGenerator<SearchResult, void, undefined> {
   const { puller, registry, scope } = repo;
   let layers: readonly Descriptor[] = [];
-  yield* await attempt(UNREADABLE_SIG_TAG, async () => {
+  try {
     const tag = `${referrersTag(digest)}.sig`;
     const { bytes, contentType } = await registry.manifest(
       tag,
@@ -247,8 +231,13 @@ async function* underSigTag(
       MAX_SIG_TAG_BYTES,
     );
     layers = readSigTagLayers(bytes, contentType);
-    return [];
-  });
+  } catch (thrown) {
+    yield* resultsOfError(thrown, UNREADABLE_SIG_TAG);
+    if (thrown instanceof LoaderError && thrown.code === "answer-too-large")
+      yield overLimit(
+        `that tag has more than ${MAX_SIG_TAG_BYTES} bytes: ${DELETE_SIG_TAG}`,
+      );
+  }
   // Cosign appends, and the newest key is the most likely to be trusted. A layer with a certificate
   // is usually keyless, which is not supported here.
   const ordered = layers
@@ -259,7 +248,7 @@ async function* underSigTag(
   );
   if (ordered.length > MAX_CANDIDATES)
     yield overLimit(
-      `only ${MAX_CANDIDATES} signatures of its .sig tag were checked: delete that tag, and sign again`,
+      `only ${MAX_CANDIDATES} signatures of its .sig tag were checked: ${DELETE_SIG_TAG}`,
     );
 }
 

@@ -33,7 +33,7 @@ import { verifyEvidence, type Trust, type VerifyResult } from "./evidence.js";
 import type { KeylessVerifier } from "./keyless-verifier.js";
 import {
   findEvidence,
-  type KnownOthers,
+  type RejectedReferrers,
   type SearchResult,
 } from "./referrers.js";
 
@@ -98,7 +98,8 @@ const MAX_SLOW_BUNDLES = 10_000;
 /** The limit on the keyless signatures that one lookup verifies. Attestations are not verified. */
 const MAX_KEYLESS_BUNDLES = 101;
 const TOO_MANY_KEYLESS = `only its first ${MAX_KEYLESS_BUNDLES} keyless signatures were checked: delete the ones that are not trusted`;
-const MAX_KNOWN_OTHERS = 20_000;
+/** Room for about 10,000 referrers. */
+const MAX_REJECTION_CHARS = 4_000_000;
 
 const TIMEOUTS: Timeouts = { budgetMs: 10_000, coldBudgetMs: 60_000 };
 const MAX_ACCEPTED = 10_000;
@@ -122,17 +123,25 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
    * further when it is retried.
    */
   const overruns = new LRUCache<Digest, number>(entryLimit(MAX_SLOW_BUNDLES));
-  const others = new LRUCache<Digest, true>(entryLimit(MAX_KNOWN_OTHERS));
-  const knownOthers: KnownOthers = {
-    has: (referrer) => others.get(referrer) === true,
-    add: (referrer) => others.set(referrer, true),
-  };
+  /** See {@link RejectedReferrers}. */
+  const rejections = new LRUCache<string, readonly string[]>({
+    maxSize: MAX_REJECTION_CHARS,
+    sizeCalculation: (reasons, key) => key.length + reasons.join().length,
+  });
   const flights = createSingleFlight<undefined>(
     { ...TIMEOUTS, failureTtlMs: FAILURE_TTL_MS },
     clock,
   );
 
   const overrunsOf = (found: Candidate) => overruns.get(idOf(found)) ?? 0;
+
+  function rejectedFor({ digest, trusted }: SignatureCheck): RejectedReferrers {
+    const keyOf = (referrer: Digest) => `${digest} ${trusted.key} ${referrer}`;
+    return {
+      get: (referrer) => rejections.get(keyOf(referrer)),
+      set: (referrer, reasons) => rejections.set(keyOf(referrer), reasons),
+    };
+  }
 
   async function evaluate(
     found: Candidate,
@@ -194,7 +203,8 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
   ): AsyncGenerator<Verdict> {
     const slow: { found: Candidate; count: number }[] = [];
     const repository = { registry, puller, scope };
-    const results = findEvidence(repository, target.digest, knownOthers);
+    const rejected = rejectedFor(target);
+    const results = findEvidence(repository, target.digest, rejected);
     let keylessBundles = 0;
     for await (const result of results) {
       if (result.kind !== "evidence") {
@@ -204,6 +214,8 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
         continue;
       }
       const found = candidateOf(result, target);
+      if (found.checked.kind === "invalid" && result.referrer !== undefined)
+        rejected.set(result.referrer, [found.checked.reason]);
       if (found.checked.kind === "keyless") keylessBundles += 1;
       if (
         found.checked.kind === "keyless" &&

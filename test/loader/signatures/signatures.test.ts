@@ -300,10 +300,12 @@ describe("loader/signatures: a module with years of attestations or signatures",
   const times = <T>(length: number, create: (at: number) => T) =>
     Array.from({ length }, (_, at) => create(at));
   const scan = attestationBy(PROVENANCE).text;
-  const nightly = (nights: number) =>
+  const nightly = (nights: number, label = PROVENANCE) =>
     times(nights, (night) =>
-      attachAnnotated(registry, scan + " ".repeat(night), PROVENANCE),
+      attachAnnotated(registry, scan + " ".repeat(night), label),
     );
+  /** As `cosign attest --signing-config` of cosign 3.0.4 writes them. */
+  const mislabelled = (nights: number) => nightly(nights, SIGNATURE);
   const signature = () => attachAnnotated(registry, good.text, SIGNATURE);
   /** The annotations that a registry or ORAS copies into the list. */
   const listedAs = (predicateType: string) => (referrer) => ({
@@ -330,11 +332,11 @@ describe("loader/signatures: a module with years of attestations or signatures",
     listReferrers(registry, ...pages);
   }
 
-  it("is accepted from a referrers tag without annotations, and no attestation is downloaded", async () => {
+  it("is accepted from a referrers tag without annotations, and only the first attestations are downloaded", async () => {
     tagReferrers(registry, ...nightly(1_023), signature());
 
     expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
-    expect(requestPaths("/blobs/")).toHaveLength(1);
+    expect(requestPaths("/blobs/")).toHaveLength(102);
   });
 
   it("is accepted from a referrers tag with annotations, which is larger than an OCI manifest may be", async () => {
@@ -363,17 +365,56 @@ describe("loader/signatures: a module with years of attestations or signatures",
     expect(await createChecks().verdict()).toEqual(IN_BUNDLE);
   });
 
-  it("is accepted by a later lookup, if each has time for only some of its referrers", async () => {
-    tagReferrers(registry, ...nightly(200), signature());
-    const checks = createChecks();
-    registry.intercept(() => {
-      checks.clock.advance(400);
-      return "pass";
-    });
+  it.each([
+    { name: "attestations", others: () => nightly(500) },
+    {
+      name: "attestations that are labelled as signatures",
+      others: () => mislabelled(300),
+    },
+    {
+      name: "signatures by a withdrawn key",
+      others: () =>
+        times(300, (at) =>
+          attach(registry, { text: foreign.text + " ".repeat(at) }),
+        ),
+    },
+  ])(
+    "is accepted by a later lookup, if one has no time for all of its $name",
+    async ({ others }) => {
+      tagReferrers(registry, ...others(), signature());
+      const checks = createChecks();
+      registry.intercept(() => {
+        checks.clock.advance(125);
+        return "pass";
+      });
 
-    expect((await checks.verdict()).code).toBe("signature-unchecked");
-    checks.clock.advance(5_000);
+      expect(await checks.verdict()).toEqual({
+        code: "signature-unchecked",
+        message: expect.stringMatching(
+          /several calls .* delete its old attestations$/u,
+        ),
+      });
+      checks.clock.advance(5_000);
+      expect(await checks.verdict()).toEqual(IN_BUNDLE);
+    },
+  );
+
+  it("is accepted once the key of a rejected signature is trusted", async () => {
+    tagReferrers(registry, ...nightly(200), attach(registry, foreign));
+    const checks = createChecks();
+    expect((await checks.verdict()).code).toBe("signature-invalid");
+
+    checks.trust(trustIn(untrusted));
+
     expect(await checks.verdict()).toEqual(IN_BUNDLE);
+  });
+
+  it("is accepted from a .sig tag before most of its referrers are read", async () => {
+    tagReferrers(registry, ...mislabelled(500));
+    tagSignatures(registry, signedPayload(MODULE, ours));
+
+    expect(await createChecks().verdict()).toEqual(UNDER_SIG_TAG);
+    expect(requestPaths("/manifests/sha256:")).toHaveLength(101);
   });
 
   it.each([
@@ -444,12 +485,21 @@ describe("loader/signatures: a module with years of attestations or signatures",
     },
   );
 
+  it("is refused above the size limit of a .sig tag, with the remedy", async () => {
+    const keyless = { ...signedPayload(MODULE, untrusted), isKeyless: true };
+    tagSignatures(registry, ...times(1_200, () => keyless));
+
+    expect((await createChecks().verdict()).message).toMatch(
+      /4194304 bytes: delete that tag, and sign again$/u,
+    );
+  });
+
   it("does not use up a rate limit", async () => {
     tagReferrers(registry, ...nightly(1_000), signature());
     respondWith({ status: 429 }, "/manifests/sha256:");
 
     expect((await createChecks().verdict()).message).toContain("HTTP 429");
-    expect(registry.requests.length).toBeLessThan(120);
+    expect(registry.requests.length).toBeLessThan(250);
   });
 });
 
