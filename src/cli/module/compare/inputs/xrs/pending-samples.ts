@@ -100,8 +100,10 @@ export async function pendingSamples(
         stepKey: `${stepKeyOf(composition, step?.name ?? "")}${isCreation ? " creation" : ""}`,
         isSelected: isSelected(options),
         isSynced,
+        // The export shows nothing about an XR's first reconcile.
         isBaseline:
-          isPromoted || (isSynced && heldReason === undefined && !hasServer),
+          !isCreation &&
+          (isPromoted || (isSynced && heldReason === undefined && !hasServer)),
         isBroken: isFailingToSync(found.xr),
         heldReason,
         isPromoted,
