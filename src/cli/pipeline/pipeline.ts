@@ -30,6 +30,7 @@ import { encodeSorted } from "./key-order.js";
 import {
   callUntilStable,
   find,
+  type Requirement,
   schemaFor,
   unmetRequirements,
   warnAboutRounding,
@@ -42,8 +43,8 @@ export interface PipelineOutcome extends PipelineOutput {
   /** Undefined if the last step returned no context. */
   readonly context: JsonObject | undefined;
   readonly conditions: readonly Condition[];
-  /** The names of the requirements that nothing in the files matched. */
-  readonly unmet: readonly string[];
+  /** The requirements that nothing in the files matched. */
+  readonly unmet: readonly Requirement[];
   /** The final request of each step that ran. */
   readonly requests: readonly StepRequest[];
   /** Why the pipeline stopped early, or null if it completed. */
@@ -88,7 +89,7 @@ export async function runPipeline<S extends Step>(
   const results: StepResult[] = [];
   const conditions: Condition[] = [];
   const responses: StepResponse[] = [];
-  const unmet: string[] = [];
+  const unmet: Requirement[] = [];
   const requests: StepRequest[] = [];
   let { context, desired } = start;
   let failure: StepError | null = null;
@@ -152,14 +153,14 @@ export function firstRequest(
   return stepRequest(inputs, step, { observed, desired, context });
 }
 
-/** The names of the resources that a step declares, and that nothing in the files matches. */
+/** The resources that a step declares, and that nothing in the files matches. */
 export function unmatchedDeclarations(
   step: Step,
   request: RunFunctionRequest,
-): string[] {
-  return [...step.requiredResources.keys()].filter(
-    (name) => request.requiredResources[name]?.items.length === 0,
-  );
+): Requirement[] {
+  return [...step.requiredResources.keys()]
+    .filter((name) => request.requiredResources[name]?.items.length === 0)
+    .map((name) => ({ name }));
 }
 
 function initialState({ context }: RenderInputs): PipelineState {

@@ -39,6 +39,7 @@ import {
   hasRequired,
   type RequestOptions,
 } from "./request-options.js";
+import { type Requirement, supplyingFlags } from "./requirements.js";
 
 export interface PreviewOptions extends RequestOptions, KindOptions {
   readonly failOnDelete?: true;
@@ -53,8 +54,8 @@ export interface Preview {
   /** The desired resources as Crossplane sends them to the API server. */
   readonly sent: ResourcesByName;
   readonly kinds: KnownKinds;
-  /** The names of the requirements that nothing in the files matched. */
-  readonly unmet: readonly string[];
+  /** The requirements that nothing in the files matched. */
+  readonly unmet: readonly Requirement[];
   /** Explains why a resource is not in the desired state. */
   readonly whyDeleted: (name: string) => string;
 }
@@ -140,7 +141,7 @@ export function nothingObservedError(): FileError {
 function enforceFailOnDelete(
   plan: readonly PlanEntry[],
   reconcile: Reconcile,
-  unknown: readonly string[],
+  unknown: readonly Requirement[],
 ): void {
   const { gaps, observed } = reconcile;
   const deleted = plan.filter(({ action }) => action === "delete");
@@ -155,7 +156,7 @@ function enforceFailOnDelete(
   if (gap !== undefined) throw inconclusiveError(gap.message);
   if (unknown.length > 0)
     throw inconclusiveError(
-      `the pipeline requires ${listed(unknown.map((name) => quoted(name)))}, which the files lack: pass --required-resources or --required-schemas, even if the cluster has no match`,
+      `the pipeline requires ${listed(unknown.map(({ name }) => quoted(name)))}, which the files lack: pass ${supplyingFlags(unknown)}, even if the cluster has no match`,
     );
   if (observed.size === 0 && storedReferences(reconcile) === null)
     throw nothingObservedError();

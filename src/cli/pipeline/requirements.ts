@@ -121,8 +121,15 @@ export async function callUntilStable(
   );
 }
 
+/** A resource or a schema that a function requires. */
+export interface Requirement {
+  readonly name: string;
+  /** For a schema, the kind that it describes. */
+  readonly schemaOf?: TypeMeta;
+}
+
 /**
- * Returns the names of the resources and schemas that a response requires but the request lacks.
+ * Returns the resources and schemas that a response requires but the request lacks.
  * The cluster's data for them is unknown.
  * @param completed the request plus resources found in local files; a resource missing from those
  * files may still exist in the cluster
@@ -131,22 +138,22 @@ export function unmetRequirements(
   request: RunFunctionRequest,
   { requirements }: RunFunctionResponse,
   completed = request,
-): string[] {
-  const missing = (
+): Requirement[] {
+  const missing = <T>(
     given: object,
-    required: object = {},
+    required: Record<string, T> = {},
     found: Record<
       string,
       Partial<Pick<Resources, "items"> & Pick<Schema, "openapiV3">>
     > = {},
   ) =>
-    Object.keys(required).filter(
-      (name) =>
+    Object.entries(required).filter(
+      ([name]) =>
         !Object.hasOwn(given, name) &&
         !found[name]?.items?.length &&
         !found[name]?.openapiV3,
     );
-  return [
+  const resources = [
     ...missing(
       request.requiredResources,
       requirements?.resources,
@@ -159,12 +166,24 @@ export function unmetRequirements(
       completed.extraResources,
     ),
     /* eslint-enable @typescript-eslint/no-deprecated */
-    ...missing(
-      request.requiredSchemas,
-      requirements?.schemas,
-      completed.requiredSchemas,
-    ),
   ];
+  const schemas = missing(
+    request.requiredSchemas,
+    requirements?.schemas,
+    completed.requiredSchemas,
+  );
+  return [
+    ...resources.map(([name]) => ({ name })),
+    ...schemas.map(([name, schemaOf]) => ({ name, schemaOf })),
+  ];
+}
+
+/** Names the flags that can supply the requirements. */
+export function supplyingFlags(requirements: readonly Requirement[]): string {
+  const flags = requirements.map(({ schemaOf }) =>
+    schemaOf === undefined ? "--required-resources" : "--required-schemas",
+  );
+  return [...new Set(flags)].sort().join(" and ");
 }
 
 /**

@@ -274,7 +274,7 @@ async function checkResponse(
   const { code, reason } = explanation;
   const refusal = responseRefusalCodes.find((each) => each === code);
   if (refusal !== undefined) throw new AdmissionError(refusal, reason ?? "");
-  const unmet = unmetRequirements(message, response).map((name) =>
+  const unmet = unmetRequirements(message, response).map(({ name }) =>
     quoted(name),
   );
   const unmetReason =

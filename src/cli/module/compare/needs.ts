@@ -3,6 +3,7 @@ import { printable, quoted } from "../../../common/errors.js";
 import type { EgressRule } from "../../../common/ports.js";
 import type { TypeMeta } from "../../files/objects/kubernetes-object.js";
 import type { Selector, StepCredential } from "../../pipeline/composition.js";
+import type { Requirement } from "../../pipeline/requirements.js";
 
 export interface Needs {
   readonly observed?: readonly TypeMeta[];
@@ -21,8 +22,29 @@ export interface Needs {
   readonly capabilities?: readonly string[];
 }
 
-/** For example `"limits" (v1 ResourceQuota team-a/compute)`. A schema has no selector. */
-export function requirementText(name: string, selector?: Selector): string {
+export interface UnmetRequirement extends Requirement {
+  /** A schema has no selector. */
+  readonly selector?: Selector | undefined;
+}
+
+/** @param selectors those of the required resources, by name */
+export function withSelectors(
+  requirements: readonly Requirement[],
+  selectors: ReadonlyMap<string, Selector>,
+): UnmetRequirement[] {
+  return requirements.map((one) =>
+    one.schemaOf ? one : { ...one, selector: selectors.get(one.name) },
+  );
+}
+
+/** For example `"limits" (v1 ResourceQuota team-a/compute)` or `the schema "app" (apps/v1 Deployment)`. */
+export function requirementText({
+  name,
+  schemaOf,
+  selector,
+}: UnmetRequirement): string {
+  if (schemaOf !== undefined)
+    return `the schema ${quoted(name)} (${printable(`${schemaOf.apiVersion} ${schemaOf.kind}`, 400)})`;
   if (selector === undefined) return quoted(name);
   const { apiVersion, kind } = selector;
   return `${quoted(name)} (${printable(`${apiVersion} ${kind} ${matchText(selector)}`, 400)})`;

@@ -14,13 +14,14 @@ import {
   type PreviewOptions,
   reportPreview,
 } from "../../pipeline/preview.js";
+import type { Requirement } from "../../pipeline/requirements.js";
 import { type ModuleRequest, STEP_NAME } from "./request.js";
 
 /** The module's last request, and the response to it. */
 export interface Round extends ModuleRequest {
   readonly response: RunFunctionResponse;
-  /** The names of the requirements that neither the first request nor the files satisfy. */
-  readonly unmet: readonly string[];
+  /** The requirements that neither the first request nor the files satisfy. */
+  readonly unmet: readonly Requirement[];
 }
 
 /** @throws the errors of reportPreview */

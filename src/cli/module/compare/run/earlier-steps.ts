@@ -15,10 +15,10 @@ import {
   firstRequest,
   unmatchedDeclarations,
 } from "../../../pipeline/pipeline.js";
-import { selectorsOf } from "../../../pipeline/requirements.js";
+import { selectorsOf, supplyingFlags } from "../../../pipeline/requirements.js";
 import type { CompareContext } from "../context.js";
 import { heldNote } from "../inputs/xrs/unaffected.js";
-import { requirementText } from "../needs.js";
+import { requirementText, withSelectors } from "../needs.js";
 import { hasRoute, type Pipelines } from "../pipelines.js";
 import { redactSelector, suppliedPart } from "../redaction.js";
 import {
@@ -147,7 +147,7 @@ function completeSample(
   return {
     ...sample,
     pipelines: { ...pipelines, lacksInput: true },
-    missing: [`${lack}: pass --required-resources`, ...pending.missing],
+    missing: [`${lack}: pass ${supplyingFlags(unmet)}`, ...pending.missing],
   };
 }
 
@@ -165,7 +165,7 @@ export function withPlaceholders({
   }));
 }
 
-/** Records what the steps lack. Returns a message if the files lack resources that they require. */
+/** Records what the steps lack. Returns a message if the files lack resources or schemas that they require. */
 function recordNeeds(
   { isCreation, pipelines: { earlier, inputs } }: PendingSample,
   { redact, responses, unmet }: StepsRun,
@@ -177,18 +177,17 @@ function recordNeeds(
     ...steps.flatMap((one) => [...one.requiredResources]),
     ...responses.flatMap(({ response }) => selectorsOf(response)),
   ]);
+  const lacking = withSelectors(unmet, selectors);
   if (!isCreation)
     needs.push({
-      required: unmet
-        .flatMap((one) => selectors.get(one) ?? [])
+      required: lacking
+        .flatMap(({ selector }) => selector ?? [])
         .map((one) => redactSelector(one, redact)),
       secrets: steps
         .flatMap((one) => one.credentials)
         .filter((one) => !inputs.old.credentialData.has(one)),
     });
-  const texts = unmet.map((one) =>
-    redact(requirementText(one, selectors.get(one))),
-  );
+  const texts = lacking.map((one) => redact(requirementText(one)));
   return texts.length === 0
     ? null
     : `the pipeline requires ${listed(texts)}, which no file has`;

@@ -17,7 +17,7 @@ import {
 } from "../../../pipeline/pipeline.js";
 import { selectorsOf } from "../../../pipeline/requirements.js";
 import type { CompareContext } from "../context.js";
-import { requirementText } from "../needs.js";
+import { requirementText, withSelectors } from "../needs.js";
 import {
   hasRoute,
   laterSteps,
@@ -248,14 +248,19 @@ function unmetOf(
     const request = run.requests[at]?.request;
     const response = lastRequiring(run, step) ?? run.responses[at]?.response;
     if (request === undefined || response === undefined) return [];
-    const declared = unmatchedDeclarations(step, request).map((name) =>
-      requirementText(name, step.requiredResources.get(name)),
+    const declared = withSelectors(
+      unmatchedDeclarations(step, request),
+      step.requiredResources,
     );
     return [
       findUnmet(create(RunFunctionRequestSchema), response, request, pool),
       pool === null
         ? { unmet: declared, unmatched: [] }
-        : { unmet: [], unmatched: [], assumedAbsent: declared },
+        : {
+            unmet: [],
+            unmatched: [],
+            assumedAbsent: declared.map(requirementText),
+          },
     ];
   });
   return {

@@ -9,13 +9,18 @@ import {
   find,
   type Pool,
   selectorsOf,
+  supplyingFlags,
   unmetRequirements,
 } from "../../../pipeline/requirements.js";
-import { requirementText } from "../needs.js";
+import {
+  requirementText,
+  type UnmetRequirement,
+  withSelectors,
+} from "../needs.js";
 
 export interface Unmet {
-  /** Describes each requirement that was not met. If there are any, the response is not final. */
-  readonly unmet: readonly string[];
+  /** If there are any, the response is not final. */
+  readonly unmet: readonly UnmetRequirement[];
   /** The selectors of the resources to export. */
   readonly unmatched: readonly Selector[];
   /** The requirements that `--allow-unmatched` removed from `unmet`. */
@@ -32,19 +37,18 @@ export function findUnmet(
   completed: RunFunctionRequest,
   pool: Pool | null,
 ): Unmet {
-  const names = unmetRequirements(given, response, completed);
-  const selectors = new Map(names.length === 0 ? [] : selectorsOf(response));
-  const open = names.filter(
-    (name) => !isCreatedLater(selectors.get(name), pool),
+  const all = unmetRequirements(given, response, completed);
+  const selectors = new Map(all.length === 0 ? [] : selectorsOf(response));
+  const unmet = withSelectors(all, selectors).filter(
+    ({ selector }) => !isCreatedLater(selector, pool),
   );
-  const unmet = open.map((name) => requirementText(name, selectors.get(name)));
   return pool?.isComplete
-    ? { unmet: [], unmatched: [], assumedAbsent: unmet }
-    : { unmet, unmatched: open.flatMap((name) => selectors.get(name) ?? []) };
+    ? { unmet: [], unmatched: [], assumedAbsent: unmet.map(requirementText) }
+    : { unmet, unmatched: unmet.flatMap(({ selector }) => selector ?? []) };
 }
 
-export function unmetText(unmet: readonly string[]): string {
-  return `requires ${listed(unmet)}, which the request does not include: pass it with --required-resources, or pass --allow-unmatched if it does not exist`;
+export function unmetText(unmet: readonly UnmetRequirement[]): string {
+  return `requires ${listed(unmet.map(requirementText))}, which the request does not include: pass it with ${supplyingFlags(unmet)}, or pass --allow-unmatched if it does not exist`;
 }
 
 /** Whether the files have a match, which is known not to exist when the XR is created. */
