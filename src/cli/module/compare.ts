@@ -45,6 +45,7 @@ import { startupRedactor } from "./compare/redaction.js";
 import { adviceFor, printAdvice } from "./compare/report/advice/advice.js";
 import { printAfterPass } from "./compare/report/advice/passed.js";
 import { rollbackNotes } from "./compare/report/advice/rollback.js";
+import { standInNotes } from "./compare/report/advice/stand-ins.js";
 import { REPORTS } from "./compare/report/report.js";
 import { runEarlierSteps } from "./compare/run/earlier-steps.js";
 import { openFunctionServer } from "./compare/run/function-server.js";
@@ -56,6 +57,7 @@ import type { Side } from "./compare/sides.js";
 import { unusedPatternNotes } from "./compare/verdict/allow-delete.js";
 import { createComparer } from "./compare/verdict/compare-sample.js";
 import { type Finding, notCompared } from "./compare/verdict/finding.js";
+import { failStoppedXrs } from "./compare/verdict/stopped.js";
 import { splitUntouched } from "./compare/verdict/untouched.js";
 import { checkFailures, exitCodeOf } from "./compare/verdict/verdict.js";
 import {
@@ -228,30 +230,43 @@ async function compare(
       durationsMs: { old: [], new: [] },
       needs: [],
     };
-    const { notes, replacement, samples, unaffected, unusable } =
-      await withProgress(
-        print,
-        readSamples(compareContext, { ...files, search }, settings),
-      );
+    const {
+      notes,
+      replacement,
+      samples,
+      stopped = [],
+      unaffected,
+      unusable,
+    } = await withProgress(
+      print,
+      readSamples(compareContext, { ...files, search }, settings),
+    );
     await withProgress(print, compileVersions(compareContext.versions, parts));
     const compared = await compareAll(samples, compareContext, options, print);
     const { reported, untouched } = splitUntouched(
       checkFailures(compared, samples),
       samples,
     );
-    const findings = [
-      ...reported,
-      ...[...unusable, ...unread].map(({ isCreation, name, reason, step }) => ({
+    const inconclusive = [...unusable, ...unread].map(
+      ({ contradictsExport, isCreation, name, reason, step }) => ({
         ...notCompared(name, reason),
+        contradictsExport,
         isCreation,
         step,
-      })),
-    ];
+      }),
+    );
+    const { findings, unaffected: notReached } = failStoppedXrs(
+      {
+        findings: [...reported, ...inconclusive],
+        unaffected: [...unaffected, ...untouched],
+      },
+      stopped,
+    );
     process.stdout.write(
       REPORTS[options.output]({
         versions: compareContext.versions,
         findings,
-        unaffected: [...unaffected, ...untouched],
+        unaffected: notReached,
         notes: [
           ...modulesOf(compareContext.versions).flatMap(
             ({ warnings }) => warnings,
@@ -260,6 +275,7 @@ async function compare(
           ...withheldCredentials(compareContext.versions, samples),
           ...(await discardedWarmUp(compareContext.versions, env, parts)),
           ...policyNotes(compareContext),
+          ...standInNotes(findings, options),
           ...rollbackNotes(findings),
           ...unusedPatternNotes(findings, options.allowDelete ?? []),
         ],

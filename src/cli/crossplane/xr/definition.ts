@@ -1,5 +1,5 @@
 /** Applies an XRD to an XR, as kubectl, the API server and Crossplane do before the pipeline runs. */
-import type { JsonObject } from "@bufbuild/protobuf";
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import { printable, quoted } from "../../../common/errors.js";
 import type { Diagnostics } from "../../common/diagnostics.js";
@@ -42,6 +42,7 @@ import {
   uncheckedNote,
   withDefaults,
 } from "../api-server/structural-schema.js";
+import { type WriteError, writeErrors } from "./write-errors.js";
 
 /** Crossplane stores the XR's name in a label value, which has this length limit. */
 export const MAX_XR_NAME_CHARS = 63;
@@ -75,25 +76,53 @@ export function applyDefinition(
     warn(
       `the XRD does not declare ${fieldList(unknown)}, so kubectl rejects the XR, and functions never see those fields`,
     );
-  // An exported XR may predate a stricter XRD.
   const isExported = storedUid(xr.object) !== "";
+  const stored = withObject(xr, {
+    ...xr.object,
+    spec: withSelection(objectOrEmpty(checked.pruned), definition),
+    ...(status !== undefined && {
+      status: storedStatus(status, version, definition, isExported),
+    }),
+  });
+  const stopping = storedXrErrors(stored, definition);
+  for (const { message } of stopping) warn(message);
+  const reported = new Set(stopping.flatMap(({ fields }) => fields));
+  // An exported XR may predate a stricter XRD.
   const proviso = isExported ? ", unless that value is already stored" : "";
-  for (const error of allErrors(checked))
-    warn(`the API server rejects ${printable(error.message, 600)}${proviso}`);
+  for (const { fields, message } of allErrors(checked))
+    if (!fields.some((one) => reported.has(one)))
+      warn(`the API server rejects ${printable(message, 600)}${proviso}`);
   if (checked.unchecked.length > 0)
     diagnostics.note(uncheckedNote("the XR", checked.unchecked));
-  const spec = withSelection(objectOrEmpty(checked.pruned), definition);
-  if (status === undefined) return withObject(xr, { ...xr.object, spec });
-  const statusSchema = storedStatusSchema(version, definition);
-  const defaulted = withDefaults(status, statusSchema);
-  return withObject(xr, {
-    ...xr.object,
-    spec,
-    // The API server prunes a stored status whenever it reads the XR.
-    status: isExported
-      ? check(defaulted, statusSchema, "status", defaulted).pruned
-      : defaulted,
-  });
+  return stored;
+}
+
+function storedStatus(
+  status: JsonValue,
+  version: Field,
+  definition: KubernetesObject,
+  isExported: boolean,
+): JsonValue {
+  const schema = storedStatusSchema(version, definition);
+  const defaulted = withDefaults(status, schema);
+  // The API server prunes a stored status whenever it reads the XR.
+  return isExported
+    ? check(defaulted, schema, "status", defaulted).pruned
+    : defaulted;
+}
+
+/**
+ * Returns the errors with which an XRD stops an XR from a cluster. An export in another version than
+ * Crossplane's may have other fields, so it shows none.
+ * @param xr the result of {@link applyDefinition}
+ */
+export function storedXrErrors(
+  xr: KubernetesObject,
+  definition: KubernetesObject,
+): WriteError[] {
+  const reconciled = referenceableVersion(definition) ?? xr.apiVersion;
+  if (storedUid(xr.object) === "" || xr.apiVersion !== reconciled) return [];
+  return writeErrors(xr.object, storedSchema(xr, definition) ?? {});
 }
 
 /** The apiVersion in which Crossplane reconciles an XRD's XRs, or undefined if it marks none. */

@@ -79,6 +79,16 @@ export interface PendingSample extends Omit<
 /** A request that should be compared but cannot be. */
 export interface Unusable extends Pick<Sample, "isCreation" | "name" | "step"> {
   readonly reason: string;
+  /** Whether a step fails here for an XR that is Synced. */
+  readonly contradictsExport?: boolean;
+}
+
+/** An XR from a cluster whose XRD makes the API server reject Crossplane's writes to it. */
+export interface StoppedXr {
+  readonly name: string;
+  readonly reason: string;
+  /** Why it does not fail, such as `are paused`, or null if it does. */
+  readonly exemption: string | null;
 }
 
 /** The requests selected for a comparison. */
@@ -87,6 +97,8 @@ export interface Samples<T = Sample> {
   readonly samples: readonly T[];
   readonly unusable: readonly Unusable[];
   readonly unaffected: readonly Unaffected[];
+  /** These XRs may also be in the other lists. */
+  readonly stopped?: readonly StoppedXr[];
   /** One-line notes that apply to the whole comparison. */
   readonly notes: readonly string[];
   readonly replacement?: ReplacedSteps | undefined;

@@ -211,10 +211,10 @@ describe.skipIf(missingTool("go"))("module compare against the export", () => {
     );
   });
 
-  it("says if the XRD rejects the XRs as they are", async () => {
+  it("notes a stored value that the XRD no longer permits", async () => {
     keepPipeline(moduleStep("db", composes("db")));
     writeExport(LARGE);
-    write("xrd.yaml", xrdOf({ large: { type: "boolean" } }));
+    write("xrd.yaml", xrdOf({ large: { ...TEXT, enum: ["no"] } }));
 
     expectReport(
       await gate(`${COMPOSITIONS} --xrd xrd.yaml`),

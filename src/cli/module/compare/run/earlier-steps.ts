@@ -74,7 +74,9 @@ export async function runEarlierSteps(
     const { isCreation, name, step } = one;
     const reason = run.redact(run.failure.message);
     const excuse = whyUnaffected(one, run, `an earlier step fails: ${reason}`);
-    if (excuse === null) unusable.push({ isCreation, name, reason, step });
+    const contradictsExport = one.isSynced === true && !isToolFailure(run);
+    if (excuse === null)
+      unusable.push({ contradictsExport, isCreation, name, reason, step });
     else if (!unaffected.has(name))
       unaffected.set(name, { name, reason: excuse });
   }

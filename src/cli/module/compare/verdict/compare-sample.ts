@@ -24,13 +24,14 @@ import {
   skipLaterSteps,
 } from "../run/pipeline-rounds.js";
 import { missingCredentials } from "../run/placeholders.js";
-import type { Round, RunRound } from "../run/rounds.js";
+import type { Round, Run, RunRound } from "../run/rounds.js";
 import { createStepRunner } from "../run/step-rounds.js";
 import type { Sample } from "../samples.js";
 import { mapSides, SIDES } from "../sides.js";
 import { serverOf } from "../versions.js";
 import type { Evaluation } from "./evaluation.js";
 import {
+  asContradiction,
   type Finding,
   findingOf,
   hasFailure,
@@ -140,11 +141,11 @@ export function createComparer(
       compareContext,
     );
     if (isLocalFailure) return alone;
-    if (failure !== null)
-      return incomparable(
-        sample,
-        `both versions fail in a later step: ${failure}`,
-      );
+    if (failure !== null) {
+      const reason = `both versions fail in a later step: ${failure}`;
+      const unknown = asContradiction(notCompared(sample.name, reason));
+      return { finding: unknown, round: null, scope: "step" };
+    }
     const runs = mapSides(round, (run) => ({
       ...run,
       response: { ...run.response, desired },
@@ -224,8 +225,21 @@ export function createComparer(
       required: unmatched.map((one) => redactSelector(one, redact)),
     });
     const { isCreation, step } = sample;
-    return { ...redactFinding(finding, redact), isCreation, step };
+    const marked = failsOnlyHere(sample, rounds)
+      ? asContradiction(finding)
+      : finding;
+    return { ...redactFinding(marked, redact), isCreation, step };
   };
+}
+
+/** Whether the old side returns a fatal result for an XR that is Synced in the cluster. */
+function failsOnlyHere(
+  { isSynced = false }: Sample,
+  rounds: readonly Round[],
+): boolean {
+  const isFatal = ({ calls, failure, hasRun, isToolFailure }: Run) =>
+    failure !== null && hasRun && !isToolFailure && calls.length === 0;
+  return isSynced && rounds.some(({ old }) => isFatal(old));
 }
 
 function incomparable({ name }: Sample, reason: string): Compared {

@@ -17,8 +17,10 @@ import { mapSides } from "../sides.js";
 import { desiredStates, type Evaluation, isFinal } from "./evaluation.js";
 import {
   appliedDifferences,
+  asContradiction,
   type Effect,
   type Finding,
+  isDestructive,
   withDoubt,
 } from "./finding.js";
 
@@ -29,11 +31,21 @@ export function withEffects(finding: Finding, evaluation: Evaluation): Finding {
   if (round.new.failure !== null || reconcile.isOperation || sample.isCreation)
     return finding;
   if (finding.verdict === "recovers")
-    return withRecoveryEffects(finding, evaluation);
-  const real = startsFromExport(evaluation)
-    ? withoutCanaryState(finding, evaluation)
+    return markLosses(withRecoveryEffects(finding, evaluation));
+  const planned = (one: Finding): Finding => ({
+    ...one,
+    effects: effectsOf(appliedDifferences(one), evaluation),
+  });
+  return startsFromExport(evaluation)
+    ? markLosses(planned(withoutCanaryState(finding, evaluation)))
+    : planned(finding);
+}
+
+/** In a plan that starts from the export, a loss need not be due to the release. */
+function markLosses(finding: Finding): Finding {
+  return finding.effects?.some(isDestructive)
+    ? asContradiction(finding)
     : finding;
-  return { ...real, effects: effectsOf(appliedDifferences(real), evaluation) };
 }
 
 /** A promoted XR has never run the old side, so only its export shows what it has. */

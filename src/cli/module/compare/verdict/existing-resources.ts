@@ -21,6 +21,7 @@ import { serverOf } from "../versions.js";
 import { effectOf } from "./effects.js";
 import { desiredStates, type Evaluation, stepsNotRun } from "./evaluation.js";
 import {
+  asContradiction,
   type Effect,
   type Finding,
   hasFailure,
@@ -105,7 +106,7 @@ export function checkLeftBehind(
   const unaccepted = lost.find(({ name }) => !isAccepted(name));
   return unaccepted === undefined
     ? { ...noted, effects: [...effects, ...lost] }
-    : withDoubt(noted, problemOf(unaccepted));
+    : asContradiction(withDoubt(noted, problemOf(unaccepted)));
 }
 
 /** Whether a step that did not run can explain why the XR has kept the resource under the old side. */
@@ -181,7 +182,7 @@ function checkUnexplained(
     return withNotes(finding, [
       `${describe(names)}, which stays while the XR is not Synced`,
     ]);
-  return withDoubt(finding, problem);
+  return asContradiction(withDoubt(finding, problem));
 }
 
 function withDeletions(

@@ -30,6 +30,8 @@ export interface Finding extends Pick<Sample, "isCreation" | "name" | "step"> {
   readonly effects?: readonly Effect[];
   /** Why the cluster may have more differences than were found. */
   readonly doubt?: string | undefined;
+  /** Whether it is due to a difference from the export, which an input of both sides may cause. */
+  readonly contradictsExport?: boolean | undefined;
   /** An `unknown` verdict with unstable fields has no other cause. */
   readonly unstable?: readonly UnstableField[] | undefined;
   /** The fields that `--allow-generated` accepted. */
@@ -95,6 +97,10 @@ export function unproven(finding: Finding, reason: string): Finding {
 /** Like {@link unproven}, and also reports the reason if the finding keeps its verdict. */
 export function withDoubt(finding: Finding, reason: string): Finding {
   return unproven(withNotes(finding, [reason]), reason);
+}
+
+export function asContradiction(finding: Finding): Finding {
+  return { ...finding, contradictsExport: true };
 }
 
 export function withNotes(finding: Finding, notes: readonly string[]): Finding {

@@ -22,6 +22,7 @@ import {
 } from "./evaluation.js";
 import {
   appliedDifferences,
+  asContradiction,
   type Finding,
   unproven,
   withNotes,
@@ -46,7 +47,10 @@ export function checkRejections(
   kinds: Kinds,
 ): Finding {
   const rejections = findRejections(finding, evaluation, kinds);
-  return decideRejections(finding, rejections, evaluation);
+  const decided = decideRejections(finding, rejections, evaluation);
+  const { added, previous } = rejections;
+  const isOnBothSides = added.some((one) => isAmong(one, previous));
+  return isOnBothSides ? asContradiction(decided) : decided;
 }
 
 function findRejections(
@@ -99,12 +103,15 @@ function decideRejections(
   const effects = certain.some(({ isBeforeApply }) => isBeforeApply)
     ? []
     : (finding.effects ?? []);
-  const isShared =
-    !sample.isPromoted && newRejections([cause], previous).length === 0;
+  const isShared = !sample.isPromoted && isAmong(cause, previous);
   return withNotes(
     { ...finding, effects, verdict: "fails", reason: cause.message },
     isShared ? [BOTH_SIDES] : [],
   );
+}
+
+function isAmong(rejection: Rejection, others: readonly Rejection[]): boolean {
+  return newRejections([rejection], others).length === 0;
 }
 
 /**

@@ -1,10 +1,12 @@
 /**
- * Why an XR passes the gate of `--allow-changes`, fails it, or is inconclusive.
+ * The order of the rules by which an XR passes the gate of `--allow-changes`, fails it, or is
+ * inconclusive. Most of the rules are in the files beside this one.
  *
- * - It fails if its new pipeline fails or is rejected, or if a resource is deleted or left behind.
- * - It is inconclusive if the responses do not predict what happens in the cluster. `unproven`
- *   records such a doubt. A failure or a loss that was found stands despite it, unless an edited step
- *   could not run.
+ * - It fails if its new pipeline fails or is rejected, or if only the new side deletes a resource or
+ *   leaves it behind. `failStoppedXrs` later also fails it if its XRD stops it.
+ * - It is inconclusive if both sides lose a resource, or the responses do not otherwise predict what
+ *   happens in the cluster. `unproven` records such a doubt. A failure or a loss that was found stands
+ *   despite it, unless an edited step could not run.
  * - Otherwise it passes.
  */
 import type { ExitCode } from "../../../common/exit-code.js";

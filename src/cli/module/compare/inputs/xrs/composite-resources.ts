@@ -26,6 +26,7 @@ import type {
   PendingSample,
   ReplacedSteps,
   Samples,
+  StoppedXr,
   Unaffected,
   Unusable,
 } from "../../samples.js";
@@ -41,6 +42,7 @@ import { createPinnedCheck } from "./pinned-module.js";
 import { callsServer } from "./routes.js";
 import type { CompositionOptions, SampleResult, Shared } from "./selection.js";
 import { findServerFunction } from "./server-function.js";
+import { exemptionNotes } from "./stopped.js";
 import { createRevisionCheck } from "./unaffected.js";
 import { untestedEdits } from "./untested-edits.js";
 import {
@@ -124,6 +126,7 @@ export async function compositionSamples(
   const samples: PendingSample[] = [];
   const unusable: Unusable[] = [];
   const unaffected: Unaffected[] = [];
+  const stopped: StoppedXr[] = [];
   const otherComposition: string[] = [];
   const withoutStep: string[] = [];
   const names = new Set(all.map(({ xr }) => `${xr.kind}/${xr.name}`));
@@ -146,6 +149,7 @@ export async function compositionSamples(
         samples.push({ ...result.sample, exportedXr });
       else if (result.kind === "unaffected")
         unaffected.push({ name, reason: result.reason });
+      else if (result.kind === "stopped") stopped.push({ ...result, name });
       else unusable.push({ ...result, name });
   }
   const skipped = [
@@ -160,6 +164,7 @@ export async function compositionSamples(
       "file-invalid",
       `--xrs: ${["expected composite resources to compare, got none", ...skipped].join("; ")}`,
     );
+  exemptionNotes(stopped).forEach(note);
   if (options.xrd && files.pool.diagnostics.codes.has("xr-invalid"))
     note(
       "some XRs are invalid under their XRD, so the API server may reject their creation or update: see the warnings xr-invalid on stderr",
@@ -173,6 +178,7 @@ export async function compositionSamples(
     samples,
     unusable: [...unusable, ...untested.unusable],
     unaffected,
+    stopped,
     notes: [...promotionNote(samples), ...untested.notes, ...notes, ...skipped],
     replacement: replacementOf(samples, shared),
   };

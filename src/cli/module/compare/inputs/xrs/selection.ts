@@ -8,7 +8,12 @@ import type { PipelineOptions } from "../../../../pipeline/pipeline-options.js";
 import type { ExportedXr } from "../../../../pipeline/read-xr.js";
 import type { RequestFiles } from "../../../../pipeline/request-files.js";
 import type { FieldEdit } from "../../pipelines.js";
-import type { PendingSample, SampleChoice, Unusable } from "../../samples.js";
+import type {
+  PendingSample,
+  SampleChoice,
+  StoppedXr,
+  Unusable,
+} from "../../samples.js";
 import type { CompositionFiles } from "./composition-files.js";
 import type { CheckPinned } from "./pinned-module.js";
 import type { Routing } from "./routes.js";
@@ -62,4 +67,5 @@ export type SampleResult =
   | { readonly kind: "other-composition" }
   | { readonly kind: "other-module" }
   | { readonly kind: "unaffected"; readonly reason: string }
+  | ({ readonly kind: "stopped" } & Omit<StoppedXr, "name">)
   | ({ readonly kind: "unusable" } & Omit<Unusable, "name">);

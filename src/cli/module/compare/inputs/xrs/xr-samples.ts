@@ -34,6 +34,7 @@ import {
   type Shared,
   type Subject,
 } from "./selection.js";
+import { checkStoredXr } from "./stopped.js";
 import { findHold, type Hold } from "./unaffected.js";
 import { untouchedSamples } from "./untouched.js";
 
@@ -43,7 +44,7 @@ export async function samplesOf(
   given: ExportedXr,
   shared: Shared,
 ): Promise<SampleResult[]> {
-  const { compareContext, compositions, files, options, types } = shared;
+  const { files, options, types } = shared;
   if (!types.some((type) => isSameKind({ ...type }, given.xr.object)))
     return [{ kind: "other-composition" }];
   if (options.xrd !== undefined && files.definition === null)
@@ -52,6 +53,20 @@ export async function samplesOf(
     );
   // The XRD can default or enforce the Composition, so apply the XRD before choosing one.
   const found = withDefinition(given, files);
+  return [
+    ...checkStoredXr(found, shared),
+    ...(await compositionResults(name, given, found, shared)),
+  ];
+}
+
+/** @param found `given` with the defaults and pruning of its XRD */
+async function compositionResults(
+  name: string,
+  given: ExportedXr,
+  found: ExportedXr,
+  shared: Shared,
+): Promise<SampleResult[]> {
+  const { compareContext, compositions, options } = shared;
   if (!compositions.some((one) => serves(one, found)))
     return [{ kind: "other-composition" }];
   const composition = chooseComposition(

@@ -1,0 +1,54 @@
+/** Finds the XRs from a cluster that their XRD stops, whatever their pipelines return. */
+import { listed } from "../../../../../common/errors.js";
+import { groupBy } from "../../../../common/group-by.js";
+import { hasTrueCondition } from "../../../../crossplane/observed.js";
+import { storedXrErrors } from "../../../../crossplane/xr/definition.js";
+import type { FoundXr } from "../../../../crossplane/xr/own-fields.js";
+import { idleState } from "../../../../crossplane/xr/stored-xr.js";
+import type { StoppedXr } from "../../samples.js";
+import { serverOf } from "../../versions.js";
+import type { SampleResult, Shared } from "./selection.js";
+import { findHold } from "./unaffected.js";
+
+/** @param found with the defaults and pruning of its XRD */
+export function checkStoredXr(
+  found: FoundXr,
+  { compareContext, files: { definition } }: Shared,
+): SampleResult[] {
+  // A switch from a server changes no XRD.
+  if (definition === null || serverOf(compareContext.versions)) return [];
+  const errors = storedXrErrors(found.xr, definition);
+  if (errors.length === 0) return [];
+  const reason = errors.map(({ message }) => message).join("; ");
+  const isImmediate = errors.some((one) => one.isImmediate);
+  return [
+    { kind: "stopped", reason, exemption: exemptionOf(found, isImmediate) },
+  ];
+}
+
+/** Only an XR that works today, and that Crossplane will write to, fails. */
+function exemptionOf(found: FoundXr, isImmediate: boolean): string | null {
+  const { xr } = found;
+  const state = idleState(xr.object, null, found);
+  if (state !== null)
+    return state === "paused" ? "are paused" : "are being deleted";
+  if (!hasTrueCondition(xr, "Synced")) return "are not Synced";
+  const isManual = findHold(xr.object, {}, null, found)?.cause === "manual";
+  return isManual && !isImmediate ? "stay on their revision" : null;
+}
+
+/** Names the exempt XRs, which fail once they are resumed, repaired or moved. */
+export function exemptionNotes(stopped: readonly StoppedXr[]): string[] {
+  const byText = groupBy(
+    stopped.filter(({ exemption }) => exemption !== null),
+    ({ exemption, reason }) =>
+      `${reason}. The result ignores this for XRs that ${exemption ?? ""}`,
+  );
+  return [...byText].map(
+    ([text, xrs]) =>
+      `${text}: ${listed(
+        xrs.map(({ name }) => name),
+        3,
+      )}`,
+  );
+}
