@@ -7,24 +7,32 @@ import { type Member, type Nesting, repeated, type Tree } from "./tree.js";
 /** Thrown for a tree that a protobuf message's schema cannot express. */
 export class NotEncodable extends Error {}
 
-export function encodeJson(tree: Tree): Buffer {
+/** The pieces of an encoding. Joining them at each level would copy a large value dozens of times. */
+export type Chunks = readonly Uint8Array[];
+
+export function encodeJson(tree: Tree): Chunks {
   if (typeof tree !== "object" || tree === null)
-    return Buffer.from(JSON.stringify(tree));
+    return chunksOf(JSON.stringify(tree));
   if (tree.kind === "nesting") {
     const { inner, key, levels } = tree;
     const [open, close] =
       key === null ? ["[", "]"] : [`{${JSON.stringify(key)}:`, "}"];
-    return concat(open.repeat(levels), encodeJson(inner), close.repeat(levels));
+    return chunksOf(
+      open.repeat(levels),
+      encodeJson(inner),
+      close.repeat(levels),
+    );
   }
   const isList = tree.kind === "list";
-  const members = encodeMembers(tree.members, ({ key, value }) =>
-    concat(isList ? "," : `,${JSON.stringify(key)}:`, encodeJson(value)),
+  const [first, ...rest] = encodeMembers(tree.members, ({ key, value }) =>
+    chunksOf(isList ? "," : `,${JSON.stringify(key)}:`, encodeJson(value)),
   );
-  return concat(isList ? "[" : "{", members.subarray(1), isList ? "]" : "}");
+  const members = first === undefined ? [] : [first.subarray(1), ...rest];
+  return chunksOf(isList ? "[" : "{", members, isList ? "]" : "}");
 }
 
 /** Encodes a `google.protobuf.Struct`. */
-export function encodeStruct(tree: Tree): Buffer {
+export function encodeStruct(tree: Tree): Chunks {
   if (typeof tree === "object" && tree?.kind === "nesting" && tree.key !== null)
     return mapEntry(
       1,
@@ -37,7 +45,7 @@ export function encodeStruct(tree: Tree): Buffer {
 }
 
 /** Encodes a message from its fields by JSON name, with enums as numbers and bytes as text. */
-export function encodeMessage(schema: DescMessage, tree: Tree): Buffer {
+export function encodeMessage(schema: DescMessage, tree: Tree): Chunks {
   if (schema.typeName === "google.protobuf.Struct") return encodeStruct(tree);
   return encodeMembers(membersOf(tree, "object"), ({ key, value }) => {
     const known = schema.fields.find(({ jsonName }) => jsonName === key);
@@ -46,14 +54,20 @@ export function encodeMessage(schema: DescMessage, tree: Tree): Buffer {
 }
 
 /** Encodes a length-delimited field. */
-export function field(number: number, ...parts: (Buffer | string)[]): Buffer {
-  const content = concat(...parts);
-  return concat(fieldHeader(number, content.length), content);
+export function field(number: number, ...parts: Content[]): Chunks {
+  const content = chunksOf(...parts);
+  return [Uint8Array.from(fieldHeader(number, sizeOf(content))), ...content];
 }
 
-export function mapEntry(number: number, key: string, value: Buffer): Buffer {
+export function mapEntry(number: number, key: string, value: Content): Chunks {
   return field(number, field(1, key), field(2, value));
 }
+
+export function sizeOf(chunks: Chunks): number {
+  return chunks.reduce((sum, { length }) => sum + length, 0);
+}
+
+type Content = Chunks | Uint8Array | string;
 
 /** No message of the protocol has a field with this number. */
 export const UNKNOWN_FIELD = 15;
@@ -61,12 +75,12 @@ export const UNKNOWN_FIELD = 15;
 /** Field numbers of `google.protobuf.Value`. */
 const VALUE = { null: 1, number: 2, string: 3, bool: 4, struct: 5, list: 6 };
 
-function encodeField(described: DescField, tree: Tree): Buffer {
+function encodeField(described: DescField, tree: Tree): Chunks {
   const { fieldKind, message, number } = described;
-  const contentOf = (value: Tree): Buffer => {
+  const contentOf = (value: Tree): Chunks => {
     if (message !== undefined) return encodeMessage(message, value);
     if (typeof value !== "string") throw new NotEncodable();
-    return Buffer.from(value);
+    return chunksOf(value);
   };
   if (fieldKind === "map")
     return encodeMembers(membersOf(tree, "object"), ({ key, value }) =>
@@ -81,12 +95,12 @@ function encodeField(described: DescField, tree: Tree): Buffer {
     : field(number, contentOf(tree));
 }
 
-function encodeValue(tree: Tree): Buffer {
+function encodeValue(tree: Tree): Chunks {
   if (tree === null) return varintField(VALUE.null, 0);
   if (typeof tree === "boolean") return varintField(VALUE.bool, Number(tree));
   if (typeof tree === "string") return field(VALUE.string, tree);
   if (typeof tree === "number")
-    return concat(
+    return chunksOf(
       new BinaryWriter()
         .tag(VALUE.number, WireType.Bit64)
         .double(tree)
@@ -101,9 +115,9 @@ function encodeValue(tree: Tree): Buffer {
 }
 
 /** Writes from the innermost value outwards, because each header has the size of all that follows it. */
-function encodeNesting({ inner, key, levels }: Nesting): Buffer {
-  const content = encodeValue(inner);
-  const keyField = field(1, key ?? "");
+function encodeNesting({ inner, key, levels }: Nesting): Chunks {
+  const content = Buffer.concat(encodeValue(inner));
+  const keyField = Buffer.concat(field(1, key ?? ""));
   const maxLevelBytes = 3 * MAX_HEADER_BYTES + keyField.length;
   const all = Buffer.allocUnsafe(content.length + levels * maxLevelBytes);
   let start = all.length;
@@ -122,7 +136,7 @@ function encodeNesting({ inner, key, levels }: Nesting): Buffer {
     enclose(1);
     enclose(key === null ? VALUE.list : VALUE.struct);
   }
-  return all.subarray(start);
+  return [all.subarray(start)];
 }
 
 const MAX_HEADER_BYTES = 6;
@@ -136,8 +150,8 @@ function fieldHeader(number: number, length: number): number[] {
   return header;
 }
 
-function varintField(number: number, value: number): Buffer {
-  return concat(
+function varintField(number: number, value: number): Chunks {
+  return chunksOf(
     new BinaryWriter().tag(number, WireType.Varint).int32(value).finish(),
   );
 }
@@ -149,15 +163,17 @@ function membersOf(tree: Tree, kind: "object" | "list"): readonly Member[] {
 
 function encodeMembers(
   members: readonly Member[],
-  encode: (member: Member) => Buffer,
-): Buffer {
-  return concat(...members.map((one) => repeated(encode(one), one.copies)));
+  encode: (member: Member) => Chunks,
+): Chunks {
+  return members.flatMap((member) =>
+    member.copies === 1
+      ? encode(member)
+      : [repeated(Buffer.concat(encode(member)), member.copies)],
+  );
 }
 
-function concat(...parts: (Uint8Array | number[] | string)[]): Buffer {
-  return Buffer.concat(
-    parts.map((part) =>
-      part instanceof Uint8Array ? part : Buffer.from(part),
-    ),
+function chunksOf(...parts: Content[]): Chunks {
+  return parts.flatMap((part) =>
+    typeof part === "string" ? Buffer.from(part) : part,
   );
 }

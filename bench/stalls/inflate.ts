@@ -1,6 +1,13 @@
 /** The ways in which the sweep inflates each part of a sample. */
 import { appendFieldPath } from "../../src/util/formats/field-path.js";
-import { type Container, COUNTER, type Member, type Tree } from "./tree.js";
+import { type Chunks, sizeOf } from "./encode.js";
+import {
+  type Container,
+  COUNTER,
+  listOf,
+  type Member,
+  type Tree,
+} from "./tree.js";
 
 /** One string, object or list of a sample. */
 export interface Part {
@@ -38,6 +45,15 @@ const MISFIT = "!";
 /** V8 hashes a string of more than 16,383 characters only by its length. */
 const COLLIDING_KEY = `\u4e16${"k".repeat(16_384)}${COUNTER}`;
 
+/** V8 stores an integer key up to this one in an array, which is longer than the key's value. */
+export const INTEGER_KEY = "1023";
+
+/** Small values that can take a thousand times their size in memory. */
+const INTEGER_KEYED = {
+  [`objects with the key ${INTEGER_KEY}`]: underIntegerKeys(1),
+  [`nested objects with the key ${INTEGER_KEY}`]: underIntegerKeys(9),
+};
+
 const URL_HOST = /(?<=:\/\/)[^/]*/u;
 
 /** Lists the parts of a sample. Their inflations return the whole sample. */
@@ -69,9 +85,14 @@ function* inflationsOf(tree: Tree): Generator<Inflation> {
   if (!isContainer(tree)) return;
   yield* tree.kind === "list" ? ofList(tree) : ofObject(tree);
   const firstKey = tree.members[0]?.key ?? "a";
-  for (const key of [null, firstKey])
+  const keys = {
+    lists: null,
+    objects: firstKey,
+    [`objects with the key ${INTEGER_KEY}`]: INTEGER_KEY,
+  };
+  for (const [name, key] of Object.entries(keys))
     yield {
-      name: `nested in ${key === null ? "lists" : "objects"}`,
+      name: `nested in ${name}`,
       apply: (levels) => ({ kind: "nesting", levels, key, inner: tree }),
     };
 }
@@ -111,6 +132,7 @@ function* ofList(list: Container): Generator<Inflation> {
     "copies of its first item": first,
     "distinct items": numbered(first),
     "empty items": emptied(first),
+    ...INTEGER_KEYED,
   };
   for (const [name, value] of Object.entries(items))
     yield {
@@ -131,11 +153,26 @@ function* ofObject(object: Container): Generator<Inflation> {
           copies: 1,
         }),
     };
-  const keys = { "many keys": lastKey + COUNTER, "long keys": COLLIDING_KEY };
+  const keys = {
+    "many keys": lastKey + COUNTER,
+    "long keys": COLLIDING_KEY,
+    // A number with a leading zero is not an integer key.
+    "many integer keys": `1${COUNTER}`,
+  };
   for (const [name, key] of Object.entries(keys))
     yield {
       name: `with ${name}`,
       apply: (copies) => withMember(object, { key, value, copies }),
+    };
+  for (const [name, item] of Object.entries(INTEGER_KEYED))
+    yield {
+      name: `with a list of ${name}`,
+      apply: (copies) =>
+        withMember(object, {
+          key: "list",
+          value: listOf(copies, item),
+          copies: 1,
+        }),
     };
   for (const { key, value } of object.members)
     yield {
@@ -143,6 +180,10 @@ function* ofObject(object: Container): Generator<Inflation> {
       apply: (copies) =>
         withMember(object, { key, value: emptied(value), copies }),
     };
+}
+
+function underIntegerKeys(levels: number): Tree {
+  return { kind: "nesting", levels, key: INTEGER_KEY, inner: null };
 }
 
 function withMember(container: Container, member: Member): Container {
@@ -168,6 +209,11 @@ function isContainer(tree: Tree): tree is Container {
   return typeof tree === "object" && tree !== null && tree.kind !== "nesting";
 }
 
+/** Room for the enclosing protobuf lengths to grow, which saves a second encoding of a large input. */
+function headerGrowth(maxBytes: number): number {
+  return Math.min(100, maxBytes / 1000);
+}
+
 /**
  * Encodes an inflation with about the largest count that fits into `maxBytes`. Returns null if none
  * does.
@@ -175,16 +221,18 @@ function isContainer(tree: Tree): tree is Container {
 export function inflateTo(
   maxBytes: number,
   { apply }: Inflation,
-  encode: (tree: Tree) => Buffer,
+  encode: (tree: Tree) => Chunks,
 ): Buffer | null {
-  const oneBytes = encode(apply(1)).length;
-  const bytesEach = (encode(apply(3)).length - oneBytes) / 2;
+  const oneBytes = sizeOf(encode(apply(1)));
+  const bytesEach = (sizeOf(encode(apply(3))) - oneBytes) / 2;
   if (oneBytes > maxBytes || bytesEach === 0) return null;
-  let count = 1 + Math.floor((maxBytes - oneBytes) / bytesEach);
+  const roomBytes = Math.max(0, maxBytes - oneBytes - headerGrowth(maxBytes));
+  let count = 1 + Math.floor(roomBytes / bytesEach);
   for (;;) {
-    const bytes = encode(apply(count));
-    if (bytes.length <= maxBytes) return bytes;
+    const chunks = encode(apply(count));
+    const bytes = sizeOf(chunks);
+    if (bytes <= maxBytes) return Buffer.concat(chunks);
     // A protobuf length takes more bytes as it grows.
-    count = Math.max(1, Math.floor((0.999 * count * maxBytes) / bytes.length));
+    count = Math.max(1, Math.floor((0.999 * count * maxBytes) / bytes));
   }
 }

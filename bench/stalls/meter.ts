@@ -1,117 +1,66 @@
-/** Measures how long a call blocks the main thread of a real server. */
-import { once } from "node:events";
-import { type ClientHttp2Session, connect } from "node:http2";
+/** Measures how long one call blocks the main thread of a server. */
 import { setTimeout as sleep } from "node:timers/promises";
 
-import { errorText } from "../../src/common/errors.js";
-import {
-  connectFunction,
-  type FunctionClient,
-} from "../../test/support/harness/client.js";
-import {
-  type FunctionOptions,
-  type ServerProcess,
-  startFunction,
-} from "../../test/support/harness/server.js";
 import { mainThreadCpuUs } from "../process-usage.js";
+import type { SweepServer } from "./server.js";
 
 export interface Measurement {
   /** The most CPU time that the main thread used between two answered HTTP/2 pings. */
   readonly blockMs: number;
   /** The start of the response, or the gRPC error. */
   readonly text: string;
-  readonly fault: "crash" | "hang" | "stack overflow" | "internal error" | null;
+  /** Why the server is no longer running, such as an abort. */
+  readonly ending: string | null;
 }
 
-export interface Meter {
-  /** Starts a new server if the last call left none. */
-  measure(request: Buffer): Promise<Measurement>;
-  close(): Promise<void>;
-}
-
+/** The longest block that passes. */
+export const MAX_BLOCK_MS = 2_000;
 /** A server is killed once it has been blocked for this long. */
 const HANG_MS = 10_000;
-/** Ends a call that keeps a worker thread busy, which the sweep does not measure. */
-const DEADLINE_MS = 5_000;
 const PING_INTERVAL_MS = 2;
 
-interface Connected {
-  readonly server: ServerProcess;
-  readonly client: FunctionClient;
-  readonly pings: ClientHttp2Session;
-}
-
-export function createMeter(options: FunctionOptions): Meter {
-  let connected: Connected | null = null;
-  let loggedFault: Measurement["fault"] = null;
-
-  function onLine(line: string): void {
-    if (line.includes("Maximum call stack")) loggedFault = "stack overflow";
-    else if (line.includes('"msg":"internal error"'))
-      loggedFault ??= "internal error";
-  }
-
-  async function start(): Promise<Connected> {
-    const server = await startFunction({ ...options, onLine });
-    const pings = connect(`http://${server.address}`);
-    // A failed ping reports the error.
-    pings.on("error", () => undefined);
-    await once(pings, "connect");
-    return { server, client: connectFunction(server.address), pings };
-  }
-
-  async function close(): Promise<void> {
-    connected?.client.close();
-    connected?.pings.destroy();
-    await connected?.server.stop("SIGKILL");
-    connected = null;
-  }
-
-  return {
-    async measure(request) {
-      connected ??= await start();
-      loggedFault = null;
-      const text = connected.client
-        .call(request, { deadlineMs: DEADLINE_MS })
-        .then((response) => response.toString("latin1", 0, 4_096), errorText);
-      const { blockMs, fault } = await longestBlock(connected, text);
-      if (fault !== null) await close();
-      return { blockMs, text: await text, fault: fault ?? loggedFault };
-    },
-    close,
-  };
-}
-
-/** Pings the server until `call` has ended, and once more for the work that follows a response. */
-async function longestBlock(
-  { server, pings }: Connected,
-  call: Promise<unknown>,
-): Promise<Omit<Measurement, "text">> {
+/** Pings the server until the call has ended, and once more for the work that follows a response. */
+export async function measureCall(
+  server: SweepServer,
+  request: Buffer,
+  deadlineMs: number,
+): Promise<Measurement> {
   const cpuMs = () => mainThreadCpuUs(server.pid) / 1000;
   const progress = { hasEnded: false };
+  const call = server.call(request, { deadlineMs });
   void call.then(() => (progress.hasEnded = true));
   let blockMs = 0;
   try {
     let pongAtMs = cpuMs();
     for (let isLast = false; !isLast;) {
+      await Promise.race([sleep(PING_INTERVAL_MS), call]);
       isLast = progress.hasEnded;
-      await sleep(PING_INTERVAL_MS);
-      const pong = ping(pings);
+      if (isLast) await sleep(1);
+      const pong = server.ping().then(() => true);
       while (!(await Promise.race([pong, sleep(100, false)])))
-        if (cpuMs() - pongAtMs > HANG_MS)
-          return { blockMs: HANG_MS, fault: "hang" };
+        if (cpuMs() - pongAtMs > HANG_MS) {
+          await server.stop();
+          return { blockMs: HANG_MS, text: await call, ending: "hang" };
+        }
       const nowMs = cpuMs();
       blockMs = Math.max(blockMs, nowMs - pongAtMs);
       pongAtMs = nowMs;
     }
-    return { blockMs, fault: null };
+    return { blockMs, text: await call, ending: null };
   } catch {
-    return { blockMs, fault: "crash" };
+    const ending = await server.causeOfEnd();
+    return { blockMs, text: await call, ending };
   }
 }
 
-function ping(session: ClientHttp2Session): Promise<true> {
-  return new Promise((resolve, reject) => {
-    session.ping((error) => (error === null ? resolve(true) : reject(error)));
-  });
+/** An input that is refused early, or a tenant that is throttled, would hide the code under test. */
+export function requireResponse(
+  name: string,
+  expected: RegExp,
+  text: string,
+): void {
+  if (!expected.test(text))
+    throw new Error(
+      `${name}: expected ${String(expected)}, got ${JSON.stringify(text)}`,
+    );
 }

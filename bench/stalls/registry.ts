@@ -1,5 +1,8 @@
 /** The sweep's registry. It forgets each inflated input after its call, because they add up to gigabytes. */
-import { startScriptedRegistry } from "../../test/support/harness/registry/scripted-registry.js";
+import {
+  type Intercept,
+  startScriptedRegistry,
+} from "../../test/support/harness/registry/scripted-registry.js";
 import { basicGuard } from "../../test/support/harness/registry/registry-auth.js";
 import { descriptor, digestOf, MANIFEST_TYPE } from "../registry.js";
 import type { Json } from "../request.js";
@@ -11,6 +14,16 @@ export interface SweepRegistry {
   readonly host: string;
   /** Returns an OCI manifest for the sweep's module, and stores its blobs. */
   imageOf(moduleManifest: Buffer | null): Json;
+  /** Returns an OCI manifest with these layers. */
+  imageWith(layers: readonly Json[]): Record<string, Json>;
+  /** Stores a blob, and returns its descriptor. */
+  layer(mediaType: string, bytes: Uint8Array): Json;
+  /** Publishes a module without a module manifest, and returns its reference. */
+  publishModule(module: Uint8Array): string;
+  /** Stores a file, and returns its URL. */
+  publishFile(bytes: Uint8Array): string;
+  /** Handles every request for the repositories whose names start with `prefix`. */
+  script(prefix: string, handler: Intercept): void;
   /** Stores an OCI manifest, and returns its reference. */
   publish(repository: string, manifest: Buffer): string;
   /** Like `publish`, until its next use. */
@@ -21,7 +34,7 @@ export interface SweepRegistry {
 }
 
 const BUNDLE_TYPE = "application/vnd.dev.sigstore.bundle.v0.3+json";
-const INDEX_TYPE = "application/vnd.oci.image.index.v1+json";
+export const INDEX_TYPE = "application/vnd.oci.image.index.v1+json";
 
 export async function startSweepRegistry(
   module: Uint8Array,
@@ -74,6 +87,22 @@ export async function startSweepRegistry(
   return {
     host,
     imageOf,
+    imageWith,
+    layer,
+    publishModule: (bytes) =>
+      publish(
+        "team-a/hook",
+        json(imageWith([layer("application/wasm", bytes)])),
+      ),
+    publishFile(bytes) {
+      registry.addBlob(bytes);
+      return `${registry.url}/v2/files/blobs/${digestOf(bytes)}`;
+    },
+    script(prefix, handler) {
+      registry.intercept((request) =>
+        request.path.startsWith(`/v2/${prefix}`) ? handler(request) : "pass",
+      );
+    },
     publish,
     publishUntilNext(repository, body) {
       const digest = digestOf(body);

@@ -1,16 +1,15 @@
 /** The valid inputs that the sweep inflates: one for each kind of bytes that a tenant can send. */
 import { generatedName } from "../../src/function/state/generated-name.js";
-import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
 import type { Json } from "../request.js";
 import {
+  type Chunks,
   encodeJson,
-  encodeMessage,
   encodeStruct,
   field,
-  mapEntry,
   UNKNOWN_FIELD,
 } from "./encode.js";
 import { json, LOGIN, type SweepRegistry } from "./registry.js";
+import { encodeRequest, encodeResponse, RESULTS } from "./request.js";
 import { type Tree, treeOf } from "./tree.js";
 
 export interface Sample {
@@ -18,7 +17,7 @@ export interface Sample {
   readonly value: Json;
   /** The largest encoding that can reach the server's parser. */
   readonly maxBytes: number;
-  readonly encode: (tree: Tree) => Buffer;
+  readonly encode: (tree: Tree) => Chunks;
   /** Publishes the encoded sample if necessary, and returns the request that makes the server read it. */
   readonly request: (encoded: Buffer) => Buffer;
   /** Matches the response for the unchanged sample. Default: the module's own result. */
@@ -29,9 +28,6 @@ const KIB = 1024;
 const MIB = 1024 * KIB;
 /** The largest object that etcd stores by default. */
 const MAX_OBJECT_BYTES = 1.5 * MIB;
-
-export const MODULE_RESULT = "the module ran";
-const RESULTS = [{ severity: 3, message: MODULE_RESULT }];
 
 const MODULE_MANIFEST = {
   abi: 1,
@@ -133,11 +129,9 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
   const { host } = registry;
   const image = registry.imageOf(json(MODULE_MANIFEST));
   const hook = { ref: registry.publish("team-a/hook", json(image)) };
-  const encodeResponse = (tree: Tree) =>
-    encodeMessage(RunFunctionResponseSchema, tree);
 
   function request(call: Partial<Call>): Buffer {
-    return encodeRequest(host, {
+    return relayRequest(host, {
       xr: encodeStruct(treeOf(xrOf(hook))),
       response: encodeResponse(treeOf({ results: RESULTS })),
       isRestricted: true,
@@ -162,7 +156,7 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
       value: xrOf(hook),
       maxBytes: MAX_OBJECT_BYTES,
       encode: encodeStruct,
-      request: (xr) => request({ xr }),
+      request: (xr) => request({ xr: [xr] }),
     },
     {
       // The module's log line and the refusal are both searched for the Secret's values.
@@ -216,7 +210,8 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
       value: RESPONSE,
       maxBytes: 4 * MIB,
       encode: encodeResponse,
-      request: (response) => request({ response, isRestricted: false }),
+      request: (response) =>
+        request({ response: [response], isRestricted: false }),
     },
     {
       name: "response under the restricted profile",
@@ -224,7 +219,7 @@ export function samplesFor(registry: SweepRegistry, bundle: Json): Sample[] {
       // The sandbox reads this much.
       maxBytes: 16 * MIB,
       encode: encodeResponse,
-      request: (response) => request({ response }),
+      request: (response) => request({ response: [response] }),
     },
   ];
 }
@@ -250,18 +245,16 @@ function xrOf(hook: Json, note = "hello"): Json {
 const UID = "0fcde164-eaed-483f-8010-81ea6b6dc699";
 
 interface Call {
-  readonly xr: Buffer;
+  readonly xr: Chunks;
   /** What the module returns. */
-  readonly response: Buffer;
+  readonly response: Chunks;
   readonly isRestricted: boolean;
   readonly pullSecret: Buffer | null;
 }
 
 /** Encodes a RunFunctionRequest for `guests/relay.wat`. */
-function encodeRequest(registryHost: string, call: Call): Buffer {
+function relayRequest(registryHost: string, call: Call): Buffer {
   const input = {
-    apiVersion: "wasm.fn.crossplane.io/v1",
-    kind: "Input",
     module: { type: "OCI", from: "spec.hook" },
     configFrom: "spec.config",
     ...(call.isRestricted && { profile: "restricted" }),
@@ -271,23 +264,11 @@ function encodeRequest(registryHost: string, call: Call): Buffer {
   };
   const name = generatedName("shop-", UID, "hook-existing");
   const existing = { ...CONFIG_MAP, metadata: { name, namespace: "team-a" } };
-  const observed = [
-    field(1, field(1, call.xr)),
-    mapEntry(2, "hook-existing", field(1, encodeStruct(treeOf(existing)))),
-  ];
-  const secret = call.pullSecret;
-  return Buffer.concat([
-    field(1, field(UNKNOWN_FIELD, call.response)),
-    field(2, ...observed),
-    field(4, encodeStruct(treeOf(input))),
-    ...(secret === null
-      ? []
-      : [
-          mapEntry(
-            7,
-            "pull",
-            field(1, mapEntry(1, ".dockerconfigjson", secret)),
-          ),
-        ]),
-  ]);
+  return encodeRequest({
+    meta: field(UNKNOWN_FIELD, call.response),
+    xr: call.xr,
+    observed: { "hook-existing": existing },
+    input,
+    pullSecret: call.pullSecret,
+  });
 }

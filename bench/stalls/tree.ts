@@ -42,9 +42,30 @@ export function treeOf(json: Json): Tree {
   };
 }
 
+/** Returns an object with one copy of each of these members. */
+export function objectOf(members: Readonly<Record<string, Tree>>): Container {
+  return {
+    kind: "object",
+    members: Object.entries(members).map(([key, value]) => ({
+      key,
+      value,
+      copies: 1,
+    })),
+  };
+}
+
+/** Returns a list of copies of one item. */
+export function listOf(copies: number, value: Tree): Container {
+  return { kind: "list", members: [{ key: "", value, copies }] };
+}
+
+/** Returns an object with copies of one member, whose key needs a {@link COUNTER}. */
+export function mapOf(copies: number, key: string, value: Tree): Container {
+  return { kind: "object", members: [{ key, value, copies }] };
+}
+
 /** Repeats an encoded member, and numbers the copies if it has a {@link COUNTER}. */
 export function repeated(member: Buffer, copies: number): Buffer {
-  if (copies === 1) return member;
   const all = Buffer.alloc(member.length * copies, member);
   const counterAt = member.indexOf(COUNTER);
   if (counterAt === -1) return all;
