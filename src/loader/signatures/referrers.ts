@@ -89,7 +89,7 @@ export async function* findEvidence(
 ): AsyncGenerator<SearchResult, void, undefined> {
   const referrers = new ReferrerQueue();
   const stages = [
-    inFirstReferrers(repo, digest, referrers),
+    inFirstReferrers(repo, digest, referrers, rejected),
     underSigTag(repo, digest),
     inFurtherReferrers(repo, referrers, rejected),
   ];
@@ -101,11 +101,16 @@ async function* inFirstReferrers(
   repo: RepositoryContext,
   digest: Digest,
   referrers: ReferrerQueue,
+  rejected: RejectedReferrers,
 ): AsyncGenerator<SearchResult, void, undefined> {
+  async function read(referrer: Digest): Promise<readonly SearchResult[]> {
+    // A referrer without a reason was rejected only for its metadata.
+    const reasons = rejected.get(referrer) ?? [];
+    if (reasons.length > 0) return reasons.map(invalid);
+    return await inReferrer(repo, referrer, () => true);
+  }
   const readUpTo = (rank: Rank) =>
-    inBatches(referrers.take(rank, FIRST_REFERRERS), (referrer) =>
-      inReferrer(repo, referrer, () => true),
-    );
+    inBatches(referrers.take(rank, FIRST_REFERRERS), read);
   for (const list of [listReferrers, listReferrersByTag]) {
     try {
       for await (const page of list(repo, digest)) {

@@ -446,7 +446,10 @@ describe("loader/signatures: a module with years of attestations or signatures",
     expect(first.message).toMatch(
       /; only its first 1024 referrers were checked: delete its old attestations$/u,
     );
+    const requested = registry.requests.length;
     expect(await checks.verdict()).toEqual(first);
+    // The two lists and the .sig tag.
+    expect(registry.requests).toHaveLength(requested + 3);
   });
 
   it("is refused above the limit on a .sig tag, with the remedy", async () => {

@@ -41,7 +41,7 @@ export function writeErrors(xr: JsonObject, schema: JsonObject): WriteError[] {
     errors.push({
       isImmediate: false,
       fields: ["spec"],
-      message: `${problem}, so Crossplane cannot move the XR to another revision`,
+      message: `${problem}, so Crossplane cannot move the XR to another revision: correct the XR, or relax the XRD or give the field a default`,
     });
   return errors;
 }

@@ -132,6 +132,6 @@ describe.skipIf(missingTool("go"))("the gate with a stand-in input", () => {
     const result = await gate(`${MODULES} ${ONE_ENVIRONMENT}`);
 
     expectReport(result, code, /of 1 the same/u);
-    expect(result.stdout).not.toContain("do not fit their export");
+    expect(result.stdout).not.toContain("contradict their export");
   });
 });

@@ -224,7 +224,10 @@ describe.skipIf(missingTool("go"))("the gate on an edited XRD", () => {
       expectReport(
         await gate(xrd),
         0,
-        new RegExp(`note: .*${field}.* that ${state}: XBucket/a/shop`, "u"),
+        new RegExp(
+          `note: .*${field}.* these XRs ${state}: XBucket/a/shop`,
+          "u",
+        ),
       );
     });
 

@@ -42,7 +42,7 @@ export function exemptionNotes(stopped: readonly StoppedXr[]): string[] {
   const byText = groupBy(
     stopped.filter(({ exemption }) => exemption !== null),
     ({ exemption, reason }) =>
-      `${reason}. The result ignores this for XRs that ${exemption ?? ""}`,
+      `${reason}. This does not fail the gate, because these XRs ${exemption ?? ""}`,
   );
   return [...byText].map(
     ([text, xrs]) =>

@@ -1,4 +1,4 @@
-/** The inputs that stand in for the cluster's, and so may explain why an XR does not fit its export. */
+/** The inputs that stand in for the cluster's, and so may explain why an XR's result contradicts its export. */
 import type { Options } from "../../inputs/options.js";
 import type { Finding } from "../../verdict/finding.js";
 import { isHarmful } from "../../verdict/verdict.js";
@@ -14,7 +14,8 @@ export function standInNotes(
   );
   if (!isBlockedByExport) return [];
   return possibleCauses(options).map(
-    (cause) => `some XRs do not fit their export, possibly because ${cause}`,
+    (cause) =>
+      `the results of some XRs contradict their export, possibly because ${cause}`,
   );
 }
 
@@ -28,7 +29,8 @@ function possibleCauses(options: Options): string[] {
     causes.push(
       `they all get the same context from ${contextFlags.join(" and ")}: if the cluster has several environments, run the function that sets the context with --target instead`,
     );
-  if (options.skipFunction !== undefined)
+  // A given context replaces the skipped step, and has the same remedy.
+  if (options.skipFunction !== undefined && contextFlags.length === 0)
     causes.push(
       "the pipeline needs a step that --skip-function skips: run its function with --target instead",
     );
