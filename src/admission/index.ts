@@ -63,6 +63,7 @@ export {
   type RestrictedProfile,
 } from "./profile.js";
 export {
+  enforceSelectorRules,
   isReservedKey,
   profileRefusal,
   type ResourceBodies,

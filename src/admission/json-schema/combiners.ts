@@ -1,4 +1,8 @@
-import { isJsonObject, type JsonValue } from "../../util/formats/json.js";
+import {
+  isJsonObject,
+  type JsonValue,
+  objectFrom,
+} from "../../util/formats/json.js";
 import { deepest, fail, type Failure, failureText } from "./failure.js";
 import {
   entriesIn,
@@ -122,7 +126,7 @@ export const dependenciesKeyword: Keyword = (use) => {
   const entries = entriesIn(use);
   const part = (lists: boolean) => ({
     ...use,
-    value: Object.fromEntries(
+    value: objectFrom(
       entries
         .filter(({ value }) => Array.isArray(value) === lists)
         .map(({ name, value }) => [name, value]),

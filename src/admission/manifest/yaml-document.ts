@@ -17,7 +17,12 @@ import {
 } from "../../util/formats/yaml-documents.js";
 import type { AdmissionError } from "../error.js";
 import { invalid } from "../fields.js";
-import type { JsonObject, JsonValue } from "../../util/formats/json.js";
+import {
+  emptyObject,
+  type JsonObject,
+  type JsonValue,
+  setMember,
+} from "../../util/formats/json.js";
 import { maxLevels, tooDeep } from "./levels.js";
 
 /**
@@ -103,14 +108,14 @@ function toJson(node: ParsedNode | null, at: Locator): JsonValue {
 }
 
 function objectOf(map: YAMLMap.Parsed, at: Locator): JsonObject {
-  const object = Object.create(null) as Record<string, JsonValue>;
+  const object = emptyObject();
   for (const { key, value } of map.items) {
     const [start] = key.range;
     assert(isScalar(key) && typeof key.value === "string", "stringKeys is set");
     if (isMergeKey(key)) throw at(start, "merge keys are not supported");
     if (Object.hasOwn(object, key.value))
       throw at(start, `duplicate key ${quoted(key.value)}`);
-    object[key.value] = toJson(value, at);
+    setMember(object, key.value, toJson(value, at));
   }
   return object;
 }

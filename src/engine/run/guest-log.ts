@@ -1,6 +1,7 @@
 import { setImmediate as nextTurn } from "node:timers/promises";
 
 import type { LogFields, Logger } from "../../common/ports.js";
+import { objectFrom } from "../../util/formats/json.js";
 import type { GuestLine, RunReport } from "../native.js";
 
 type Output = Pick<RunReport, "droppedLines" | "lines">;
@@ -81,8 +82,7 @@ function createLineRedactor(
       redactStream(source);
     const guest = withTabs(streamed.get(line) ?? redact(message));
     if (pairs.length === 0) return { guest };
-    // `fromEntries` gives guest-chosen keys such as `__proto__` no special meaning.
-    const kv = Object.fromEntries(
+    const kv = objectFrom(
       pairs.map(([key, value]) => [redact(key), withTabs(redact(value))]),
     );
     return { guest, kv };

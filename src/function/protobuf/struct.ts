@@ -1,5 +1,6 @@
 import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
+import { emptyObject, setMember } from "../../util/formats/json.js";
 import { FunctionError } from "../error.js";
 import { readMapEntry } from "./map-entry.js";
 import { contentOf } from "./value-content.js";
@@ -71,7 +72,7 @@ export function decodeStruct(
   rules: StructRules,
   count: ValueCount = { values: 0 },
 ): JsonObject {
-  const target = emptyObject();
+  const target = emptyObject<JsonValue>();
   const decoding = { bytes, rules, count };
   for (const range of ranges) mergeStruct(decoding, target, range, 1);
   return target;
@@ -124,7 +125,7 @@ function mergeStruct(
         ? { ...decoding, rules: { ...rules, select: undefined } }
         : decoding;
     if (selected === "none") countValue(decoding, depth);
-    else target[key] = mergedValue(inner, values, depth, content);
+    else setMember(target, key, mergedValue(inner, values, depth, content));
   }
 }
 
@@ -149,7 +150,7 @@ function mergedValue(
         .subarray(found.scalar.start, found.scalar.end)
         .some((byte) => (byte & 0x7f) !== 0);
     case "struct": {
-      const target = emptyObject();
+      const target = emptyObject<JsonValue>();
       if (content === "skip") return target;
       for (const piece of found.pieces)
         mergeStruct(decoding, target, piece, depth + 1);
@@ -202,8 +203,4 @@ function decodeNumber({ bytes, rules }: Decoding, range: WireRange): number {
       `it holds ${number}, which is not valid JSON`,
     );
   return number;
-}
-
-function emptyObject(): JsonObject {
-  return Object.create(null) as JsonObject;
 }

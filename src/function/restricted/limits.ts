@@ -11,7 +11,7 @@ import {
   profileRefusal,
   type RestrictedProfile,
 } from "../../admission/index.js";
-import { member, objectAt } from "../../util/formats/json.js";
+import { member, objectAt, objectFrom } from "../../util/formats/json.js";
 import { encodeStruct } from "../protobuf/encode-struct.js";
 import { decodePart, type Part, sizeOf } from "../protobuf/same-struct.js";
 import { bodyOf } from "../state/resource.js";
@@ -231,7 +231,7 @@ function measure(update: Update): Size {
 /** An object without the metadata that Kubernetes and Crossplane write. */
 function contentOf(object: JsonObject): JsonObject {
   const unreserved = (field: string) =>
-    Object.fromEntries(
+    objectFrom(
       Object.entries(objectAt(objectAt(object, "metadata"), field)).filter(
         ([key]) => !isReservedKey(key),
       ),
@@ -256,11 +256,11 @@ function withStringData(desired: JsonObject, stored: JsonObject): JsonObject {
       typeof value === "string" ? Buffer.from(value).toString("base64") : value,
     ],
   );
-  const data = {
-    ...objectAt(stored, "data"),
-    ...objectAt(desired, "data"),
-    ...Object.fromEntries(encoded),
-  };
+  const data = objectFrom([
+    ...Object.entries(objectAt(stored, "data")),
+    ...Object.entries(objectAt(desired, "data")),
+    ...encoded,
+  ]);
   return { ...rest, data };
 }
 

@@ -5,7 +5,10 @@ import {
   toBinary,
 } from "@bufbuild/protobuf";
 
-import type { RestrictedProfile } from "../../admission/index.js";
+import {
+  enforceSelectorRules,
+  type RestrictedProfile,
+} from "../../admission/index.js";
 import {
   ConditionSchema,
   RequirementsSchema,
@@ -38,6 +41,7 @@ import {
   copyState,
   encodeMeta,
 } from "../response/response.js";
+import { readSelectors } from "../response-policy/selectors.js";
 import { limitAddedData, type LimitedCall, limitResources } from "./limits.js";
 import {
   decodeReturned,
@@ -57,6 +61,12 @@ export interface RestrictedCall {
   /** The module's name in error messages. */
   readonly module: string;
 }
+
+/**
+ * The response policy counts the selectors of the rebuilt response. Larger requirements are counted
+ * first, because protobuf-es takes 12 KB to decode a selector with the label `1023`.
+ */
+const MAX_UNCOUNTED_REQUIREMENTS_BYTES = 16 * 1024;
 
 type FieldName = keyof typeof responseField;
 type ResponseFields = Record<FieldName, Part>;
@@ -90,6 +100,8 @@ export function rebuildResponse(
     const state = results.isFatal ? null : planState(fields, states, call);
     const others = planOtherFields(fields);
     limitAddedData([...Object.values(state ?? {}), others].flat(), states);
+    if (sizeOf(fields.requirements) > MAX_UNCOUNTED_REQUIREMENTS_BYTES)
+      enforceSelectorRules(readSelectors(returned, request), profile, module);
     return concatChunks([
       rebuildMeta(fields.meta, request),
       results.fields,

@@ -5,9 +5,12 @@
 import { isDeepStrictEqual } from "node:util";
 
 import {
+  emptyObject,
   isJsonObject,
   type JsonObject,
   type JsonValue,
+  objectFrom,
+  setMember,
 } from "../../util/formats/json.js";
 import {
   createSecretFilter,
@@ -52,7 +55,7 @@ function withoutSecrets(object: JsonObject): JsonObject {
   let isChanged = false;
   for (const [key, value] of Object.entries(object)) {
     const rest = visibleValue(value);
-    if (rest !== undefined) visible[key] = rest;
+    if (rest !== undefined) setMember(visible, key, rest);
     isChanged ||= rest !== value;
   }
   return isChanged ? visible : object;
@@ -76,7 +79,7 @@ function mergeObject(
   returned: JsonObject,
 ): JsonObject | null {
   if (visible === original) return returned;
-  const merged = Object.assign(emptyObject(), returned);
+  const merged = objectFrom(Object.entries(returned));
   for (const [key, value] of Object.entries(original)) {
     const [shown, got] = [visible[key], returned[key]];
     if (shown === value) continue;
@@ -86,15 +89,7 @@ function mergeObject(
     // A hidden list item has no stable position, so the module must return the list unchanged.
     else restored = isDeepStrictEqual(shown, got) ? value : null;
     if (restored === null) return null;
-    merged[key] = restored;
+    setMember(merged, key, restored);
   }
   return merged;
-}
-
-/**
- * Creates an object without a prototype, like decoded objects, so that `__proto__` is an ordinary
- * key.
- */
-function emptyObject(): Record<string, JsonValue> {
-  return Object.create(null) as Record<string, JsonValue>;
 }

@@ -1,4 +1,5 @@
 import type { LogFields, Logger } from "../../common/ports.js";
+import { objectFrom } from "../../util/formats/json.js";
 
 /** Every other field is redacted. */
 const EXEMPT_FIELDS: ReadonlySet<string> = new Set([
@@ -28,7 +29,7 @@ export function redactingLogger(
     if (typeof value === "string") return redact(value);
     if (typeof value !== "object" || value === null) return value;
     if (Array.isArray(value)) return value.map(redactValue);
-    return Object.fromEntries(
+    return objectFrom(
       Object.entries(value).map(([name, member]) => [
         name,
         redactValue(member),

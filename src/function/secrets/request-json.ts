@@ -8,6 +8,7 @@ import {
 } from "@bufbuild/protobuf";
 
 import { RunFunctionRequestSchema } from "../../gen/run_function_pb.js";
+import { objectFrom } from "../../util/formats/json.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
 import {
   decodeStruct,
@@ -109,17 +110,24 @@ function messageJson(
       messages.set(field, values);
     }
   }
-  const json: JsonObject =
-    scalars.length === 0
-      ? {}
-      : (toJson(
-          schema,
-          fromBinary(schema, Buffer.concat(scalars), {
-            readUnknownFields: false,
-          }),
-        ) as JsonObject);
+  const json = scalars.length === 0 ? {} : scalarsJson(schema, scalars);
   for (const [field, values] of messages)
     json[field.jsonName] = fieldJson(field, values, decoding);
+  return json;
+}
+
+function scalarsJson(
+  schema: DescMessage,
+  scalars: readonly Uint8Array[],
+): JsonObject {
+  const message = fromBinary(schema, Buffer.concat(scalars), {
+    readUnknownFields: false,
+  });
+  const json = toJson(schema, message) as JsonObject;
+  // Copy the maps, such as connection details, because protobuf-es assigns their keys directly.
+  for (const { fieldKind, jsonName } of schema.fields)
+    if (fieldKind === "map" && jsonName in json)
+      json[jsonName] = objectFrom(Object.entries(json[jsonName] as JsonObject));
   return json;
 }
 
@@ -134,11 +142,10 @@ function fieldJson(
   if (field.fieldKind === "list")
     return values.map((value) => messageJson(message, [value], decoding));
   if (field.fieldKind !== "map") return messageJson(message, values, decoding);
-  // No prototype, because a resource may be named `__proto__`.
-  const json = Object.create(null) as JsonObject;
-  for (const value of values) {
-    const entry = readMapEntry(decoding.bytes, value);
-    json[entry.key] = messageJson(message, entry.values, decoding);
-  }
-  return json;
+  return objectFrom(
+    values.map((value) => {
+      const entry = readMapEntry(decoding.bytes, value);
+      return [entry.key, messageJson(message, entry.values, decoding)];
+    }),
+  );
 }

@@ -77,7 +77,7 @@ describe("engine/run/guest-log", () => {
     const fields = lines[0]?.fields ?? {};
     const kv = fields["kv"] as object;
     expect(fields["guest"]).toBe("hello");
-    expect(Object.getPrototypeOf(kv)).toBe(Object.prototype);
+    expect(Object.getPrototypeOf(kv)).toBeNull();
     expect(Object.entries(kv)).toEqual(pairs);
     expect("polluted" in {}).toBe(false);
   });
