@@ -88,6 +88,17 @@ export type LoaderErrorCode =
  */
 export class LoaderError extends WasmFunctionError<LoaderErrorCode> {
   override readonly name = "LoaderError";
+
+  /**
+   * Formats the stack. Until then, an error keeps the objects of its stack frames, such as a parsed OCI
+   * manifest. These errors are cached.
+   */
+  constructor(
+    ...args: ConstructorParameters<typeof WasmFunctionError<LoaderErrorCode>>
+  ) {
+    super(...args);
+    Reflect.get(this, "stack");
+  }
 }
 
 /** Whether the server was unavailable. Only then may a caller fall back to stale cached data. */

@@ -9,17 +9,11 @@ import {
   type RequestScope,
   type Tenant,
 } from "../../common/ports.js";
-import { WorkQueue } from "../../util/work-queue.js";
 import { refuse } from "../error.js";
 import type { StoredBlob } from "../store/blob-store.js";
+import { createTenantQueue } from "../tenant-queue.js";
 import type { UseLog } from "./use-log.js";
 
-const MAX_PER_TENANT = 2;
-/**
- * Once this many downloads are running, each tenant is limited to one. Slow downloads therefore
- * never block another tenant.
- */
-const MAX_BUSY = 16;
 const MAX_RESERVATION_STEP_BYTES = 8 * 1024 * 1024;
 
 /** Yields each chunk after reserving cache space for it. Throws LoaderError cache-full. */
@@ -48,13 +42,7 @@ export function createDownloads(
   clock: Clock,
   metrics: Pick<Metrics, "tenantThrottled">,
 ): Downloads {
-  const queue = new WorkQueue<null>(({ tenant }, running) => {
-    if (tenant === null) return "start";
-    const own = running.filter((other) => other.tenant === tenant).length;
-    return own < (running.length < MAX_BUSY ? MAX_PER_TENANT : 1)
-      ? "start"
-      : "skip";
-  }, clock);
+  const queue = createTenantQueue(clock);
   return {
     async run(digest, expectedBytes, scope, write) {
       const demand = demandOf(scope);

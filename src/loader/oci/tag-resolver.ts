@@ -62,7 +62,7 @@ export interface TagResolver {
 export interface TagResolverDependencies {
   readonly registry: Registry;
   readonly images: Images;
-  readonly packed: Pick<PackedModules, "isFileOf">;
+  readonly packed: Pick<PackedModules, "layersWith">;
   readonly proofs: AccessProofs;
   readonly pointers: PointerStore;
   /** For one tag lookup. */
@@ -260,7 +260,7 @@ export function createTagResolver(parts: TagResolverDependencies): TagResolver {
     const image = await images.cached(target.digest, puller);
     const part =
       (isFetched ? partInManifest(target.bytes, expected) : null) ??
-      (image && partInImage(image, expected, packed));
+      (image && partInImage(image, expected, packed.layersWith(expected)));
     return withDetail(
       mismatch(`the tag resolves to ${target.digest}`),
       part === null

@@ -183,7 +183,8 @@ export async function listCode(
     (annotations.get(COMPATIBILITY) ?? "")
       .split(",")
       .some((hash) => wanted.includes(hash));
-  const artifacts = new Map<Digest, Referrer>();
+  const all = new Set<Digest>();
+  const compatible = new Set<Digest>();
   for (const list of [listReferrers, listReferrersByTag]) {
     let hasCode = false;
     let pages = 0;
@@ -193,12 +194,13 @@ export async function listCode(
           const { artifactType, digest } = referrer;
           hasCode ||= artifactType === CODE_ARTIFACT;
           // `skopeo sync` drops artifactType from the index at the referrers tag.
-          if (artifactType === CODE_ARTIFACT || artifactType === null)
-            artifacts.set(digest, referrer);
+          if (artifactType !== CODE_ARTIFACT && artifactType !== null) continue;
+          if (all.size < MAX_ARTIFACTS) all.add(digest);
+          if (compatible.size < MAX_ARTIFACTS && isCompatible(referrer))
+            compatible.add(digest);
         }
         pages += 1;
-        if (pages >= ENOUGH_PAGES && [...artifacts.values()].some(isCompatible))
-          break;
+        if (pages >= ENOUGH_PAGES && compatible.size > 0) break;
       }
     } catch (thrown) {
       // Harbor 2.7 responds to the referrers API with 401, whatever the credential.
@@ -208,17 +210,12 @@ export async function listCode(
     // A registry with the referrers API does not need the fallback tag.
     if (hasCode) break;
   }
-  const all = [...artifacts.values()];
-  const compatible = all.filter(isCompatible);
-  const read = (compatible.length > 0 ? compatible : all).slice(
-    0,
-    MAX_ARTIFACTS,
-  );
+  const read = [...(compatible.size > 0 ? compatible : all)];
   const listed: ListedCode[] = [];
   for (let start = 0; start < read.length; start += CONCURRENCY) {
     const some = read.slice(start, start + CONCURRENCY);
     const codes = await Promise.all(
-      some.map(({ digest }) => codeIn(repo, digest, keys)),
+      some.map((digest) => codeIn(repo, digest, keys)),
     );
     listed.push(...codes.flat());
   }

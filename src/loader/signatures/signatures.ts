@@ -3,6 +3,7 @@ import { setImmediate as nextTurn } from "node:timers/promises";
 
 import { LRUCache } from "lru-cache";
 
+import { demandOf } from "../../common/demand.js";
 import { escaped } from "../../common/errors.js";
 import type { WatchedValue } from "../../util/watched-file.js";
 import type {
@@ -13,7 +14,10 @@ import type {
   RequestScope,
   SignatureRequirement,
 } from "../../common/ports.js";
-import { detachedScope } from "../../common/request-scope.js";
+import {
+  createRequestScope,
+  detachedScope,
+} from "../../common/request-scope.js";
 import { digestOf } from "../chunks.js";
 import { isCausedByOutage, LoaderError, refuse, withDetail } from "../error.js";
 import type { Timeouts } from "../limits.js";
@@ -28,6 +32,7 @@ import {
   type SignatureStore,
   type SignedSubject,
 } from "../store/signature-store.js";
+import { createTenantQueue } from "../tenant-queue.js";
 import { entryLimit } from "../../util/lru.js";
 import { verifyEvidence, type Trust, type VerifyResult } from "./evidence.js";
 import type { KeylessVerifier } from "./keyless-verifier.js";
@@ -128,6 +133,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     maxSize: MAX_REJECTION_CHARS,
     sizeCalculation: (reasons, key) => key.length + reasons.join().length,
   });
+  const lookups = createTenantQueue(clock);
   const flights = createSingleFlight<undefined>(
     { ...TIMEOUTS, failureTtlMs: FAILURE_TTL_MS },
     clock,
@@ -235,17 +241,46 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
       yield await evaluate(found, target, SECOND_LIMIT_MS, scope);
   }
 
-  /** Resolves as soon as one signature is valid, regardless of any invalid ones. */
+  /** A lookup in the registry holds megabytes of lists and bundles, so a tenant's lookups take turns. */
   async function find(
     target: SignatureCheck,
     puller: Puller,
     scope: RequestScope,
   ): Promise<undefined> {
+    if (await hasValidStored(target, subjectOf(target), scope))
+      return undefined;
+    const budgetMs = scope.deadlineAtMs - clock.monotonicMs();
+    const demand = demandOf(scope);
+    const turn = await lookups.enter(null, demand);
+    if (turn.kind !== "started")
+      throw refuse(
+        "signature-unchecked",
+        "its signature could not be checked: too many of the tenant's modules are waiting for that",
+      );
+    try {
+      const deadlineAtMs = clock.monotonicMs() + budgetMs;
+      const { logFields } = scope;
+      const lookupScope = createRequestScope({
+        deadlineAtMs,
+        logFields,
+        demand,
+      });
+      await findInRegistry(target, puller, lookupScope);
+      return undefined;
+    } finally {
+      turn.end();
+    }
+  }
+
+  /** Resolves as soon as one signature is valid, regardless of any invalid ones. */
+  async function findInRegistry(
+    target: SignatureCheck,
+    puller: Puller,
+    scope: RequestScope,
+  ): Promise<void> {
     const reasons = new Set<string>();
     const limits = new Set<string>();
     let lookupError: LoaderError | null = null;
-    if (await hasValidStored(target, subjectOf(target), scope))
-      return undefined;
     for await (const verdict of verdictsIn(target, puller, scope)) {
       if (verdict.kind === "unavailable") lookupError ??= verdict.error;
       if (verdict.kind === "invalid") reasons.add(verdict.reason);
@@ -254,7 +289,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
         const { found } = verdict;
         logSigner(verdict.signer, found.where, target, scope.logFields);
         await store.keep(subjectOf(target), found.evidence);
-        return undefined;
+        return;
       }
       // Yield to the event loop, because a module may have hundreds of signatures.
       await nextTurn();

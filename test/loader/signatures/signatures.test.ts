@@ -44,6 +44,7 @@ import {
 } from "./signing.js";
 import { createTestVerifier } from "./keyless-thread.js";
 import { startSigstore, withEndlessCertificate } from "./sigstore.js";
+import { tenantScope } from "../../support/engine.js";
 import { sha256 } from "../../support/digest.js";
 
 const SIGNATURE = "https://sigstore.dev/cosign/sign/v1";
@@ -576,6 +577,30 @@ describe("loader/signatures: in-memory cache", () => {
 
     expect(verdicts).toEqual([IN_BUNDLE, IN_BUNDLE, IN_BUNDLE]);
     expect(registry.requests).toHaveLength(3);
+  });
+
+  it("runs two lookups of a tenant at a time, without delaying another tenant's", async () => {
+    const { verdict } = createChecks();
+    const hanging = await rig.registry();
+    hanging.intercept(() => "hang");
+    listReferrers(registry, { referrers: [attach(registry, good)] });
+    const lookUp = (tenant: string, location: string, from: ScriptedRegistry) =>
+      verdict({
+        scope: tenantScope(tenant),
+        demand: { location },
+        registries: [from],
+      });
+
+    const waiting = ["a", "b", "c", "d"].map((name) =>
+      lookUp("one", name, hanging),
+    );
+    await expect.poll(() => hanging.requests.length).toBe(2);
+
+    expect(await lookUp("other", "e", registry)).toEqual(IN_BUNDLE);
+    expect(hanging.requests).toHaveLength(2);
+    await hanging.stop();
+    for (const { code } of await Promise.all(waiting))
+      expect(code).toBe("signature-unchecked");
   });
 
   it("accepts a verified module without the registry or the cache directory", async () => {

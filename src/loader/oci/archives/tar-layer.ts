@@ -3,6 +3,12 @@ import { LoaderError, refuse } from "../../error.js";
 import { formatQuantity } from "../../../util/formats/quantity.js";
 import { type ByteReader, byteReader, rest } from "./byte-reader.js";
 import { gunzip } from "./gunzip.js";
+import {
+  contentsOfEntry,
+  type LayerContents,
+  mergeContents,
+  NO_CONTENTS,
+} from "./layer-contents.js";
 import { tarArchive, type TarEntry } from "./tar-archive.js";
 import { isZstd, unzstd } from "./unzstd.js";
 
@@ -10,21 +16,19 @@ import { isZstd, unzstd } from "./unzstd.js";
  * The accepted module names. Entry names must match exactly and are never trimmed or normalized.
  */
 const MODULE_NAMES: readonly string[] = ["fn.wasm", "./fn.wasm", "/fn.wasm"];
-const MAX_NAMES_SHOWN = 5;
 
 /** The layer is valid but contains no module. */
 export class NoModuleInLayer extends LoaderError {
-  /** The names of all entries in the layer. */
-  readonly names: readonly string[];
+  readonly contents: LayerContents;
   /** The number of decompressed bytes that were read. */
   readonly expandedBytes: number;
 
-  constructor(names: readonly string[], expandedBytes: number) {
+  constructor(contents: LayerContents, expandedBytes: number) {
     super(
       "artifact-invalid",
-      `the layer has no module: ${describeEntries(names)}`,
+      `the layer has no module: ${describeEntries(contents)}`,
     );
-    this.names = names;
+    this.contents = contents;
     this.expandedBytes = expandedBytes;
   }
 }
@@ -82,13 +86,13 @@ async function* moduleIn(
 ): AsyncGenerator<Uint8Array> {
   await refuseNonTar(expanded);
   const archive = tarArchive(expanded, limits.maxExpandedBytes);
-  const names: string[] = [];
+  let contents = NO_CONTENTS;
   let found: TarEntry | null = null;
   for (;;) {
     const entry = await archive.next();
     if (entry === null) break;
     if (!moduleNames.includes(entry.name)) {
-      names.push(entry.name);
+      contents = mergeContents(contents, contentsOfEntry(entry.name));
       continue;
     }
     if (found !== null) throw duplicateModuleError(found, entry);
@@ -96,7 +100,7 @@ async function* moduleIn(
     checkModule(found, limits.maxModuleBytes);
     yield* archive.data();
   }
-  if (found === null) throw new NoModuleInLayer(names, limits.expandedBytes);
+  if (found === null) throw new NoModuleInLayer(contents, limits.expandedBytes);
 }
 
 /**
@@ -140,10 +144,14 @@ function duplicateModuleError(first: TarEntry, second: TarEntry): LoaderError {
 }
 
 /** Describes the expected and actual entries of archives without a module, for error messages. */
-export function describeEntries(names: readonly string[]): string {
-  const shown = names.slice(0, MAX_NAMES_SHOWN).map((name) => quoted(name, 60));
-  const others = names.length - shown.length;
-  const got = [...shown, ...(others > 0 ? [`${others} more`] : [])].join(", ");
+export function describeEntries({
+  entryCount,
+  shownNames,
+}: LayerContents): string {
+  const others = entryCount - shownNames.length;
+  const got = [...shownNames, ...(others > 0 ? [`${others} more`] : [])].join(
+    ", ",
+  );
   return `expected a regular file ${MODULE_NAMES.join(" or ")}, got ${got === "" ? "an empty archive" : got}`;
 }
 

@@ -1,4 +1,5 @@
 import { refuse } from "../../error.js";
+import { mergeContents, NO_CONTENTS } from "../archives/layer-contents.js";
 import { NoModuleInLayer, describeEntries } from "../archives/tar-layer.js";
 
 /** A file in a layer. */
@@ -7,9 +8,6 @@ export interface FileInLayer<L> {
   /** The file's exact name in the archive; null for `fn.wasm` in the image's root. */
   readonly path: string | null;
 }
-
-/** Whiteouts that delete `fn.wasm`, or all files, from the lower layers. */
-const WHITEOUT = /^(?:\.?\/)?\.wh\.(?:fn\.wasm|\.wh\.\.opq)$/u;
 
 /**
  * Finds the module in a container image, where each COPY and WORKDIR is a layer. Prefers `fn.wasm`
@@ -35,30 +33,21 @@ export async function findInImage<L, T>(
       if (!(thrown instanceof NoModuleInLayer)) throw thrown;
       misses.push({ layer, miss: thrown });
       remainingBytes -= thrown.expandedBytes;
-      if (thrown.names.some((name) => WHITEOUT.test(name))) break;
+      if (thrown.contents.hasWhiteout) break;
     }
   }
   const [file, second] = misses.flatMap(({ layer, miss }) =>
-    miss.names.filter(isModuleInSubdirectory).map((path) => ({ layer, path })),
+    miss.contents.modulePaths.map((path) => ({ layer, path })),
   );
   if (file !== undefined && second === undefined)
     return { file, unpacked: await unpack(file, maxExpandedBytes) };
   const [only, ...others] = misses.map(({ miss }) => miss);
   if (only !== undefined && others.length === 0) throw only;
-  const names = misses.flatMap(({ miss }) => miss.names);
+  const contents = misses
+    .map(({ miss }) => miss.contents)
+    .reduce(mergeContents, NO_CONTENTS);
   throw refuse(
     "artifact-invalid",
-    `none of the ${layers.length} layers has a module: ${describeEntries(names)}`,
-  );
-}
-
-/** Accepts only canonical paths, without empty, `.` or `..` components. */
-function isModuleInSubdirectory(name: string): boolean {
-  const folders = name.replace(/^\.?\//u, "").split("/");
-  const file = folders.pop();
-  return (
-    file === "fn.wasm" &&
-    folders.length > 0 &&
-    folders.every((folder) => !["", ".", ".."].includes(folder))
+    `none of the ${layers.length} layers has a module: ${describeEntries(contents)}`,
   );
 }

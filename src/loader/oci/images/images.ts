@@ -91,6 +91,8 @@ type ManifestEntry =
   | { readonly kind: "index"; readonly digest: Digest; readonly image: Digest };
 
 const MAX_CACHED_IMAGES = 2_000;
+/** An image with more layers counts as several. */
+const LAYERS_PER_CACHE_ENTRY = 16;
 /** After the registry fails to respond, access is not re-verified for this long. */
 const RECHECK_BACKOFF_MS = 60_000;
 
@@ -98,7 +100,7 @@ export interface ImagesDependencies {
   readonly registry: Registry;
   readonly proofs: AccessProofs;
   readonly manifests: ManifestStore;
-  readonly packed: Pick<PackedModules, "isFileOf">;
+  readonly packed: Pick<PackedModules, "layersWith">;
   /** For one manifest lookup. */
   readonly timeouts: Timeouts;
   readonly clock: Clock;
@@ -110,7 +112,11 @@ export function createImages(parts: ImagesDependencies): Images {
   const { registry, proofs, manifests, packed, timeouts, clock, logger } =
     parts;
   const entries = new LRUCache<Digest, ManifestEntry>({
-    max: MAX_CACHED_IMAGES,
+    maxSize: MAX_CACHED_IMAGES,
+    sizeCalculation: (entry) =>
+      entry.kind === "index"
+        ? 1
+        : Math.ceil(entry.image.modules.length / LAYERS_PER_CACHE_ENTRY),
   });
   const parseErrors = new LRUCache<string, LoaderError>({
     max: MAX_CACHED_IMAGES,
@@ -223,9 +229,10 @@ export function createImages(parts: ImagesDependencies): Images {
     digest: Digest,
     puller: Puller,
   ): Promise<Owner | null> {
+    const unpackedFrom = packed.layersWith(digest);
     for (const entry of [...entries.values()]) {
       if (entry.kind === "index") continue;
-      const part = partInImage(entry.image, digest, packed);
+      const part = partInImage(entry.image, digest, unpackedFrom);
       const owner = entry.image.digest;
       if (part !== null && (await hasAccess(accessRequest(owner, puller))))
         return { digest: owner, part };

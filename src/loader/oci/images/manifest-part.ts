@@ -5,7 +5,6 @@ import {
   member,
 } from "../../../util/formats/json.js";
 import type { Image } from "./image.js";
-import type { PackedModules } from "./packed-modules.js";
 import { parseStrictJson } from "./strict-json.js";
 
 /**
@@ -48,18 +47,21 @@ export function partInManifest(
   return isIn("manifests") ? CHILD : null;
 }
 
-/** Like {@link partInManifest}, for a cached image and the modules unpacked from it. */
+/**
+ * Like {@link partInManifest}, for a cached image and the modules unpacked from it.
+ * @param unpackedFrom the layers from which a module with this digest was unpacked
+ */
 export function partInImage(
   { config, inIndex, manifest, modules }: Image,
   digest: Digest,
-  packed: Pick<PackedModules, "isFileOf">,
+  unpackedFrom: ReadonlySet<string>,
 ): ManifestPart | null {
   if (inIndex === digest) return CHILD;
   const whole = inIndex === null ? "manifest" : "index";
   if (config === digest) return { name: "the config", whole };
   if ([...modules, manifest].some((layer) => layer?.digest === digest))
     return { name: "a layer", whole };
-  return modules.some((layer) => packed.isFileOf(layer.digest, digest))
+  return modules.some((layer) => unpackedFrom.has(layer.digest))
     ? { name: "the module's file", whole }
     : null;
 }

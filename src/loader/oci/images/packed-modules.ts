@@ -29,8 +29,8 @@ export interface PackedModules {
   known(
     file: FileInLayer<Digest>,
   ): Pick<StoredBlob, "digest" | "sizeBytes"> | null;
-  /** Whether this process has unpacked a module with this digest from the layer. */
-  isFileOf(layer: Digest, module: Digest): boolean;
+  /** The layers from which this process has unpacked a module with this digest. */
+  layersWith(module: Digest): ReadonlySet<string>;
 }
 
 const UNPACK_BUDGET_MS = 600_000;
@@ -102,9 +102,11 @@ export function createPackedModules(
       );
     },
     known: (file) => modules.get(keyOf(file)) ?? null,
-    isFileOf: (layer, module) =>
-      [...modules].some(
-        ([key, { digest }]) => digest === module && key.startsWith(layer),
+    layersWith: (module) =>
+      new Set(
+        [...modules]
+          .filter(([, { digest }]) => digest === module)
+          .map(([key]) => layerOf(key)),
       ),
   };
 }
@@ -126,4 +128,8 @@ async function* readLayer(filePath: string): AsyncGenerator<Uint8Array> {
 
 function keyOf({ layer, path }: FileInLayer<Digest>): string {
   return path === null ? layer : `${layer} ${path}`;
+}
+
+function layerOf(key: string): string {
+  return key.split(" ", 1)[0] ?? key;
 }

@@ -24,6 +24,27 @@ const NO_MODULE =
   "the layer has no module: expected a regular file fn.wasm or ./fn.wasm or /fn.wasm, got ";
 
 describe("loader/oci/archives/tar-layer", () => {
+  it("keeps a summary of fixed size for a layer without a module", async () => {
+    const names = [
+      ...Array.from(
+        { length: 12 },
+        (_, at) => `${at}${"a".repeat(60_000)}/fn.wasm`,
+      ),
+      ...["a", "b", "c"].map((folder) => `${folder}/fn.wasm`),
+      ".wh.fn.wasm",
+    ];
+    const layer = tar(...names.flatMap((name) => [gnuLongName(name), OTHER]));
+
+    const error = await moduleOf(layer).catch((thrown) => thrown);
+
+    expect(error.message).toMatch(/, 11 more$/u);
+    expect(error.contents).toMatchObject({
+      hasWhiteout: true,
+      modulePaths: ["a/fn.wasm", "b/fn.wasm"],
+    });
+    expect(JSON.stringify(error).length).toBeLessThan(1_000);
+  });
+
   describe("extracts the module from", () => {
     it.each<{ name: string; layer: Buffer }>([
       { name: "fn.wasm", layer: tar(FN) },

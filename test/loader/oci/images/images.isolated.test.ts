@@ -1,7 +1,6 @@
-import { setFlagsFromString } from "node:v8";
-import { runInNewContext } from "node:vm";
-import { describe, expect, it } from "vitest";
+import { describe, expect, it, vi } from "vitest";
 import { createAccessProofs } from "../../../../src/loader/cache/access-checks.js";
+import { refuse } from "../../../../src/loader/error.js";
 import {
   createImages,
   type FetchedManifest,
@@ -12,6 +11,7 @@ import { createManifestStore } from "../../../../src/loader/store/manifest-store
 import { openScope } from "../../loading.js";
 import { manualClock, recordingLogger } from "../../store/fixtures.js";
 import { tempDir } from "../../../support/harness/workspace.js";
+import { usedBytes } from "../../../support/heap.js";
 import { sha256 } from "../../../support/digest.js";
 
 const OCI_MANIFEST = "application/vnd.oci.image.manifest.v1+json";
@@ -116,6 +116,47 @@ describe("loader/oci/images/images", () => {
     expect(await refuse(400)).toBe(await refuse(400));
   });
 
+  it("does not retain a parsed manifest through the stack frames of its cached error", async () => {
+    const images = open(tempDir());
+    const refuse = (i: number) => {
+      const layers = [{ padding: `${i}`.padEnd(200_000, "x") }];
+      const manifest = { ...JSON.parse(annotated("application/wasm")), layers };
+      return refusalOf(
+        images.add(fetched(JSON.stringify(manifest)), PULLER, openScope()),
+      );
+    };
+    await refuse(0);
+    const before = usedBytes();
+
+    for (let i = 1; i <= 100; i++) await refuse(i);
+
+    expect(usedBytes() - before).toBeLessThan(100 * 50_000);
+    expect(await refuse(100)).toBe(await refuse(100));
+  });
+
+  it("searches the unpacked modules once to explain a missing digest, however many layers are cached", async () => {
+    const layersWith = vi.fn(() => new Set());
+    const missing = refuse("module-not-found", "missing");
+    const registry = { manifest: () => Promise.reject(missing) };
+    const images = open(tempDir(), { registry, packed: { layersWith } });
+    const image = JSON.parse(
+      annotated("application/vnd.oci.image.layer.v1.tar"),
+    );
+    for (const count of [127, 128]) {
+      const layers = Array(count).fill({ ...image.layers[0], annotations: {} });
+      await images.add(
+        fetched(JSON.stringify({ ...image, layers })),
+        PULLER,
+        openScope(),
+      );
+    }
+
+    const pulling = images.pinned(sha256("missing"), PULLER, openScope());
+
+    await expect(pulling).rejects.toBe(missing);
+    expect(layersWith).toHaveBeenCalledTimes(1);
+  });
+
   it("hides a cached parse error from a caller that was redirected", async () => {
     const images = open(tempDir());
     const manifest = fetched('{"crown":"hunter2","crown":"hunter2"}');
@@ -134,7 +175,7 @@ describe("loader/oci/images/images", () => {
   });
 });
 
-function open(cacheDir: string) {
+function open(cacheDir: string, overrides = {}) {
   const clock = manualClock();
   const { logger } = recordingLogger();
   return createImages({
@@ -145,10 +186,11 @@ function open(cacheDir: string) {
       clock,
     ),
     manifests: createManifestStore(cacheDir, clock, logger),
-    packed: { isFileOf: () => false },
-    budgetMs: 5_000,
+    packed: { layersWith: () => new Set() },
+    timeouts: { budgetMs: 5_000 },
     clock,
     logger,
+    ...overrides,
   });
 }
 
@@ -196,11 +238,4 @@ async function refusalOf(adding: Promise<unknown>): Promise<unknown> {
     () => null,
     (thrown: unknown) => thrown,
   );
-}
-
-/** Heap usage after garbage collection. */
-function usedBytes(): number {
-  setFlagsFromString("--expose-gc");
-  (runInNewContext("gc") as () => void)();
-  return process.memoryUsage().heapUsed;
 }
