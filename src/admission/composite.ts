@@ -41,8 +41,22 @@ export function claimOf(
   xr: Pick<CompositeResource, "namespace" | "field">,
 ): Claim {
   const read = (name: string) =>
-    xr.namespace === "" ? textOf(xr.field(["spec", "claimRef", name])) : "";
+    xr.namespace === ""
+      ? truncated(textOf(xr.field(["spec", "claimRef", name])))
+      : "";
   return { namespace: read("namespace"), kind: read("kind") };
+}
+
+/**
+ * No real namespace or kind is this long, but the API server does not limit `claimRef`. Its fields are
+ * hashed for every policy decision, and kept as a tenant's name.
+ */
+const MAX_CLAIM_CHARS = 253;
+
+function truncated(text: string): string {
+  if (text.length <= MAX_CLAIM_CHARS) return text;
+  // A slice would keep the whole text in memory, and could end in half a character.
+  return Buffer.from(text.slice(0, MAX_CLAIM_CHARS)).toString();
 }
 
 /** Returns the XR's namespace, falling back to its claim's namespace; "" when neither has one. */

@@ -97,6 +97,16 @@ describe("admission/admission principal", () => {
       ],
     },
     {
+      name: "the first 253 characters of a claimRef's fields",
+      xr: {
+        spec: { claimRef: claimRef("a".repeat(60_000), "K".repeat(60_000)) },
+      },
+      rows: [
+        [permitWhen(`principal.namespace == "${"a".repeat(253)}"`), true],
+        [permitWhen(`principal.claimKind == "${"K".repeat(253)}"`), true],
+      ],
+    },
+    {
       name: "the XR's own namespace, ignoring a forged claimRef",
       xr: forged,
       rows: [

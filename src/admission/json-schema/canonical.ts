@@ -36,8 +36,9 @@ export function fieldNames(
   budget: Budget,
 ): readonly string[] {
   const names = Object.keys(value);
-  // Charge for the sort.
+  // Charge for the sort, which compares long names character by character.
   budget.spend(names.length * 4);
+  budget.spendChars(names.reduce((chars, { length }) => chars + length, 0));
   return names.sort();
 }
 

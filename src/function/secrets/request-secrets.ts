@@ -57,7 +57,7 @@ export const COMMAND_LIMITS: SearchLimits = {
   maxComparisons: 1_000_000_000,
 };
 
-/** The secrets that one run receives. The request is searched on first use. Neither function throws. */
+/** The secrets that one run receives. The request is searched on first use. No function throws. */
 export interface RunSecrets {
   /**
    * Whether the request has credentials, connection details or a Secret's values. True if it is too
@@ -66,6 +66,8 @@ export interface RunSecrets {
   readonly hasSecrets: () => boolean;
   /** Redacts the module's text for the log, and keeps its number of lines. */
   readonly redact: (text: string) => string;
+  /** Frees the search's index, which can take megabytes. The next use builds it again. */
+  readonly dropIndex: () => void;
 }
 
 /** @param onWithheld called once if the request cannot be searched, so that all text is withheld */
@@ -108,6 +110,9 @@ export function runSecretsOf(
         onWithheld?.(errorText(thrown));
       }
       return text.replace(/[^\n]+/gu, WITHHELD);
+    },
+    dropIndex() {
+      secrets = probe = matcher = undefined;
     },
   };
 }
@@ -180,6 +185,9 @@ function secretsOf(
     // `kubectl apply` puts the last-applied annotation on every object. A Secret inside it is
     // visited separately.
     if (secret.value !== "" && secret.kind !== "applied") secrets.push(secret);
+    // The values in JSON text have not been counted yet.
+    if (secrets.length > maxValues)
+      throw new Error(`it has more than ${maxValues} values`);
   });
   return secrets;
 }

@@ -67,13 +67,17 @@ export function createSecretMatcher(
    */
   const prefixFilter = new Array<number>(1 << 12).fill(0);
   let generatedForms = 0;
+  let generatedChars = 0;
   let formChars = 0;
   let comparisons = 0;
 
   function addForm({ text: whole, isBase64 }: Form): void {
     const text = options.prefixesOnly ? whole.slice(0, probeChars) : whole;
     // Duplicates have taken the same time to generate.
-    if (++generatedForms > 2 * maxForms) throw tooManySecrets();
+    generatedForms += 1;
+    generatedChars += whole.length;
+    if (generatedForms > 2 * maxForms || generatedChars > 2 * maxFormChars)
+      throw tooManySecrets();
     if (text.length < prefixChars || known.has(text)) return;
     known.add(text);
     formChars += text.length;

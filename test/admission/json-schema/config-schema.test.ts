@@ -10,6 +10,19 @@ const LIMIT_EXCEEDED =
   "/: validation exceeds the step or depth limit for a module's schema";
 
 describe("admission/manifest/config-schema", () => {
+  it("charges each sort of a config's keys for their length", () => {
+    const schema = compileConfigSchema({
+      allOf: Array(20).fill({ patternProperties: {} }),
+    });
+    const withKeys = (prefix: string) =>
+      Object.fromEntries(
+        Array.from({ length: 90 }, (_, at) => [prefix + at, 1]),
+      );
+
+    expect(schema.check(withKeys("k".repeat(253)))).toBeNull();
+    expect(schema.check(withKeys("k".repeat(15_000)))).toBe(LIMIT_EXCEEDED);
+  });
+
   describe("invalid configs", () => {
     it.each<{
       name: string;

@@ -42,6 +42,29 @@ describe("util/formats/url", () => {
     expect(parse).not.toHaveBeenCalled();
   });
 
+  it.each([
+    `https://a[/.${LONG}`,
+    `https://[::1]a[?${LONG}`,
+    `//user@[#${LONG}`,
+    `file://h/${"a".repeat(8_192)}`,
+    ` FI\tLE:${"/..".repeat(3_000)}`,
+  ])("does not parse an unclosed bracket or a long file URL (%#)", (text) => {
+    const parse = vi.spyOn(URL, "parse");
+    onTestFinished(() => parse.mockRestore());
+
+    expect(parseUrl(text, BASE)).toBeNull();
+    expect(parse).not.toHaveBeenCalled();
+  });
+
+  it.each([
+    "https://[2001:db8::1]:8443/a[",
+    "https://user[:pass[@example.org/",
+    `file:///${"a/".repeat(2_000)}`,
+    `data:text/plain,${"a".repeat(100_000)}`,
+  ])("accepts other brackets and long URLs (%#)", (text) => {
+    expect(parseUrl(text, BASE)?.href).toBe(new URL(text).href);
+  });
+
   it("never returns a long domain name, and otherwise parses like URL.parse", () => {
     const unit = fc.constantFrom(
       "http:",
@@ -53,6 +76,8 @@ describe("util/formats/url", () => {
       "@",
       "?",
       "#",
+      "[",
+      "]",
       ":",
       "\t",
       " ",
