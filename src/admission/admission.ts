@@ -8,6 +8,7 @@ import type {
   RequestScope,
   SignatureRequirement,
   SourceParsers,
+  Tenant,
 } from "../common/ports.js";
 import type { PolicyLayer } from "./cedar/actions.js";
 import type {
@@ -191,11 +192,13 @@ export interface Admission {
   ): Promise<Record<"added" | "unsafe", readonly string[]>>;
   /**
    * Parses a module manifest, cached by digest.
+   * @param tenant who is charged for the cached manifest; by default, the platform
    * @throws AdmissionError manifest-invalid
    */
   readModuleManifest(
     manifest: ModuleManifestBytes,
     module: string,
+    tenant?: Tenant,
   ): ModuleManifest;
   /**
    * Evaluates a manifest's requirements against both policy layers.
@@ -399,8 +402,8 @@ export function createAdmission(options: AdmissionOptions): Admission {
       };
     },
 
-    readModuleManifest(manifest, module) {
-      const result = manifests.get(manifest);
+    readModuleManifest(manifest, module, tenant) {
+      const result = manifests.get(manifest, tenant);
       if (result.kind === "ok") return result.value;
       throw new AdmissionError(
         "manifest-invalid",

@@ -9,6 +9,7 @@ import {
   type ModuleManifest,
   NO_GRANTS,
 } from "../admission/index.js";
+import { demandOf } from "../common/demand.js";
 import type { Feature } from "../common/denials.js";
 import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
 import type { Engine, ModuleLease } from "../engine/index.js";
@@ -79,7 +80,9 @@ export async function prepareModule(
   const { chosen, logger, offline, request, scope, xr } = step;
   const { description: module } = found.module;
   const delivered = await found.readModuleManifest(scope);
-  const manifest = delivered && admission.readModuleManifest(delivered, module);
+  const { tenant } = demandOf(scope);
+  const manifest =
+    delivered && admission.readModuleManifest(delivered, module, tenant);
   step.onManifest?.(manifest);
 
   const stepCredentials = () => [

@@ -12,7 +12,7 @@ import { type Compiler, schemaError, unexpectedValue } from "./keyword.js";
 import { formats } from "./formats.js";
 import { refusedKeywords, unpublishableKeywords } from "./keywords.js";
 import { createSchemaNames } from "./names.js";
-import { createPatterns } from "./pattern.js";
+import { createPatterns, type Patterns } from "./pattern.js";
 import type { Schema } from "./schema.js";
 
 const currentUrl = "https://json-schema.org/draft/2020-12/schema";
@@ -24,12 +24,19 @@ const currentUrl = "https://json-schema.org/draft/2020-12/schema";
 const maxPointerChars = 1024;
 const tooLong = `its JSON pointer is longer than ${String(maxPointerChars)} characters`;
 
+/** The memory of a compiled schema's parts, measured on Node 20 and 24 and rounded up. */
+const bytesPerSubschema = 200;
+const bytesPerCheck = 1_000;
+
 export interface CompiledSchema {
   readonly root: Schema;
   /** Whether the schema uses `unevaluatedItems` or `unevaluatedProperties`. */
   readonly tracksEvaluated: boolean;
   /** Whether the schema uses a supported `format`. */
   readonly hasFormats: boolean;
+  readonly patterns: Pick<Patterns, "trimCaches">;
+  /** An upper estimate of the memory that the schema keeps, besides its strings and `enum` values. */
+  readonly memoryBytes: number;
 }
 
 /**
@@ -94,7 +101,11 @@ export function compileSchema(
 
   const root = compiler.schema(schema, "");
   for (const resolve of unresolved) resolve();
-  return { root, tracksEvaluated, hasFormats };
+  let memoryBytes = patterns.memoryBytes() + names.memoryBytes();
+  for (const [pointer, { checks }] of schemas)
+    memoryBytes +=
+      bytesPerSubschema + 2 * pointer.length + bytesPerCheck * checks.length;
+  return { root, tracksEvaluated, hasFormats, patterns, memoryBytes };
 }
 
 /** The `false` schema, which matches nothing. */

@@ -14,6 +14,8 @@ export interface SchemaNames {
    * Resolves a `$ref` at `pointer` to a JSON pointer; null if the target is not in this document.
    */
   find(ref: string, pointer: string): string | null;
+  /** An upper estimate of the memory that the addresses and anchors keep. */
+  memoryBytes(): number;
 }
 
 /** The base URI of a document without `$id`. Only relative references resolve against it. */
@@ -66,6 +68,12 @@ export function createSchemaNames(): SchemaNames {
   }
 
   return {
+    memoryBytes: () =>
+      [...pointers.keys(), ...anchors.keys()].reduce(
+        (bytes, name) => bytes + 2 * name.length,
+        0,
+      ),
+
     add(schema, pointer) {
       const id = textAt(schema, pointer, "$id");
       const anchor = textAt(schema, pointer, "$anchor");

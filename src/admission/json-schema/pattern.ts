@@ -19,6 +19,10 @@ export interface Pattern {
 export interface Patterns {
   /** Compiles `source`, or returns the cached pattern. */
   compile(source: string): Parsed<Pattern>;
+  /** An upper estimate of the memory that the patterns keep after {@link trimCaches}. */
+  memoryBytes(): number;
+  /** Empties the DFA caches if they have grown large together. */
+  trimCaches(): void;
 }
 
 /** Detects a named backreference (`\k`), which RE2JS would translate to a literal k. */
@@ -35,6 +39,16 @@ const unicodeClassCost = 12;
 const foldedClassCharCost = 150;
 /** The size of a pattern's DFA cache, which speeds up later matches. */
 const maxDfaCacheBytes = 64 * 1024;
+/** The size of the DFA caches that all patterns of a schema keep between validations. */
+const maxKeptDfaBytes = 24 * 1024;
+/** The memory of a compiled pattern, measured with re2js on Node 20 and 24 and rounded up. */
+const memoryOf = {
+  pattern: 4 * 1024,
+  instruction: 200,
+  char: 300,
+  unicodeClass: 20 * 1024,
+  dfaCaches: 1.5 * maxKeptDfaBytes,
+};
 
 /**
  * Compiles JSON Schema patterns with RE2. Supports ECMA-262 syntax except lookaround and
@@ -42,8 +56,18 @@ const maxDfaCacheBytes = 64 * 1024;
  */
 export function createPatterns(): Patterns {
   const known = new Map<string, Pattern>();
+  const sets: RE2Set[] = [];
   let cost = 0;
+  let compiledBytes = 0;
   return {
+    memoryBytes: () =>
+      sets.length === 0 ? 0 : compiledBytes + memoryOf.dfaCaches,
+    trimCaches() {
+      let usedBytes = 0;
+      for (const { dfa } of sets) usedBytes += dfa.stateBudget - dfa.memBudget;
+      if (usedBytes > maxKeptDfaBytes)
+        for (const { dfa } of sets) dfa.clearCache();
+    },
     compile(source) {
       const same = known.get(source);
       if (same !== undefined) return { kind: "ok", value: same };
@@ -67,6 +91,8 @@ export function createPatterns(): Patterns {
         test: (input) => compiled.value.match(input).length > 0,
       };
       known.set(source, pattern);
+      sets.push(compiled.value);
+      compiledBytes += compiledBytesOf(text, size);
       return { kind: "ok", value: pattern };
     },
   };
@@ -74,14 +100,26 @@ export function createPatterns(): Patterns {
 
 /** Estimates the compile cost, in units of about 10 µs. */
 function costOf(text: string, size: PatternSize): number {
-  const unicodeClasses = text.match(/\\p/giu)?.length ?? 0;
   const folded = /\(\?[A-Za-z]*i/u.test(text) ? size.classChars : 0;
   return (
     text.length +
     size.instructions +
-    unicodeClasses * unicodeClassCost +
+    countUnicodeClasses(text) * unicodeClassCost +
     folded * foldedClassCharCost
   );
+}
+
+function compiledBytesOf(text: string, { instructions }: PatternSize): number {
+  return (
+    memoryOf.pattern +
+    memoryOf.instruction * instructions +
+    memoryOf.char * text.length +
+    memoryOf.unicodeClass * countUnicodeClasses(text)
+  );
+}
+
+function countUnicodeClasses(text: string): number {
+  return text.match(/\\p/giu)?.length ?? 0;
 }
 
 /** Uses a one-element RE2Set, because only sets accept a memory limit. */

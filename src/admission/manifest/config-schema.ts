@@ -22,8 +22,11 @@ export function compileConfigSchema(
   schema: JsonValue,
   purpose: ManifestPurpose = "run",
 ): ConfigSchema {
-  const { root, tracksEvaluated, hasFormats } = compileSchema(schema, purpose);
+  const { root, tracksEvaluated, hasFormats, memoryBytes, patterns } =
+    compileSchema(schema, purpose);
   return {
+    memoryBytes,
+
     check(config) {
       try {
         const budget = new Budget(tracksEvaluated);
@@ -32,6 +35,8 @@ export function compileConfigSchema(
       } catch (thrown) {
         if (!(thrown instanceof WorkExceeded)) throw thrown;
         return budgetExceededMessage;
+      } finally {
+        patterns.trimCaches();
       }
     },
 
@@ -45,6 +50,8 @@ export function compileConfigSchema(
       } catch (thrown) {
         if (!(thrown instanceof WorkExceeded)) throw thrown;
         return [];
+      } finally {
+        patterns.trimCaches();
       }
       const lines = warnings.slice(0, maxWarnings).map(failureText);
       return [...new Set(lines)];

@@ -85,6 +85,8 @@ export interface ModuleManifest {
 
 /** A compiled `config.schema`. */
 export interface ConfigSchema {
+  /** An upper estimate of the memory that it keeps, besides its strings and `enum` values. */
+  readonly memoryBytes: number;
   /**
    * Validates `config` in bounded time; pass `{}` if it is absent. Returns a one-line error, such
    * as `/greeting: got number, want string`, or null if it is valid.

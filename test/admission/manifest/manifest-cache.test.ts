@@ -47,34 +47,61 @@ describe("admission/manifest/manifest-cache", () => {
     expect(read).toHaveBeenCalledTimes(2);
   });
 
-  it("evicts the least recently used manifest beyond 256", () => {
+  it("evicts the least recently used manifest beyond 1,024", () => {
     const { cache, read } = countingCache();
-    for (let n = 0; n < 256; n++) cache.get(manifest(n));
+    for (let n = 0; n < 1_024; n++) cache.get(manifest(n));
     cache.get(manifest(0));
 
-    cache.get(manifest(256));
+    cache.get(manifest(1_024));
 
-    expect(read).toHaveBeenCalledTimes(257);
+    expect(read).toHaveBeenCalledTimes(1_025);
     cache.get(manifest(0));
-    expect(read).toHaveBeenCalledTimes(257);
+    expect(read).toHaveBeenCalledTimes(1_025);
     cache.get(manifest(1));
-    expect(read).toHaveBeenCalledTimes(258);
+    expect(read).toHaveBeenCalledTimes(1_026);
   });
 
-  it("caches at most 2 MiB of manifests", () => {
+  it("keeps 256 manifests that each describe 50 fields, five of them with a pattern", () => {
     const { cache, read } = countingCache();
-    const bytes = utf8(`{"abi": 2}${" ".repeat(64 * 1024 - 10)}`);
-    for (let n = 0; n < 32; n++) cache.get({ ...manifest(n), bytes });
-    cache.get({ ...manifest(0), bytes });
-    expect(read).toHaveBeenCalledTimes(32);
+    const fields = Array.from({ length: 50 }, (_, at) => [
+      `field${at}`,
+      {
+        type: "string",
+        description: "The name of the bucket that stores the backups.",
+        ...(at < 5 && { pattern: `^[a-z0-9][-a-z0-9]*${at}$` }),
+      },
+    ]);
+    const bytes = withSchema({ properties: Object.fromEntries(fields) });
 
-    cache.get(manifest(32));
+    for (let n = 0; n < 2 * 256; n++)
+      expect(cache.get({ ...manifest(n % 256), bytes }).kind).toBe("ok");
 
-    cache.get({ ...manifest(1), bytes });
-    expect(read).toHaveBeenCalledTimes(34);
+    expect(read).toHaveBeenCalledTimes(256);
   });
 
-  it("returns an error for an empty manifest and for one larger than the cache", () => {
+  it("keeps few manifests with many patterns, and evicts only those of their tenant", () => {
+    const { cache, read } = countingCache();
+    const anyOf = Array.from({ length: 100 }, (_, at) => ({
+      pattern: String.raw`\pL\pL${at}`,
+    }));
+    const costly = (n: number) => ({
+      ...manifest(n),
+      bytes: withSchema({ anyOf }),
+    });
+    cache.get(manifest(100));
+    cache.get(manifest(101), "other");
+
+    for (let n = 0; n < 16; n++)
+      expect(cache.get(costly(n), "a").kind).toBe("ok");
+
+    cache.get(manifest(100));
+    cache.get(manifest(101), "other");
+    expect(read).toHaveBeenCalledTimes(18);
+    cache.get(costly(0), "a");
+    expect(read).toHaveBeenCalledTimes(19);
+  });
+
+  it("returns an error for an empty manifest and for an oversized one", () => {
     const { cache } = countingCache();
 
     expect(cache.get({ ...manifest(1), bytes: new Uint8Array() }).kind).toBe(
@@ -85,6 +112,10 @@ describe("admission/manifest/manifest-cache", () => {
     ).toMatchObject({ kind: "error" });
   });
 });
+
+function withSchema(schema) {
+  return utf8(JSON.stringify({ abi: 2, config: { schema } }));
+}
 
 function countingCache() {
   const read = vi.fn(readModuleManifest);

@@ -85,6 +85,7 @@ describe("admission/manifest/read-manifest", () => {
         fallbacks: ["http", "threads"],
         snapshot: false,
         configSchema: {
+          memoryBytes: expect.any(Number) as unknown,
           check: expect.any(Function) as unknown,
           warnings: expect.any(Function) as unknown,
         },
