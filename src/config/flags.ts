@@ -81,7 +81,7 @@ export const flags = [
   { name: "egress-proxy-dns", env: "EGRESS_PROXY_DNS", default: "false", unit: null, group: "Egress", help: "let the proxy resolve hostnames that do not resolve locally; their addresses are not checked" },
   { name: "egress-ca", env: "EGRESS_CA", default: null, unit: "file", group: "Egress", help: "additional CA certificates in PEM for the HTTPS requests of modules and for --egress-proxy" },
   { name: "enable-memory-cache", env: "ENABLE_MEMORY_CACHE", default: "true", unit: null, group: "Cache", help: "keep a compiled module in memory for 10 minutes after its last run. With --no-enable-memory-cache, an idle module is evicted and later reloaded from --cache-dir" },
-  { name: "max-cached-modules", env: "MAX_CACHED_MODULES", default: "0", unit: "n", group: "Cache", help: "maximum number of compiled modules in memory; 0 is unlimited" },
+  { name: "max-cached-modules", env: "MAX_CACHED_MODULES", default: "4096", unit: "n", group: "Cache", help: "maximum number of compiled modules in memory; 0 is unlimited. The default is at most an eighth of the limit on open files" },
   { name: "max-cached-code-size", env: "MAX_CACHED_CODE_SIZE", default: "0", derived: true, unit: "MB", group: "Cache", help: "maximum total size of the compiled modules in memory; 0 is unlimited, which is also the default without a memory budget" },
   { name: "max-env-snapshot-size", env: "MAX_ENV_SNAPSHOT_SIZE", default: "512", unit: "MB", group: "Cache", help: "maximum total size of the snapshots of Go modules for steps that set env; 0 is unlimited" },
   { name: "cache-dir", env: "CACHE_DIR", default: "/tmp/function-wasm-cache", unit: "dir", group: "Cache", help: "cache directory for modules, manifests and compiled code" },

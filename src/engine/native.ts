@@ -173,6 +173,8 @@ export interface NativeModule {
   readonly pooled: boolean;
   /** Whether this is a core module built with Go. */
   readonly isGo: boolean;
+  /** The heap memory that the load kept: wasmtime copies types, table entries and names out of the file. */
+  readonly metadataBytes: number;
   /** `null` if the machine code is mapped from disk. */
   readonly copied: CopiedArtifact | null;
   /** `null` if no snapshot can be taken: the module is not Go, or this is baseline code. */

@@ -28,6 +28,7 @@ import {
 } from "../loader/index.js";
 import type { Clock, ModuleSource, SourceParsers } from "../common/ports.js";
 import { readProxyBypass } from "../util/proxies.js";
+import { maxFileDescriptors } from "../util/resource-limits.js";
 import { createTrustContext } from "../util/trusted-cas.js";
 import { certificatesIn, readPem } from "../util/formats/pem.js";
 import { ignoredBlockWarnings } from "../util/pem-warnings.js";
@@ -104,6 +105,11 @@ function flagFile(
   return file === null ? null : { flag: `--${name}${origin(name)}`, file };
 }
 
+/** A loaded module keeps up to four file descriptors, and half of them must remain for other uses. */
+function defaultMaxCachedModules({ maxCachedModules }: Settings): number {
+  return Math.min(maxCachedModules, Math.ceil(maxFileDescriptors() / 8));
+}
+
 /** @throws ConfigError flag-invalid if --artifact-key-file is unusable */
 export function engineOptions(config: Settings): EngineOptions {
   return {
@@ -120,7 +126,9 @@ export function engineOptions(config: Settings): EngineOptions {
     maxTotalRunMemoryBytes: config.maxTotalRunMemoryBytes,
     maxRunMemoryBytes: config.maxRunMemoryBytes,
     keepsIdleModules: config.enableMemoryCache,
-    maxCachedModules: config.maxCachedModules,
+    maxCachedModules: config.isGiven("max-cached-modules")
+      ? config.maxCachedModules
+      : defaultMaxCachedModules(config),
     maxCachedCodeBytes: config.maxCachedCodeBytes,
     maxEnvSnapshotBytes: config.maxEnvSnapshotBytes,
     maxTotalCompileMemoryBytes: config.maxTotalCompileMemoryBytes,

@@ -9,3 +9,12 @@ export function softLimit(resource: "address space" | "open files"): number {
   const soft = new RegExp(`^Max ${resource} +(\\d+)`, "mu").exec(limits)?.[1];
   return Number(soft ?? Infinity);
 }
+
+/** The soft limit on open file descriptors, or Infinity if it is unknown. */
+export function maxFileDescriptors(): number {
+  try {
+    return softLimit("open files");
+  } catch {
+    return Infinity;
+  }
+}

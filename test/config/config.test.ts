@@ -71,7 +71,7 @@ describe("config", () => {
       metricsByModule: false,
       snapshots: true,
       enableMemoryCache: true,
-      maxCachedModules: 0,
+      maxCachedModules: 4096,
       egressCaFile: null,
       egressMaxRequests: 100,
       egressProxy: null,

@@ -62,6 +62,7 @@ export function fakeModule(abi = 1): FakeModule {
   return {
     abi,
     pooled: true,
+    metadataBytes: 0,
     copied: null,
     snapshotSource: null,
     dispose: vi.fn<() => void>(),

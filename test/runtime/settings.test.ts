@@ -428,3 +428,18 @@ describe("runtime/settings warmSources", () => {
     expect(refusal.message).toMatch(/^[^\p{C}]+$/u);
   });
 });
+
+describe("runtime/settings: --max-cached-modules", () => {
+  const limitWith = (...flags: string[]) =>
+    engineOptions(settingsOf(flags)).maxCachedModules;
+
+  it("defaults to 4,096, or to an eighth of the limit on open files", () => {
+    const openFiles = Number(execFileSync("sh", ["-c", "ulimit -n"]));
+
+    expect(limitWith()).toBe(Math.min(4_096, Math.ceil(openFiles / 8)));
+  });
+
+  it.each([0, 1_000_000])("keeps a given %i", (count) => {
+    expect(limitWith(`--max-cached-modules=${count}`)).toBe(count);
+  });
+});

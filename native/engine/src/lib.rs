@@ -43,7 +43,7 @@ pub use failure::{Failure, FailureKind, LoadError};
 pub use host::{
     CancelToken, Charge, ChargedBytes, Deadline, EGRESS_ALLOWANCE_BYTES, EgressAnswer,
     EgressFailure, EgressRequest, EgressResult, Headers, Line, MemoryGrant, MeteredAllocator,
-    Outlet, PendingReply, Replay, Reply, Source, Timeout,
+    Outlet, PendingReply, Replay, Reply, Source, Timeout, measured,
 };
 pub use inner::{InnerModule, inner_module};
 pub use link::link_statically;

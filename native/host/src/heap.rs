@@ -10,7 +10,7 @@ use std::pin::pin;
 use std::ptr;
 use std::sync::Arc;
 
-use crate::limiter::HeldMemory;
+use crate::limiter::{HeldMemory, MemoryBudget};
 
 /// Null, or a pointer from [`Arc::as_ptr`].
 type Owner = *const HeldMemory;
@@ -152,6 +152,14 @@ pub(crate) async fn metered<F: Future>(memory: &Arc<HeldMemory>, future: F) -> F
     poll_fn(|cx| with_owner(Some(memory), || future.as_mut().poll(cx))).await
 }
 
+/// Returns the result of `work`, and the bytes that it allocated on this thread and has not freed.
+/// `work` must not call the guest.
+pub fn measured<T>(work: impl FnOnce() -> T) -> (T, usize) {
+    let memory = MemoryBudget::new(0).held();
+    let result = with_owner(Some(&memory), work);
+    (result, memory.host_bytes())
+}
+
 /// Charges the allocations of `work` to no run: for memory that is counted or bounded elsewhere.
 /// `work` must not call the guest.
 pub fn unmetered<T>(work: impl FnOnce() -> T) -> T {
@@ -161,7 +169,6 @@ pub fn unmetered<T>(work: impl FnOnce() -> T) -> T {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limiter::MemoryBudget;
 
     #[global_allocator]
     static ALLOCATOR: MeteredAllocator = MeteredAllocator;
@@ -188,6 +195,16 @@ mod tests {
         assert_eq!(block, [7; 100]);
         assert_eq!(first.host_bytes(), 0);
         assert_eq!(second.host_bytes(), 1_000 + HEADER_BYTES);
+    }
+
+    #[test]
+    fn measures_only_what_is_kept() {
+        let (_kept, bytes) = measured(|| {
+            drop(std::hint::black_box(vec![0_u8; 5_000]));
+            std::hint::black_box(vec![0_u8; 1_000])
+        });
+
+        assert_eq!(bytes, 1_000 + HEADER_BYTES);
     }
 
     #[test]

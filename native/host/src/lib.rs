@@ -35,7 +35,7 @@ pub use denials::{Denial, DenialReports};
 pub use egress::{EgressAnswer, EgressRequest, EgressResult, Headers, Outlet, PendingReply, Reply};
 pub use egress_failures::{EgressFailure, EgressFailures, Timeout};
 pub use grant::MemoryGrant;
-pub use heap::{MeteredAllocator, unmetered};
+pub use heap::{MeteredAllocator, measured, unmetered};
 pub use lift::Lift;
 pub use limiter::{EGRESS_ALLOWANCE_BYTES, HeldMemory, MemoryBudget, OverBudget};
 pub use linker::{component_linker, core_linker, inner_linker, is_known_component_import};

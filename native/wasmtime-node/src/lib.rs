@@ -165,6 +165,7 @@ struct Open {
 #[napi]
 pub struct NativeModule {
     module: Option<Arc<CompiledModule>>,
+    metadata_bytes: usize,
 }
 
 #[napi]
@@ -182,6 +183,12 @@ impl NativeModule {
     #[napi(getter, catch_unwind)]
     pub fn is_go(&self) -> napi::Result<bool> {
         Ok(self.get()?.is_go())
+    }
+
+    #[napi(getter, catch_unwind)]
+    #[must_use]
+    pub fn metadata_bytes(&self) -> f64 {
+        report::as_number(self.metadata_bytes as u64)
     }
 
     #[napi(getter, catch_unwind)]
@@ -388,9 +395,12 @@ impl NativeEngine {
         promise::settle(env, runtime, async move {
             blocking(move || {
                 let path = PathBuf::from(artifact.file_path);
-                let module = CompiledModule::load(&sandbox, &path, &key, trust, &artifact.digest)?;
+                let (module, metadata_bytes) = engine::measured(|| {
+                    CompiledModule::load(&sandbox, &path, &key, trust, &artifact.digest)
+                });
                 Ok(NativeModule {
-                    module: Some(sandbox.track(module)),
+                    module: Some(sandbox.track(module?)),
+                    metadata_bytes,
                 })
             })
             .await

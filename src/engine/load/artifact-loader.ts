@@ -1,5 +1,6 @@
 import { statSync } from "node:fs";
 
+import { includesPlatform } from "../../common/demand.js";
 import type { Demand, Digest } from "../../common/ports.js";
 import { createLogOnce } from "../../util/log-once.js";
 import { moduleFailure, type ModuleFailure } from "./load-failure.js";
@@ -15,6 +16,17 @@ import type { CompileSnapshot } from "../artifacts/snapshots.js";
 
 /** The estimated size of a Go module with its snapshot, relative to its compiled artifact. */
 const GO_SNAPSHOT_SIZE_FACTOR = 1.3;
+
+/**
+ * A module is charged at least this many times its metadata. Unlike its code, that is anonymous memory,
+ * so it may fill only this fraction of the module store.
+ */
+const METADATA_FACTOR = 32;
+/**
+ * A tenant's module may have this much metadata, plus a part of its compiled size. The store cannot
+ * evict a module while calls wait for it, so its limit alone would not bound them.
+ */
+const TENANT_METADATA = { baseBytes: 8 * 1024 * 1024, partOfFile: 1 / 8 };
 
 /** Adds compiled artifacts to the module store and attaches their snapshots. */
 export interface ArtifactLoader {
@@ -55,6 +67,20 @@ export function createArtifactLoader(
           ? moduleFailure("module", "module-invalid", text)
           : { kind: "unusable", code, reason: text };
       }
+      const fileBytes = sizeOf(artifact);
+      if (!includesPlatform(demand) && hasTooMuchMetadata(mapped, fileBytes)) {
+        const detail = `${mapped.metadataBytes} bytes of metadata for ${fileBytes} bytes of compiled code`;
+        mapped.dispose();
+        return {
+          ...moduleFailure(
+            "module",
+            "module-invalid",
+            TOO_MUCH_METADATA,
+            detail,
+          ),
+          isOnlyForTenants: true,
+        };
+      }
       const elapsedMs = Math.round(clock.monotonicMs() - startedMs);
       logger.info(
         { ...logFields, digest, elapsedMs, pooled: mapped.pooled },
@@ -74,7 +100,7 @@ export function createArtifactLoader(
         return null;
       }
 
-      const usage = usageOf(artifact, mapped, demand);
+      const usage = usageOf(fileBytes, mapped, demand);
       const lease = store.add(key, mapped, null, usage);
       parts.snapshots?.register(mapped, {
         digest,
@@ -104,7 +130,7 @@ export function createArtifactLoader(
       );
       metrics.moduleLoaded(module.abi === 1 ? 1 : 2);
       progress.key = digest;
-      const usage = usageOf(ref, module, demand);
+      const usage = usageOf(sizeOf(ref), module, demand);
       const lease = store.add(digest, module, ref.signedBy, usage);
       const download =
         snapshot === null
@@ -130,11 +156,26 @@ export function createArtifactLoader(
  * includes an estimate for its snapshot.
  */
 function usageOf(
-  { filePath }: ArtifactRef,
-  { isGo }: NativeModule,
+  fileBytes: number,
+  { isGo, metadataBytes }: NativeModule,
   { tenant }: Demand,
 ) {
-  const sizeBytes = statSync(filePath, { throwIfNoEntry: false })?.size ?? 0;
-  const factor = isGo ? GO_SNAPSHOT_SIZE_FACTOR : 1;
-  return { user: tenant, sizeBytes: Math.ceil(sizeBytes * factor) };
+  const codeBytes = Math.ceil(fileBytes * (isGo ? GO_SNAPSHOT_SIZE_FACTOR : 1));
+  const sizeBytes = Math.max(codeBytes, METADATA_FACTOR * metadataBytes);
+  return { user: tenant, sizeBytes };
+}
+
+const TOO_MUCH_METADATA =
+  "its types, table entries and names take more memory than a module that module.from chooses may use: expected at most 8Mi plus an eighth of its compiled size";
+
+function hasTooMuchMetadata(
+  { metadataBytes }: NativeModule,
+  fileBytes: number,
+): boolean {
+  const { baseBytes, partOfFile } = TENANT_METADATA;
+  return metadataBytes > baseBytes + partOfFile * fileBytes;
+}
+
+function sizeOf({ filePath }: ArtifactRef): number {
+  return statSync(filePath, { throwIfNoEntry: false })?.size ?? 0;
 }

@@ -4,7 +4,7 @@ import { getHeapStatistics } from "node:v8";
 
 import { Counter, Gauge, type Registry } from "prom-client";
 
-import { maxFileDescriptors } from "../server/file-descriptors.js";
+import { softLimit } from "../../util/resource-limits.js";
 
 const nanosPerSecond = 1e9;
 const microsPerSecond = 1e6;
@@ -50,7 +50,7 @@ export function addProcessMetrics(registry: Registry): void {
     {
       name: "process_max_fds",
       help: "Maximum number of open file descriptors.",
-      read: maxFileDescriptors,
+      read: () => softLimit("open files"),
     },
     {
       name: "nodejs_heap_size_used_bytes",

@@ -1,17 +1,7 @@
 import type { Socket } from "node:net";
 
-import { softLimit } from "../../util/resource-limits.js";
-
 /** Descriptors reserved for probes and metrics (64 connections each), modules and registries. */
 const reserved = 160;
-
-/**
- * The soft limit on open file descriptors.
- * @throws Error if `/proc/self/limits` is unreadable
- */
-export function maxFileDescriptors(): number {
-  return softLimit("open files");
-}
 
 /**
  * Whether a newly accepted connection uses a reserved descriptor. The kernel assigns the lowest

@@ -3,11 +3,9 @@ import type { Server as TlsServer } from "node:tls";
 
 import { errorText } from "../../common/errors.js";
 import type { ClientRefusal, Clock, Logger } from "../../common/ports.js";
+import { maxFileDescriptors } from "../../util/resource-limits.js";
 import { bind, type ListenAddress } from "./listen-address.js";
-import {
-  maxFileDescriptors,
-  usesReservedDescriptor,
-} from "./file-descriptors.js";
+import { usesReservedDescriptor } from "./file-descriptors.js";
 import { createHandshakes, type Handshakes } from "./handshakes.js";
 import {
   createTlsServer,
@@ -55,7 +53,7 @@ export async function listen(
   clock: Clock,
   logger: Logger,
 ): Promise<Listener> {
-  const max = maxDescriptors();
+  const max = maxFileDescriptors();
   const authenticator =
     tls === null
       ? plaintextAuthenticator(acceptor)
@@ -156,13 +154,4 @@ function createHandshakeServer(
     if (refusal !== null) handshakes.failed(refusal);
   });
   return server;
-}
-
-/** The file descriptor limit. If it is unknown, no descriptors are reserved. */
-function maxDescriptors(): number {
-  try {
-    return maxFileDescriptors();
-  } catch {
-    return Infinity;
-  }
 }
