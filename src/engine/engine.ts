@@ -74,6 +74,16 @@ export interface Engine {
     scope: RequestScope,
   ): Promise<Uint8Array>;
   /**
+   * Waits for a run slot for the `responseCheck` of a response that needed no run, such as a cached one.
+   * @throws EngineError slot-wait, run-cancelled
+   */
+  admitCheck(
+    lease: ModuleLease,
+    request: RunRequest,
+    response: Uint8Array,
+    scope: RequestScope,
+  ): Promise<void>;
+  /**
    * Hashes RunFunctionRequest bytes together with `context`. Null if they are malformed, nested too
    * deeply or have a duplicate map key.
    */
@@ -246,7 +256,7 @@ export function createEngine(
   });
   if (options.sweepsMemory === true) memoryRelease.startSweeping(native);
   let closed = false;
-  const run = createRunner(options, {
+  const runner = createRunner(options, {
     ...parts,
     runs,
     slots,
@@ -319,7 +329,16 @@ export function createEngine(
     },
 
     async run(lease, request, scope) {
-      return await run(ownLease(lease, native), request, scope);
+      return await runner.run(ownLease(lease, native), request, scope);
+    },
+
+    async admitCheck(lease, request, response, scope) {
+      await runner.admitCheck(
+        ownLease(lease, native),
+        request,
+        response,
+        scope,
+      );
     },
 
     async close() {

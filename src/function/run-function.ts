@@ -61,9 +61,11 @@ export function createRunFunction(options: RunFunctionOptions): RunFunction {
       state.request = request;
       const xr = readComposite(request);
       state.logFields = requestFields(request, xr);
+      state.logger = state.logger.child(state.logFields);
+      // If this call stops the process, the log shows its XR.
+      state.logger.debug({}, "call started");
       if (explainer?.shouldExplain(request, xr))
         state.trace = new RequestTrace(clock);
-      state.logger = state.logger.child(state.logFields);
 
       const step = readStep(request);
       state.module = requestedModule(step.input.module);

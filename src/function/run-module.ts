@@ -35,7 +35,10 @@ import {
 import { scanRequest } from "./request/request.js";
 import type { RequestShare } from "./request-share.js";
 import type { ResponseCache } from "./response-cache/response-cache.js";
-import { enforceResponsePolicy } from "./response-policy/index.js";
+import {
+  checkMemoryBytes,
+  enforceResponsePolicy,
+} from "./response-policy/index.js";
 import { findFatalResult, finishResponse } from "./response/response.js";
 import { rebuildResponse, restrictRequest } from "./restricted/index.js";
 import {
@@ -44,6 +47,7 @@ import {
   type SearchLimits,
   SERVER_LIMITS,
 } from "./secrets/request-secrets.js";
+import { forgetStates } from "./state/state.js";
 import type { StepCall } from "./step-call.js";
 
 export interface RunModuleOptions {
@@ -82,6 +86,8 @@ interface ModuleCall {
   /** The call's logger, with the module's digest. */
   readonly logger: Logger;
   readonly options: RunModuleOptions;
+  /** Resolves when {@link runModule} has ended. */
+  readonly ended: Promise<void>;
 }
 
 /**
@@ -93,7 +99,9 @@ export async function runModule(
   call: StepCall,
   options: RunModuleOptions,
 ): Promise<StepOutcome> {
-  const moduleCall = await resolve(chosen, call, options);
+  let end = (): void => undefined;
+  const ended = new Promise<void>((onEnd) => (end = onEnd));
+  const moduleCall = await resolve(chosen, call, options, ended);
   const { found } = moduleCall;
   let outcome: RecordedOutcome = "failed";
   try {
@@ -119,6 +127,7 @@ export async function runModule(
   } catch (thrown) {
     throw withModuleName(thrown, found.module.description);
   } finally {
+    end();
     record(moduleCall, outcome);
   }
 }
@@ -128,6 +137,7 @@ async function resolve(
   chosen: ChosenModule,
   call: StepCall,
   options: RunModuleOptions,
+  ended: Promise<void>,
 ): Promise<ModuleCall> {
   const config = findConfig(call.request, call.step.input);
   call.trace?.begin("resolve");
@@ -138,7 +148,7 @@ async function resolve(
   );
   call.trace?.setModule(found);
   const logger = call.logger.child({ digest: found.module.digest });
-  return { call, chosen, found, config, logger, options };
+  return { call, chosen, found, config, logger, options, ended };
 }
 
 /** Authorizes what the module's manifest requests, and loads its code. */
@@ -244,11 +254,12 @@ async function runWithRetry(
 
 /** Runs a new instance, unless the step uses the response cache and it has the response. */
 async function runInSandbox(
-  { call, chosen, found, logger, options }: ModuleCall,
+  moduleCall: ModuleCall,
   { env, grants, lease }: PreparedModule,
   bytes: Uint8Array,
   onRetryableLimit?: () => void,
 ): Promise<FinishedRun> {
+  const { call, chosen, ended, found, logger, options } = moduleCall;
   const { egress, engine, requestShare, responseCache } = options;
   const { group, step, request, scope, tenantCall, trace, xr } = call;
   const { description, digest } = found.module;
@@ -257,7 +268,7 @@ async function runInSandbox(
     const detail = `the module's output is withheld, because its request cannot be searched for secrets: ${reason}`;
     logger.warn({ module: description, detail }, "guest output withheld");
   });
-  const { redact } = secrets;
+  const { dropIndex, redact } = secrets;
   const hasSecrets = () => grants.carried.size > 0 || secrets.hasSecrets();
   trace?.setRedactor(redact);
   const redacting = runLogger(call.logger, grants.egress?.rules ?? [], redact);
@@ -291,6 +302,15 @@ async function runInSandbox(
       await requestShare?.waitForResponses(group, scope);
       tenantCall?.started();
     },
+    responseCheck: {
+      memoryBytesFor(response) {
+        const memoryBytes = checkMemoryBytes(response);
+        return memoryBytes > 0 && openResponsePolicy(moduleCall)
+          ? memoryBytes
+          : 0;
+      },
+      ended,
+    },
     group,
     stepKey: step.key,
     logger: moduleLogger,
@@ -313,6 +333,7 @@ async function runInSandbox(
     denials,
     hasSecrets,
     redact,
+    dropIndex,
     logger: redacting,
   };
 }
@@ -335,12 +356,14 @@ function addTtlAndWarnings(
 /** Refuses a response that a policy does not permit. */
 async function checkResponse(
   moduleCall: ModuleCall,
-  { logger, response: bytes }: FinishedRun,
+  { dropIndex, logger, response: bytes }: FinishedRun,
   isFatal: boolean,
 ): Promise<void> {
   const policy = openResponsePolicy(moduleCall, logger);
   if (policy === null) return;
   const { call, found } = moduleCall;
+  // The check may wait for long, and is not charged for the index.
+  dropIndex();
   await enforceResponsePolicy(
     { bytes, isFatal, request: call.request, module: found.module.description },
     policy,
@@ -385,7 +408,9 @@ function record(
   { call: { step, request }, chosen, found, config, options }: ModuleCall,
   outcome: RecordedOutcome,
 ): void {
-  options.recorder?.record({
+  if (options.recorder === null) return;
+  forgetStates(request);
+  options.recorder.record({
     source: chosen.source,
     digest: found.module.digest,
     imageDigest: found.imageDigest,

@@ -41,6 +41,10 @@ export {
   type LogLine,
 } from "../support/output/recorded-log.js";
 
+/** The lines that a server logs without `--debug`. */
+export const withoutDebug = (lines) =>
+  lines.filter(({ level }) => level !== "debug");
+
 export const realClock: Clock = {
   nowMs: () => Date.now(),
   monotonicMs: () => performance.now(),
@@ -86,6 +90,7 @@ export function fakeEngine(
       runs.push(request);
       return run(request, scope);
     },
+    admitCheck: () => Promise.resolve(),
     hashRequest: () => Promise.resolve(null),
     whyNoSnapshot: () => Promise.resolve(null),
     buffersFreed: () => undefined,

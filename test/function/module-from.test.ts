@@ -23,6 +23,7 @@ import {
   requestBytes,
   responseBytes,
   testAdmission,
+  withoutDebug,
 } from "./fixtures.js";
 
 const policies = createTestPolicyEngine();
@@ -442,7 +443,9 @@ describe("function unrestricted module.from steps", () => {
       spec: { other: "a.wasm" },
     });
 
-    expect(lines.map(({ level, fields }) => [level, fields.from])).toEqual([
+    expect(
+      withoutDebug(lines).map(({ level, fields }) => [level, fields.from]),
+    ).toEqual([
       ["warn", "spec.module"],
       ["warn", "spec.other"],
     ]);

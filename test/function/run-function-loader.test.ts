@@ -23,6 +23,7 @@ import {
   requestBytes,
   responseBytes,
   testAdmission,
+  withoutDebug,
 } from "./fixtures.js";
 
 const okResponse = responseBytes({ meta: { tag: "own" } });
@@ -159,7 +160,7 @@ describe("function/run-function loader results", () => {
       ]);
       expect(response.results).toHaveLength(1);
       expect(response.meta).toMatchObject({ tag: "a-tag", ttl: none });
-      expect(lines).toMatchObject([
+      expect(withoutDebug(lines)).toMatchObject([
         {
           level: "warn",
           message: "request failed",

@@ -12,6 +12,7 @@ import {
   recordingMetrics,
   requestBytes,
   responseBytes,
+  withoutDebug,
 } from "./fixtures.js";
 
 const bucket: JsonObject = {
@@ -42,10 +43,24 @@ async function linesOf(
     return end();
   });
   await pipelineAround(engine, { logger, metrics })(bytes, openScope());
-  return { lines, counted: metrics.counted };
+  return {
+    lines: withoutDebug(lines),
+    first: lines[0],
+    counted: metrics.counted,
+  };
 }
 
 describe("function/run-function log", () => {
+  it("names the XR at debug level before the Input is read", async () => {
+    const { first } = await linesOf(requestOf(bucket, { kind: "Invalid" }));
+
+    expect(first).toEqual({
+      level: "debug",
+      message: "call started",
+      fields: { tag: "a-tag", xr: "XBucket/default/my-bucket" },
+    });
+  });
+
   it.each([
     {
       name: "a refusal",

@@ -28,6 +28,7 @@ import {
   requestBytes,
   responseBytes,
   testAdmission,
+  withoutDebug,
 } from "./fixtures.js";
 
 const okResponse = responseBytes({ meta: { tag: "own" } });
@@ -191,7 +192,7 @@ describe("function/run-function module.from", () => {
     expect(got.results).toEqual([]);
     expect(engine.runs).toEqual([]);
     expect(counted).toEqual(["skipped"]);
-    expect(lines).toMatchObject([
+    expect(withoutDebug(lines)).toMatchObject([
       { level: "info", fields: { tag: "a-tag", outcome: "skipped" } },
     ]);
   });

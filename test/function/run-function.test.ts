@@ -20,6 +20,7 @@ import {
   requestBytes,
   responseBytes,
   testAdmission,
+  withoutDebug,
 } from "./fixtures.js";
 
 const okResponse = responseBytes({ meta: { tag: "own" } });
@@ -86,7 +87,7 @@ describe("function/run-function", () => {
       openScope(),
     );
 
-    expect(lines).toMatchObject([
+    expect(withoutDebug(lines)).toMatchObject([
       { message: "request refused", fields: { elapsedMs: 11 } },
     ]);
   });
@@ -171,7 +172,7 @@ describe("function/run-function", () => {
       message: "deprecated Input apiVersion",
       fields: { tag, apiVersion: "wasm.fn.crossplane.io/v1beta1" },
     });
-    expect(lines).toMatchObject([line("t"), line("u")]);
+    expect(withoutDebug(lines)).toMatchObject([line("t"), line("u")]);
   });
 
   const seconds60 = { seconds: 60n, nanos: 500_000_000 };
@@ -275,7 +276,7 @@ describe("function/run-function", () => {
     );
 
     expect(decode(outcome).results[0]?.message).not.toContain("backtrace");
-    expect(lines).toMatchObject([
+    expect(withoutDebug(lines)).toMatchObject([
       {
         level: "warn",
         fields: { code: "run-trap", detail: "backtrace", tag: "a-tag" },

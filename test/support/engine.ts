@@ -58,6 +58,7 @@ export const clock: Clock = {
 export interface CallOptions {
   readonly onEgressFailures?: RunRequest["onEgressFailures"];
   readonly onDenials?: RunRequest["onDenials"];
+  readonly responseCheck?: RunRequest["responseCheck"];
   /** RunFunctionRequest bytes. */
   readonly request?: Uint8Array;
   readonly timeoutMs?: number;
@@ -89,6 +90,8 @@ export interface TestEngine {
   /** Writes and loads a guest (by name) or bytes. */
   load(module: string | Uint8Array): Promise<ModuleLease>;
   run(lease: ModuleLease, options?: CallOptions): Promise<Uint8Array>;
+  /** Waits for a slot for the check of a response that needed no run. */
+  admitCheck(lease: ModuleLease, options: CallOptions): Promise<void>;
   /** Loads a module, runs it and releases it. */
   call(module: string | Uint8Array, options?: CallOptions): Promise<Uint8Array>;
   /** The number of successful compiles. */
@@ -148,6 +151,31 @@ export async function startEngine({
   });
   let written = 0;
 
+  const requestOf = (call: CallOptions): RunRequest => ({
+    bytes: call.request ?? new Uint8Array(),
+    limits: {
+      timeoutMs: call.timeoutMs ?? 60_000,
+      memoryBytes: call.memoryBytes ?? 64 * MiB,
+      concurrency: call.concurrency ?? null,
+    },
+    group: call.tenant === undefined ? undefined : tenantGroup(call.tenant),
+    stepKey: call.stepKey ?? "step",
+    env: call.env ?? [],
+    stepEnv: call.stepEnv,
+    egress: call.egress ?? null,
+    privateTmp: call.privateTmp ?? false,
+    hasSecrets: () => call.hasSecrets ?? false,
+    redact: (text) => text,
+    onEgressFailures: call.onEgressFailures,
+    onDenials: call.onDenials,
+    responseCheck: call.responseCheck,
+    logger: call.logger ?? logger,
+  });
+  const scopeOf = ({ deadlineMs, signal, tenant }: CallOptions) =>
+    tenant === undefined
+      ? scope(deadlineMs, signal)
+      : tenantScope(tenant, scope(deadlineMs, signal));
+
   const started: TestEngine = {
     engine,
     cacheDir: settings.cacheDir,
@@ -162,32 +190,11 @@ export async function startEngine({
       return await engine.load(await started.write(bytes), scope());
     },
     async run(lease, call = {}) {
-      return await engine.run(
-        lease,
-        {
-          bytes: call.request ?? new Uint8Array(),
-          limits: {
-            timeoutMs: call.timeoutMs ?? 60_000,
-            memoryBytes: call.memoryBytes ?? 64 * MiB,
-            concurrency: call.concurrency ?? null,
-          },
-          group:
-            call.tenant === undefined ? undefined : tenantGroup(call.tenant),
-          stepKey: call.stepKey ?? "step",
-          env: call.env ?? [],
-          stepEnv: call.stepEnv,
-          egress: call.egress ?? null,
-          privateTmp: call.privateTmp ?? false,
-          hasSecrets: () => call.hasSecrets ?? false,
-          redact: (text) => text,
-          onEgressFailures: call.onEgressFailures,
-          onDenials: call.onDenials,
-          logger: call.logger ?? logger,
-        },
-        call.tenant === undefined
-          ? scope(call.deadlineMs, call.signal)
-          : tenantScope(call.tenant, scope(call.deadlineMs, call.signal)),
-      );
+      return await engine.run(lease, requestOf(call), scopeOf(call));
+    },
+    async admitCheck(lease, call) {
+      const response = new Uint8Array();
+      await engine.admitCheck(lease, requestOf(call), response, scopeOf(call));
     },
     async call(module, call) {
       const lease = await started.load(module);

@@ -96,6 +96,12 @@ export const responseRefusalCodes = [
 /** Each such resource is evaluated with the keys of another one, however small it is itself. */
 const MAX_SHARED_OBJECTS = 1_000;
 
+/**
+ * The limit on the items of a response that one action evaluates. A call holds them until the last one
+ * is decided. A request of 4 MB has room for about 7,000 observed resources.
+ */
+const MAX_ITEMS = 20_000;
+
 const NEEDS_PERMIT =
   "; the restricted profile denies by default: remove it from the response, or have the Composition's author permit it";
 
@@ -127,6 +133,11 @@ export function createResponsePolicy(
   async function admit<Part>(parts: readonly Part[], check: Check<Part>) {
     const { action } = check;
     for (const evaluator of evaluatingLayers(layers, action)) {
+      if (parts.length > MAX_ITEMS)
+        throw cannotEvaluate(
+          action,
+          `its response has ${parts.length} changes, expected at most ${MAX_ITEMS}`,
+        );
       const { layer } = evaluator;
       const permitted = new Set<string>();
       let previous: ResponseActionRequest | undefined;

@@ -31,6 +31,7 @@ import {
   type RunFailure,
 } from "../native.js";
 import type { NativeRuns, RunBounds, RunEnded } from "./native-runs.js";
+import { holdForCheck, type ResponseCheck } from "./response-check.js";
 import type { Slot } from "./slots.js";
 import { startTimer } from "../../common/request-scope.js";
 import { formatGoDuration } from "../../util/formats/duration.js";
@@ -84,6 +85,8 @@ export interface RunRequest {
   readonly onRetryableLimit?: (() => void) | undefined;
   /** Called when the run has a slot. The run starts when the promise resolves. */
   readonly beforeRun?: (() => Promise<void>) | undefined;
+  /** By default, the run ends with its response. */
+  readonly responseCheck?: ResponseCheck | undefined;
   /** Whose share the run takes. By default, its module's. */
   readonly group?: Group | undefined;
   /** The module's source, for metric labels. */
@@ -112,7 +115,7 @@ export interface RunParts {
 
 /**
  * Runs a module and returns its RunFunctionResponse bytes. The slot is released when the sandbox
- * finishes, which may be after the returned promise has rejected.
+ * finishes, which may be after the returned promise has rejected, or else after `responseCheck`.
  * @throws EngineError run-*, slot-wait, response-invalid, response-too-large, engine-fault
  */
 export function run(
@@ -160,9 +163,14 @@ export function run(
         peakMemoryBytes: memoryBytes,
       };
       const settle = () => {
-        if (report?.failure === undefined) resolve(response ?? EMPTY);
-        else fail(report.failure, report);
-        slot.release(neededBytes);
+        const release = () => slot.release(neededBytes);
+        if (report?.failure === undefined) {
+          const finished = { response: response ?? EMPTY, slot, release };
+          resolve(holdForCheck(finished, request.responseCheck, scope, clock));
+        } else {
+          fail(report.failure, report);
+          release();
+        }
       };
       const runMs = clock.monotonicMs() - startedAtMs - slot.memoryWaitMs();
       const seconds = runMs / 1000;

@@ -39,11 +39,20 @@ export interface RunnerParts extends RunParts {
   readonly logger: Logger;
 }
 
-export type Runner = (
-  lease: EngineLease,
-  request: RunRequest,
-  scope: RequestScope,
-) => Promise<Uint8Array>;
+/** The engine's methods of the same names, for its own leases. */
+export interface Runner {
+  run(
+    lease: EngineLease,
+    request: RunRequest,
+    scope: RequestScope,
+  ): Promise<Uint8Array>;
+  admitCheck(
+    lease: EngineLease,
+    request: RunRequest,
+    response: Uint8Array,
+    scope: RequestScope,
+  ): Promise<void>;
+}
 
 export function createRunner(
   options: EngineOptions,
@@ -57,17 +66,36 @@ export function createRunner(
     memoMethod: () => ({ bytes: 0 }),
   });
 
-  return async (lease, request, scope) => {
-    const findStepSnapshot = stepSnapshotFinder(lease, request, scope);
-    // Replays are compared with each other, so they must all start from the same state.
-    if (request.replay !== undefined && findStepSnapshot?.() === null)
-      await stepSnapshots?.settled();
-    const bounded: BoundedRunRequest = {
-      ...capMemory(options, request),
-      maySnapshot: lease.maySnapshot,
-      findStepSnapshot,
-    };
-    return await runInSlot(lease, bounded, scope);
+  return {
+    async run(lease, request, scope) {
+      const findStepSnapshot = stepSnapshotFinder(lease, request, scope);
+      // Replays are compared with each other, so they must all start from the same state.
+      if (request.replay !== undefined && findStepSnapshot?.() === null)
+        await stepSnapshots?.settled();
+      const bounded: BoundedRunRequest = {
+        ...capMemory(options, request),
+        maySnapshot: lease.maySnapshot,
+        findStepSnapshot,
+      };
+      return await runInSlot(lease, bounded, scope);
+    },
+
+    async admitCheck(lease, request, response, scope) {
+      const { responseCheck: check } = request;
+      const maxBytes = check?.memoryBytesFor(response) ?? 0;
+      if (check === undefined || maxBytes === 0) return;
+      const slot = await slots.acquire(
+        {
+          ...slotRequest(lease, request),
+          stepKey: "",
+          stepConcurrency: null,
+          estimate: null,
+          maxBytes: Math.min(maxBytes, maxRunBytes(options)),
+        },
+        scope,
+      );
+      void check.ended.then(() => slot.release());
+    },
   };
 
   async function runInSlot(

@@ -37,7 +37,7 @@ export interface ResponseCache {
 }
 
 export interface ResponseCacheParts {
-  readonly engine: Pick<Engine, "hashRequest" | "run">;
+  readonly engine: Pick<Engine, "admitCheck" | "hashRequest" | "run">;
   readonly clock: Clock;
   readonly metrics: Metrics;
 }
@@ -57,6 +57,7 @@ export function createResponseCache(
       metrics.responseLookedUp(cached ? "hit" : "miss");
       if (cached) {
         call.onOutcome("hit");
+        await engine.admitCheck(lease, request, cached.bytes, scope);
         // A response without `meta` has no tag to replace; the caller adds one.
         return cached.ttlMs === null
           ? cached.bytes

@@ -33,6 +33,16 @@ export interface ModuleResponse {
   readonly module: string;
 }
 
+/** The check of a smaller response holds too little to be charged, as an ordinary request does. */
+const MAX_UNCHARGED_BYTES = 16 * 1024;
+/** A response of tiny resources or context keys takes up to this many times its size during its check. */
+const CHECK_BYTES_PER_BYTE = 20;
+
+/** The memory that {@link enforceResponsePolicy} is charged for, while it waits for decisions. */
+export function checkMemoryBytes({ length }: Uint8Array): number {
+  return length > MAX_UNCHARGED_BYTES ? CHECK_BYTES_PER_BYTE * length : 0;
+}
+
 /**
  * Refuses a response that requires or changes anything that a policy does not permit.
  * @throws AdmissionError require-refused, condition-refused, compose-refused, context-refused,

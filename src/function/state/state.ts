@@ -95,6 +95,11 @@ export function stateOf(
   }));
 }
 
+/** Frees the states of a request that outlives its call. They take up to ten times its size. */
+export function forgetStates(request: ScannedRequest): void {
+  requestStates.delete(request);
+}
+
 /** The entries of a pipeline context by key. Each is a Struct with only that key. */
 export type ContextEntries = ReadonlyMap<string, Part>;
 

@@ -4,9 +4,12 @@ import { describe, expect, it } from "vitest";
 import { mapEntryChunks } from "../../../src/function/protobuf/map-entry.js";
 import { bytesField } from "../../../src/function/protobuf/wire.js";
 import { scanRequest } from "../../../src/function/request/request.js";
-import { restrictRequest } from "../../../src/function/restricted/index.js";
+import {
+  rebuildResponse,
+  restrictRequest,
+} from "../../../src/function/restricted/index.js";
 import { createMetadataKeyReader } from "../../../src/admission/policy/metadata-keys.js";
-import { requestBytes } from "../fixtures.js";
+import { requestBytes, responseBytes } from "../fixtures.js";
 import { useHook } from "../restricted/hook.js";
 import { configMap, namespacedXr, useRefusals } from "./pipeline.js";
 
@@ -132,6 +135,75 @@ describe("a resource with many fields", () => {
     const response = { desired: { composite: { connectionDetails } } };
 
     expect(await refusalOf({ composition: READS_KEYS, response })).toBe("");
+  });
+});
+
+describe("the changes of a response", () => {
+  const RESPONSES = {
+    composeResource: (count) => ({
+      desired: { resources: numbered(count, () => configMap()) },
+    }),
+    setContext: (count) => ({ context: numbered(count, () => true) }),
+    setCondition: (count) => ({ conditions: Array(count).fill({ type: "A" }) }),
+  };
+
+  it.each(Object.keys(RESPONSES))(
+    "are limited to 20,000 for %s",
+    async (action) => {
+      const response = RESPONSES[action](20_001);
+
+      expect(await refusalOf({ composition: READS_KEYS, response })).toBe(
+        `its response has 20001 changes, expected at most 20000, so the policies cannot evaluate it (${action})`,
+      );
+    },
+  );
+
+  it("may be more than the observed resources that fit into a request", async () => {
+    const response = RESPONSES.composeResource(20_000);
+    const observed = configMap({
+      name: "shop-0123456789ab",
+      uid: "0fcde164-eaed-483f-8010-81ea6b6dc699",
+      resourceVersion: "1",
+      creationTimestamp: "2026-01-02T00:00:00Z",
+      annotations: { "crossplane.io/composition-resource-name": "a" },
+    });
+    const request = requestBytes({ observed: { resources: { a: observed } } });
+
+    expect(20_000 * request.length).toBeGreaterThan(4 * 1024 * 1024);
+    expect(await refusalOf({ composition: READS_KEYS, response })).toBe("");
+  });
+
+  it("have no limit for an action that no policy evaluates", async () => {
+    const composition =
+      'permit (principal, action == Action::"setContext", resource);';
+    const response = RESPONSES.composeResource(20_001);
+
+    expect(await refusalOf({ composition, response })).toBe("");
+  });
+});
+
+describe("many selectors under the restricted profile", () => {
+  it("are counted before the response is rebuilt", () => {
+    const selector = {
+      apiVersion: "v1",
+      kind: "ConfigMap",
+      match: { case: "matchLabels", value: { labels: { 1023: "" } } },
+    };
+    const requirements = { resources: numbered(1_000, () => selector) };
+    const profile = {
+      limits: { selectors: 10, resources: 10, addedBytes: 1e6 },
+    };
+    const visible = requestBytes();
+    const restricted = {
+      request: scanRequest(visible),
+      visible,
+      profile,
+      module: "m",
+    };
+
+    expect(() =>
+      rebuildResponse(responseBytes({ requirements }), restricted),
+    ).toThrow("returned 1000 selectors");
   });
 });
 
