@@ -78,6 +78,9 @@ const isRecorded = ({ name }: Selector) => recorded.includes(name);
 /** Labels that a scraper adds. */
 const targetLabels = ["job", "instance", "pod", "namespace"];
 
+/** The series that a scraper adds for each target. */
+const isFromScraper = ({ name }: Selector) => name === "up";
+
 /** These are usually final before the first scrape, so their rate() is always 0. */
 const startupCounters = [
   "function_wasm_peer_copies_total",
@@ -105,7 +108,7 @@ function problemsOf(expression: string): readonly string[] {
   const { selectors, labels } = readPromql(expression);
   if (selectors.length === 0) return ["no selector"];
   const found = selectors
-    .filter((selector) => !isRecorded(selector))
+    .filter((selector) => !isRecorded(selector) && !isFromScraper(selector))
     .map((selector) => ({
       selector,
       ...samplesOf(selector),
@@ -149,8 +152,8 @@ describe("docs/observability queries", () => {
   it.each([
     {
       name: "a series that the runtime does not export",
-      query: "up",
-      want: ["unknown series up", "up has type unknown"],
+      query: "go_threads",
+      want: ["unknown series go_threads", "go_threads has type unknown"],
     },
     {
       name: "an unknown metric",

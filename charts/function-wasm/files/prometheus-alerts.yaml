@@ -17,6 +17,24 @@ groups:
           description: Prometheus has scraped no pod for ten minutes. If none is running, the composite resources that use it are not reconciled.
           runbook: docs/metrics.md#functionwasmabsent
 
+      # A restart changes a pod's start time, whereas a rollout creates new series. Prometheus may never see
+      # a process that lives for seconds, so the part after `or` finds a pod that fails most scrapes.
+      # It allows for the ten minutes of the startup probe, and ignores pods that are new or gone.
+      - alert: FunctionWasmPodsRestart
+        expr: |
+          count by (job) (
+            changes(process_start_time_seconds{job=~".+"}[30m]) >= 2
+              or (avg_over_time(up{job=~".+"}[15m]) < 0.25 and up{job=~".+"} offset 15m and up{job=~".+"})
+          )
+          and on (job) last_over_time(function_wasm_build_info{job=~".+"}[2h])
+        for: 5m
+        labels:
+          severity: critical
+        annotations:
+          summary: Pods of {{ $labels.job }} keep restarting
+          description: "Pods that restarted twice in 30 minutes, or failed most scrapes for 15 minutes: {{ $value }}. If an XR stops them, Crossplane sends it again after each restart."
+          runbook: docs/metrics.md#functionwasmpodsrestart
+
       # A pod exports a module's series only after its first call. increase() would miss the calls before
       # the first scrape, so a new series counts with its whole value. That excludes an old process that
       # was not scraped five minutes ago, because all of its series look new after a gap in scraping.

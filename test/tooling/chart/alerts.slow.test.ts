@@ -78,12 +78,42 @@ const healthy: Series = {
   'process_max_fds{job="fn",instance="a"}': `1000x${MINUTES}`,
 };
 
+/**
+ * The series of one pod. Each character is a minute: a letter names the process that was scraped, `.`
+ * is a failed scrape, and a space means that the pod does not exist.
+ */
+function pod(instance: string, timeline: string, job = "fn"): Series {
+  const labels = `{job="${job}",instance="${instance}"}`;
+  const samples = (valueOf: (minute: string) => number | undefined) =>
+    [...timeline, " "].map((minute) => valueOf(minute) ?? "stale").join(" ");
+  const ifScraped = (valueOf: (process: string) => number) =>
+    samples((minute) => (/\w/u.test(minute) ? valueOf(minute) : undefined));
+  return {
+    [`up${labels}`]: samples((minute) =>
+      minute === " " ? undefined : Number(minute !== "."),
+    ),
+    [`process_start_time_seconds${labels}`]: ifScraped((process) =>
+      process.charCodeAt(0),
+    ),
+    ...(job === "fn" && {
+      [`function_wasm_build_info${labels}`]: ifScraped(() => 1),
+    }),
+  };
+}
+
 const firings: readonly Firing[] = [
   {
     alert: "FunctionWasmAbsent",
     series: {},
     at: "10m",
     labels: { severity: "critical" },
+  },
+  {
+    alert: "FunctionWasmPodsRestart",
+    series: pod("a", "aaaaabbbbbcccccddddd"),
+    at: "15m",
+    labels: { severity: "critical", job: "fn" },
+    value: "1",
   },
   {
     alert: "FunctionWasmModuleFails",
@@ -363,6 +393,79 @@ describe.skipIf(missingTool("promtool"))("promtool", () => {
       expect(testRules(test)).toMatchObject({ code: 0 });
     },
   );
+
+  describe("FunctionWasmPodsRestart", () => {
+    const steady = (minutes: number, process = "a") => process.repeat(minutes);
+    const down = (minutes: number) => ".".repeat(minutes);
+    const absent = (minutes: number) => " ".repeat(minutes);
+
+    /**
+     * Expects the alert to fire in this range of the first 90 minutes, by default never. The minutes at
+     * its edges are not checked, because Prometheus 3 omits the first sample of a range.
+     */
+    function expectFiring(series: Series, [from, to] = [-2, -2]) {
+      const minutes = Array.from({ length: 90 }, (_, at) => at).filter(
+        (minute) => Math.abs(minute - from) > 1 && minute !== to,
+      );
+      const alert = {
+        exp_labels: { severity: "critical", job: "fn" },
+        exp_annotations: { value: "value=1" },
+      };
+      const test = {
+        ...inputOf(series),
+        alert_rule_test: minutes.map((minute) => ({
+          alertname: "FunctionWasmPodsRestart",
+          eval_time: `${minute}m`,
+          exp_alerts: minute >= from && minute <= to ? [alert] : [],
+        })),
+      };
+
+      expect(testRules(test)).toMatchObject({ code: 0 });
+    }
+
+    it("fires for a pod in CrashLoopBackOff that is never scraped again", () => {
+      expectFiring(pod("a", steady(20) + down(70)), [36, 89]);
+    });
+
+    it("keeps firing if a scrape occasionally reaches a short-lived process", () => {
+      const rarely = ["b", "c", "d"].map((one) => down(22) + one).join("");
+
+      expectFiring(pod("a", steady(20) + rarely + down(1)), [36, 89]);
+    });
+
+    it("fires for a new pod that is never scraped, beside a healthy one", () => {
+      expectFiring(
+        { ...pod("a", steady(90)), ...pod("b", absent(20) + down(70)) },
+        [40, 89],
+      );
+    });
+
+    it("fires for a pod that hangs until its liveness probe fails, and resolves afterwards", () => {
+      const restarts = "..bb...cc....dd......";
+
+      expectFiring(pod("a", steady(20) + restarts + steady(49, "e")), [32, 58]);
+    });
+
+    it.each([1, 10])("ignores one restart that takes %i minutes", (minutes) => {
+      expectFiring(pod("a", steady(20) + down(minutes) + steady(70, "b")));
+    });
+
+    it("ignores rollouts, also with a slow start", () => {
+      expectFiring({
+        ...pod("a", steady(30) + down(1)),
+        ...pod("b", absent(20) + down(10) + steady(3, "b") + down(1)),
+        ...pod("c", absent(32) + down(1) + steady(3, "c") + down(1)),
+        ...pod("d", absent(35) + down(1) + steady(60, "d")),
+      });
+    });
+
+    it("ignores the pods of other programs", () => {
+      expectFiring({
+        ...pod("a", steady(90)),
+        ...pod("b", `abcdef${down(80)}`, "other"),
+      });
+    });
+  });
 
   it("has a test case that fires each alert", () => {
     expect(firings.map(({ alert }) => alert)).toEqual(alertNames());
