@@ -205,6 +205,8 @@ async function execute(
     openResponsePolicy(moduleCall),
     trace && ((path) => trace.addHidden(path)),
   );
+  // The call may wait for a run slot, and is not charged for its decoded states until then.
+  forgetStates(request);
   const run = await runWithRetry(moduleCall, prepared, visible);
   const response = rebuildResponse(run.response, {
     request,
@@ -304,7 +306,7 @@ async function runInSandbox(
     },
     responseCheck: {
       memoryBytesFor(response) {
-        const memoryBytes = checkMemoryBytes(response);
+        const memoryBytes = checkMemoryBytes(response, request);
         return memoryBytes > 0 && openResponsePolicy(moduleCall)
           ? memoryBytes
           : 0;

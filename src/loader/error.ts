@@ -89,14 +89,12 @@ export type LoaderErrorCode =
 export class LoaderError extends WasmFunctionError<LoaderErrorCode> {
   override readonly name = "LoaderError";
 
-  /**
-   * Formats the stack. Until then, an error keeps the objects of its stack frames, such as a parsed OCI
-   * manifest. These errors are cached.
-   */
   constructor(
     ...args: ConstructorParameters<typeof WasmFunctionError<LoaderErrorCode>>
   ) {
     super(...args);
+    // Reading the stack formats it. Until then, an error keeps the objects of its stack frames, such
+    // as a parsed OCI manifest, and these errors are cached.
     Reflect.get(this, "stack");
   }
 }

@@ -136,7 +136,7 @@ export function createResponsePolicy(
       if (parts.length > MAX_ITEMS)
         throw cannotEvaluate(
           action,
-          `its response has ${parts.length} changes, expected at most ${MAX_ITEMS}`,
+          `its response has ${parts.length} changes or selectors, expected at most ${MAX_ITEMS}`,
         );
       const { layer } = evaluator;
       const permitted = new Set<string>();

@@ -2,6 +2,7 @@ import { statSync } from "node:fs";
 
 import { includesPlatform } from "../../common/demand.js";
 import type { Demand, Digest } from "../../common/ports.js";
+import { formatQuantity } from "../../util/formats/quantity.js";
 import { createLogOnce } from "../../util/log-once.js";
 import { moduleFailure, type ModuleFailure } from "./load-failure.js";
 import type { CompiledModulesParts, LoadJob } from "./load-job.js";
@@ -165,8 +166,7 @@ function usageOf(
   return { user: tenant, sizeBytes };
 }
 
-const TOO_MUCH_METADATA =
-  "its types, table entries and names take more memory than a module that module.from chooses may use: expected at most 8Mi plus an eighth of its compiled size";
+const TOO_MUCH_METADATA = `its metadata (types, table entries and names) exceeds the limit for module.from: expected at most ${formatQuantity(TENANT_METADATA.baseBytes)} plus ${100 * TENANT_METADATA.partOfFile}% of its compiled size`;
 
 function hasTooMuchMetadata(
   { metadataBytes }: NativeModule,

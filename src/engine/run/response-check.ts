@@ -32,14 +32,18 @@ export async function holdForCheck(
   scope: RequestScope,
   clock: Clock,
 ): Promise<Uint8Array> {
-  let memoryBytes = 0;
+  let memoryBytes: number;
   try {
     memoryBytes = check?.memoryBytesFor(response) ?? 0;
-  } finally {
-    if (memoryBytes === 0) release();
-    else void check?.ended.then(release);
+  } catch (thrown) {
+    release();
+    throw thrown;
   }
-  if (memoryBytes === 0) return response;
+  if (check === undefined || memoryBytes === 0) {
+    release();
+    return response;
+  }
+  void check.ended.then(release);
   const growing = slot.grow(memoryBytes);
   if (growing !== undefined)
     await awaitInScope(growing, scope, clock, (why) => {

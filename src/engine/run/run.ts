@@ -145,7 +145,10 @@ export function run(
   return new Promise((resolve, reject) => {
     let stopTimer = (): void => undefined;
     let stopListening = (): void => undefined;
+    /** An overdue run has failed, even if it returns a response afterwards. */
+    let hasFailed = false;
     const fail = (failure: RunFailure, report?: MeasuredReport) => {
+      hasFailed = true;
       const waitError = failure.kind === "deadline" && slot.deadlineError();
       reject(waitError || runError(failure, report, description, request));
     };
@@ -164,13 +167,10 @@ export function run(
       };
       const settle = () => {
         const release = () => slot.release(neededBytes);
-        if (report?.failure === undefined) {
-          const finished = { response: response ?? EMPTY, slot, release };
-          resolve(holdForCheck(finished, request.responseCheck, scope, clock));
-        } else {
-          fail(report.failure, report);
-          release();
-        }
+        if (report?.failure !== undefined) fail(report.failure, report);
+        if (hasFailed) return release();
+        const finished = { response: response ?? EMPTY, slot, release };
+        resolve(holdForCheck(finished, request.responseCheck, scope, clock));
       };
       const runMs = clock.monotonicMs() - startedAtMs - slot.memoryWaitMs();
       const seconds = runMs / 1000;

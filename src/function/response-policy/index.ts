@@ -20,7 +20,7 @@ import { readConditions, statusConditionChanges } from "./conditions.js";
 import { contextChanges } from "./context.js";
 import { IdentityResolver } from "../state/identity.js";
 import { bodyOf } from "../state/resource.js";
-import { decodePart, type Part } from "../protobuf/same-struct.js";
+import { decodePart, type Part, sizeOf } from "../protobuf/same-struct.js";
 import { readSelectors } from "./selectors.js";
 
 /** A module's response to validate against the policies. */
@@ -33,14 +33,24 @@ export interface ModuleResponse {
   readonly module: string;
 }
 
-/** The check of a smaller response holds too little to be charged, as an ordinary request does. */
+/** The check of fewer bytes holds too little to be charged. */
 const MAX_UNCHARGED_BYTES = 16 * 1024;
-/** A response of tiny resources or context keys takes up to this many times its size during its check. */
+/** Tiny resources or context keys take up to this many times their size during a check. */
 const CHECK_BYTES_PER_BYTE = 20;
 
-/** The memory that {@link enforceResponsePolicy} is charged for, while it waits for decisions. */
-export function checkMemoryBytes({ length }: Uint8Array): number {
-  return length > MAX_UNCHARGED_BYTES ? CHECK_BYTES_PER_BYTE * length : 0;
+/**
+ * The memory that {@link enforceResponsePolicy} is charged for, while it waits for decisions. It also
+ * holds the request's desired state and context, because what a response omits is a change too.
+ */
+export function checkMemoryBytes(
+  response: Uint8Array,
+  { bytes, context, desired }: ScannedRequest,
+): number {
+  const checkedBytes =
+    response.length + sizeOf({ bytes, pieces: [...desired, ...context] });
+  return checkedBytes > MAX_UNCHARGED_BYTES
+    ? CHECK_BYTES_PER_BYTE * checkedBytes
+    : 0;
 }
 
 /**

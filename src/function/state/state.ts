@@ -95,7 +95,7 @@ export function stateOf(
   }));
 }
 
-/** Frees the states of a request that outlives its call. They take up to ten times its size. */
+/** Frees a request's states, which take up to ten times its size. The next use reads them again. */
 export function forgetStates(request: ScannedRequest): void {
   requestStates.delete(request);
 }

@@ -255,7 +255,7 @@ export function createSignatures(deps: SignaturesDeps): Signatures {
     if (turn.kind !== "started")
       throw refuse(
         "signature-unchecked",
-        "its signature could not be checked: too many of the tenant's modules are waiting for that",
+        "its signature could not be checked: too many of the tenant's signature lookups are queued",
       );
     try {
       const deadlineAtMs = clock.monotonicMs() + budgetMs;

@@ -66,7 +66,7 @@ describe("engine/load: a module's metadata", () => {
     await use(module, scope());
 
     expect(error.code).toBe("module-invalid");
-    expect(error.message).toContain("at most 8Mi plus an eighth");
+    expect(error.message).toContain("at most 8Mi plus 12.5%");
     expect(loads()).toBe(1);
   });
 });

@@ -523,6 +523,23 @@ describe("engine/run/run guest output", () => {
 });
 
 describe("engine/run/run overdue", () => {
+  it("releases the slot without a check if an overdue run returns a response after all", async () => {
+    const parts = setUp();
+    const memoryBytesFor = vi.fn(() => 1);
+    parts.request.responseCheck = {
+      memoryBytesFor,
+      ended: new Promise(() => undefined),
+    };
+    const refused = refusal(parts.start());
+    await vi.advanceTimersByTimeAsync(TIMEOUT_MS + 2 * OVERDUE_MS);
+    expect((await refused).code).toBe("run-timeout");
+
+    parts.done(Buffer.from("ok"), null);
+
+    expect(parts.onEnded).toHaveBeenCalledTimes(1);
+    expect(memoryBytesFor).not.toHaveBeenCalled();
+  });
+
   it.each([
     {
       name: "limits.timeout",

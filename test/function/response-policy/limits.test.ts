@@ -153,7 +153,7 @@ describe("the changes of a response", () => {
       const response = RESPONSES[action](20_001);
 
       expect(await refusalOf({ composition: READS_KEYS, response })).toBe(
-        `its response has 20001 changes, expected at most 20000, so the policies cannot evaluate it (${action})`,
+        `its response has 20001 changes or selectors, expected at most 20000, so the policies cannot evaluate it (${action})`,
       );
     },
   );

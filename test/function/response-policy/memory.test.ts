@@ -27,18 +27,21 @@ const composing = (bytes: number) =>
   responseBytes({
     desired: { resources: { a: configMap({ padding: "x".repeat(bytes) }) } },
   });
-const requestOf = (input) =>
+const requestOf = (input, earlier) =>
   requestBytes({
     observed: { composite: namespacedXr },
-    desired: { resources: { a: configMap() } },
     input: { ...greeterInput, ...input },
+    ...earlier,
   });
 
 function pipelineOf(response, { policyEngine = policies, ...options } = {}) {
   const engine = fakeEngine(() => Promise.resolve(response));
   const admission = testAdmission({ engine: policyEngine });
   const run = pipelineAround(engine, { admission, ...options });
-  return { engine, call: (input) => run(requestOf(input), openScope()) };
+  return {
+    engine,
+    call: (input, earlier = {}) => run(requestOf(input, earlier), openScope()),
+  };
 }
 
 describe("the check of a response", () => {
@@ -72,6 +75,31 @@ describe("the check of a response", () => {
       const [{ responseCheck }] = engine.runs;
       expect(responseCheck.memoryBytesFor(response)).toBe(
         factor * response.length,
+      );
+    },
+  );
+
+  it.each([
+    {
+      name: "desired state",
+      earlier: {
+        desired: {
+          resources: { a: configMap({ padding: "x".repeat(20_000) }) },
+        },
+      },
+    },
+    { name: "context", earlier: { context: { a: "x".repeat(20_000) } } },
+  ])(
+    "is also charged for the $name that a small response omits",
+    async ({ earlier }) => {
+      const response = responseBytes({});
+      const { engine, call } = pipelineOf(response);
+
+      await call({ compositionPolicy }, earlier);
+
+      const [{ responseCheck }] = engine.runs;
+      expect(responseCheck.memoryBytesFor(response)).toBeGreaterThan(
+        20 * 20_000,
       );
     },
   );
@@ -123,7 +151,10 @@ describe("the check of a response", () => {
   it("leaves no decoded state with the recorder's request", async () => {
     const record = vi.fn();
     const { call } = pipelineOf(composing(0), { recorder: { record } });
-    await call({ compositionPolicy });
+    await call(
+      { compositionPolicy },
+      { desired: { resources: { a: configMap() } } },
+    );
 
     // A state that was kept would still have the resource.
     const [[{ request }]] = record.mock.calls;
