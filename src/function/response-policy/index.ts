@@ -21,7 +21,7 @@ import { contextChanges } from "./context.js";
 import { IdentityResolver } from "../state/identity.js";
 import { bodyOf } from "../state/resource.js";
 import { decodePart, type Part, sizeOf } from "../protobuf/same-struct.js";
-import { readSelectors } from "./selectors.js";
+import { readSelectors } from "../response/selectors.js";
 
 /** A module's response to validate against the policies. */
 export interface ModuleResponse {

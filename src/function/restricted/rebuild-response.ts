@@ -41,7 +41,7 @@ import {
   copyState,
   encodeMeta,
 } from "../response/response.js";
-import { readSelectors } from "../response-policy/selectors.js";
+import { readSelectors } from "../response/selectors.js";
 import { limitAddedData, type LimitedCall, limitResources } from "./limits.js";
 import {
   decodeReturned,

@@ -12,7 +12,7 @@ import { readMapEntry } from "../protobuf/map-entry.js";
 import {
   maxScannedFields,
   responseField,
-} from "../response/response-fields.js";
+} from "./response-fields.js";
 import {
   addPiece,
   bytesValues,

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest";
 
 import { bytesField } from "../../../src/function/protobuf/wire.js";
-import { readSelectors } from "../../../src/function/response-policy/selectors.js";
+import { readSelectors } from "../../../src/function/response/selectors.js";
 import { responseField } from "../../../src/function/response/response-fields.js";
 
 it("refuses more than 100,000 selectors", () => {
