@@ -19,11 +19,15 @@ export interface Inflation {
   readonly name: string;
   /** Returns the tree with `count` fillers, copies or levels. */
   readonly apply: (count: number) => Tree;
+  /** The name of an earlier inflation of the part, which differs only in having the plain filler. */
+  readonly plainForm?: string;
 }
+
+const PLAIN_FILLER = "a";
 
 /** Each makes some parser scan again or backtrack. */
 const FILLERS = [
-  "a",
+  PLAIN_FILLER,
   " ",
   "\n",
   "=",
@@ -62,9 +66,9 @@ export function* partsOf(
   path = "",
   inSample = (part: Tree): Tree => part,
 ): Generator<Part> {
-  const inflations = [...inflationsOf(tree)].map(({ name, apply }) => ({
-    name,
-    apply: (count: number) => inSample(apply(count)),
+  const inflations = [...inflationsOf(tree)].map((inflation) => ({
+    ...inflation,
+    apply: (count: number) => inSample(inflation.apply(count)),
   }));
   yield { path, inflations };
   if (!isContainer(tree)) return;
@@ -97,18 +101,27 @@ function* inflationsOf(tree: Tree): Generator<Inflation> {
     };
 }
 
+/** Yields one inflation for each filler. */
+function* withFillers(
+  name: string,
+  place: (run: string) => Tree,
+): Generator<Inflation> {
+  const nameFor = (filler: string) => `${name} ${JSON.stringify(filler)}`;
+  for (const filler of FILLERS)
+    yield {
+      name: nameFor(filler),
+      apply: (count) => place(filler.repeat(count) + MISFIT),
+      ...(filler !== PLAIN_FILLER && { plainForm: nameFor(PLAIN_FILLER) }),
+    };
+}
+
 function* ofString(text: string): Generator<Inflation> {
-  for (const filler of FILLERS) {
-    const shown = JSON.stringify(filler);
-    const run = (count: number) => filler.repeat(count) + MISFIT;
-    yield { name: `replaced by ${shown}`, apply: run };
-    yield { name: `followed by ${shown}`, apply: (count) => text + run(count) };
-    if (URL_HOST.test(text))
-      yield {
-        name: `with a host of ${shown}`,
-        apply: (count) => text.replace(URL_HOST, () => run(count)),
-      };
-  }
+  yield* withFillers("replaced by", (run) => run);
+  yield* withFillers("followed by", (run) => text + run);
+  if (URL_HOST.test(text))
+    yield* withFillers("with a host of", (run) =>
+      text.replace(URL_HOST, () => run),
+    );
   yield { name: "repeated", apply: (count) => `${text}\n`.repeat(count) };
   yield {
     name: "inside JSON in JSON",
@@ -143,16 +156,9 @@ function* ofList(list: Container): Generator<Inflation> {
 
 function* ofObject(object: Container): Generator<Inflation> {
   const { key: lastKey = "a", value = null } = object.members.at(-1) ?? {};
-  for (const filler of FILLERS)
-    yield {
-      name: `with a key of ${JSON.stringify(filler)}`,
-      apply: (count) =>
-        withMember(object, {
-          key: filler.repeat(count) + MISFIT,
-          value,
-          copies: 1,
-        }),
-    };
+  yield* withFillers("with a key of", (key) =>
+    withMember(object, { key, value, copies: 1 }),
+  );
   const keys = {
     "many keys": lastKey + COUNTER,
     "long keys": COLLIDING_KEY,

@@ -26,6 +26,10 @@ export interface Cost {
 /** A block above this may grow at most {@link MAX_GROWTH} times for ten times the input. */
 const NOTABLE_BLOCK_MS = 300;
 const MAX_GROWTH = 30;
+/** Blocks that differ by less than this are equal. */
+const NOISE_MS = 2;
+/** A call that adds this much memory at a tenth of the limit is always repeated at the limit. */
+const NOTABLE_GROWTH_MB = 32;
 /** Fits into the length limit of a name, behind which a pattern can still be exponential. */
 const SHORT_BYTES = 200;
 /** Ends a call that keeps a worker thread busy, which the sweep does not measure. */
@@ -42,6 +46,8 @@ export async function searchSample(
 ): Promise<Cost[]> {
   const tree = treeOf(sample.value);
   const unchanged = Buffer.concat(sample.encode(tree));
+  const { maxBytes } = sample;
+  const sizes = [unchanged.length + SHORT_BYTES, maxBytes / 10, maxBytes];
   const meter = createMeter(options);
   const failedParts = new Map<string, number>();
   const found: Cost[] = [];
@@ -49,24 +55,21 @@ export async function searchSample(
     for (const { path, inflations } of partsOf(tree)) {
       const { text } = await meter.measure(sample.request(unchanged));
       requireResponse(sample.name, sample.response ?? MODULE_RAN, text);
-      const costs: Cost[] = [];
+      const costs = new Map<string, Cost>();
       for (const inflation of inflations) {
-        const failures = failedParts.get(inflation.name) ?? 0;
+        const { name, plainForm = "" } = inflation;
+        const failures = failedParts.get(name) ?? 0;
         if (failures >= MAX_FAILED_PARTS) continue;
-        const cost = await measureInflation(
-          sample,
-          unchanged.length,
-          inflation,
-          meter,
-        );
-        costs.push({
-          input: `${sample.name}: ${path || "the whole"} ${inflation.name}`,
+        const send = (bytes: number) =>
+          sendInflated(bytes, sample, inflation, meter);
+        const cost = await measureSizes(send, sizes, costs.get(plainForm));
+        costs.set(name, {
+          input: `${sample.name}: ${path || "the whole"} ${name}`,
           ...cost,
         });
-        if (cost.failure !== null)
-          failedParts.set(inflation.name, failures + 1);
+        if (cost.failure !== null) failedParts.set(name, failures + 1);
       }
-      found.push(...notable(costs));
+      found.push(...notable([...costs.values()]));
     }
     return found;
   } finally {
@@ -89,17 +92,20 @@ function largestBy<Key extends string, T extends Record<Key, number>>(
   return items.toSorted((a, b) => b[key] - a[key])[0];
 }
 
-async function measureInflation(
-  { encode, maxBytes, request }: Sample,
-  sampleBytes: number,
-  inflation: Inflation,
-  meter: Meter,
+/**
+ * @param sizes the short size, a tenth of the limit, and the limit
+ * @param plain the cost of the same inflation with the plain filler
+ */
+async function measureSizes(
+  send: (bytes: number) => Promise<CallCost>,
+  sizes: readonly number[],
+  plain: Cost | undefined,
 ): Promise<Omit<Cost, "input">> {
   const calls: CallCost[] = [];
-  for (const bytes of [sampleBytes + SHORT_BYTES, maxBytes / 10, maxBytes]) {
-    const encoded = tryInflate(bytes, inflation, encode);
-    const call =
-      encoded === null ? NOT_SENT : await meter.measure(request(encoded));
+  for (const bytes of sizes) {
+    const [, tenth] = calls;
+    if (tenth !== undefined && isAsCheapAs(plain, tenth)) break;
+    const call = await send(bytes);
     if (call.failure !== null) return { ...call, tenthMs: 0 };
     calls.push(call);
   }
@@ -112,6 +118,28 @@ async function measureInflation(
       ? `over ${BUDGET_MB} MiB`
       : excessOf(blockMs, fullMs, tenthMs);
   return { blockMs, tenthMs, peakMb, beforeMb, failure };
+}
+
+/**
+ * A filler that makes a parser scan again is much slower than the plain one, even at a tenth of the
+ * limit. Sending the others at the limit too would take most of the sweep's time.
+ */
+function isAsCheapAs(plain: Cost | undefined, tenth: CallCost): boolean {
+  if (plain === undefined || plain.failure !== null) return false;
+  return (
+    tenth.blockMs < 2 * plain.tenthMs + NOISE_MS &&
+    tenth.peakMb - tenth.beforeMb < NOTABLE_GROWTH_MB
+  );
+}
+
+async function sendInflated(
+  bytes: number,
+  { encode, request }: Sample,
+  inflation: Inflation,
+  meter: Meter,
+): Promise<CallCost> {
+  const encoded = tryInflate(bytes, inflation, encode);
+  return encoded === null ? NOT_SENT : await meter.measure(request(encoded));
 }
 
 function tryInflate(...args: Parameters<typeof inflateTo>): Buffer | null {
