@@ -4,6 +4,7 @@
  */
 import type { Case } from "../bench.js";
 import { admission } from "./admission.js";
+import { baseline } from "./baseline.js";
 import { besideSpinners } from "./beside-spinners.js";
 import { cedarTiering } from "./cedar-tiering.js";
 import { compareFleet } from "./compare-fleet.js";
@@ -67,6 +68,7 @@ export const cases: readonly Case[] = [
   warm,
   metrics,
   throughput,
+  baseline,
   recording,
   perMegabyte,
   admission,

@@ -4,9 +4,10 @@ import { join } from "node:path";
 import { parse } from "@bytecodealliance/jco-transpile/wasm-tools";
 
 import { bytesField } from "../../src/function/protobuf/wire.js";
-import { requestFile, type Case } from "../bench.js";
+import { type Bench, type Case, requestFile } from "../bench.js";
+import type { Guest } from "../guests.js";
 import { realisticStates } from "../realistic-state.js";
-import { smallState, stateEntry } from "../request.js";
+import { type RequestParts, smallState, stateEntry } from "../request.js";
 import { shuffleMaps } from "../shuffle-maps.js";
 import { formatUs, checkTarget } from "../table.js";
 import { measure } from "./admission.js";
@@ -26,36 +27,8 @@ const SECRET = {
 export const restricted: Case = {
   name: "restricted",
   async run(bench) {
-    const details = {
-      endpoint: "orders.db.example.org",
-      password: "x".repeat(32),
-    };
-    const { observed, desired } = realisticStates(50, () => details);
-    const secret = stateEntry("connection", SECRET);
-    const added = stateEntry("hook-settings", {
-      apiVersion: "v1",
-      kind: "ConfigMap",
-      metadata: { labels: { "app.kubernetes.io/name": "orders" } },
-      data: { DATABASE: "orders-0.eu-central-1.db.example.org" },
-    });
-    // Reorders every map, as an SDK does.
-    const state = shuffleMaps(bytesField(3, Buffer.concat([desired, added])));
-    const wasm = await moduleWithResponse(
-      Buffer.concat([Uint8Array.of(0x12), state.subarray(1)]),
-    );
-    const hook = { name: "hook", path: "hook.wasm", sizeBytes: wasm.length };
-    await writeFile(join(bench.moduleDir, hook.path), wasm);
-    const policyFile = join(bench.workDir, "restricted.cedar");
-    await writeFile(policyFile, "// No grants.\n");
-    const parts = {
-      module: { from: "spec.hook" },
-      observed: Buffer.concat([
-        observed,
-        secret,
-        smallState({ hook: hook.path }),
-      ]),
-      desired: Buffer.concat([desired, secret]),
-    };
+    const { compositionPolicy, hook, parts, policyFile } =
+      await prepareHook(bench);
     const [plain = NaN, withProfile = NaN] = await measure(
       bench,
       {
@@ -63,7 +36,7 @@ export const restricted: Case = {
         restricted: await requestFile(bench, "restricted", hook, {
           ...parts,
           profile: "restricted",
-          compositionPolicy: POLICY,
+          compositionPolicy,
         }),
       },
       policyFile,
@@ -83,6 +56,51 @@ export const restricted: Case = {
     ];
   },
 };
+
+interface Hook {
+  readonly hook: Guest;
+  /** The request of a step whose XR chooses the hook. */
+  readonly parts: Partial<RequestParts>;
+  /** Permits the hook's response. */
+  readonly compositionPolicy: string;
+  /** An operator policy without rules. */
+  readonly policyFile: string;
+}
+
+/** Writes a hook that adds a ConfigMap to 50 realistic resources. */
+export async function prepareHook(bench: Bench): Promise<Hook> {
+  const details = {
+    endpoint: "orders.db.example.org",
+    password: "x".repeat(32),
+  };
+  const { observed, desired } = realisticStates(50, () => details);
+  const secret = stateEntry("connection", SECRET);
+  const added = stateEntry("hook-settings", {
+    apiVersion: "v1",
+    kind: "ConfigMap",
+    metadata: { labels: { "app.kubernetes.io/name": "orders" } },
+    data: { DATABASE: "orders-0.eu-central-1.db.example.org" },
+  });
+  // Reorders every map, as an SDK does.
+  const state = shuffleMaps(bytesField(3, Buffer.concat([desired, added])));
+  const wasm = await moduleWithResponse(
+    Buffer.concat([Uint8Array.of(0x12), state.subarray(1)]),
+  );
+  const hook = { name: "hook", path: "hook.wasm", sizeBytes: wasm.length };
+  await writeFile(join(bench.moduleDir, hook.path), wasm);
+  const policyFile = join(bench.workDir, "restricted.cedar");
+  await writeFile(policyFile, "// No grants.\n");
+  const parts = {
+    module: { from: "spec.hook" },
+    observed: Buffer.concat([
+      observed,
+      secret,
+      smallState({ hook: hook.path }),
+    ]),
+    desired: Buffer.concat([desired, secret]),
+  };
+  return { hook, parts, compositionPolicy: POLICY, policyFile };
+}
 
 /** Builds an ABI v1 module with a fixed response. */
 function moduleWithResponse(response: Buffer): Promise<Uint8Array> {
