@@ -103,9 +103,28 @@ const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 /** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
   shared: SharedEgress,
-  { digest, dnsKey, env = [], isTenant, logger, rules }: EgressRun,
+  { logger, ...run }: EgressRun,
   addressFilter: AddressFilter,
 ): RunEgress {
+  const send = createSender(shared, run, addressFilter);
+  return {
+    send: (request, signal, charge) => send(request, signal, charge, logger),
+  };
+}
+
+type Sender = (
+  ...args: [...Parameters<RunEgress["send"]>, logger: Logger]
+) => Promise<EgressResult>;
+
+/**
+ * A pooled connection keeps this function's closures after the run. None of them may refer to the
+ * logger, which holds the run's request in order to redact its secrets.
+ */
+function createSender(
+  shared: SharedEgress,
+  { digest, dnsKey, env = [], isTenant, rules }: Omit<EgressRun, "logger">,
+  addressFilter: AddressFilter,
+): Sender {
   const { calls, clock, connections, metrics, takeToken } = shared;
   const dialler: Dialler = {
     ...shared.dialler,
@@ -250,66 +269,61 @@ export function openRun(
     return `; ${proxy} has no effect in a module: the operator can set --egress-proxy`;
   }
 
-  return {
-    async send(request, signal, charge): Promise<EgressResult> {
-      const startedAtMs = clock.monotonicMs();
-      const trace: Trace = {
-        method: request.method.toUpperCase(),
-        target: null,
-        redirectedTo: null,
-        dialled: null,
+  return async (request, signal, charge, logger) => {
+    const startedAtMs = clock.monotonicMs();
+    const trace: Trace = {
+      method: request.method.toUpperCase(),
+      target: null,
+      redirectedTo: null,
+      dialled: null,
+    };
+    // Only the first request over the limit is logged, so that a looping module cannot flood the
+    // log. This is decided now, because later requests must not hide one that is in flight.
+    const isLogged = requests <= maxRequests;
+    const log = (to: Logger, fields: LogFields): void => {
+      if (!isLogged) return;
+      const durationMs = Math.round(clock.monotonicMs() - startedAtMs);
+      to.info({ ...fieldsOf(trace), ...fields, durationMs }, "egress request");
+    };
+    const body = new ResponseBody(charge);
+    try {
+      const hop = await admit(request, trace, charge);
+      const follows =
+        request.followRedirects !== false && !isManual(hop.headers);
+      const perform = follows ? sendAndFollow : send;
+      const start = async (
+        signal: AbortSignal,
+        pauseTimeout: PauseTimeout,
+      ): Promise<HttpResponse> => {
+        body.onWait = pauseTimeout;
+        if (charge(REQUEST_OVERHEAD_BYTES - queuedBytes(request)) === false)
+          throw outOfMemory();
+        return await perform(hop, body, trace, signal);
       };
-      // Only the first request over the limit is logged, so that a looping module cannot flood the
-      // log. This is decided now, because later requests must not hide one that is in flight.
-      const isLogged = requests <= maxRequests;
-      const log = (fields: LogFields): void => {
-        if (!isLogged) return;
-        const durationMs = Math.round(clock.monotonicMs() - startedAtMs);
-        logger.info(
-          { ...fieldsOf(trace), ...fields, durationMs },
-          "egress request",
-        );
+      // A request is queued with its body, so it never waits for one that the module has not
+      // finished. Its timeout starts when it leaves the queue, and stops while it waits for memory.
+      const response = await enqueue(() =>
+        calls.run(signal, start, request.timeoutMs),
+      );
+      metrics.egressEnded("ok");
+      log(logger, { status: response.status, bytes: response.body.length });
+      return { kind: "response", ...response, release: () => body.release() };
+    } catch (thrown) {
+      body.release();
+      const failure = failureOf(thrown, "the request failed");
+      const { message, outcome, summary, timeout } = failure;
+      const hint = ignoredVariableHint(failure, trace);
+      metrics.egressEnded(outcome);
+      log(logger, { outcome, reason: message });
+      return {
+        kind: "refused",
+        error: `sandbox.egress: ${message}${hint}`,
+        summary: `sandbox.egress: ${summary}${hint}`,
+        afterRedirect: failure instanceof RedirectFailure,
+        ...((failure.isDenial || hint !== "") && { isDenial: true }),
+        ...(timeout !== undefined && { timeout }),
       };
-      const body = new ResponseBody(charge);
-      try {
-        const hop = await admit(request, trace, charge);
-        const follows =
-          request.followRedirects !== false && !isManual(hop.headers);
-        const perform = follows ? sendAndFollow : send;
-        const start = async (
-          signal: AbortSignal,
-          pauseTimeout: PauseTimeout,
-        ): Promise<HttpResponse> => {
-          body.onWait = pauseTimeout;
-          if (charge(REQUEST_OVERHEAD_BYTES - queuedBytes(request)) === false)
-            throw outOfMemory();
-          return await perform(hop, body, trace, signal);
-        };
-        // A request is queued with its body, so it never waits for one that the module has not
-        // finished. Its timeout starts when it leaves the queue, and stops while it waits for memory.
-        const response = await enqueue(() =>
-          calls.run(signal, start, request.timeoutMs),
-        );
-        metrics.egressEnded("ok");
-        log({ status: response.status, bytes: response.body.length });
-        return { kind: "response", ...response, release: () => body.release() };
-      } catch (thrown) {
-        body.release();
-        const failure = failureOf(thrown, "the request failed");
-        const { message, outcome, summary, timeout } = failure;
-        const hint = ignoredVariableHint(failure, trace);
-        metrics.egressEnded(outcome);
-        log({ outcome, reason: message });
-        return {
-          kind: "refused",
-          error: `sandbox.egress: ${message}${hint}`,
-          summary: `sandbox.egress: ${summary}${hint}`,
-          afterRedirect: failure instanceof RedirectFailure,
-          ...((failure.isDenial || hint !== "") && { isDenial: true }),
-          ...(timeout !== undefined && { timeout }),
-        };
-      }
-    },
+    }
   };
 }
 

@@ -118,7 +118,8 @@ function startPausableTimer(
   };
 }
 
-function rejection(signal: AbortSignal): Promise<never> {
+/** Rejects with the signal's reason when it is aborted. */
+export function rejection(signal: AbortSignal): Promise<never> {
   return new Promise((_, reject) => {
     signal.addEventListener("abort", () => {
       reject(signal.reason as EgressFailure);

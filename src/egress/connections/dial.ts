@@ -13,6 +13,7 @@ import {
 import type { FindAddresses } from "./dns.js";
 import { type EgressProxy, openTunnel } from "./proxy.js";
 import { aboutHost, parseTarget, type Target } from "../target.js";
+import { rejection } from "../timeouts.js";
 
 /** Starts a TCP connection to an IP address. */
 export type OpenSocket = (address: string, port: number) => Socket;
@@ -58,12 +59,15 @@ export async function dial(
   const proxy =
     dialler.proxy?.isBypassed(target.url) === false ? dialler.proxy : null;
   const describePeer: DescribePeer = (format) => aboutHost(target, format);
-  const addresses = await addressesOf(dialler, target, describePeer).catch(
-    (thrown: unknown) => {
-      if (proxy?.resolvesNames === true && isUnresolvable(thrown)) return [];
-      throw thrown;
-    },
-  );
+  const addresses = await addressesOf(
+    dialler,
+    target,
+    describePeer,
+    signal,
+  ).catch((thrown: unknown) => {
+    if (proxy?.resolvesNames === true && isUnresolvable(thrown)) return [];
+    throw thrown;
+  });
   signal.throwIfAborted();
   for (const address of addresses) {
     const { decidedBy, isAllowed } = addressFilter(address);
@@ -120,7 +124,7 @@ async function connectToProxy(
 ): Promise<Socket> {
   const peer = parseTarget(url.href);
   const describePeer: DescribePeer = (format) => format("the egress proxy");
-  const addresses = await addressesOf(dialler, peer, describePeer);
+  const addresses = await addressesOf(dialler, peer, describePeer, signal);
   signal.throwIfAborted();
   const { socket } = await connect(
     dialler,
@@ -181,10 +185,15 @@ async function addressesOf(
   { findAddresses }: Dialler,
   target: Target,
   describePeer: DescribePeer,
+  signal: AbortSignal,
 ): Promise<readonly string[]> {
   if (target.isAddress) return [target.host];
   try {
-    const addresses = await findAddresses(target.host);
+    // A lookup cannot be cancelled. Waiting for it would keep the request of a run that has ended.
+    const addresses = await Promise.race([
+      findAddresses(target.host),
+      rejection(signal),
+    ]);
     if (addresses.length > 0) return addresses;
   } catch (thrown) {
     throw failureOf(
