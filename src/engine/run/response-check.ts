@@ -14,6 +14,9 @@ export interface ResponseCheck {
   readonly ended: Promise<void>;
 }
 
+/** A slot covers this much host memory without a grant, so an ordinary check needs none. */
+const SLOT_ALLOWANCE_BYTES = 2 * 1024 * 1024;
+
 /** A run that has returned a response, and still has its slot. */
 interface FinishedRun {
   readonly response: Uint8Array;
@@ -44,7 +47,7 @@ export async function holdForCheck(
     return response;
   }
   void check.ended.then(release);
-  const growing = slot.grow(memoryBytes);
+  const growing = slot.grow(memoryBytes - SLOT_ALLOWANCE_BYTES);
   if (growing !== undefined)
     await awaitInScope(growing, scope, clock, (why) => {
       throw (
