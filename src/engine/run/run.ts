@@ -168,7 +168,10 @@ export function run(
       const settle = () => {
         const release = () => slot.release(neededBytes);
         if (report?.failure !== undefined) fail(report.failure, report);
-        if (hasFailed) return release();
+        if (hasFailed) {
+          release();
+          return;
+        }
         const finished = { response: response ?? EMPTY, slot, release };
         resolve(holdForCheck(finished, request.responseCheck, scope, clock));
       };
