@@ -9,10 +9,7 @@ import {
   type ScannedRequest,
 } from "../request/request.js";
 import { readMapEntry } from "../protobuf/map-entry.js";
-import {
-  maxScannedFields,
-  responseField,
-} from "./response-fields.js";
+import { maxScannedFields, responseField } from "./response-fields.js";
 import {
   addPiece,
   bytesValues,
