@@ -214,6 +214,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
     readsLacksKeys: false,
     responseRules: {
       denyLists: {},
+      permitted: [],
       reads: [],
       kinds: new Map(),
       groups: [],

@@ -32,6 +32,7 @@ describe("admission/cedar/evaluator", () => {
         scopedActions: ["pullModule", "dialAddress"],
         responseRules: {
           denyLists: {},
+          permitted: [],
           groups: [],
           composed: [],
           added: [],

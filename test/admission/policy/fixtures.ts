@@ -45,6 +45,7 @@ export function compiledPolicy(
     scopedActions: new Set(scoped),
     responseRules: {
       denyLists: {},
+      permitted: [],
       groups: [],
       composed: [],
       reads: [],

@@ -3,6 +3,7 @@ import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 import {
   actionNamed,
   type ActionName,
+  actionNames,
   identityAttributes,
 } from "../actions.js";
 import { entitiesIn } from "../literals.js";
@@ -19,9 +20,11 @@ export const responseActions = [
 
 export type ResponseAction = (typeof responseActions)[number];
 
-/** The actions that a compositionPolicy allows until a rule targets them. */
+/** The actions for which a `forbid` can apply without a `permit` beside it. */
 const denyListActions = [
   ...responseActions,
+  "pullModule",
+  "requireSignature",
   "spendCredential",
   "usePrivateTmp",
   "setEnv",
@@ -58,11 +61,13 @@ type ResourceAttribute = (typeof resourceAttributes)[number];
  */
 export interface ResponseRules {
   /**
-   * Maps each response or capability action that no rule names in its scope to the positions of its
-   * deny-list rules: `forbid` rules with an unconstrained action that mention the action or its
-   * resource type. Where the action is allowed by default, only these rules can deny it.
+   * Maps an action to the positions of its deny-list rules: `forbid` rules that name the action, and
+   * those with an unconstrained action that mention the action or its resource type. Where the action
+   * is allowed by default, only these rules can deny it.
    */
   readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
+  /** The actions that a `permit` names in its scope. */
+  readonly permitted: readonly ActionName[];
   /** The per-resource attributes that a `composeResource` rule may read. */
   readonly reads: readonly ResourceAttribute[];
   /** The `Kind` literals of the policy, keyed by their lower-case form. */
@@ -93,9 +98,8 @@ export interface ResponseRules {
 export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   const denyLists: Partial<Record<ActionName, number[]>> = {};
   for (const action of denyListActions) {
-    if (rules.some((rule) => namesAction(rule, action))) continue;
     const positions = rules.flatMap((rule, position) =>
-      isGeneralForbidOf(rule, action) ? [position] : [],
+      isForbidOf(rule, action) ? [position] : [],
     );
     if (positions.length > 0) denyLists[action] = positions;
   }
@@ -110,6 +114,11 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   );
   return {
     denyLists,
+    permitted: actionNames.filter((action) =>
+      rules.some(
+        (rule) => rule.effect === "permit" && namesAction(rule, action),
+      ),
+    ),
     reads: attributesRead(rules),
     kinds: kindLiterals(rules),
     groups: rules
@@ -145,6 +154,13 @@ function resourcesOf(rule: PolicyJson): string[] {
     .filter(({ type }) => type === "Kind" || type === "Group")
     .map(({ id }) => id);
   return scope === "*" && mentioned.length > 0 ? mentioned : [scope];
+}
+
+function isForbidOf(rule: PolicyJson, action: ActionName): boolean {
+  return (
+    isGeneralForbidOf(rule, action) ||
+    (rule.effect === "forbid" && namesAction(rule, action))
+  );
 }
 
 /** Whether a `forbid` with an unconstrained action mentions the action or a type of its resources. */
@@ -199,11 +215,7 @@ function rulesFor(rules: readonly PolicyJson[], action: ResponseAction) {
         rule.effect === "permit" &&
         (isForEveryAction(rule) || namesAction(rule, action)),
     ),
-    forbids: rules.filter(
-      (rule) =>
-        isGeneralForbidOf(rule, action) ||
-        (rule.effect === "forbid" && namesAction(rule, action)),
-    ),
+    forbids: rules.filter((rule) => isForbidOf(rule, action)),
   };
 }
 

@@ -78,6 +78,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         scopedActions: new Set(["pullModule", "dialAddress"]),
         responseRules: {
           denyLists: {},
+          permitted: [],
           groups: [],
           composed: [],
           added: [],
@@ -1408,6 +1409,7 @@ const COMPILED: JobReply = {
     dialAddress: { permit: [], forbid: [] },
     responseRules: {
       denyLists: {},
+      permitted: [],
       groups: [],
       composed: [],
       added: [],
