@@ -8,6 +8,7 @@ import { baseline } from "./baseline.js";
 import { besideSpinners } from "./beside-spinners.js";
 import { cedarTiering } from "./cedar-tiering.js";
 import { compareFleet } from "./compare-fleet.js";
+import { confinement } from "./confinement.js";
 import { deadline } from "./deadline.js";
 import { editLoop } from "./edit-loop.js";
 import { egress } from "./egress.js";
@@ -76,6 +77,7 @@ export const cases: readonly Case[] = [
   cedarTiering,
   responsePolicy,
   restricted,
+  confinement,
   loader,
   signatures,
   presence,

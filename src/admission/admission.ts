@@ -19,6 +19,7 @@ import type {
 import { type Exposure, exposures } from "./cedar/rules/response-rules.js";
 import {
   type CompositeResource,
+  compositeFromJson,
   tenantNamespaceOf,
   textOf,
 } from "./composite.js";
@@ -33,11 +34,7 @@ import type { JsonObject } from "../util/formats/json.js";
 import { createManifestCache } from "./manifest/manifest-cache.js";
 import type { ModuleManifest } from "./manifest/manifest.js";
 import { findValidationErrors } from "./validation-errors.js";
-import {
-  type FromChoice,
-  type ModuleChoice,
-  readModuleChoice,
-} from "./module-choice.js";
+import { type ModuleChoice, readModuleChoice } from "./module-choice.js";
 import { readModuleFrom } from "./module-from.js";
 import {
   hasResponseRules,
@@ -51,10 +48,7 @@ import {
   declaredRefusals,
   type DeclaringStep,
 } from "./policy/declared-refusals.js";
-import {
-  authorizeChosenSource,
-  authorizeRedirect,
-} from "./policy/source-policy.js";
+import { authorizePull, type Pull } from "./policy/source-policy.js";
 import { grantRequirements, type Grants } from "./policy/grant.js";
 import { spendCredentialRequest } from "./policy/requirements.js";
 import {
@@ -63,7 +57,8 @@ import {
   type Layer,
 } from "./policy/layer.js";
 import { addedKinds } from "./policy/added-kinds.js";
-import { permittedUnsafeKinds } from "./policy/unsafe-kinds.js";
+import { confinedExposures, confinementOf } from "./policy/confinement.js";
+import { permittedUnsafeKinds } from "./policy/permitted-unsafe-kinds.js";
 import { createPolicyWarningLog, policyWarnings } from "./policy/warnings.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
 import {
@@ -85,11 +80,19 @@ export interface AdmissionOptions {
   readonly gate: Gate | null;
 }
 
+/** The checks that the loader applies while it pulls a module. */
+export interface PullChecks {
+  /** Null = redirects are not checked. */
+  readonly redirectPolicy: RedirectPolicy | null;
+  /** Null = no signature is required. */
+  readonly signature: SignatureRequirement | null;
+}
+
 /** The module that a step runs, if any. */
 export type ChosenSource =
   /** The composite resource left the field unset, and the Input sets `allowEmpty`. */
   | { readonly kind: "empty" }
-  | {
+  | (PullChecks & {
       readonly kind: "module";
       readonly source: ModuleSource;
       /**
@@ -97,14 +100,7 @@ export type ChosenSource =
        * restricted profile.
        */
       readonly policy: CompiledPolicy | null;
-      /**
-       * Checks redirect targets. Null when the Input names the module, because the Composition
-       * author is trusted.
-       */
-      readonly redirectPolicy: RedirectPolicy | null;
-      /** Null = no signature is required. */
-      readonly signature: SignatureRequirement | null;
-    };
+    });
 
 /** A request for the capabilities that a module manifest requires. */
 export interface GrantRequest {
@@ -148,8 +144,8 @@ export interface Admission {
    */
   validationErrors(input: JsonObject): Promise<readonly AdmissionError[]>;
   /**
-   * Compiles the compositionPolicy, reads the source from the Input or the XR, and checks an
-   * XR-chosen source against the policy. Refuses a module whose required signature cannot be
+   * Compiles the compositionPolicy, reads the source from the Input or the XR, and checks the
+   * source against both policies. Refuses a module whose required signature cannot be
    * verified, or that no signed manifest declares.
    * @throws AdmissionError policy-invalid, from-unset, from-invalid, source-refused, pull-refused,
    * spend-refused, signature-unverifiable, module-absent, module-ambiguous
@@ -161,13 +157,10 @@ export interface Admission {
     scope?: RequestScope,
   ): Promise<ChosenSource>;
   /**
-   * Returns the signature requirement for a module that is loaded outside a request; null = none.
-   * @throws AdmissionError signature-unverifiable
+   * Checks a module that is loaded outside a request, and so without an XR.
+   * @throws AdmissionError pull-refused, signature-unverifiable
    */
-  signatureRequirement(
-    source: ModuleSource,
-    logger: Logger,
-  ): Promise<SignatureRequirement | null>;
+  admitPreload(source: ModuleSource, logger: Logger): Promise<PullChecks>;
   /**
    * Returns warnings about the compositionPolicy, one line each.
    * @throws AdmissionError policy-invalid, policy-unavailable
@@ -175,19 +168,21 @@ export interface Admission {
   policyWarnings(input: AdmittedInput): Promise<readonly string[]>;
   /**
    * Lists the exposures (namespaces, required resources, conditions, context) of an XR-chosen
-   * module that neither policy layer restricts. Empty for a step without `module.from` or with the
-   * restricted profile.
+   * module that neither a policy layer nor the default for tenants restricts. Empty for a step
+   * without `module.from` or with the restricted profile.
+   * @param xr null if unknown
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
-  unrestrictedExposures(input: AdmittedInput): Promise<readonly Exposure[]>;
+  unrestrictedExposures(input: AdmittedInput, xr: CompositeResource | null): Promise<readonly Exposure[]>;
   /**
    * Lists the kinds that the compositionPolicy of a `module.from` step permits: those that its module
    * may add, and those that are never safe for tenants.
+   * @param xr null if unknown
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
   permittedKinds(
     input: AdmittedInput,
-    xr: CompositeResource,
+    xr: CompositeResource | null,
     logger: Logger,
   ): Promise<Record<"added" | "unsafe", readonly string[]>>;
   /**
@@ -229,6 +224,8 @@ export interface Admission {
 const DENY_ALL =
   '@id("restricted-profile") forbid (principal, action, resource);';
 
+const NO_XR = compositeFromJson(undefined);
+
 /** Creates the admission checks. The caller owns the policy engine; nothing else needs closing. */
 export function createAdmission(options: AdmissionOptions): Admission {
   const {
@@ -242,31 +239,6 @@ export function createAdmission(options: AdmissionOptions): Admission {
   const readInput = (input: JsonObject, replacesFrom?: boolean) =>
     admitInput(input, ceilings, parsers, replacesFrom);
 
-  async function authorizeSource(
-    { pathText }: FromChoice,
-    source: ModuleSource,
-    policy: CompiledPolicy | null,
-    xr: CompositeResource,
-    context: EvaluationContext,
-  ): Promise<RedirectPolicy | null> {
-    if (source.type === "Path") return null;
-    // INVARIANT: admitInput refuses an XR-chosen OCI or HTTP source without a compositionPolicy.
-    assert(policy, "no compositionPolicy");
-    const layer = layerFor("composition", policy, xr, context);
-    await authorizeChosenSource(source, pathText, layer);
-    if (source.type === "OCI") return null;
-    // Not bound to this request's deadline, because downloads are shared between requests and can
-    // outlive it.
-    const unscopedLayer = layerFor("composition", policy, xr, {
-      ...context,
-      scope: null,
-    });
-    return {
-      key: JSON.stringify([policy.hash, principalOf(xr), pathText]),
-      admit: (url) => authorizeRedirect(url, pathText, unscopedLayer),
-    };
-  }
-
   /**
    * Returns the policy layers that check the step's responses; null when responses are not checked.
    */
@@ -275,35 +247,48 @@ export function createAdmission(options: AdmissionOptions): Admission {
       compositionPolicy: composition,
       input,
       xr,
-    }: Omit<ResponsePolicyRequest, "module">,
+    }: Omit<ResponsePolicyRequest, "module" | "xr"> & {
+      readonly xr: CompositeResource | null;
+    },
     context: EvaluationContext,
   ): ResponseLayers | null {
     const operator = options.operatorPolicy();
     const isDefaultDeny = input.profile !== undefined;
     const layer = (name: PolicyLayer, policy: CompiledPolicy | null) =>
       policy && (isDefaultDeny || hasResponseRules(policy))
-        ? layerFor(name, policy, xr, context)
+        ? layerFor(name, policy, xr ?? NO_XR, context)
         : null;
     const layers = {
       composition: layer("composition", composition),
       operator: layer("operator", operator),
       isDefaultDeny,
+      confinement: confinementOf(input, xr, [composition, operator]),
     };
     return layers.composition || layers.operator || isTenantStep(input)
       ? layers
       : null;
   }
 
-  const signatureRequirementOf = (
+  async function admitSource(
     source: ModuleSource,
+    choice: Pull["choice"],
+    xr: CompositeResource,
     context: EvaluationContext,
-  ) =>
-    signatureRequirementFor(
+  ): Promise<PullChecks> {
+    const operator = options.operatorPolicy();
+    const principal = () => principalOf(xr);
+    const redirectPolicy =
+      source.type === "Path"
+        ? null
+        : await authorizePull({ source, choice, operator, principal }, context);
+    const signature = await signatureRequirementFor(
       source,
-      options.operatorPolicy(),
+      operator,
       signatureFlags,
       context,
     );
+    return { redirectPolicy, signature };
+  }
 
   return {
     readInput,
@@ -348,23 +333,14 @@ export function createAdmission(options: AdmissionOptions): Admission {
       if (chosen.kind === "empty") return chosen;
       const { source } = chosen;
       scope?.observer?.sourceSelected(source);
-      const redirectPolicy =
-        module.kind === "from"
-          ? await authorizeSource(module, source, policy, xr, context)
-          : null;
-      const signature = await signatureRequirementOf(source, context);
+      const choice = choiceOf(module, policy);
+      const checks = await admitSource(source, choice, xr, context);
       options.gate?.admit(source, logger);
-      return {
-        kind: "module",
-        source,
-        policy,
-        redirectPolicy,
-        signature,
-      };
+      return { kind: "module", source, policy, ...checks };
     },
 
-    signatureRequirement: (source, logger) =>
-      signatureRequirementOf(source, { engine, logger, scope: null }),
+    admitPreload: (source, logger) =>
+      admitSource(source, null, NO_XR, { engine, logger, scope: null }),
 
     async policyWarnings({ compositionPolicy: text, profile }) {
       if (text === null) return [];
@@ -375,15 +351,19 @@ export function createAdmission(options: AdmissionOptions): Admission {
       );
     },
 
-    async unrestrictedExposures({ module, compositionPolicy: text, profile }) {
+    async unrestrictedExposures(input, xr) {
+      const { module, compositionPolicy: text, profile } = input;
       if (module.kind !== "from" || profile) return [];
       const composition =
         text === null
           ? null
           : await compileComposition(text, { engine, scope: null });
-      const restricted = [composition, options.operatorPolicy()].flatMap(
-        (policy) => policy?.responseRules.restricted ?? [],
-      );
+      const policies = [composition, options.operatorPolicy()];
+      const confined = confinementOf(input, xr, policies)?.actions ?? [];
+      const restricted = [
+        ...confined.map((action) => confinedExposures[action]),
+        ...policies.flatMap((policy) => policy?.responseRules.restricted ?? []),
+      ];
       return exposures.filter((exposure) => !restricted.includes(exposure));
     },
 
@@ -395,7 +375,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       const compositionPolicy = await compileComposition(text, context);
       const layers = responseLayers({ compositionPolicy, input, xr }, context);
       if (!layers) return none;
-      const step = stepOf(input, xr);
+      const step = stepOf(input, xr ?? NO_XR);
       return {
         added: await addedKinds(step, layers),
         unsafe: await permittedUnsafeKinds(step, layers),
@@ -458,6 +438,16 @@ export function createAdmission(options: AdmissionOptions): Admission {
       return await declaredRefusals(manifest.declares, module, step, layers);
     },
   };
+}
+
+function choiceOf(
+  module: ModuleChoice,
+  policy: CompiledPolicy | null,
+): Pull["choice"] {
+  if (module.kind !== "from" || module.type === "Path") return null;
+  // INVARIANT: admitInput refuses an XR-chosen OCI or HTTP source without a compositionPolicy.
+  assert(policy, "no compositionPolicy");
+  return { field: module.pathText, policy };
 }
 
 function stepOf(input: AdmittedInput, xr: CompositeResource): DeclaringStep {

@@ -307,7 +307,7 @@ async function runInSandbox(
     responseCheck: {
       memoryBytesFor(response) {
         const memoryBytes = checkMemoryBytes(response, request);
-        return memoryBytes > 0 && openResponsePolicy(moduleCall)
+        return memoryBytes > 0 && openResponsePolicy(moduleCall)?.needsDecisions
           ? memoryBytes
           : 0;
       },

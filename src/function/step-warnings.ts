@@ -1,6 +1,7 @@
 import {
   type Admission,
   ANY_CREDENTIAL,
+  type CompositeResource,
   type Grants,
 } from "../admission/index.js";
 import type { Denial } from "../common/denials.js";
@@ -15,6 +16,7 @@ import type { ScannedRequest } from "./request/request.js";
 interface Call {
   readonly step: AdmittedStep;
   readonly request: ScannedRequest;
+  readonly xr: CompositeResource;
   readonly logger: Logger;
 }
 
@@ -49,11 +51,11 @@ export function createStepWarnings(
   const withheld = createLogOnce();
   const denied = createLogOnce();
   return {
-    async warnIfUnrestricted({ step, logger }) {
+    async warnIfUnrestricted({ step, xr, logger }) {
       const { module } = step.input;
       if (module.kind !== "from" || !checked.shouldLog(stepId(step.input)))
         return;
-      const unrestricted = await admission.unrestrictedExposures(step.input);
+      const unrestricted = await admission.unrestrictedExposures(step.input, xr);
       if (unrestricted.length === 0) return;
       logger.warn(
         { from: module.pathText, unrestricted },

@@ -24,7 +24,7 @@ export async function warmModules(
     engine,
     loader,
   }: {
-    readonly admission: Pick<Admission, "signatureRequirement">;
+    readonly admission: Pick<Admission, "admitPreload">;
     readonly loader: Loader;
     readonly engine: Engine;
   },
@@ -36,10 +36,10 @@ export async function warmModules(
     const scopeWithTimeout = (timeoutMs: number) =>
       createRequestScope({ deadlineAtMs: startedAtMs + timeoutMs });
     try {
-      const signature = await admission.signatureRequirement(source, logger);
+      const checks = await admission.admitPreload(source, logger);
       const { module } = await loader.resolve(
         source,
-        { credentialOf: () => null, redirectPolicy: null, signature },
+        { credentialOf: () => null, ...checks },
         scopeWithTimeout(RESOLVE_TIMEOUT_MS),
       );
       const lease = await engine.load(

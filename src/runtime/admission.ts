@@ -215,6 +215,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
     responseRules: {
       denyLists: {},
       permitted: [],
+      mayForbidUrls: false,
       reads: [],
       kinds: new Map(),
       groups: [],

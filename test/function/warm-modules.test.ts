@@ -67,7 +67,7 @@ function setUp(
     },
   };
   const admission = {
-    signatureRequirement: () => Promise.resolve(overrides.signature ?? null),
+    admitPreload: () => Promise.resolve({ redirectPolicy: null, signature: overrides.signature ?? null }),
   };
   return {
     events,

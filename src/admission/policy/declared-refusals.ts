@@ -5,6 +5,7 @@ import type {
 } from "../cedar/actions.js";
 import type { ResponseAction } from "../cedar/rules/response-rules.js";
 import type { Declarations } from "../manifest/manifest.js";
+import { type ConfinedRequest, confinementRefusal } from "./confinement.js";
 import {
   type EvaluatingLayer,
   evaluatingLayers,
@@ -22,8 +23,8 @@ export interface DeclaringStep {
 }
 
 /**
- * Lists the manifest declarations that a policy layer would refuse, one line each. Names and labels
- * are unknown until the module runs, so the authorization requests omit them. A declaration passes
+ * Lists the manifest declarations that a policy layer or the default for tenants would refuse, one line
+ * each. Names and labels are unknown until the module runs, so the authorization requests omit them. A declaration passes
  * if any combination of namespace, naming mode and API version mentioned in the policies is
  * permitted.
  * @param module the module's description in messages
@@ -39,8 +40,13 @@ export async function declaredRefusals(
   const check = async (
     what: string,
     action: ResponseAction,
-    requests: readonly ResponseActionRequest[],
+    requests: readonly (ResponseActionRequest & ConfinedRequest)[],
   ) => {
+    // The default reads none of the attributes in which the requests differ.
+    const [sample] = requests;
+    const refusal = sample && confinementRefusal(layers.confinement, sample);
+    if (refusal)
+      refusals.push(`module ${module} declares that it ${what}, ${refusal}`);
     for (const { displayName } of await refusingLayers(
       action,
       requests,

@@ -4,6 +4,7 @@ import {
   type ResponseAction,
   responseActions,
 } from "../cedar/rules/response-rules.js";
+import type { Confinement } from "./confinement.js";
 import type { Layers } from "./grant.js";
 import { type Layer, modeOf } from "./layer.js";
 import { spellingsOf } from "./resource-kind.js";
@@ -18,6 +19,8 @@ export type ResponseActionRequest = Extract<
 export interface ResponseLayers extends Layers {
   /** Whether every action needs a `permit` in the compositionPolicy, as in the restricted profile. */
   readonly isDefaultDeny: boolean;
+  /** The default that applies before the layers; null = none does. */
+  readonly confinement: Confinement | null;
 }
 
 /** A layer that evaluates one action. */

@@ -8,9 +8,13 @@ import {
   type SetContextRequest,
 } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
-import type { ResponseAction } from "../cedar/rules/response-rules.js";
+import {
+  type ResponseAction,
+  responseActions,
+} from "../cedar/rules/response-rules.js";
 import { AdmissionError, type AdmissionErrorCode } from "../error.js";
 import type { RestrictedProfile } from "../profile.js";
+import { type ConfinedRequest, confinementRefusal } from "./confinement.js";
 import type { DesiredChange, ObjectIdentity } from "./desired-change.js";
 import {
   enforceFixedRules,
@@ -53,10 +57,12 @@ export interface CheckedStep {
   readonly namespace: () => string;
 }
 
-/** The policy checks for one module's response. Actions that no rule targets are not evaluated. */
+/** The checks for one module's response. Actions that no rule or default restricts are not evaluated. */
 export interface ResponsePolicy {
-  /** Whether any layer evaluates the action. */
+  /** Whether any layer, or the default for tenants, evaluates the action. */
   evaluates(action: ResponseAction): boolean;
+  /** Whether a check may wait for the policy engine. Otherwise it ends without yielding the thread. */
+  readonly needsDecisions: boolean;
   /** Whether {@link admitRequired} has anything to check. */
   readonly checksSelectors: boolean;
   /** Whether the policies permit some selector that matches an object. */
@@ -127,8 +133,22 @@ export function createResponsePolicy(
   step: CheckedStep,
 ): ResponsePolicy {
   const { isTenantStep, profile } = step;
-  const evaluates = (action: ResponseAction) =>
+  const { confinement } = layers;
+  const hasRules = (action: ResponseAction) =>
     evaluatingLayers(layers, action).length > 0;
+  const evaluates = (action: ResponseAction) =>
+    hasRules(action) ||
+    (confinement?.actions.some((confined) => confined === action) ?? false);
+
+  /** @param describe returns what the module did, for the refusal */
+  function confine(request: ConfinedRequest, describe: () => string): void {
+    const refusal = confinementRefusal(confinement, request);
+    if (refusal === null) return;
+    throw new AdmissionError(
+      codeByAction[request.action],
+      `module ${module} ${describe()}, ${refusal}`,
+    );
+  }
 
   async function admit<Part>(parts: readonly Part[], check: Check<Part>) {
     const { action } = check;
@@ -171,6 +191,7 @@ export function createResponsePolicy(
 
   return {
     evaluates,
+    needsDecisions: responseActions.some(hasRules),
     checksSelectors: isTenantStep || evaluates("requireResource"),
     mayRequire: (object) => mayRequire(object, step.namespace(), layers),
 
@@ -215,13 +236,13 @@ export function createResponsePolicy(
           ];
         },
       );
+      const describe = ({ field, key, request }: (typeof parts)[number]) =>
+        `required ${actions[action].describe(request, `requirements.${field}[${quoted(key, 253)}]`)}`;
+      for (const part of parts) confine(part.request, () => describe(part));
       await admit(parts, {
         action,
         request: ({ request }) => request,
-        refusal: ({ field, key, request, hint }) => [
-          `required ${actions[action].describe(request, `requirements.${field}[${quoted(key, 253)}]`)}`,
-          hint,
-        ],
+        refusal: (part) => [describe(part), part.hint],
       });
     },
 
@@ -242,6 +263,13 @@ export function createResponsePolicy(
             action,
             "a composed resource has an empty composition resource name",
           );
+        const target = name === null ? "composite" : "composed";
+        const request = { action, kind: object.kind, change, target } as const;
+        confine(
+          request,
+          () =>
+            `composed ${actions[action].describe({ ...request, name: name ?? "" })}`,
+        );
       }
       const shared = changes.filter(({ through }) => through !== undefined);
       if (shared.length > MAX_SHARED_OBJECTS)

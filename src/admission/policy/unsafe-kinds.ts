@@ -1,62 +1,27 @@
 /**
- * Finds the kinds that no tenant step may permit, because their providers read or write objects in
+ * The kinds that let a tenant leave its namespace, because their providers read or write objects in
  * other namespaces. See docs/restricted-profile.md.
  */
 import type { ResourceKind } from "../cedar/actions.js";
-import {
-  composeSamples,
-  type DeclaringStep,
-  refusingLayers,
-} from "./declared-refusals.js";
-import { groupOf } from "./resource-kind.js";
-import { evaluatingLayers, type ResponseLayers } from "./response-layer.js";
 
 /** Each kind exists in a cluster-scoped group and in a namespaced (`.m.`) one. */
-const PROVIDER_KINDS: readonly ResourceKind[] = [
+export const PROVIDER_KINDS: readonly ResourceKind[] = [
   "http.crossplane.io/Request",
   "http.crossplane.io/DisposableRequest",
   "kubernetes.crossplane.io/Object",
+  "kubernetes.crossplane.io/ObservedObjectCollection",
   "helm.crossplane.io/Release",
 ].flatMap((kind) => [kind.replace(".", ".m."), kind]);
 
-const PROVIDER_CONFIG = /\/(?:Cluster)?ProviderConfig$/u;
-/** The groups that have a ProviderConfig: a provider's own, but not those of its services. */
-const PROVIDER_GROUP = /^[^.]+(?:\.m)?\.(?:crossplane|upbound)\.io$/u;
+const FOLDED_KINDS = new Set(PROVIDER_KINDS.map((kind) => kind.toLowerCase()));
 
-/**
- * Lists the unsafe kinds that a step permits: those that a `permit` selects by kind or group, whatever
- * its conditions, and those for which every layer permits a typical request.
- */
-export async function permittedUnsafeKinds(
-  step: DeclaringStep,
-  layers: ResponseLayers,
-): Promise<ResourceKind[]> {
-  if (layers.composition === null) return [];
-  // A step without any rule about composed resources has a more general warning.
-  if (evaluatingLayers(layers, "composeResource").length === 0) return [];
-  const { composed, groups, kinds } = layers.composition.policy.responseRules;
-  const named = [...kinds.values()].flat();
-  const candidates = new Set([
-    ...PROVIDER_KINDS,
-    ...named.filter((kind) => PROVIDER_CONFIG.test(kind)),
-    ...groups
-      .filter((group) => PROVIDER_GROUP.test(group))
-      .map((group) => `${group}/ProviderConfig`),
-  ]);
-  const permitted: ResourceKind[] = [];
-  for (const kind of candidates) {
-    const requests = (["add", "modify"] as const).flatMap((change) =>
-      composeSamples(kind, change, step, layers),
-    );
-    // A policy that permits a group and also names one of its kinds may exclude that kind.
-    const isSelected = composed.includes(
-      named.includes(kind) ? kind : groupOf(kind),
-    );
-    if (
-      isSelected ||
-      (await refusingLayers("composeResource", requests, layers)).length === 0
-    )
-      permitted.push(kind);
-  }
-  return permitted;
+/** Also matches a kind in lower case or with a `List` suffix, which Kubernetes clients accept. */
+export function isUnsafeKind(kind: ResourceKind): boolean {
+  let folded = kind.toLowerCase();
+  while (folded.endsWith("list")) folded = folded.slice(0, -"list".length);
+  return FOLDED_KINDS.has(folded) || isProviderConfig(folded);
+}
+
+export function isProviderConfig(kind: ResourceKind): boolean {
+  return /\/(?:cluster)?providerconfig$/iu.test(kind);
 }

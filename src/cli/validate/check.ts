@@ -135,10 +135,10 @@ async function admit(
   let chosen: Choice;
   try {
     const lintWarnings = await admission.policyWarnings(input);
-    const unrestricted = await admission.unrestrictedExposures(input);
+    const unrestricted = await admission.unrestrictedExposures(input, xr);
     const kinds = await admission.permittedKinds(
       input,
-      xr ?? parts.unknownXr,
+      xr,
       parts.logger,
     );
     findings.warnings.push(

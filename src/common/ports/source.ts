@@ -65,7 +65,7 @@ export interface SourceParsers {
   parseDigest(text: string): Parsed<Digest>;
 }
 
-/** Restricts the redirect targets of a module URL that the XR chose. */
+/** Restricts the redirect targets of a module URL. */
 export interface RedirectPolicy {
   /** Cache key: policies with the same key make the same decisions. */
   readonly key: string;

@@ -51,8 +51,7 @@ export interface HttpModules {
   /**
    * Downloads the whole module unless this URL has served it before, even if the digest is already
    * cached. Policies allow URLs, and only a download proves what a URL serves.
-   * @param redirectPolicy null if the Input's author chose the URL and is trusted with its
-   * redirects
+   * @param redirectPolicy null if no policy restricts the redirects
    * @throws LoaderError without a module prefix
    */
   resolve(

@@ -33,6 +33,7 @@ describe("admission/cedar/evaluator", () => {
         responseRules: {
           denyLists: {},
           permitted: [],
+          mayForbidUrls: false,
           groups: [],
           composed: [],
           added: [],

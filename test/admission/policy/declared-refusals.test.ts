@@ -7,7 +7,7 @@ import {
   recordingLogger,
   testAdmission,
 } from "../../function/fixtures.js";
-import { namespacedXr } from "../../function/response-policy/pipeline.js";
+import { claimedXr, clusterXr, namespacedXr } from "../../function/response-policy/pipeline.js";
 import { manifestOf } from "./fixtures.js";
 
 const engine = createTestPolicyEngine();
@@ -44,5 +44,52 @@ describe("admission/policy/declared-refusals", () => {
     expect(refusals).toEqual([
       expect.stringContaining("requires core/ConfigMap (by name)"),
     ]);
+  });
+
+  it.each([
+    {
+      name: "a namespaced XR",
+      xr: namespacedXr,
+      want: ["composes helm.m.crossplane.io/Release", "requires core/Secret"],
+    },
+    {
+      name: "a claim",
+      xr: claimedXr,
+      want: [
+        "composes core/ConfigMap",
+        "composes helm.m.crossplane.io/Release",
+        "requires core/Secret",
+      ],
+    },
+    { name: "a cluster-scoped XR", xr: clusterXr, want: [] },
+  ])("applies the default for tenants to $name", async ({ xr, want }) => {
+    const admission = testAdmission({ engine });
+    const input = admission.readInput({
+      ...greeterInput,
+      module: { type: "OCI", from: "spec.module" },
+      compositionPolicy:
+        'permit (principal, action == Action::"pullModule", resource);',
+    });
+    const declares = {
+      composes: [
+        { kind: "example.org/App", changes: ["modify"] },
+        { kind: "core/ConfigMap", changes: ["add"] },
+        { kind: "helm.m.crossplane.io/Release", changes: ["add"] },
+      ],
+      resources: [{ kind: "core/Secret", by: ["name"] }],
+    };
+
+    const refusals = await admission.declaredRefusals(
+      {
+        compositionPolicy: (await engine.compile(input.compositionPolicy)).policy,
+        input,
+        manifest: manifestOf({}, { declares }),
+        module: "m",
+        xr: compositeFromJson(xr.resource),
+      },
+      recordingLogger().logger,
+    );
+
+    expect(refusals).toEqual(want.map((what) => expect.stringContaining(what)));
   });
 });

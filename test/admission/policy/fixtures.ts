@@ -46,6 +46,7 @@ export function compiledPolicy(
     responseRules: {
       denyLists: {},
       permitted: [],
+      mayForbidUrls: false,
       groups: [],
       composed: [],
       reads: [],

@@ -104,6 +104,25 @@ describe("the check of a response", () => {
     },
   );
 
+  it("holds no slot for the default for tenants, which waits for no decision", async () => {
+    const response = composing(20_000);
+    const { engine, call } = pipelineOf(response);
+    const module = { ref: `ghcr.io/teams/hook@sha256:${"a".repeat(64)}` };
+    const resource = { ...namespacedXr.resource, spec: { module } };
+
+    await call(
+      {
+        module: { type: "OCI", from: "spec.module" },
+        compositionPolicy:
+          'permit (principal, action == Action::"pullModule", resource);',
+      },
+      { observed: { composite: { resource } } },
+    );
+
+    const [{ responseCheck }] = engine.runs;
+    expect(responseCheck.memoryBytesFor(response)).toBe(0);
+  });
+
   it("ends only after the last decision", async () => {
     const decided = deferred();
     const decide = vi.fn(async (...args) => {

@@ -11,7 +11,7 @@ export const sourceActionTable = {
     principal: "Request",
     resource: "Repository",
     context: "",
-    layers: ["composition"],
+    layers: ["composition", "operator"],
     toCedar: ({ location }) => withContext(repositoryEntity(location), {}),
     keyFields: ({ location }) => ({ location }),
     sampleRequests: [{ action: "pullModule", location: exampleLocation }],

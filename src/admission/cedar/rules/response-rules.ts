@@ -68,6 +68,8 @@ export interface ResponseRules {
   readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
   /** The actions that a `permit` names in its scope. */
   readonly permitted: readonly ActionName[];
+  /** Whether a `pullModule` deny-list rule can match a URL, as opposed to only OCI repositories. */
+  readonly mayForbidUrls: boolean;
   /** The per-resource attributes that a `composeResource` rule may read. */
   readonly reads: readonly ResourceAttribute[];
   /** The `Kind` literals of the policy, keyed by their lower-case form. */
@@ -119,6 +121,9 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
         (rule) => rule.effect === "permit" && namesAction(rule, action),
       ),
     ),
+    mayForbidUrls: rules.some(
+      (rule) => isForbidOf(rule, "pullModule") && mayMatchUrl(rule),
+    ),
     reads: attributesRead(rules),
     kinds: kindLiterals(rules),
     groups: rules
@@ -141,6 +146,11 @@ function mayCompose(rule: PolicyJson): boolean {
 function resourceInScope(rule: PolicyJson): string {
   const entities = entitiesIn({ ...rule, conditions: [] });
   return entities.find(({ type }) => type !== "Request")?.id ?? "*";
+}
+
+function mayMatchUrl(rule: PolicyJson): boolean {
+  const scope = resourceInScope(rule);
+  return scope === "*" || /^https?:/u.test(scope);
 }
 
 function mayAdd(rule: PolicyJson): boolean {

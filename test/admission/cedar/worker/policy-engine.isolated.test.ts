@@ -79,6 +79,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         responseRules: {
           denyLists: {},
           permitted: [],
+          mayForbidUrls: false,
           groups: [],
           composed: [],
           added: [],
@@ -1410,6 +1411,7 @@ const COMPILED: JobReply = {
     responseRules: {
       denyLists: {},
       permitted: [],
+      mayForbidUrls: false,
       groups: [],
       composed: [],
       added: [],
