@@ -173,7 +173,10 @@ export interface Admission {
    * @param xr null if unknown
    * @throws AdmissionError policy-invalid, policy-unavailable
    */
-  unrestrictedExposures(input: AdmittedInput, xr: CompositeResource | null): Promise<readonly Exposure[]>;
+  unrestrictedExposures(
+    input: AdmittedInput,
+    xr: CompositeResource | null,
+  ): Promise<readonly Exposure[]>;
   /**
    * Lists the kinds that the compositionPolicy of a `module.from` step permits: those that its module
    * may add, and those that are never safe for tenants.

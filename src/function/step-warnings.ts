@@ -55,7 +55,10 @@ export function createStepWarnings(
       const { module } = step.input;
       if (module.kind !== "from" || !checked.shouldLog(stepId(step.input)))
         return;
-      const unrestricted = await admission.unrestrictedExposures(step.input, xr);
+      const unrestricted = await admission.unrestrictedExposures(
+        step.input,
+        xr,
+      );
       if (unrestricted.length === 0) return;
       logger.warn(
         { from: module.pathText, unrestricted },

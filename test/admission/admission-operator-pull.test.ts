@@ -35,7 +35,11 @@ async function admissionUnder(text: string) {
   return testAdmission({ engine, operatorPolicy: () => compiled.policy });
 }
 
-async function choose(policy: string, module, { namespace = "a", spec = {} } = {}) {
+async function choose(
+  policy: string,
+  module,
+  { namespace = "a", spec = {} } = {},
+) {
   const admission = await admissionUnder(policy);
   const compositionPolicy = pull("permit", "resource)");
   return await admission.chooseSource(
@@ -49,8 +53,12 @@ describe("the operator's forbid for a location", () => {
   it.each([
     forbid("ghcr.io/bad"),
     'forbid (principal, action, resource in Repository::"ghcr.io/bad");',
-    pull("forbid", 'resource) unless { resource in Repository::"ghcr.io/good" }'),
-    forbid("ghcr.io/bad") + pull("permit", 'resource in Repository::"ghcr.io/bad")'),
+    pull(
+      "forbid",
+      'resource) unless { resource in Repository::"ghcr.io/good" }',
+    ),
+    forbid("ghcr.io/bad") +
+      pull("permit", 'resource in Repository::"ghcr.io/bad")'),
   ])("refuses only that location under %s", async (policy) => {
     await expect(choose(policy, oci("ghcr.io/bad/a"))).rejects.toMatchObject({
       ...REFUSED,
@@ -79,11 +87,16 @@ describe("the operator's forbid for a location", () => {
   ])("refuses $name", async ({ module, spec }) => {
     const policy = forbid("ghcr.io/bad") + forbid("https://bad.example.com");
 
-    await expect(choose(policy, module, { spec })).rejects.toMatchObject(REFUSED);
+    await expect(choose(policy, module, { spec })).rejects.toMatchObject(
+      REFUSED,
+    );
   });
 
   it("reads the principal", async () => {
-    const policy = pull("forbid", 'resource) when { principal.namespace == "a" }');
+    const policy = pull(
+      "forbid",
+      'resource) when { principal.namespace == "a" }',
+    );
     const module = oci("ghcr.io/good/a");
 
     await expect(choose(policy, module)).rejects.toMatchObject(REFUSED);
@@ -94,7 +107,9 @@ describe("the operator's forbid for a location", () => {
 
   it("refuses a preload", async () => {
     const admission = await admissionUnder(forbid("ghcr.io/bad"));
-    const { source } = admission.readModuleOnly({ module: oci("ghcr.io/bad/a") });
+    const { source } = admission.readModuleOnly({
+      module: oci("ghcr.io/bad/a"),
+    });
 
     await expect(admission.admitPreload(source, logger)).rejects.toMatchObject(
       REFUSED,
@@ -102,10 +117,15 @@ describe("the operator's forbid for a location", () => {
   });
 
   it.each([
-    { name: "a Path module", policy: pull("forbid", "resource)"), module: greeterInput.module },
+    {
+      name: "a Path module",
+      policy: pull("forbid", "resource)"),
+      module: greeterInput.module,
+    },
     {
       name: "a module, if it is about a capability",
-      policy: 'forbid (principal, action, resource) when { principal.namespace == "a" };' +
+      policy:
+        'forbid (principal, action, resource) when { principal.namespace == "a" };' +
         'permit (principal, action == Action::"usePrivateTmp", resource);',
       module: oci("ghcr.io/good/a"),
     },
@@ -146,5 +166,7 @@ describe.each([
 it("a forbid for a registry leaves the redirects of a pinned URL unchecked", async () => {
   const module = http("https://good.example.com/a.wasm");
 
-  expect((await choose(forbid("ghcr.io/bad"), module)).redirectPolicy).toBeNull();
+  expect(
+    (await choose(forbid("ghcr.io/bad"), module)).redirectPolicy,
+  ).toBeNull();
 });

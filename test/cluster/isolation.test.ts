@@ -17,6 +17,8 @@ const ENVIRONMENT = "apiextensions.crossplane.io/environment";
 const RESTRICTED = ["App", "LegacyAppClaim"];
 /** Kinds whose Composition has no profile, and uses policy rules with a similar effect. */
 const POLICY_ONLY = ["PolicyApp", "LegacyPolicyAppClaim"];
+/** Kinds whose Composition has no profile, and no rule about responses. */
+const DEFAULTS = ["DefaultApp", "LegacyDefaultAppClaim"];
 const CLAIMS = ["LegacyAppClaim", "LegacyPolicyAppClaim"];
 
 await publishModules("scripted", "replay-before");
@@ -78,6 +80,9 @@ beforeAll(() => {
   define("PolicyApp", "Namespaced", pipeline(addOnly));
   define("LegacyPolicyApp", "Claim", pipeline(addOnly));
 
+  define("DefaultApp", "Namespaced", pipeline(hookStepWithoutProfile("")));
+  define("LegacyDefaultApp", "Claim", pipeline(hookStepWithoutProfile("")));
+
   // The policies above refuse every explicit object name and every selector, so these two kinds
   // have more permissive policies.
   define(
@@ -86,6 +91,7 @@ beforeAll(() => {
     pipeline(
       hookStepWithoutProfile(`
     permit (principal, action == Action::"composeResource", resource) when { context.change == "add" };
+    permit (principal, action == Action::"requireResource", resource);
     forbid (principal, action, resource) when { resource == Kind::"core/Secret" };`),
     ),
   );
@@ -159,6 +165,18 @@ const attacks: Attack[] = [
     rule: "namespace",
     script: () => adding({ namespace: VICTIM }),
     refusal: "does not permit (composeResource)",
+  },
+  {
+    name: "adding a ConfigMap to another namespace by default",
+    kinds: ["LegacyDefaultAppClaim"],
+    script: () => adding({ namespace: VICTIM, name: "planted" }),
+    refusal: "which no policy permits (composeResource)",
+  },
+  {
+    name: "reading another namespace's Secret by default",
+    kinds: DEFAULTS,
+    script: () => requiring({ kind: "Secret", matchName: "settings" }),
+    refusal: "which no policy permits (requireResource)",
   },
   {
     name: "choosing a generateName",
@@ -294,7 +312,7 @@ describe("an attack by a tenant's hook", () => {
 });
 
 describe("a well-behaved hook", () => {
-  it.each([...RESTRICTED, ...POLICY_ONLY])(
+  it.each([...RESTRICTED, ...POLICY_ONLY, "DefaultApp"])(
     "%s: keeps updating its ConfigMap on later reconciles",
     async (kind) => {
       const tenant = new Tenant(kind);

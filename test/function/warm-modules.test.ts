@@ -67,7 +67,11 @@ function setUp(
     },
   };
   const admission = {
-    admitPreload: () => Promise.resolve({ redirectPolicy: null, signature: overrides.signature ?? null }),
+    admitPreload: () =>
+      Promise.resolve({
+        redirectPolicy: null,
+        signature: overrides.signature ?? null,
+      }),
   };
   return {
     events,

@@ -4,6 +4,7 @@ import { escaped, quoted } from "../../common/errors.js";
 import {
   actions,
   type ComposeResourceRequest,
+  type ResourceKind,
   type SetConditionRequest,
   type SetContextRequest,
 } from "../cedar/actions.js";
@@ -41,6 +42,7 @@ import {
   type ResponseLayers,
   type ResponseActionRequest,
 } from "./response-layer.js";
+import { isUnsafeKind } from "./unsafe-kinds.js";
 
 /** A status condition that a response sets. */
 export type ConditionChange = Omit<SetConditionRequest, "action">;
@@ -63,6 +65,11 @@ export interface ResponsePolicy {
   evaluates(action: ResponseAction): boolean;
   /** Whether a check may wait for the policy engine. Otherwise it ends without yielding the thread. */
   readonly needsDecisions: boolean;
+  /**
+   * Selects the kinds whose desired resources {@link admitChanges} can refuse, so that the others need
+   * not be compared; null = it can refuse any change.
+   */
+  readonly isCheckedKind: ((kind: ResourceKind | null) => boolean) | null;
   /** Whether {@link admitRequired} has anything to check. */
   readonly checksSelectors: boolean;
   /** Whether the policies permit some selector that matches an object. */
@@ -140,13 +147,31 @@ export function createResponsePolicy(
     hasRules(action) ||
     (confinement?.actions.some((confined) => confined === action) ?? false);
 
-  /** @param describe returns what the module did, for the refusal */
+  /**
+   * Applies the default for tenants. It comes after the layers, because its remedy, a `permit`, would
+   * not override their `forbid`.
+   * @param describe returns what the module did, for the refusal
+   */
   function confine(request: ConfinedRequest, describe: () => string): void {
     const refusal = confinementRefusal(confinement, request);
     if (refusal === null) return;
     throw new AdmissionError(
       codeByAction[request.action],
       `module ${module} ${describe()}, ${refusal}`,
+    );
+  }
+
+  function confineChange({ change, name, object }: DesiredChange): void {
+    const request = {
+      action: "composeResource",
+      kind: object.kind ?? "",
+      change,
+      name: name ?? "",
+      target: name === null ? "composite" : "composed",
+    } as const;
+    confine(
+      request,
+      () => `composed ${actions.composeResource.describe(request)}`,
     );
   }
 
@@ -192,6 +217,10 @@ export function createResponsePolicy(
   return {
     evaluates,
     needsDecisions: responseActions.some(hasRules),
+    isCheckedKind:
+      confinement && !confinement.isClaim && !hasRules("composeResource")
+        ? (kind) => kind === null || isUnsafeKind(kind)
+        : null,
     checksSelectors: isTenantStep || evaluates("requireResource"),
     mayRequire: (object) => mayRequire(object, step.namespace(), layers),
 
@@ -238,12 +267,12 @@ export function createResponsePolicy(
       );
       const describe = ({ field, key, request }: (typeof parts)[number]) =>
         `required ${actions[action].describe(request, `requirements.${field}[${quoted(key, 253)}]`)}`;
-      for (const part of parts) confine(part.request, () => describe(part));
       await admit(parts, {
         action,
         request: ({ request }) => request,
         refusal: (part) => [describe(part), part.hint],
       });
+      for (const part of parts) confine(part.request, () => describe(part));
     },
 
     async admitChanges(changes, bodiesOf) {
@@ -263,13 +292,6 @@ export function createResponsePolicy(
             action,
             "a composed resource has an empty composition resource name",
           );
-        const target = name === null ? "composite" : "composed";
-        const request = { action, kind: object.kind, change, target } as const;
-        confine(
-          request,
-          () =>
-            `composed ${actions[action].describe({ ...request, name: name ?? "" })}`,
-        );
       }
       const shared = changes.filter(({ through }) => through !== undefined);
       if (shared.length > MAX_SHARED_OBJECTS)
@@ -298,6 +320,7 @@ export function createResponsePolicy(
           ];
         },
       });
+      if (confinement) changes.forEach(confineChange);
       if (profile === null) return;
       const { namePrefix } = profile;
       enforceFixedRules(changes, bodiesOf, {

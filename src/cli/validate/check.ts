@@ -136,11 +136,7 @@ async function admit(
   try {
     const lintWarnings = await admission.policyWarnings(input);
     const unrestricted = await admission.unrestrictedExposures(input, xr);
-    const kinds = await admission.permittedKinds(
-      input,
-      xr,
-      parts.logger,
-    );
+    const kinds = await admission.permittedKinds(input, xr, parts.logger);
     findings.warnings.push(
       ...policyWarnings(lintWarnings, unrestricted, input),
       ...unsafeKindWarnings(kinds.unsafe),

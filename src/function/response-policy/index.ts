@@ -19,6 +19,7 @@ import { changesBetween } from "./changes.js";
 import { readConditions, statusConditionChanges } from "./conditions.js";
 import { contextChanges } from "./context.js";
 import { IdentityResolver } from "../state/identity.js";
+import { HeaderReader } from "../state/object-header.js";
 import { bodyOf } from "../state/resource.js";
 import { decodePart, type Part, sizeOf } from "../protobuf/same-struct.js";
 import { readSelectors } from "../response/selectors.js";
@@ -84,7 +85,10 @@ async function checkDesired(
   const after = readResponse(response, (bytes) =>
     readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
-  if (policy.evaluates("composeResource")) {
+  if (
+    policy.evaluates("composeResource") &&
+    readResponse(response, () => hasCheckedKind(after, policy))
+  ) {
     const identities = new IdentityResolver(request);
     const bodyIn = ({ composite, resources }: State, name: string | null) => {
       const resource = name === null ? composite : resources.get(name);
@@ -102,6 +106,18 @@ async function checkDesired(
       ),
     );
   }
+}
+
+/** A fast test that is usually false under the default for tenants, which refuses only a few kinds. */
+function hasCheckedKind(
+  { resources }: State,
+  { isCheckedKind }: ResponsePolicy,
+): boolean {
+  if (isCheckedKind === null) return true;
+  const headers = new HeaderReader();
+  for (const resource of resources.values())
+    if (isCheckedKind(headers.read(resource).kind)) return true;
+  return false;
 }
 
 async function checkContext(

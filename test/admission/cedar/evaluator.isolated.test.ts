@@ -32,7 +32,7 @@ describe("admission/cedar/evaluator", () => {
         scopedActions: ["pullModule", "dialAddress"],
         responseRules: {
           denyLists: {},
-          permitted: [],
+          permitted: ["pullModule"],
           mayForbidUrls: false,
           groups: [],
           composed: [],

@@ -7,7 +7,11 @@ import {
   recordingLogger,
   testAdmission,
 } from "../../function/fixtures.js";
-import { claimedXr, clusterXr, namespacedXr } from "../../function/response-policy/pipeline.js";
+import {
+  claimedXr,
+  clusterXr,
+  namespacedXr,
+} from "../../function/response-policy/pipeline.js";
 import { manifestOf } from "./fixtures.js";
 
 const engine = createTestPolicyEngine();
@@ -81,7 +85,8 @@ describe("admission/policy/declared-refusals", () => {
 
     const refusals = await admission.declaredRefusals(
       {
-        compositionPolicy: (await engine.compile(input.compositionPolicy)).policy,
+        compositionPolicy: (await engine.compile(input.compositionPolicy))
+          .policy,
         input,
         manifest: manifestOf({}, { declares }),
         module: "m",

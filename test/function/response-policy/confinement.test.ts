@@ -225,6 +225,12 @@ describe("the default for tenants", () => {
       expect(await under(policy, composing(unsafe))).toContain(NO_WRITES);
     });
 
+    it("does not suggest a permit where a forbid would override it", async () => {
+      expect(
+        await under(rule("forbid", "requireResource"), requiring),
+      ).toContain("does not permit (requireResource)");
+    });
+
     it("does not replace a forbid", async () => {
       const policy =
         'forbid (principal, action, resource == Kind::"core/ConfigMap");';

@@ -111,6 +111,7 @@ async function changes(
   let found: readonly DesiredChange[] = [];
   const policy: ResponsePolicy = {
     evaluates: (action) => action === "composeResource",
+    isCheckedKind: null,
     admitRequired: () => Promise.resolve(),
     admitChanges(changed) {
       found = changed;

@@ -78,7 +78,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         scopedActions: new Set(["pullModule", "dialAddress"]),
         responseRules: {
           denyLists: {},
-          permitted: [],
+          permitted: ["pullModule"],
           mayForbidUrls: false,
           groups: [],
           composed: [],
