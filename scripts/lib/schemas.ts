@@ -6,6 +6,7 @@ import { readFileSync } from "node:fs";
 
 import { parse } from "yaml";
 
+import { NON_NULL_INPUT_FIELDS } from "../../src/admission/input.js";
 import {
   CHANGES,
   KIND,
@@ -36,7 +37,10 @@ export function editorSchemas(): Record<string, Schema> {
     ...schema,
   });
   return {
-    "input.json": document("function-wasm Input", strict(inputSchema())),
+    "input.json": document(
+      "function-wasm Input",
+      strict(inputSchema(), false, NON_NULL_INPUT_FIELDS),
+    ),
     "composition.json": document(
       "Composition with function-wasm steps",
       compositionSchema(),
@@ -123,24 +127,31 @@ function documentedFields(
   return root;
 }
 
-/** Like the runtime, refuses unknown fields and treats null as absent. Drops Kubernetes' extensions. */
-function strict(schema: Schema, isOptional = false): Schema {
+/**
+ * Like the runtime, refuses unknown fields and treats null as absent. Drops Kubernetes' extensions.
+ * @param nonNull the optional properties that refuse null
+ */
+function strict(
+  schema: Schema,
+  isNullable = false,
+  nonNull: readonly string[] = [],
+): Schema {
   const { items, properties, required = [] } = schema;
   const result: Schema = Object.fromEntries(
     Object.entries(schema).filter(([keyword]) => !keyword.startsWith("x-")),
   );
   if ("x-kubernetes-int-or-string" in schema)
     result.type = ["integer", "string"];
-  if (isOptional && result.type !== undefined)
+  if (isNullable && result.type !== undefined)
     result.type = [result.type, "null"].flat();
-  if (isOptional && result.enum) result.enum = [...result.enum, null];
+  if (isNullable && result.enum) result.enum = [...result.enum, null];
   if (items) result.items = strict(items);
   if (properties) {
     result["additionalProperties"] = false;
     result.properties = Object.fromEntries(
       Object.entries(properties).map(([name, field]) => [
         name,
-        strict(field, !required.includes(name)),
+        strict(field, ![...required, ...nonNull].includes(name)),
       ]),
     );
   }

@@ -70,6 +70,8 @@ export type AdmissionErrorCode =
   | "profile-refused"
   /** The module requires a credential, or a credential key, that the step does not have. */
   | "credential-missing"
+  /** The step pins its module, and has a credential that the module would not receive. */
+  | "credential-withheld"
   /** The module requires its own pull credential. */
   | "credential-refused"
   /**

@@ -12,11 +12,13 @@ import { nearestName } from "./nearest.js";
 /** The fields that an object in the Input may have. */
 export interface FieldTable {
   readonly supported: readonly string[];
+  /** Supported fields whose null is not treated as absent, so that their readers can refuse it. */
+  readonly nonNull?: readonly string[];
   /** Fields removed since earlier versions, each with a hint that names its replacement. */
   readonly removed?: Readonly<Record<string, string>>;
 }
 
-/** An object's fields, excluding those set to null. */
+/** An object's fields, excluding those that may be null and are. */
 export type Fields = ReadonlyMap<string, JsonValue>;
 
 /**
@@ -28,7 +30,8 @@ const NAME = /^[A-Za-z_][\w-]{0,63}$/u;
 
 /**
  * Reads the object at path `at` (empty = the root). An unknown or removed field is refused
- * regardless of its value. A known field set to null is treated as absent.
+ * regardless of its value. A known field set to null is treated as absent, unless the table lists it
+ * in `nonNull`.
  *
  * The reported field does not depend on field order, which is random in a protobuf Struct. An error
  * that changed on every reconcile would make the XR's status flap.
@@ -44,7 +47,9 @@ export function readFields(
   const fields = new Map<string, JsonValue>();
   for (const name of table.supported) {
     const value = ownField(object, name);
-    if (value !== undefined && value !== null) fields.set(name, value);
+    if (value === undefined) continue;
+    if (value !== null || table.nonNull?.includes(name))
+      fields.set(name, value);
   }
   return fields;
 }

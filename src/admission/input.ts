@@ -65,6 +65,8 @@ export interface AdmittedInput {
   readonly profile?: RestrictedProfile;
   /** Set when a CLI command substituted its own module for the `module.from` source. */
   readonly replacesFrom?: true;
+  /** The pull credential of the source for which a CLI command substituted its own module. */
+  readonly replacedPullCredential?: string;
 }
 
 /**
@@ -94,6 +96,15 @@ export const INPUT_FIELDS: readonly string[] = [
   "namePrefix",
 ];
 
+/**
+ * The fields that restrict a step. A template renders an unset value as null, which must not remove
+ * a restriction.
+ */
+export const NON_NULL_INPUT_FIELDS: readonly string[] = [
+  "compositionPolicy",
+  "profile",
+];
+
 const CURRENT_API_VERSION = "wasm.fn.crossplane.io/v1";
 const DEPRECATED_API_VERSION = "wasm.fn.crossplane.io/v1beta1";
 
@@ -114,6 +125,7 @@ export function admitInput(
   readKind(ownField(input, "kind"));
   const fields = readFields(input, "", {
     supported: INPUT_FIELDS,
+    nonNull: NON_NULL_INPUT_FIELDS,
     removed: {
       policy: "write the restriction as compositionPolicy",
       sandbox: "a module asks for capabilities in its manifest's requires",
@@ -211,7 +223,7 @@ function readPolicy(
     if (value === undefined) return null;
     // An empty policy is almost certainly an accident, such as a template that rendered nothing.
     throw invalid(
-      "compositionPolicy is empty: add rules or omit the field",
+      `compositionPolicy is ${value === null ? "null" : "empty"}: add rules or omit the field`,
       "compositionPolicy",
     );
   }

@@ -28,7 +28,13 @@ export function readProfile(
   limits: Fields,
   enforced: ProfileName | null,
 ): RestrictedProfile | null {
-  const name = input.get("profile") ?? enforced;
+  const written = input.get("profile");
+  if (written === null)
+    throw invalid(
+      'profile is null: set it to "restricted" or omit the field',
+      "profile",
+    );
+  const name = written ?? enforced;
   if (name === "restricted") {
     return {
       namePrefix: readNamePrefix(input.get("namePrefix")),

@@ -25,7 +25,7 @@ export interface Denial {
   readonly reason: string;
   /** The reason without any text that the module controls. */
   readonly summary: string;
-  /** Whether it fails a call that has no fallback. It does not in modules with an older adapter. */
+  /** Whether it fails a call that has no fallback. Only a refused memory growth may not. */
   readonly isStrict: boolean;
 }
 

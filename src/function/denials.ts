@@ -1,5 +1,7 @@
-import type { Denial, Feature } from "../common/denials.js";
+import type { ModuleManifest } from "../admission/index.js";
+import type { Denial } from "../common/denials.js";
 import { EngineError } from "../engine/index.js";
+import { manifestRemedy } from "./manifest-remedy.js";
 import type { RunSecrets } from "./secrets/request-secrets.js";
 
 /** A run that returned a response without a fatal result. */
@@ -13,18 +15,23 @@ interface SuccessfulRun extends RunSecrets {
  */
 export function requireFallbacks(
   { denials, hasSecrets, redact }: SuccessfulRun,
-  fallbacks: readonly Feature[],
+  manifest: Pick<ModuleManifest, "fallbacks"> | null,
   module: string,
 ): void {
   const denial = denials.find(
-    ({ feature, isStrict }) => isStrict && !fallbacks.includes(feature),
+    ({ feature, isStrict }) =>
+      isStrict && !manifest?.fallbacks.includes(feature),
   );
   if (denial === undefined) return;
   const { feature, reason, summary } = denial;
   const shown = hasSecrets() ? summary : reason;
+  const remedy = manifestRemedy(
+    `add ${feature} to fallbacks`,
+    manifest !== null,
+  );
   throw new EngineError(
     feature === "memory" ? "run-memory" : "run-denied",
-    `module ${module} failed: ${shown}; the function continued, so its response may be incomplete: if that is intended, add ${feature} to fallbacks in the module manifest`,
+    `module ${module} failed: ${shown}; the function continued, so its response may be incomplete: if that is intended, ${remedy}`,
     shown === reason ? {} : { detail: redact(reason) },
   );
 }

@@ -60,3 +60,4 @@ export {
 export { logTlsWarnings } from "./tls/index.js";
 export { createTenantThrottle } from "./tenants/throttle.js";
 export { warmModules } from "./warm-modules.js";
+export { refuseWithheldCredentials } from "./withheld-credentials.js";

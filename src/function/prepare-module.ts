@@ -1,5 +1,6 @@
 import {
   type Admission,
+  type AdmittedInput,
   checkAbi,
   checkStepEnv,
   type ChosenSource,
@@ -10,13 +11,13 @@ import {
   NO_GRANTS,
 } from "../admission/index.js";
 import { demandOf } from "../common/demand.js";
-import type { Feature } from "../common/denials.js";
 import type { EnvVariable, Logger, RequestScope } from "../common/ports.js";
 import type { Engine, ModuleLease } from "../engine/index.js";
 import type { ResolvedModule } from "../loader/index.js";
 import { credentialNames } from "./request/credentials.js";
 import { resolveEnv, requireCredentials } from "./request/env.js";
 import type { ScannedRequest } from "./request/request.js";
+import { refuseWithheldCredentials } from "./withheld-credentials.js";
 
 export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
 
@@ -25,8 +26,7 @@ export type ChosenModule = Extract<ChosenSource, { kind: "module" }>;
  */
 export interface Preparation {
   readonly chosen: ChosenModule;
-  /** The Input's `env`. */
-  readonly stepEnv: readonly EnvVariable[];
+  readonly input: AdmittedInput;
   readonly xr: CompositeResource;
   readonly request: ScannedRequest;
   readonly scope: RequestScope;
@@ -38,10 +38,7 @@ export interface Preparation {
    */
   readonly checkCompatibility: (manifest: ModuleManifest) => readonly string[];
   /** Called before the request's credentials are checked. */
-  readonly onGranted: (
-    grants: Grants,
-    manifest: ModuleManifest | null,
-  ) => Promise<void> | void;
+  readonly onGranted?: (manifest: ModuleManifest) => Promise<void>;
   /**
    * Called after the grant and credential checks, just before the module is loaded, which may take
    * minutes.
@@ -63,7 +60,7 @@ export interface PreparedModule {
   readonly grants: Grants;
   /** The variables that were granted from credentials. */
   readonly env: readonly EnvVariable[];
-  readonly fallbacks: readonly Feature[];
+  readonly manifest: ModuleManifest | null;
   readonly warnings: readonly string[];
 }
 
@@ -77,7 +74,7 @@ export async function prepareModule(
   step: Preparation,
   { admission, engine }: { admission: Admission; engine: Pick<Engine, "load"> },
 ): Promise<PreparedModule> {
-  const { chosen, logger, offline, request, scope, xr } = step;
+  const { chosen, input, logger, offline, request, scope, xr } = step;
   const { description: module } = found.module;
   const delivered = await found.readModuleManifest(scope);
   const { tenant } = demandOf(scope);
@@ -85,9 +82,10 @@ export async function prepareModule(
     delivered && admission.readModuleManifest(delivered, module, tenant);
   step.onManifest?.(manifest);
 
-  const stepCredentials = () => [
+  const names = [
     ...(offline?.credentials ?? new Set(credentialNames(request))),
-  ];
+  ].filter((name) => name !== input.replacedPullCredential);
+  const stepCredentials = () => names;
   let warnings: readonly string[] = [];
   let grants = NO_GRANTS;
   if (manifest !== null) {
@@ -102,7 +100,7 @@ export async function prepareModule(
       fail(thrown);
     }
     try {
-      checkStepEnv(step.stepEnv, manifest, module);
+      checkStepEnv(input.env ?? [], manifest, module);
       const { source, policy: compositionPolicy } = chosen;
       grants = await admission.grant(
         { source, manifest, module, compositionPolicy, xr, stepCredentials },
@@ -113,8 +111,8 @@ export async function prepareModule(
       fail(thrown);
     }
     if (errors.length > 0) throw new AggregateError(errors);
+    await step.onGranted?.(manifest);
   }
-  await step.onGranted(grants, manifest);
 
   let env: readonly EnvVariable[] = [];
   const declared = offline?.credentials;
@@ -124,6 +122,14 @@ export async function prepareModule(
     const isRead = ({ credential }: EnvBinding) => !declared?.has(credential);
     env = resolveEnv(request, grants.env, module, isRead);
   }
+  refuseWithheldCredentials({
+    names,
+    input,
+    source: chosen.source,
+    module,
+    hasManifest: manifest !== null,
+    grants,
+  });
 
   step.onLoad(grants);
   const maySnapshot = manifest?.snapshot ?? true;
@@ -134,5 +140,5 @@ export async function prepareModule(
     lease.release();
     throw thrown;
   }
-  return { lease, grants, env, fallbacks: manifest?.fallbacks ?? [], warnings };
+  return { lease, grants, env, manifest, warnings };
 }

@@ -111,7 +111,7 @@ export async function runModule(
       let bytes = addTtlAndWarnings(moduleCall, prepared, run.response);
       const reason = findFatalResult(run.response);
       if (reason === null)
-        requireFallbacks(run, prepared.fallbacks, found.module.description);
+        requireFallbacks(run, prepared.manifest, found.module.description);
       outcome = reason === null ? "ok" : "fatal";
       await checkResponse(moduleCall, run, reason !== null);
       found.warning?.markReported();
@@ -165,7 +165,7 @@ function prepare({
     found,
     {
       chosen,
-      stepEnv: step.input.env ?? [],
+      input: step.input,
       xr,
       request,
       scope,
@@ -173,14 +173,15 @@ function prepare({
       onManifest: (manifest) => trace?.setManifest(manifest),
       checkCompatibility: (manifest) =>
         checkCompatibility(manifest, description, step, config),
-      onGranted: (granted) =>
+      onLoad(granted) {
         warnings.warnIfCredentialsWithheld(
           call,
           chosen.source,
           granted,
           description,
-        ),
-      onLoad: () => trace?.begin("load"),
+        );
+        trace?.begin("load");
+      },
     },
     options,
   );

@@ -3,6 +3,7 @@ import {
   ANY_CREDENTIAL,
   type CompositeResource,
   type Grants,
+  isTenantStep,
 } from "../admission/index.js";
 import type { Denial } from "../common/denials.js";
 import { escaped } from "../common/errors.js";
@@ -25,8 +26,8 @@ export interface StepWarnings {
   /** Warns about a `module.from` step whose policies leave some response fields unrestricted. */
   warnIfUnrestricted(call: Call): Promise<void>;
   /**
-   * Warns about step credentials that the module does not receive. They would otherwise be dropped
-   * silently.
+   * Warns about the credentials of a `module.from` step that the module does not receive. Any other
+   * step is refused for them.
    */
   warnIfCredentialsWithheld(
     call: Call,
@@ -72,7 +73,7 @@ export function createStepWarnings(
       grants,
       module,
     ) {
-      if (request.credentials.length === 0) return;
+      if (request.credentials.length === 0 || !isTenantStep(step.input)) return;
       const names = withheldNames(
         credentialNames(request),
         grants.carried,

@@ -17,10 +17,10 @@ import type {
   RunEgress,
   RunUsage,
 } from "../common/ports.js";
-import { isJsonObject, member } from "../util/formats/json.js";
 import { callFunction } from "./call.js";
 import type { Runtime } from "./create.js";
 import { noMetrics } from "./noop.js";
+import { withSubstitutedModule } from "./substitute-module.js";
 
 export interface ReplayOptions extends Replay {
   /**
@@ -95,16 +95,9 @@ export async function replay(
   const denials: Denial[] = [];
   const egressFailures: RequestFailure[] = [];
   const parts: Omit<RunFunctionOptions, "egress"> = {
-    admission: {
-      ...admission,
-      readInput: (input) =>
-        module
-          ? admission.readInput(
-              { ...input, module: module.source },
-              hasModuleFrom(input),
-            )
-          : admission.readInput(input),
-    },
+    admission: module
+      ? withSubstitutedModule(admission, module.source)
+      : admission,
     loader: {
       async resolve(source, ...rest) {
         const found =
@@ -125,8 +118,8 @@ export async function replay(
         if (usesSnapshot && !options.isLive) await engine().snapshotsSettled();
         return lease;
       },
-      // The refusing client is attached without a grant too, because a local file may lack the
-      // manifest that the module has in the cluster.
+      // A substituted module gets the refusing client without a grant too, because a local file may
+      // lack the manifest that it has in the cluster. Any other is denied, as on the server.
       run: (lease, runRequest, scope) =>
         engine().run(
           lease,
@@ -136,7 +129,7 @@ export async function replay(
               bytes: Buffer.concat([runRequest.bytes, addition]),
             }),
             egress: withRecording(
-              allowsEgress ? runRequest.egress : refusingEgress,
+              module && !allowsEgress ? refusingEgress : runRequest.egress,
               requests,
             ),
             onUsage(used) {
@@ -184,14 +177,6 @@ export async function replay(
     denials,
     egressFailures,
   };
-}
-
-/**
- * Whether the Input uses `module.from`. If so, the rules for tenant modules also apply to the
- * replacement module.
- */
-function hasModuleFrom({ module }: JsonObject): boolean {
-  return isJsonObject(module) && member(module, "from") !== null;
 }
 
 const refusingEgress: RunEgress = {

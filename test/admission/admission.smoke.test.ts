@@ -68,7 +68,7 @@ describe("admission", () => {
       "v2.yaml": MANIFEST.replace("abi: 1", "abi: 2"),
       "tmp.yaml": "{abi: 1, requires: {filesystem: {privateTmp: true}}}",
       "egress.yaml":
-        "{abi: 1, requires: {egress: {http: [{host: other.example.com, methods: [GET]}]}}}",
+        "{abi: 1, fallbacks: [http], requires: {egress: {http: [{host: other.example.com, methods: [GET]}]}}}",
     };
     for (const [name, content] of Object.entries(files))
       await writeFile(join(moduleDir, name), content);
@@ -89,6 +89,7 @@ describe("admission", () => {
     input: JsonObject,
     composite: JsonObject | null = xr(),
   ): Promise<RunFunctionResponse> {
+    const needsDb = JSON.stringify(input["module"]).includes('"env-v');
     const bytes = toBinary(
       RunFunctionRequestSchema,
       create(RunFunctionRequestSchema, {
@@ -102,13 +103,14 @@ describe("admission", () => {
           observed: { composite: { resource: composite } },
         }),
         desired: { resources: { kept: { ready: 1 } } },
-        credentials: {
-          db: credential({
-            url: "postgres://u:hunter2@db",
-            password: "hunter2",
-          }),
-          other: credential({ token: "hunter2-other" }),
-        },
+        credentials: needsDb
+          ? {
+              db: credential({
+                url: "postgres://u:hunter2@db",
+                password: "hunter2",
+              }),
+            }
+          : {},
       }),
     );
     const response = await client.call(bytes, { deadlineMs: 30_000 });
@@ -135,7 +137,7 @@ describe("admission", () => {
       );
       expect(
         await messageOf({ module: { type: "Path", path: row.file } }),
-      ).toBe("");
+      ).toContain('without the step\'s credential "db"');
     },
   );
 

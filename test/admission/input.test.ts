@@ -267,6 +267,36 @@ describe("admission/input", () => {
   });
 
   describe("null fields", () => {
+    describe.each(["compositionPolicy", "profile"])("a null %s", (name) => {
+      const module = { type: "Path", from: "spec.module" };
+      const refusal = expect.objectContaining({
+        code: "input-invalid",
+        field: [name],
+        message: expect.stringMatching(
+          `^${name} is null: .* or omit the field$`,
+        ),
+      });
+
+      it.each([
+        { module: PATH_MODULE },
+        { module },
+        { module: PATH_MODULE, apiVersion: "wasm.fn.crossplane.io/v1beta1" },
+      ])("is refused in %j", (fields) => {
+        expect(() => admit(input({ ...fields, [name]: null }))).toThrow(
+          refusal,
+        );
+      });
+
+      it("is refused if the operator enforces a profile", () => {
+        expect(() =>
+          admit(input({ module, [name]: null }), {
+            ...CEILINGS,
+            moduleFromProfile: "restricted",
+          }),
+        ).toThrow(refusal);
+      });
+    });
+
     it.each([
       { name: "limits", fields: { limits: null } },
       {
@@ -280,9 +310,8 @@ describe("admission/input", () => {
         fields: { module: { ...PATH_MODULE, oci: null, http: null } },
       },
       {
-        name: "every optional module field and the compositionPolicy",
+        name: "every optional module field",
         fields: {
-          compositionPolicy: null,
           module: {
             ...PATH_MODULE,
             from: null,

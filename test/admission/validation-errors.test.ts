@@ -55,6 +55,21 @@ describe("admission/validation-errors", () => {
       ],
     },
     {
+      name: "each null restriction, and no error for the fields that depend on it",
+      fields: {
+        module: { type: "Path", path: "a" },
+        compositionPolicy: null,
+        profile: null,
+        namePrefix: "a-",
+        ttl: 1,
+      },
+      want: [
+        /^compositionPolicy: compositionPolicy is null/,
+        /^profile: profile is null/,
+        /^ttl: /,
+      ],
+    },
+    {
       name: "no follow-up errors caused by an invalid field",
       fields: {
         module: { type: "OCI", from: "a", allowEmpty: true },

@@ -149,12 +149,22 @@ describe("function/denials", () => {
     });
 
     it.each([
-      { name: "has a fallback", start: strict(feature), fallbacks: feature },
-      { name: "is not strict about it", start: strict("other"), fallbacks: "" },
-      { name: "has an older adapter", start: "", fallbacks: "" },
-    ])("is only logged if the module $name", async ({ start, fallbacks }) => {
-      const { fatal, logged } = await run(start + body, {
-        manifest: `${manifest}fallbacks: [${fallbacks}]`,
+      { name: "names other features", start: strict("other") },
+      { name: "is not sent", start: "" },
+    ])(
+      `${feature === "memory" ? "does not fail" : "fails"} the call if wasmfn.strict $name`,
+      async ({ start }) => {
+        const { fatal } = await run(start + body, { manifest });
+
+        expect(fatal).toEqual(
+          feature === "memory" ? null : expect.stringContaining(want),
+        );
+      },
+    );
+
+    it("is only logged if the module has a fallback", async () => {
+      const { fatal, logged } = await run(strict(feature) + body, {
+        manifest: `${manifest}fallbacks: [${feature}]`,
       });
 
       expect(fatal).toBeNull();
@@ -198,20 +208,28 @@ describe("function/denials", () => {
       .toContainEqual(expect.objectContaining({ detail: "quoted" }));
   });
 
-  it("fails every call of a step with a response cache", async () => {
-    const { fatal, call } = await run(denied("threads", "no thread"), {
-      input: { responseCache: { maxAge: "1h" } },
-    });
+  it.each([
+    { body: denied("threads", "no thread"), want: "no thread" },
+    { body: http("http://127.0.0.1/"), want: "no egress is granted" },
+    { body: SYMLINK, want: "cannot hold links" },
+  ])(
+    "fails every call of a step with a response cache: $want",
+    async ({ body, want }) => {
+      const { fatal, call } = await run(body, {
+        manifest: "requires: {filesystem: {privateTmp: true}}",
+        input: { responseCache: { maxAge: "1h" } },
+      });
 
-    expect(fatal).toContain("no thread");
-    expect(await call()).toBe(fatal);
-  });
+      expect(fatal).toContain(want);
+      expect(await call()).toBe(fatal);
+    },
+  );
 
-  it("lets a strict module handle the HTTP failures that a pod has too", async () => {
+  it("lets a module handle the HTTP failures that a pod has too", async () => {
     const requests =
       http(`${servers.http}/status/500`) + http(`${servers.http}/hang`, 1);
 
-    const { fatal } = await run(strict("http") + requests, {
+    const { fatal } = await run(requests, {
       manifest: servers.requires,
     });
 
@@ -219,7 +237,7 @@ describe("function/denials", () => {
   });
 
   it("names the step's CA variable when a certificate is not trusted", async () => {
-    const { fatal } = await run(strict("http") + http(servers.untrusted), {
+    const { fatal } = await run(http(servers.untrusted), {
       manifest: servers.requires,
       input: { env: [{ name: "SSL_CERT_FILE", value: "/certs/ca.pem" }] },
     });

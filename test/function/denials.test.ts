@@ -7,10 +7,15 @@ describe("function/denials", () => {
     const denials = [{ feature: "http", isStrict: true, reason: "no rule" }];
     const run = { denials, hasSecrets: () => false, redact: (text) => text };
 
-    expect(() => requireFallbacks(run, ["files"], "a")).toThrow(
+    expect(() => requireFallbacks(run, { fallbacks: ["files"] }, "a")).toThrow(
       /no rule.*add http to fallbacks/u,
     );
-    expect(() => requireFallbacks(run, ["http"], "a")).not.toThrow();
+    expect(() =>
+      requireFallbacks(run, { fallbacks: ["http"] }, "a"),
+    ).not.toThrow();
+    expect(() => requireFallbacks(run, null, "a")).toThrow(
+      /add http to fallbacks in a new module manifest.*module push.*manifestURL.*manifestPath/u,
+    );
   });
 
   it("redacts the denial of a run with secrets, and puts it only in the log", () => {
@@ -23,7 +28,7 @@ describe("function/denials", () => {
       redact: (text) => text.replace("hunter2", "(redacted)"),
     };
 
-    expect(() => requireFallbacks(run, [], "a")).toThrow(
+    expect(() => requireFallbacks(run, null, "a")).toThrow(
       expect.objectContaining({
         message: expect.stringContaining("failed: no rule;"),
         detail: "no rule for /bot/(redacted)",

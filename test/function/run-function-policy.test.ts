@@ -221,14 +221,22 @@ const credentials = {
   registry: { token: "hunter2-registry" },
 };
 
-/** A request with three step credentials. */
+const hookInput = {
+  ...greeterInput,
+  module: { type: "Path", from: "spec.hook" },
+};
+
+/** A request with three step credentials, by default for a `module.from` step. */
 function credentialRequest(
   config: object = {},
-  input: object = greeterInput,
+  input: object = hookInput,
   entries = Object.entries(credentials),
 ): Uint8Array {
   return requestBytes({
     meta: { tag: "a-tag" },
+    observed: {
+      composite: { resource: { ...xr, spec: { hook: "greeter.wasm" } } },
+    },
     input: { ...input, config } as never,
     credentials: Object.fromEntries(
       entries.map(([name, data]) => [
@@ -259,7 +267,55 @@ requires:
   credentials: [cmdb]
 `;
 
+const withheldWarnings = (lines: readonly { message: string }[]) =>
+  lines.filter(({ message }) => message.includes("credentials are withheld"));
+
 describe("function/run-function manifest", () => {
+  it.each([
+    {
+      name: "no manifest",
+      manifest: null,
+      want: /"cmdb", "db", "registry", because the module has no manifest: add them to requires\.credentials in a new module manifest/,
+    },
+    {
+      name: "a manifest that omits it",
+      manifest: requiresBoth,
+      want: "module Path greeter.wasm would run without the step's credential \"registry\", because the module manifest does not require it: add it to requires.credentials in the module manifest; or remove it from the step's credentials",
+    },
+    {
+      name: '"*" and a policy that denies it',
+      manifest: '{abi: 1, requires: {credentials: ["*"]}}',
+      want: /credential "registry", because a policy .*: permit spendCredential/,
+    },
+  ])(
+    "refuses a pinned step for a withheld credential, given $name",
+    async ({ manifest, want }) => {
+      const { engine, fatal, lines } = setUp(
+        (request) => !JSON.stringify(request).includes("registry"),
+        manifest,
+      );
+      const reversed = Object.entries(credentials).reverse();
+
+      const message = await fatal(credentialRequest({}, greeterInput));
+
+      expect(message).toMatch(want);
+      expect(await fatal(credentialRequest({}, greeterInput, reversed))).toBe(
+        message,
+      );
+      expect(engine.runs).toEqual([]);
+      expect(withheldWarnings(lines)).toEqual([]);
+    },
+  );
+
+  it("runs a pinned step whose credentials are all received, whole or as variables", async () => {
+    const { call, engine } = setUp(() => true, requiresBoth);
+    const required = Object.entries(credentials).slice(0, 2);
+
+    await call(credentialRequest({}, greeterInput, required));
+
+    expect(engine.runs).toHaveLength(1);
+  });
+
   it("gives a module only the secrets that it requires and is granted", async () => {
     const { call, engine, evaluated } = setUp(() => true, requiresBoth);
 
@@ -293,12 +349,12 @@ describe("function/run-function manifest", () => {
       want: ["registry"],
     },
   ])(
-    "warns once per step about withheld credentials with $name",
+    "warns once per module.from step about withheld credentials with $name",
     async ({ manifest, want }) => {
       const { call, lines } = setUp(() => true, manifest);
 
-      const otherStep = { ...greeterInput, limits: { timeout: "500ms" } };
-      for (const input of [greeterInput, greeterInput, otherStep])
+      const otherStep = { ...hookInput, limits: { timeout: "500ms" } };
+      for (const input of [hookInput, hookInput, otherStep])
         await call(credentialRequest({}, input));
 
       const line = {
@@ -307,15 +363,14 @@ describe("function/run-function manifest", () => {
           "step credentials are withheld, because no module manifest requires them",
         fields: { module: "Path greeter.wasm", credentials: want },
       };
-      const warnings = lines.filter(({ level }) => level === "warn");
-      expect(warnings).toMatchObject([line, line]);
+      expect(withheldWarnings(lines)).toMatchObject([line, line]);
     },
   );
 
   it("warns of withheld credentials once when Crossplane reorders map entries", async () => {
     const { call, lines } = setUp();
     const reordered = {
-      module: { path: "greeter.wasm", type: "Path" },
+      module: { from: "spec.hook", type: "Path" },
       kind: "Input",
       apiVersion: "wasm.fn.crossplane.io/v1",
     };
@@ -325,16 +380,16 @@ describe("function/run-function manifest", () => {
     await call(credentialRequest({ b: 2, a: 1 }));
     await call(credentialRequest({ a: 1, b: 2 }, reordered, reversed));
 
-    expect(lines.filter(({ level }) => level === "warn")).toHaveLength(1);
+    expect(withheldWarnings(lines)).toHaveLength(1);
   });
 
   it("warns separately for steps that share an Input but not their credentials", async () => {
     const { call, lines } = setUp();
 
     for (const entry of Object.entries(credentials))
-      await call(credentialRequest({}, greeterInput, [entry]));
+      await call(credentialRequest({}, hookInput, [entry]));
 
-    expect(lines.filter(({ level }) => level === "warn")).toMatchObject(
+    expect(withheldWarnings(lines)).toMatchObject(
       Object.keys(credentials).map((name) => ({
         fields: { credentials: [name] },
       })),

@@ -3,7 +3,10 @@ import { dirname, join, relative, resolve } from "node:path";
 import { type JsonObject, toBinary } from "@bufbuild/protobuf";
 import { type Command, Option } from "commander";
 
-import { UndeclaredCredentialError } from "../../admission/index.js";
+import {
+  AdmissionError,
+  UndeclaredCredentialError,
+} from "../../admission/index.js";
 import { addFlags, ConfigError } from "../../config/config.js";
 import { commandFlags } from "../../config/flag-groups.js";
 import {
@@ -26,6 +29,7 @@ import { refuseStdin } from "../files/stdin.js";
 import { envOption } from "../common/env-option.js";
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
+import { withSubstitutedModule } from "../../runtime/substitute-module.js";
 import { openRunRuntime } from "../common/open-runtime.js";
 import { refuseOptionWithNegation } from "../common/exclusive-options.js";
 import { requireModuleFile } from "./shared/local-module.js";
@@ -217,6 +221,7 @@ async function runCommand(
       print,
       { logger },
     );
+    const admission = withSubstitutedModule(runtime.admission, found.module);
     let failure: unknown;
     const onFailure = (thrown: unknown): void => {
       failure = thrown;
@@ -243,7 +248,7 @@ async function runCommand(
         const server = await openNativeFunction(
           native,
           found.manifest,
-          runtime,
+          { ...runtime, admission },
           host.env,
           onFailure,
         );
@@ -258,7 +263,7 @@ async function runCommand(
       // Create a new function instance for each run, because an instance logs each warning only
       // once.
       const next = (): Promise<void> => {
-        const local = runtime.createFunction({ engine, onFailure });
+        const local = runtime.createFunction({ admission, engine, onFailure });
         return once((request) => callFunction(local, request), engine);
       };
       await (options.watch ? runOnChange(inputs, next, print) : next());
@@ -326,6 +331,13 @@ async function report(
   print(escapeForTerminal(redactFor(request, fatal)));
   if (failure instanceof UndeclaredCredentialError)
     print("pass a Secret with the credential's name in --function-credentials");
+  if (
+    failure instanceof AdmissionError &&
+    failure.code === "credential-withheld"
+  )
+    print(
+      "the step's credentials are those of --request and every Secret in --function-credentials; the module manifest is --manifest, or wasmfn.yaml next to the module",
+    );
   if (saved !== null)
     print(
       "--save-request: nothing was saved, because the run failed; render --save-request saves a failing step's request",

@@ -12,10 +12,12 @@ import {
   NO_GRANTS,
   requireConfig,
 } from "../../admission/index.js";
+import { describeSource } from "../../common/describe-source.js";
 import { escaped } from "../../common/errors.js";
 import {
   readConfig,
   readInput,
+  refuseWithheldCredentials,
   scanRequest,
   type ScannedRequest,
 } from "../../function/index.js";
@@ -170,10 +172,16 @@ async function admit(
   const credentials = credentialsOf(target);
   if (resolve === null) {
     findings.warnings.push(...missingFileWarnings(source, parts.moduleDir));
-    if (!mayHaveManifest(source))
-      findings.warnings.push(
-        ...withheldWarnings(credentials, source, NO_GRANTS),
-      );
+    if (mayHaveManifest(source)) return;
+    refuseWithheldCredentials({
+      names: [...(credentials ?? [])],
+      input,
+      source,
+      module: describeSource(source),
+      hasManifest: false,
+      grants: NO_GRANTS,
+    });
+    findings.warnings.push(...withheldWarnings(credentials, source, NO_GRANTS));
     return;
   }
   await resolveModule(

@@ -211,7 +211,7 @@ async function checkModule(
     found,
     {
       chosen,
-      stepEnv: step.input.env ?? [],
+      input: step.input,
       xr,
       request,
       scope,
@@ -219,18 +219,17 @@ async function checkModule(
       offline: { credentials },
       checkCompatibility: (manifest) =>
         checkCompatibility(manifest, module, step, findings),
-      async onGranted(grants, manifest) {
-        const refusals =
-          manifest &&
-          (await admission.declaredRefusals(
-            { ...policyRequest, manifest },
-            logger,
-          ));
-        for (const message of refusals ?? [])
+      async onGranted(manifest) {
+        const refusals = await admission.declaredRefusals(
+          { ...policyRequest, manifest },
+          logger,
+        );
+        for (const message of refusals)
           warnings.push({ code: "declared-refused", message });
-        warnings.push(...withheldWarnings(credentials, chosen.source, grants));
       },
-      onLoad({ carried, env }) {
+      onLoad(grants) {
+        const { carried, env } = grants;
+        warnings.push(...withheldWarnings(credentials, chosen.source, grants));
         findings.grants = {
           credentials: [...carried],
           env: env.map(({ name }) => name),
@@ -254,18 +253,25 @@ async function checkModule(
     admission.responsePolicy(policyRequest, logger) !== null &&
     step.recorded !== null
   )
-    await checkResponse(step.recorded, findings, parts.runtime);
+    await checkResponse(step.recorded, credentials, findings, parts.runtime);
 }
 
 /**
  * Replays a recorded request, to check the module's response and requirements against the policies.
+ * @param credentials those of the step, which may have had more when the request was recorded
  */
 async function checkResponse(
   { request, time, where }: Recording,
+  credentials: ReadonlySet<string> | null,
   { warnings }: Findings,
   runtime: Runtime,
 ): Promise<void> {
   const message = requestOf(request, where);
+  message.credentials = Object.fromEntries(
+    Object.entries(message.credentials).filter(
+      ([name]) => credentials?.has(name) ?? true,
+    ),
+  );
   const { calls, explanation, response } = await replay(
     toBinary(RunFunctionRequestSchema, message),
     { atUnixMs: Date.parse(time), seed: 0 },

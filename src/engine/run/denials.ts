@@ -13,7 +13,10 @@ export function denialsOf(
   );
   const add = (feature: Feature, reason: string, summary = reason): void => {
     if (denials.some((denial) => denial.feature === feature)) return;
-    const isStrict = report.strictFeatures.split(",").includes(feature);
+    // Only the module knows whether its allocator can recover from a refused growth.
+    const isStrict =
+      feature !== "memory" ||
+      report.strictFeatures.split(",").includes(feature);
     denials.push({ feature, reason, summary, isStrict });
   };
 

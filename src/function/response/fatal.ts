@@ -87,6 +87,8 @@ const permanenceByCode = {
   "context-refused": "transient",
   "profile-refused": "transient",
   "credential-missing": "permanent",
+  // Transient, because a signed manifest that permits the credential may be delivered at any time.
+  "credential-withheld": "transient",
   "credential-refused": "permanent",
   "env-invalid": "permanent",
 

@@ -52,7 +52,7 @@ const WHOLE_INPUTS: readonly InputRow[] = [
   })),
   {
     name: "Path chosen by the XR, which needs no compositionPolicy",
-    fields: { ...fromModule("Path"), compositionPolicy: null },
+    fields: { module: { type: "Path", from: "spec.module" } },
   },
   {
     name: "Path chosen by the XR, with the Input's manifest",
@@ -89,11 +89,10 @@ const WHOLE_INPUTS: readonly InputRow[] = [
 
 const NULLS: readonly InputRow[] = [
   {
-    name: "null for every optional field of the Input",
+    name: "null for the optional fields that restrict nothing",
     fields: {
       ...pathModule(),
       metadata: null,
-      compositionPolicy: null,
       limits: null,
       config: null,
       configFrom: null,

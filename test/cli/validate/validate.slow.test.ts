@@ -1025,7 +1025,7 @@ ${NOT_LOADED}
       });
     });
 
-    it("warns about withheld credentials when the module cannot have a manifest", async () => {
+    it("refuses a pinned step's credential when the module cannot have a manifest", async () => {
       const digest = `sha256:${zeros}`;
       const manifest = {
         manifestURL: "https://example.com/m.yaml",

@@ -122,14 +122,15 @@ describe("function/config", () => {
     const { engine, refusal, forwardedRequest } = setUp();
     const data = { token: Buffer.from("hunter2") };
     const source = { case: "credentialData", value: { data } } as const;
+    const hook = { ...input, module: { type: "Path", from: "spec.hook" } };
     const bytes = requestOf(
-      { addOnConfig: { a: 1 } },
-      { credentials: { db: { source } } },
+      { addOnConfig: { a: 1 }, hook: "greeter.wasm" },
+      { input: hook, credentials: { db: { source } } },
     );
 
     expect(await refusal(bytes)).toBe("");
 
-    expect(forwardedRequest().input).toEqual({ ...input, config: { a: 1 } });
+    expect(forwardedRequest().input).toEqual({ ...hook, config: { a: 1 } });
     expect(Buffer.from(engine.runs[0]?.bytes ?? []).includes("hunter2")).toBe(
       false,
     );

@@ -187,9 +187,9 @@ describe.skipIf(missingTool("go"))("a step's env", { timeout: 600_000 }, () => {
     const env = greeting("off");
     await shared.warm({ env });
 
-    expect(await shared.call({ env, ...withManifest("off.yaml") })).toBe(
-      "cold off/GREETING=off",
-    );
+    expect(
+      await shared.call({ env, module: withManifest("off.yaml").module }),
+    ).toBe("cold off/GREETING=off");
     await expect.poll(() => shared.misses("disabled"), WAIT).toBe(1);
   });
 

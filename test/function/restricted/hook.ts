@@ -44,7 +44,7 @@ export const adding = (resources) => (response) => {
 /**
  * Returns a function that calls a restricted step through the request pipeline, with real Cedar policies.
  * Its `module` edits a copy of the desired state and context that it received, as an SDK's function does,
- * and may return bytes to append to its response.
+ * and may return bytes to append to its response. A null field of `input` is omitted.
  */
 export function useHook() {
   const engine = createTestPolicyEngine();
@@ -85,12 +85,14 @@ export function useHook() {
     const sent = requestBytes({
       meta: { tag: "a-tag", capabilities: [Capability.CAPABILITIES] },
       observed: { composite: namespacedXr },
-      input: {
-        ...greeterInput,
-        profile: "restricted",
-        compositionPolicy: policy,
-        ...input,
-      },
+      input: Object.fromEntries(
+        Object.entries({
+          ...greeterInput,
+          profile: "restricted",
+          compositionPolicy: policy,
+          ...input,
+        }).filter(([, value]) => value !== null),
+      ),
       ...fields,
     });
     const { bytes } = await run(Buffer.concat([sent, append]), openScope());

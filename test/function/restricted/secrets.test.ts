@@ -258,7 +258,18 @@ describe("function/restricted secrets", () => {
 
     const { seen } = await call({
       operator: PERMIT_ALL,
-      request: { credentials: { db: credential, other: credential } },
+      input: { module: { type: "Path", from: "spec.hook" } },
+      request: {
+        observed: {
+          composite: {
+            resource: {
+              ...namespacedXr.resource,
+              spec: { hook: "greeter.wasm" },
+            },
+          },
+        },
+        credentials: { db: credential, other: credential },
+      },
       options: {
         loader: fakeLoader({
           form: "file",

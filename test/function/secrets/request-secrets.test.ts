@@ -64,7 +64,10 @@ async function call(request: Request, response: Response = {}) {
   });
   const compositionPolicy = `forbid (principal, action in [Action::"composeResource", Action::"requireResource"], resource);`;
   const outcome = await run(
-    requestBytes({ ...request, input: { ...greeterInput, compositionPolicy } }),
+    requestBytes({
+      ...request,
+      input: { ...greeterInput, ...request.input, compositionPolicy },
+    }),
     openScope(),
   );
   if (outcome.kind !== "response") throw new Error(`got ${outcome.kind}`);
@@ -137,6 +140,10 @@ describe("function/secrets/request-secrets: a module's crash output", () => {
     [
       "a credential that the module does not receive",
       {
+        input: { module: { type: "Path", from: "spec.hook" } },
+        observed: {
+          composite: { resource: { spec: { hook: "greeter.wasm" } } },
+        },
         credentials: {
           db: {
             source: {

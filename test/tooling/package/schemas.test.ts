@@ -67,6 +67,8 @@ describe("package/schemas", () => {
 
   it.each([
     { module, limit: {} },
+    { module, compositionPolicy: null },
+    { module, profile: null },
     { module: { ...module, type: "Pth" } },
     { module, limits: { memory: true } },
     { module, limits: { timout: "1s" } },

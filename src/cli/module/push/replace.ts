@@ -44,7 +44,7 @@ import {
   pullCredentialOf,
   type SecretReference,
 } from "../shared/pull-secret.js";
-import { switchWarnings } from "../shared/switch-warnings.js";
+import { switchWarnings, withheldProblem } from "../shared/switch-warnings.js";
 import {
   literalVariables,
   switchedInput,
@@ -159,9 +159,12 @@ export function checkReplacement(
     }
   }
   for (const file of files) {
-    if (manifest !== null)
-      for (const step of file.steps)
+    for (const step of file.steps) {
+      if (manifest !== null)
         requireCredentials(step, manifest, exports.has(file));
+      const problem = withheldProblem(step, manifest);
+      if (problem !== null) throw refusal(problem);
+    }
     switchedText(file, functionName, changeOf);
   }
   for (const step of switched) {

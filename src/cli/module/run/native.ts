@@ -86,6 +86,7 @@ export async function openNativeFunction(
   }
 
   const runFunction = runtime.createFunction({
+    admission: runtime.admission,
     onFailure,
     loader: { resolve: () => Promise.resolve(found) },
     engine: {

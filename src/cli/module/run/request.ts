@@ -75,7 +75,7 @@ const ADD_ONLY_POLICY =
 
 /**
  * Builds the request that the options describe.
- * @param module the Input's `module` field
+ * @param module the Input's `module` field, unless `--request` has its own
  * @throws FileError file-unreadable, file-invalid
  */
 export async function readRequest(
@@ -93,7 +93,6 @@ export async function readRequest(
   const input = {
     apiVersion: "wasm.fn.crossplane.io/v1",
     kind: "Input",
-    module,
     ...envFields(env),
     ...(profile !== undefined && { profile }),
     ...(namePrefix !== undefined && { namePrefix }),
@@ -104,9 +103,9 @@ export async function readRequest(
     }),
   };
   const { request, reconcile } = await (options.request === undefined
-    ? buildRequest(input, options, files)
+    ? buildRequest({ ...input, module }, options, files)
     : replayRequest(options.request, files));
-  request.input = { ...asWasmInput(request.input), ...input };
+  request.input = { module, ...asWasmInput(request.input), ...input };
   if (profile !== undefined && !("compositionPolicy" in request.input)) {
     request.input["compositionPolicy"] = ADD_ONLY_POLICY;
     diagnostics.note(

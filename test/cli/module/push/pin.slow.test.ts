@@ -457,8 +457,22 @@ describe("cli/module/push --replace", () => {
     expect(String(await read("../copy"))).toContain("function-wasm");
   });
 
-  it("warns about a withheld credential, and about each variable that looks secret", async () => {
-    const { replace } = setUp({ "wasmfn.yaml": { abi: 1 } });
+  it("refuses a step with a credential that the module would not receive", async () => {
+    const { read, replace } = setUp({ "wasmfn.yaml": { abi: 1 } });
+    const before = await read("a.yaml");
+
+    const { code, stderr } = await replace(ARGS);
+
+    expect(code).not.toBe(0);
+    expect(stderr).toMatch(
+      /credential "api": .*requires\.credentials.*nothing was published/u,
+    );
+    expect(await read("a.yaml")).toEqual(before);
+    expect(store.manifests.size).toBe(0);
+  });
+
+  it("warns about each variable that looks secret", async () => {
+    const { replace } = setUp();
     const secret = [
       "GITHUB_TOKEN",
       "DB_PASS",
@@ -472,7 +486,6 @@ describe("cli/module/push --replace", () => {
       `--pin apis --replace hello ${flags.join(" ")} --env DB_URL=postgres://app:hunter2@db`,
     );
 
-    expect(stderr).toContain(`will not get the step's credential "api"`);
     expect(stderr.match(/\w+(?= looks like a secret)/gu)).toEqual([
       ...secret,
       "DB_URL",

@@ -3,7 +3,6 @@
  * request that cannot pass is not repeated.
  */
 import { missingRules } from "../../../../runtime/replay.js";
-import { objectOrEmpty } from "../../../files/objects/fields.js";
 import type { CompareContext } from "../context.js";
 import { credentialNeeds } from "../inputs/credentials.js";
 import { redactSelector, sampleRedactor } from "../redaction.js";
@@ -28,17 +27,7 @@ export async function probeGrants(
   const request = sample.newRequest ?? sample.request;
   const { undeclared } = credentialNeeds(module, request);
   const withheld = withheldOnlyFromModule(sample, compareContext);
-  const credentials = Object.fromEntries(
-    Object.entries(objectOrEmpty(request["credentials"])).filter(([name]) =>
-      withheld.includes(name),
-    ),
-  );
-  const probe = await probeModule(
-    module,
-    sample,
-    { credentials },
-    compareContext,
-  );
+  const probe = await probeModule(module, sample, withheld, compareContext);
   const requests = [...(first?.requests ?? []), ...probe.requests];
   const redact = sampleRedactor(
     sample,
@@ -58,7 +47,7 @@ export async function probeGrants(
   if (requests.length > 0 || !probe.hasRun) return true;
   if (withheld.length === 0) return false;
   const { failure } =
-    first ?? (await probeModule(module, sample, {}, compareContext));
+    first ?? (await probeModule(module, sample, [], compareContext));
   return failure !== probe.failure;
 }
 
@@ -75,7 +64,7 @@ export async function lacksGrant(
   if (!isDenied && withheldOnlyFromModule(sample, compareContext).length === 0)
     return false;
   const usesGrant = await probeGrants(sample, compareContext, run);
-  // A module whose requests succeed may have no use for the withheld credential.
+  // In a `module.from` step, a module whose requests succeed may have no use for the withheld credential.
   const isServed = run.requests.length > 0 && run.failure === null;
   return isDenied || (usesGrant && !isServed);
 }

@@ -109,7 +109,7 @@ function credentialPaths(leftOut: readonly string[]): string[] {
 }
 
 /**
- * Notes that a module file without a manifest ran without the step's credentials, although it may
+ * Notes that a module file without a manifest does not get the step's credentials, although it may
  * get them in the cluster.
  */
 export function withheldCredentials(
@@ -122,6 +122,6 @@ export function withheldCredentials(
     isModule(one) && one.ref === null && one.manifest === null;
   return SIDES.filter((side) => lacksManifest(versions[side])).map(
     (side) =>
-      `the ${side} module has no manifest, so it ran without ${pathsText(paths)}: if it has one in the cluster, give --${side}-manifest`,
+      `the ${side} module has no manifest, so it does not get ${pathsText(paths)}: if it has one in the cluster, give --${side}-manifest`,
   );
 }

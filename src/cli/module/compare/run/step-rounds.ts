@@ -9,6 +9,7 @@ import {
 } from "../../../../gen/run_function_pb.js";
 import { replay, type ReplayResult } from "../../../../runtime/replay.js";
 import type { FoundModule } from "../../../common/find-module.js";
+import { objectOrEmpty } from "../../../files/objects/fields.js";
 import { requestOf } from "../../../files/requests/recorded-requests.js";
 import { withReversedKeys } from "../../../pipeline/key-order.js";
 import { callUntilStable, type Pool } from "../../../pipeline/requirements.js";
@@ -89,20 +90,29 @@ export function createStepRunner(
 
 /**
  * Runs only one module, without network access.
- * @param addition fields of the request that the module gets regardless of its grants
+ * @param ungranted the credentials that are added after admission, so that the module gets them
+ * regardless of its grants
  */
 export function probeModule(
   module: FoundModule,
   sample: Sample,
-  addition: JsonObject,
+  ungranted: readonly string[],
   compareContext: CompareContext,
 ): Promise<Omit<Run, "call">> {
   const { atUnixMs, newRequest, request, where } = sample;
+  const given = newRequest ?? request;
+  const all = Object.entries(objectOrEmpty(given["credentials"]));
+  const credentialsIf = (isUngranted: boolean): JsonObject =>
+    Object.fromEntries(
+      all.filter(([name]) => ungranted.includes(name) === isUngranted),
+    );
   return runModule(
-    parse(newRequest ?? request, where),
+    parse({ ...given, credentials: credentialsIf(false) }, where),
     module,
     {
-      addition: parse(addition, where).encode(false),
+      addition: parse({ credentials: credentialsIf(true) }, where).encode(
+        false,
+      ),
       atUnixMs,
       keepsCrashText: true,
       reversesKeys: false,
