@@ -132,7 +132,7 @@ export interface Admission {
    * @param replacesFrom see {@link AdmittedInput.replacesFrom}
    * @throws AdmissionError
    */
-  readInput(input: JsonObject, replacesFrom?: boolean): AdmittedInput;
+  readInput(input: JsonObject, replacesFrom?: ModuleSource["type"]): AdmittedInput;
   /**
    * Reads only the module of a refused Input, to name it in metrics. The result must not be loaded.
    * @throws AdmissionError
@@ -239,7 +239,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
   } = options;
   const logPolicyWarnings = createPolicyWarningLog();
   const manifests = createManifestCache();
-  const readInput = (input: JsonObject, replacesFrom?: boolean) =>
+  const readInput = (input: JsonObject, replacesFrom?: ModuleSource["type"]) =>
     admitInput(input, ceilings, parsers, replacesFrom);
 
   /**

@@ -2,6 +2,7 @@ import type {
   EnvVariable,
   RemoteSource,
   LimitSources,
+  ModuleSource,
   RunLimits,
   SourceParsers,
 } from "../common/ports.js";
@@ -63,8 +64,8 @@ export interface AdmittedInput {
   readonly configFrom: ConfigFrom | null;
   /** The restricted profile. Absent unless the Input or `--module-from-profile` selects it. */
   readonly profile?: RestrictedProfile;
-  /** Set when a CLI command substituted its own module for the `module.from` source. */
-  readonly replacesFrom?: true;
+  /** The type of the `module.from` source for which a CLI command substituted its own module. */
+  readonly replacesFrom?: ModuleSource["type"];
   /** The pull credential of the source for which a CLI command substituted its own module. */
   readonly replacedPullCredential?: string;
 }
@@ -77,7 +78,7 @@ export function isTenantStep({
   module,
   replacesFrom,
 }: Pick<AdmittedInput, "module" | "replacesFrom">): boolean {
-  return module.kind === "from" || replacesFrom === true;
+  return module.kind === "from" || replacesFrom !== undefined;
 }
 
 export const INPUT_FIELDS: readonly string[] = [
@@ -119,7 +120,7 @@ export function admitInput(
   input: JsonObject,
   ceilings: InputCeilings,
   parsers: SourceParsers,
-  replacesFrom = false,
+  replacesFrom?: ModuleSource["type"],
 ): AdmittedInput {
   const apiVersion = readApiVersion(input);
   readKind(ownField(input, "kind"));

@@ -1,10 +1,11 @@
 /** Lets a command run its own module in place of the one that a step names. */
 import type { Admission, JsonObject } from "../admission/index.js";
+import type { ModuleSource } from "../common/ports.js";
 import { isJsonObject, member } from "../util/formats/json.js";
 
 /**
  * Returns an admission that checks `source` in place of each Input's `module` field. A step keeps the
- * rules for `module.from`, and its pull credential is still not meant for the module.
+ * rules for `module.from` and its type, and its pull credential is still not meant for the module.
  */
 export function withSubstitutedModule(
   admission: Admission,
@@ -16,7 +17,7 @@ export function withSubstitutedModule(
       const replaced = objectAt(input, "module");
       const admitted = admission.readInput(
         { ...input, module: source },
-        member(replaced, "from") !== null,
+        fromTypeOf(replaced),
       );
       const name = member(objectAt(replaced, "oci"), "credentials");
       return typeof name === "string"
@@ -24,6 +25,13 @@ export function withSubstitutedModule(
         : admitted;
     },
   };
+}
+
+/** Undefined without `module.from`. An invalid type gets the rules of OCI, which are the strictest. */
+function fromTypeOf(module: JsonObject): ModuleSource["type"] | undefined {
+  if (member(module, "from") === null) return undefined;
+  const type = member(module, "type");
+  return type === "Path" || type === "HTTP" ? type : "OCI";
 }
 
 function objectAt(parent: JsonObject, name: string): JsonObject {

@@ -86,8 +86,9 @@ function reasonOf(request: ConfinedRequest, isClaim: boolean): string | null {
 }
 
 /** A tenant can only choose among Path modules, but can write an OCI or HTTP module. */
-function isPulledForXr({ module }: AdmittedInput): boolean {
-  return module.kind === "from" && module.type !== "Path";
+function isPulledForXr({ module, replacesFrom }: AdmittedInput): boolean {
+  const type = module.kind === "from" ? module.type : replacesFrom;
+  return type !== undefined && type !== "Path";
 }
 
 /** Crossplane 1 sets the label to "" on the nested XRs of an XR without a claim. */
