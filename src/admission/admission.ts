@@ -132,7 +132,10 @@ export interface Admission {
    * @param replacesFrom see {@link AdmittedInput.replacesFrom}
    * @throws AdmissionError
    */
-  readInput(input: JsonObject, replacesFrom?: ModuleSource["type"]): AdmittedInput;
+  readInput(
+    input: JsonObject,
+    replacesFrom?: ModuleSource["type"],
+  ): AdmittedInput;
   /**
    * Reads only the module of a refused Input, to name it in metrics. The result must not be loaded.
    * @throws AdmissionError
@@ -147,12 +150,14 @@ export interface Admission {
    * Compiles the compositionPolicy, reads the source from the Input or the XR, and checks the
    * source against both policies. Refuses a module whose required signature cannot be
    * verified, or that no signed manifest declares.
+   * @param xr null if a command checks a module before its calls, which then apply the operator's
+   * `pullModule` rules if those depend on the XR
    * @throws AdmissionError policy-invalid, from-unset, from-invalid, source-refused, pull-refused,
    * spend-refused, signature-unverifiable, module-absent, module-ambiguous
    */
   chooseSource(
     input: AdmittedInput,
-    xr: CompositeResource,
+    xr: CompositeResource | null,
     logger: Logger,
     scope?: RequestScope,
   ): Promise<ChosenSource>;
@@ -275,15 +280,24 @@ export function createAdmission(options: AdmissionOptions): Admission {
   async function admitSource(
     source: ModuleSource,
     choice: Pull["choice"],
-    xr: CompositeResource,
+    xr: CompositeResource | null,
     context: EvaluationContext,
   ): Promise<PullChecks> {
     const operator = options.operatorPolicy();
-    const principal = () => principalOf(xr);
+    const principal = () => principalOf(xr ?? NO_XR);
+    const isDeferred = xr === null && operator?.responseRules.pullNeedsXr;
     const redirectPolicy =
       source.type === "Path"
         ? null
-        : await authorizePull({ source, choice, operator, principal }, context);
+        : await authorizePull(
+            {
+              source,
+              choice,
+              operator: isDeferred ? null : operator,
+              principal,
+            },
+            context,
+          );
     const signature = await signatureRequirementFor(
       source,
       operator,
@@ -332,7 +346,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
       const chosen =
         module.kind === "static"
           ? { kind: "source" as const, source: module.source }
-          : readModuleFrom(module, xr, parsers, ceilings);
+          : readModuleFrom(module, xr ?? NO_XR, parsers, ceilings);
       if (chosen.kind === "empty") return chosen;
       const { source } = chosen;
       scope?.observer?.sourceSelected(source);

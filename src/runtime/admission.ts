@@ -216,6 +216,7 @@ function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
       denyLists: {},
       permitted: [],
       mayForbidUrls: false,
+      pullNeedsXr: false,
       reads: [],
       kinds: new Map(),
       groups: [],

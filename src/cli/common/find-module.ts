@@ -3,7 +3,6 @@ import { dirname, join } from "node:path";
 
 import {
   AdmissionError,
-  compositeFromJson,
   type JsonObject,
   type ModuleManifest,
 } from "../../admission/index.js";
@@ -168,8 +167,7 @@ async function admitReference(
     module: source,
   });
   try {
-    const noXr = compositeFromJson(undefined);
-    const chosen = await admission.chooseSource(input, noXr, logger);
+    const chosen = await admission.chooseSource(input, null, logger);
     const signature = chosen.kind === "module" ? chosen.signature : null;
     return { source, signature, warnings: [] };
   } catch (thrown) {

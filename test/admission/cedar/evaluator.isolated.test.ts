@@ -34,6 +34,7 @@ describe("admission/cedar/evaluator", () => {
           denyLists: {},
           permitted: ["pullModule"],
           mayForbidUrls: false,
+          pullNeedsXr: false,
           groups: [],
           composed: [],
           added: [],

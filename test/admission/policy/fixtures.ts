@@ -47,6 +47,7 @@ export function compiledPolicy(
       denyLists: {},
       permitted: [],
       mayForbidUrls: false,
+      pullNeedsXr: false,
       groups: [],
       composed: [],
       reads: [],

@@ -8,6 +8,7 @@ import {
 } from "../actions.js";
 import { entitiesIn } from "../literals.js";
 import { objectsIn } from "./rule-parts.js";
+import { ignoresPrincipal } from "./signature-rules.js";
 import { actionsNamedBy, isForEveryAction } from "./structure.js";
 
 /** The actions that are evaluated on a module's response. Each is unrestricted until a rule targets it. */
@@ -70,6 +71,8 @@ export interface ResponseRules {
   readonly permitted: readonly ActionName[];
   /** Whether a `pullModule` deny-list rule can match a URL, as opposed to only OCI repositories. */
   readonly mayForbidUrls: boolean;
+  /** Whether a `pullModule` deny-list rule reads the principal, so that a decision needs the XR. */
+  readonly pullNeedsXr: boolean;
   /** The per-resource attributes that a `composeResource` rule may read. */
   readonly reads: readonly ResourceAttribute[];
   /** The `Kind` literals of the policy, keyed by their lower-case form. */
@@ -123,6 +126,9 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
     ),
     mayForbidUrls: rules.some(
       (rule) => isForbidOf(rule, "pullModule") && mayMatchUrl(rule),
+    ),
+    pullNeedsXr: rules.some(
+      (rule) => isForbidOf(rule, "pullModule") && !ignoresPrincipal(rule),
     ),
     reads: attributesRead(rules),
     kinds: kindLiterals(rules),

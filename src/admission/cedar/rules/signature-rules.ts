@@ -83,7 +83,10 @@ function isBlanketForbid(policy: PolicyJson): boolean {
   );
 }
 
-function ignoresPrincipal({ conditions, principal }: PolicyJson): boolean {
+export function ignoresPrincipal({
+  conditions,
+  principal,
+}: PolicyJson): boolean {
   return principal.op === "All" && !readsPrincipal(conditions);
 }
 
