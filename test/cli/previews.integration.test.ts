@@ -49,13 +49,18 @@ interface Scenario {
 const { run, write } = useInProcessWorkspace();
 let registry: ScriptedRegistry;
 const refs: Record<string, string> = {};
+const digests: Record<string, string> = {};
 
 beforeAll(async () => {
   registry = await startScriptedRegistry();
   for (const [name, response] of Object.entries(RESPONSES)) {
     const wasm = await cannedModule(response);
-    const { manifestDigest } = registry.addModule(`acme/${name}`, { wasm });
+    const { manifestDigest, moduleDigest } = registry.addModule(
+      `acme/${name}`,
+      { wasm },
+    );
     refs[name] = `${registry.authority}/acme/${name}@${manifestDigest}`;
+    digests[name] = moduleDigest;
     write(`${name}.wasm`, wasm);
   }
 });
@@ -113,7 +118,7 @@ function writeFiles(scenario: Scenario): void {
     module: {
       location: `${registry.authority}/acme/${name}`,
       type: "OCI",
-      digest: `sha256:${"a".repeat(64)}`,
+      digest: digests[name],
       artifact: null,
     },
     outcome: "ok",
@@ -147,7 +152,8 @@ async function preview(command: string, scenario: Scenario, flags = "") {
   const args = command
     .replaceAll("FILE", `${scenario.name}.wasm`)
     .replaceAll("REF", refs[scenario.name] ?? "");
-  const { code, stderr, stdout } = await run(`${args} --module-dir . ${flags}`);
+  const moduleDir = command.startsWith("module run") ? "" : "--module-dir .";
+  const { code, stderr, stdout } = await run(`${args} ${moduleDir} ${flags}`);
   return { code, output: stdout + stderr };
 }
 
