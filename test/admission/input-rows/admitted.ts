@@ -302,9 +302,7 @@ const VALUES: readonly InputRow[] = [
     ],
     withEnv,
   ),
-  ...rowsOf("profile", ["restricted", null], (profile) =>
-    restricted({ profile }),
-  ),
+  ...rowsOf("profile", ["restricted"], (profile) => restricted({ profile })),
   ...rowsOf(
     "namePrefix",
     ["x", "Team_a.hooks/-", "p".repeat(63), null],

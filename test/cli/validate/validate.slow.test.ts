@@ -96,6 +96,12 @@ const unrestricted = {
   message:
     "the composite resource chooses the module (module.from), and no policy restricts namespaces (composeResource with context.objectNamespace), required resources (requireResource), conditions (setCondition), context (setContext)",
 };
+/** The same step's warning if the default for tenants applies, which is assumed without an XR. */
+const confined = {
+  code: "unrestricted",
+  message:
+    "the composite resource chooses the module (module.from), and no policy restricts conditions (setCondition), context (setContext)",
+};
 
 describe("cli/validate", () => {
   it("reports every step in the text format", async () => {
@@ -145,7 +151,7 @@ f.yaml:1: Composition/things pipeline[3] step-3: refused [input-invalid]: module
 f.yaml: Composition/things pipeline[4] step-4: OK (HTTP https://example.com/m.wasm, limits timeout 30s memory 100000000, module not loaded: add --resolve)
 f.yaml: Composition/things pipeline[5] step-5: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve and --xr)
   warning: ${noProfile.message}
-  warning: ${unrestricted.message}
+  warning: ${confined.message}
 ${NOT_LOADED}
 4 admitted, 1 refused with 2 errors, 3 warnings
 `,
@@ -749,12 +755,26 @@ ${NOT_LOADED}
       const input = inputOf({
         module: { type: "Path", path: "m.wasm", oci: null, http: null },
         limits: null,
-        compositionPolicy: null,
         config: { a: null },
       });
 
       expect(await validateFile([input])).toMatchObject({ code: 0 });
     });
+
+    it.each(["compositionPolicy", "profile"])(
+      "refuses a %s without a value",
+      async (name) => {
+        const { code, stdout } =
+          await validateFile(`apiVersion: wasm.fn.crossplane.io/v1
+kind: Input
+module: {type: Path, path: m.wasm}
+${name}:
+`);
+
+        expect(code).toBe(1);
+        expect(stdout).toContain(`refused [input-invalid]: ${name} is null`);
+      },
+    );
   });
 
   describe("warnings", () => {
@@ -907,7 +927,7 @@ ${NOT_LOADED}
     });
 
     it("lists the actions that no policy restricts in a module.from step", async () => {
-      const module = { type: "OCI", from: "spec.m" };
+      const module = { type: "Path", from: "spec.m" };
       const forbid = (actions: string) =>
         `forbid (principal, action in [${actions}], resource);`;
       const some = forbid('Action::"requireResource", Action::"setContext"');
@@ -919,7 +939,7 @@ ${NOT_LOADED}
         ),
       );
 
-      expect(warnings.filter(({ code }) => code !== "no-profile")).toEqual([
+      expect(warnings.filter(({ code }) => code === "unrestricted")).toEqual([
         {
           code: "unrestricted",
           message: expect.stringMatching(
@@ -928,6 +948,30 @@ ${NOT_LOADED}
         },
       ]);
     });
+
+    it.each([
+      {
+        name: "namespaced",
+        xr: { metadata: { name: "a", namespace: "a" } },
+        want: confined,
+      },
+      {
+        name: "claimed",
+        xr: { spec: { claimRef: { name: "a", namespace: "a" } } },
+        want: confined,
+      },
+      { name: "cluster-scoped", xr: {}, want: unrestricted },
+    ])(
+      "omits what the default for tenants restricts, for a $name XR",
+      async ({ xr, want }) => {
+        const { warnings } = await warningsOf(
+          [step(fromInput({ allowEmpty: true }))],
+          await xrFile(xr),
+        );
+
+        expect(warnings).toEqual([noProfile, want]);
+      },
+    );
 
     describe("admission-policy", () => {
       const permit = (rest: string) =>
@@ -1044,20 +1088,31 @@ ${NOT_LOADED}
       ];
       const credentials = [secret("db")];
 
+      const { code, stdout } = await validateFile([
+        compositionOf(inputs.map((input) => step(input, { credentials }))),
+      ]);
+
+      expect(code).toBe(1);
+      expect(
+        stdout.match(/step-\d(?=: refused \[credential-withheld\].*"db")/gu),
+      ).toEqual(["step-0", "step-1"]);
+      expect(stdout).toContain("3 admitted, 2 refused");
+    });
+
+    it("only warns about a withheld credential of a module.from step", async () => {
+      const input = inputOf({ module: { type: "Path", from: "spec.m" } });
+
       const { code, warnings } = await warningsOf(
-        inputs.map((input) => step(input, { credentials })),
+        [step(input, { credentials: [secret("db")] })],
+        await xrFile({ spec: { m: "m.wasm" } }),
       );
 
-      const withheld = {
+      expect(code).toBe(0);
+      expect(warnings).toContainEqual({
         code: "credential-withheld",
         message:
           'the module does not get the step\'s credential "db": it has no manifest that requires it',
-      };
-      expect(code).toBe(0);
-      expect(warnings.filter(({ code }) => code !== "path-source")).toEqual([
-        withheld,
-        withheld,
-      ]);
+      });
     });
 
     it("warns about an undeclared pull credential that the XR names", async () => {
@@ -1156,7 +1211,7 @@ ${NOT_LOADED}
 f.yaml: Composition/things pipeline[0] step-0: OK (OCI named by spec.module of the composite resource, limits timeout 30s memory 512Mi, compositionPolicy, module not loaded: add --resolve and --xr)
   warning: --xr is ignored: it is example.org/v1 XOther, but the Composition is for example.org/v1 XThing
   warning: ${noProfile.message}
-  warning: ${unrestricted.message}
+  warning: ${confined.message}
 ${NOT_LOADED}
 1 admitted, 0 refused, 3 warnings
 `);
@@ -1277,7 +1332,7 @@ requires:
       ]);
     });
 
-    it("warns about credentials that the module's manifest does not require", async () => {
+    it("refuses a credential that the module's manifest does not require", async () => {
       const names = ["other", "db", "cmdb"];
       const composition = compositionOf([
         step(withManifest, { credentials: names.map(secret) }),
@@ -1287,10 +1342,10 @@ requires:
         "m.yaml": manifest,
       });
 
-      expect(code).toBe(0);
-      expect(stdout.match(/(?<=^ {2}warning: ).*credential.*/gm)).toEqual([
-        expect.stringMatching(/credential "other".*no manifest/),
-      ]);
+      expect(code).toBe(1);
+      expect(stdout).toMatch(
+        /refused \[credential-withheld\]: .* credential "other", because the module manifest does not require it/u,
+      );
     });
 
     it("assumes that a standalone Input has the required credentials", async () => {
@@ -1375,7 +1430,7 @@ forbid (principal, action in [Action::"composeResource", Action::"requireResourc
       expect(code).toBe(0);
       expect(stdout.match(/(?<=^ {2}warning: ).*/gm)).toEqual([
         noProfile.message,
-        unrestricted.message,
+        confined.message,
         "not resolved: the composite resource chooses the module, give one with --xr",
       ]);
     });
