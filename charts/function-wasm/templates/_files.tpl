@@ -49,3 +49,17 @@ the files of a ConfigMap that Helm deletes, but loses a file that is removed fro
 {{- end }}
 {{- toJson $volumes }}
 {{- end }}
+
+{{/*
+Fails if a string cannot be stored in a ConfigMap's data. It takes a list of the value's name and the
+value. toYaml parses JSON as YAML, and returns nothing if that fails.
+*/}}
+{{- define "function-wasm.requireText" -}}
+{{- $value := last . }}
+{{- if kindIs "string" $value }}
+{{- $stored := get (dict "text" $value | toJson | fromYaml) "text" }}
+{{- if or (ne $stored $value) (contains "\x00" $value) }}
+{{- fail (printf "%s: found binary data or a control character, expected UTF-8 text, because it is stored in a ConfigMap: convert a key or certificate to PEM and other text to UTF-8, or publish a module to a registry" (first .)) }}
+{{- end }}
+{{- end }}
+{{- end }}

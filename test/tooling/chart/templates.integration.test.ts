@@ -1,5 +1,5 @@
 import { execFile } from "node:child_process";
-import { readdirSync, readFileSync } from "node:fs";
+import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
 
@@ -10,7 +10,14 @@ import { parse } from "yaml";
 import { committedFiles, root, textOf } from "../../support/committed-files.js";
 import { deploymentRuntimeConfigSchema } from "../package/deployment-runtime-config.js";
 import { missingTool } from "../../support/tools.js";
-import { CHART, helm, PACKAGE, render, template } from "./helm.js";
+import {
+  CHART,
+  helm,
+  PACKAGE,
+  parseManifests,
+  render,
+  template,
+} from "./helm.js";
 import { tempDir } from "../../support/harness/workspace.js";
 
 const SELECTOR = { matchLabels: { "pkg.crossplane.io/function": "wasm" } };
@@ -390,6 +397,43 @@ describe.skipIf(missingTool("helm"))("chart: templates", () => {
     ],
   ])("rejects values with $2", (values, want) => {
     expect(() => render(values)).toThrow(want);
+  });
+
+  describe("a value that is stored in a ConfigMap", () => {
+    function renderWithFile(value: string, bytes: Buffer): string {
+      const file = join(tempDir(), "value");
+      writeFileSync(file, bytes);
+      const values = [
+        `--set=package=${PACKAGE}`,
+        `--set-file=${value}=${file}`,
+      ];
+      return helm(["template", "test", CHART, ...values]);
+    }
+
+    it.each([
+      ["files.a", "a DER certificate", "308203e17f"],
+      ["files.a", "a module", "0061736d01000000"],
+      ["files.a", "Latin-1 text", "636166e9"],
+      ["files.a", "a control character that YAML forbids", "617f62"],
+      ["policy", "UTF-16 text", "fffe2f002f00"],
+      ["signatures.publicKeys", "a DER key", "305930138648ce3d"],
+      ["signatures.trustedRoot", "a gzip file", "1f8b0800"],
+      ["compiledCode.publicKeys", "a DER key", "302a3005d77f"],
+    ])("is refused if %s is %s", (value, _, hex) => {
+      expect(() => renderWithFile(value, Buffer.from(hex, "hex"))).toThrow(
+        `${value}: found binary data`,
+      );
+    });
+
+    it("is kept unchanged if it is UTF-8 text", () => {
+      const text = "café 😀 \ufffd <&>\t\u001b[0m\r\n";
+
+      const { objects } = parseManifests(
+        renderWithFile("files.a", Buffer.from(text)),
+      );
+
+      expect(objects.map(({ data }) => data)).toContainEqual({ a: text });
+    });
   });
 
   it("accepts the values in the manual, and renders valid runtime configs from them", () => {
