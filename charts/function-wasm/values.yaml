@@ -58,7 +58,7 @@ admissionPolicy:
 
 # More flags for `serve`; see docs/flags.md. They override the chart's flags.
 args: []
-# Files to mount in /config, such as a CA bundle for --egress-ca. A change restarts the pods.
+# Text files to mount in /config, such as a CA bundle for --egress-ca. A change restarts the pods.
 files: {}
 
 replicas: 2
@@ -105,7 +105,7 @@ peers:
 # Cosign signatures; see docs/signatures.md. Set at least one of the first two:
 #   publicKeys: <PEM>
 #   trustedRoot: <trusted_root.json>
-#   requireForAll: true  # false leaves it to the policy's requireSignature rules
+#   requireForAll: true  # false: only where a permit for requireSignature in the policy applies
 signatures: {}
 
 # Precompiled code; see docs/compiled-code.md.

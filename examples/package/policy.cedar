@@ -9,5 +9,5 @@ when { ["LOG_LEVEL", "REGION"].containsAll(context.keys) };
 permit (principal, action == Action::"spendCredential", resource == Credential::"cmdb")
 when { principal.namespace == "platform" };
 
-// Every OCI and HTTP module must be signed. This needs --cosign-key, too: see docs/signatures.md.
-// permit (principal, action == Action::"requireSignature", resource);
+// With --cosign-key, every OCI and HTTP module must be signed, except these: see docs/signatures.md.
+// forbid (principal, action == Action::"requireSignature", resource in Repository::"ghcr.io/third-party");

@@ -154,9 +154,7 @@ export async function openAdmission(
   if (watcher === null) presence?.close();
   else if (presence !== null) watched.push(presence);
 
-  const fallback = grantsAll
-    ? grantAllPolicy(flags.hasKey || flags.hasTrustedRoot)
-    : null;
+  const fallback = grantsAll ? grantAllPolicy() : null;
   const admission = createAdmission({
     ceilings: inputCeilings(settings),
     parsers,
@@ -203,14 +201,14 @@ export const LOCAL_DIAL_RULES: DialRules = {
  * A placeholder policy that {@link withGrantAll} evaluates without Cedar, whose startup takes
  * seconds of CPU.
  */
-function grantAllPolicy(requiresSignature: boolean): CompiledPolicy {
+function grantAllPolicy(): CompiledPolicy {
   return {
     text: "",
     hash: "",
     ruleCount: 0,
     warnings: [],
     defaultAllowWarnings: [],
-    scopedActions: new Set(requiresSignature ? ["requireSignature"] : []),
+    scopedActions: new Set(),
     readsLacksKeys: false,
     responseRules: {
       denyLists: {},

@@ -24,7 +24,7 @@ describe("docs/signatures.md", () => {
     return result.policy;
   }
 
-  it("has rules that require signatures and trust only the release workflow on tags", async () => {
+  it("has rules that exempt one repository and trust only the release workflow on tags", async () => {
     const policy = await compiled(blocksOf("cedar").join("\n"));
     const location = "ghcr.io/acme/modules/greeter";
     const issuer = "https://token.actions.githubusercontent.com";
@@ -36,10 +36,15 @@ describe("docs/signatures.md", () => {
       return (await engine.decide(policy, emptyPrincipal, request)).allowed;
     };
 
-    const signatureRequest = { action: "requireSignature", location } as const;
-    expect(
-      (await engine.decide(policy, emptyPrincipal, signatureRequest)).allowed,
-    ).toBe(true);
+    const isRequired = async (location: string) => {
+      const request = { action: "requireSignature", location } as const;
+      return (
+        await engine.decide(policy, emptyPrincipal, request, null, "deny-list")
+      ).allowed;
+    };
+
+    expect(await isRequired(location)).toBe(true);
+    expect(await isRequired("ghcr.io/third-party/greeter")).toBe(false);
     expect(await trusts(`${workflow}@refs/tags/v1`)).toBe(true);
     expect(await trusts(`${workflow}@refs/heads/main`)).toBe(false);
   });

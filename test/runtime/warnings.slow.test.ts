@@ -180,10 +180,6 @@ describe("validate", () => {
   it.each<[string, () => string[]]>([
     ["a policy without rules", () => [policyFlag("// No grants.")]],
     ["a waived signature", () => [policyFlag(WAIVER)]],
-    [
-      "keys without a signature rule",
-      () => [policyFlag(EGRESS), `--cosign-key=${fileWith(P256)}`],
-    ],
     ["an ignored cosign key", () => [`--cosign-key=${fileWith(folded(P256))}`]],
     [
       "an ignored key for precompiled code",

@@ -7,10 +7,20 @@
 {{- end }}
 {{- end }}
 {{- end }}
+{{- /* These checks read .Values, because $v has lost the bytes that are not UTF-8. */}}
+{{- include "function-wasm.requireText" (list "policy" .Values.policy) }}
+{{- range $block := list "signatures" "compiledCode" "signedManifests" "files" }}
+{{- range $field, $value := index $.Values $block }}
+{{- include "function-wasm.requireText" (list (print $block "." $field) $value) }}
+{{- end }}
+{{- end }}
 {{- $policy := $v.policy }}
 {{- if and $v.signatures (dig "requireForAll" true $v.signatures) }}
 {{- /* The old pods reload this rule too, but only the new ones get the keys. */}}
 {{- $policy = printf "%s\npermit (principal, action == Action::\"requireSignature\", resource) unless { context has lacksKeys };\n" $policy }}
+{{- else if $v.signatures }}
+{{- /* Without a permit, a key requires every signature. This one is for a host that cannot exist. */}}
+{{- $policy = printf "%s\n// signatures.requireForAll is false: only a permit requires a signature.\npermit (principal, action == Action::\"requireSignature\", resource in Repository::\"none.invalid\");\n" $policy }}
 {{- end }}
 apiVersion: v1
 kind: ConfigMap

@@ -18,10 +18,16 @@ export const NO_SIGNATURE_FLAGS: SignatureFlags = {
 /** Signature requirements do not depend on the principal. */
 const NO_PRINCIPAL: Principal = { namespace: "", xrKind: "", claimKind: "" };
 
+const BY_POLICY =
+  "the operator policy requires a cosign signature (requireSignature)";
+const ONLY_OCI = "and only OCI modules can have one";
+const HTTP_REMEDY =
+  "publish it to a registry and sign it, or exempt its URL with a forbid for requireSignature in the operator policy";
+
 /**
- * Returns the operator's signature requirement for a module; null = no signature is required. With
- * an operator policy, its `requireSignature` rules decide. Without one, either cosign flag requires
- * a signature for every module.
+ * Returns the operator's signature requirement for a module; null = no signature is required. If the
+ * operator policy has a `permit` for `requireSignature`, its rules decide. Otherwise either cosign
+ * flag requires a signature, unless a `forbid` exempts the module.
  * @throws AdmissionError signature-unverifiable if no signature could meet the requirement
  */
 export async function signatureRequirementFor(
@@ -31,38 +37,39 @@ export async function signatureRequirementFor(
   context: EvaluationContext,
 ): Promise<SignatureRequirement | null> {
   const lacksKeys = !hasKey && !hasTrustedRoot;
-  if (policy === null) {
-    if (lacksKeys) return null;
-    const flag = hasKey ? "--cosign-key" : "--cosign-trusted-root";
-    if (source.type !== "OCI")
-      throw unverifiableError(
-        source,
-        `${flag} requires a cosign signature for every module, and only OCI modules can have one`,
-      );
-    const { location } = source.ref;
-    // Without a policy, no keyless signer is trusted.
-    return { key: location, location, trusts: () => Promise.resolve(false) };
+  const hasPermit =
+    policy?.responseRules.permitted.includes("requireSignature") ?? false;
+  if (lacksKeys && !hasPermit) return null;
+  const flag = hasKey ? "--cosign-key" : "--cosign-trusted-root";
+  const byFlag = `${flag} requires a cosign signature for every module, ${ONLY_OCI}`;
+  if (source.type === "Path") {
+    // A file in --module-dir has no location, so no rule could exempt it.
+    if (policy !== null) return null;
+    throw unverifiableError(source, byFlag);
   }
-  if (source.type === "Path") return null;
-  if (!policy.scopedActions.has("requireSignature")) return null;
+
   const { location } = source.type === "OCI" ? source.ref : source.url;
-  const layer = createLayer("operator", policy, NO_PRINCIPAL, context);
-  const isRequired = await layer.permits({
-    action: "requireSignature",
-    location,
-    ...(lacksKeys && { lacksKeys }),
-  });
-  if (!isRequired) return null;
-  if (source.type !== "OCI")
+  if (policy?.scopedActions.has("requireSignature")) {
+    const layer = createLayer("operator", policy, NO_PRINCIPAL, context);
+    const isRequired = await layer.permits(
+      { action: "requireSignature", location, ...(lacksKeys && { lacksKeys }) },
+      hasPermit ? "allow-list" : "deny-list",
+    );
+    if (!isRequired) return null;
+  }
+  if (source.type === "HTTP")
     throw unverifiableError(
       source,
-      "the operator policy requires a cosign signature (requireSignature), and only OCI modules can have one",
+      hasPermit ? `${BY_POLICY}, ${ONLY_OCI}` : `${byFlag}: ${HTTP_REMEDY}`,
     );
   if (lacksKeys)
     throw unverifiableError(
       source,
-      "the operator policy requires a cosign signature (requireSignature), but the runtime has neither --cosign-key nor --cosign-trusted-root to verify it",
+      `${BY_POLICY}, but the runtime has neither --cosign-key nor --cosign-trusted-root to verify it`,
     );
+  // Without a policy, no keyless signer is trusted.
+  if (policy === null)
+    return { key: location, location, trusts: () => Promise.resolve(false) };
   return {
     key: `${policy.hash} ${location}`,
     location,

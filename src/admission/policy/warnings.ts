@@ -44,15 +44,15 @@ export function operatorPolicyWarnings(
   flags: SignatureFlags = NO_SIGNATURE_FLAGS,
 ): string[] {
   const warnings = policyWarnings(policy, "operator");
-  const { hasKey, hasTrustedRoot } = flags;
+  const { hasTrustedRoot } = flags;
   const { scopedActions } = policy;
+  if (policy.responseRules.permitted.includes("pullModule"))
+    warnings.push(
+      "it has a permit for pullModule, which neither grants nor restricts anything in this layer: to restrict sources, write a forbid",
+    );
   if (waivesSignatures(policy, flags))
     warnings.push(
       "its requireSignature rule depends on lacksKeys, and the runtime has neither --cosign-key nor --cosign-trusted-root: no signature is verified",
-    );
-  if ((hasKey || hasTrustedRoot) && !scopedActions.has("requireSignature"))
-    warnings.push(
-      `it has no rule for requireSignature: no module needs a signature, despite ${hasKey ? "--cosign-key" : "--cosign-trusted-root"}`,
     );
   if (hasTrustedRoot && !scopedActions.has("trustSigner"))
     warnings.push(

@@ -70,12 +70,10 @@ describe("admission/policy/operator-policy", () => {
   const TRUST = "trustSigner" as const;
   it.each([
     {
-      name: "warns when --cosign-key is set and the policy has no requireSignature rule",
+      name: "does not warn when --cosign-key is set and the policy has no requireSignature rule",
       scoped: [],
       signatureFlags: { hasKey: true, hasTrustedRoot: false },
-      want: [
-        "it has no rule for requireSignature: no module needs a signature, despite --cosign-key",
-      ],
+      want: [],
     },
     {
       name: "warns when --cosign-trusted-root is set and the policy has no trustSigner rule",

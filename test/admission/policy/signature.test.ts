@@ -1,11 +1,11 @@
-import { describe, expect, it } from "vitest";
+import { afterAll, describe, expect, it } from "vitest";
 
-import type { ActionName } from "../../../src/admission/cedar/actions.js";
 import { AdmissionError } from "../../../src/admission/index.js";
 import {
   signatureRequirementFor,
   type SignatureFlags,
 } from "../../../src/admission/policy/signature.js";
+import { createTestPolicyEngine } from "../../support/policy-engine.js";
 import { sourceParsers } from "../../support/source-parsers.js";
 import type { ModuleSource, Parsed } from "../../../src/common/ports.js";
 import { recordingLogger } from "../../function/fixtures.js";
@@ -34,6 +34,12 @@ const http: ModuleSource = {
 };
 const path: ModuleSource = { type: "Path", path: "m.wasm", manifestPath: null };
 
+const scoping = compiledPolicy("demand", ["requireSignature"]);
+const permitting = {
+  ...scoping,
+  responseRules: { ...scoping.responseRules, permitted: ["requireSignature"] },
+} as const;
+
 const none = { hasKey: false, hasTrustedRoot: false };
 const key = { hasKey: true, hasTrustedRoot: false };
 const root = { hasKey: false, hasTrustedRoot: true };
@@ -47,11 +53,9 @@ async function evaluate(
   flags: SignatureFlags,
   {
     allowed = true,
-    scoped = ["requireSignature"],
     hasPolicy = true,
   }: {
     readonly allowed?: boolean;
-    readonly scoped?: readonly ActionName[];
     readonly hasPolicy?: boolean;
   } = {},
 ) {
@@ -60,7 +64,7 @@ async function evaluate(
     calls.push(principal, request);
     return Promise.resolve({ allowed, rules: [] });
   });
-  const policy = hasPolicy ? compiledPolicy("demand", scoped) : null;
+  const policy = hasPolicy ? permitting : null;
   const context = { engine, logger: recordingLogger().logger, scope: null };
   try {
     const requirement = await signatureRequirementFor(
@@ -120,7 +124,7 @@ describe("admission/policy/signature", () => {
       source: http,
       flags: key,
       hasPolicy: false,
-      want: `${httpText}: ${requiredBy("--cosign-key")}`,
+      want: `${httpText}: ${requiredBy("--cosign-key")}: publish it to a registry and sign it, or exempt its URL with a forbid for requireSignature in the operator policy`,
     },
     {
       name: "from a Path with --cosign-trusted-root and no policy",
@@ -165,19 +169,72 @@ describe("admission/policy/signature", () => {
       });
   });
 
-  it("skips evaluation when the policy has no requireSignature rule", async () => {
-    expect(await evaluate(oci, key, { scoped: ["setEnv"] })).toEqual({
-      calls: [],
-      requirement: null,
-      error: null,
-    });
-  });
-
   it("skips evaluation for a Path module", async () => {
     expect(await evaluate(path, key)).toEqual({
       calls: [],
       requirement: null,
       error: null,
     });
+  });
+});
+
+describe("admission/policy/signature: with Cedar", () => {
+  const engine = createTestPolicyEngine();
+  afterAll(() => engine.close());
+
+  async function outcomeOf(
+    text: string,
+    source: ModuleSource,
+    flags: SignatureFlags,
+  ): Promise<string> {
+    const result = await engine.compile(text, "operator");
+    if (result.kind === "error") throw new Error(result.message);
+    const context = { engine, logger: recordingLogger().logger, scope: null };
+    return await signatureRequirementFor(
+      source,
+      result.policy,
+      flags,
+      context,
+    ).then(
+      (requirement) => (requirement === null ? "exempt" : "required"),
+      (thrown: unknown) => (thrown as AdmissionError).code,
+    );
+  }
+
+  const rule = (effect: string, resource = "", condition = "") =>
+    `${effect} (principal, action == Action::"requireSignature", resource ${resource}) ${condition};`;
+  const SECURE = 'in Repository::"ghcr.io/secure"';
+  const OTHER = 'in Repository::"ghcr.io/other"';
+  const REFUSED = "signature-unverifiable";
+
+  // prettier-ignore
+  it.each([
+    ["no rule", "// No grants.", "required", REFUSED],
+    ["an unrelated grant", 'permit (principal, action == Action::"usePrivateTmp", resource);', "required", REFUSED],
+    ["a permit for every action", "permit (principal, action, resource);", "required", REFUSED],
+    ["a forbid for every action", `forbid (principal, action, resource ${SECURE});`, "required", REFUSED],
+    ["only a trustSigner rule", 'permit (principal, action == Action::"trustSigner", resource);', "required", REFUSED],
+    ["an exemption for another repository", rule("forbid", OTHER), "required", REFUSED],
+    ["an exemption that fails to evaluate", rule("forbid", "", "when { 9223372036854775807 + 1 > 0 }"), "required", REFUSED],
+    ["an exemption for a runtime without keys", rule("forbid", "", "when { context has lacksKeys }"), "required", REFUSED],
+    ["an exemption for the repository", rule("forbid", SECURE), "exempt", REFUSED],
+    ["an exemption for the URL", rule("forbid", 'in Repository::"https://example.com"'), "required", "exempt"],
+    ["an exemption in a list of actions", `forbid (principal, action in [Action::"trustSigner", Action::"requireSignature"], resource ${SECURE});`, "exempt", REFUSED],
+    ["an exemption for everything", rule("forbid"), "exempt", "exempt"],
+    ["a permit for the repository", rule("permit", SECURE), "required", "exempt"],
+    ["a permit for another repository", rule("permit", OTHER), "exempt", "exempt"],
+  ])("applies a key or trusted root under a policy with %s", async (_, text, wantOci, wantHttp) => {
+    for (const flags of [key, root]) {
+      expect(await outcomeOf(text, oci, flags)).toBe(wantOci);
+      expect(await outcomeOf(text, http, flags)).toBe(wantHttp);
+      expect(await outcomeOf(text, path, flags)).toBe("exempt");
+    }
+  });
+
+  it("requires no signature without cosign flags if the policy has only an exemption", async () => {
+    for (const source of [oci, http])
+      expect(await outcomeOf(rule("forbid", OTHER), source, none)).toBe(
+        "exempt",
+      );
   });
 });

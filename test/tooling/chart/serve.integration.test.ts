@@ -172,6 +172,31 @@ describe.skipIf(missingTool("helm") || missingTool("docker-registry"))(
       ]);
     });
 
+    it.each([
+      {
+        name: "a key in args",
+        values: () => ({
+          args: ["--cosign-key=/config/cosign.pub"],
+          files: { "cosign.pub": signed.publicKey },
+        }),
+      },
+      {
+        name: "the policy's own permit, if signatures.requireForAll is false",
+        values: () => ({
+          signatures: { publicKeys: signed.publicKey, requireForAll: false },
+          policy:
+            'permit (principal, action == Action::"requireSignature", resource);',
+        }),
+      },
+    ])("refuses an unsigned module because of $name", async ({ values }) => {
+      const program = await createPod(values(), programs)();
+
+      expect(await call(program)).toEqual(HELLO);
+      expect(await call(program, "unsigned")).toEqual([
+        expect.stringContaining("carries no cosign signature"),
+      ]);
+    });
+
     it("looks for precompiled code, and records requests on their own volume", async () => {
       const { publicKey } = generateKeyPairSync("ed25519");
       const publicKeys = publicKey.export({ type: "spki", format: "pem" });
