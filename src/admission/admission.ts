@@ -59,6 +59,7 @@ import {
 import { addedKinds } from "./policy/added-kinds.js";
 import { confinedExposures, confinementOf } from "./policy/confinement.js";
 import { permittedUnsafeKinds } from "./policy/permitted-unsafe-kinds.js";
+import { refuseUnevaluatedForbid } from "./policy/unevaluated-forbid.js";
 import { createPolicyWarningLog, policyWarnings } from "./policy/warnings.js";
 import { resourceKindOf } from "./policy/resource-kind.js";
 import {
@@ -341,8 +342,10 @@ export function createAdmission(options: AdmissionOptions): Admission {
       const text = compositionPolicy ?? (profile ? DENY_ALL : null);
       const policy =
         text === null ? null : await compileComposition(text, context);
-      if (policy !== null && compositionPolicy !== null)
+      if (policy !== null && compositionPolicy !== null) {
+        refuseUnevaluatedForbid(policy, input);
         logPolicyWarnings(policy, profile !== undefined, logger);
+      }
       const chosen =
         module.kind === "static"
           ? { kind: "source" as const, source: module.source }

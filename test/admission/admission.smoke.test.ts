@@ -169,8 +169,8 @@ describe("admission", () => {
     ).toMatch(
       /DATABASE_URL from credential "db", .* compositionPolicy .*\(spendCredential\)$/,
     );
-    expect(await narrow("forbid (principal, action, resource);")).toBe(
-      "DATABASE_URL=postgres://u:hunter2@db;",
+    expect(await narrow("forbid (principal, action, resource);")).toMatch(
+      /^compositionPolicy is invalid: rule "policy0" is a forbid for every action/,
     );
     expect(
       await narrow(

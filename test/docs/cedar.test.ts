@@ -100,7 +100,11 @@ describe("docs/cedar-policy.md", () => {
   afterAll(() => engine.close());
 
   async function compiled(policy: string) {
-    const result = await engine.compile(policy);
+    const isOperators = /requireSignature|trustSigner|dialAddress/u.test(
+      policy,
+    );
+    const layer = isOperators ? "operator" : "composition";
+    const result = await engine.compile(policy, layer);
     if (result.kind === "error") throw new Error(result.message);
     return result.policy;
   }

@@ -6,6 +6,7 @@ import { cedarMessage } from "./cedar-message.js";
 import { compileDialAddress } from "./rules/dial-address.js";
 import { foldedProblem } from "./folded.js";
 import { ruleWarnings, skippedForbidWarnings } from "./lint/index.js";
+import { restrictionProblem } from "./lint/restrictions.js";
 import { literalProblem } from "./literals.js";
 import type { JobReply, PolicyJob, Verdict } from "./worker/messages.js";
 import {
@@ -51,6 +52,8 @@ export function createEvaluator(cedar: Cedar): Evaluator {
     const dialAddress = compileDialAddress(rules, structure.rules);
     if (dialAddress.kind === "error")
       return { kind: "refused", message: dialAddress.message };
+    const inert = restrictionProblem(cedar, validated.value, structure, layer);
+    if (inert !== null) return { kind: "refused", message: inert };
     // Evaluate sample requests, so that a stack overflow surfaces at compile time, not during a
     // request.
     for (const request of sampleRequests(layer))

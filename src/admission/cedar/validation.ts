@@ -22,6 +22,10 @@ export interface ValidPolicy {
   readonly ruleTexts: readonly string[];
   /** Warnings about rules that never apply, one line each. */
   readonly warnings: readonly string[];
+  /** The positions of all rules that never apply. */
+  readonly inert: ReadonlySet<number>;
+  /** The keys of `context.labels` that the policy's schema declares. */
+  readonly selectorLabels: readonly string[];
 }
 
 /**
@@ -58,8 +62,34 @@ export function validatePolicy(
   }
   const ruleTexts = inTextOrder(parts.policies);
   const rules = ruleTexts.map((rule) => jsonOf(cedar, rule));
-  const warnings = inertRules(cedar, text, selectorLabels, validationWarnings);
-  return { kind: "ok", value: { rules, ruleTexts, warnings } };
+  const reports = inertRules(cedar, text, selectorLabels, validationWarnings);
+  const lines = reports
+    .slice(0, maxWarnings)
+    .map(({ error }) => cedarMessage([error], text));
+  const warnings = [...new Set(lines)];
+  const inert = new Set(
+    reports.map(({ policyId }) => Number(policyId.slice("policy".length))),
+  );
+  return {
+    kind: "ok",
+    value: { rules, ruleTexts, warnings, inert, selectorLabels },
+  };
+}
+
+/** Returns the IDs of the rules that never apply. Rules with type errors are skipped. */
+export function inertRuleIds(
+  cedar: Cedar,
+  rules: Record<string, string>,
+  selectorLabels: readonly string[],
+): Set<string> {
+  const checked = cedar.validate({
+    schema: policySchema(selectorLabels),
+    policies: { staticPolicies: rules },
+    validationSettings: { mode: "strict" },
+  });
+  const warnings = checked.type === "success" ? checked.validationWarnings : [];
+  const reports = inertRules(cedar, rules, selectorLabels, warnings);
+  return new Set(reports.map(({ policyId }) => policyId));
 }
 
 /**
@@ -117,22 +147,21 @@ function mayReadIdentity(text: string): boolean {
 }
 
 /**
- * Returns a warning for each rule that Cedar reports as never applying. Such a `forbid` forbids
- * nothing, which its author cannot have intended.
+ * Returns Cedar's reports about rules that apply neither with nor without `context.repository`.
  * @param selectorLabels the keys of `context.labels` that the schema declares
  * @param warnings Cedar's validation warnings for the schema that includes `context.repository`
  */
 function inertRules(
   cedar: Cedar,
-  text: string,
+  staticPolicies: string | Record<string, string>,
   selectorLabels: readonly string[],
   warnings: readonly ValidationError[],
-): string[] {
+): ValidationError[] {
   const impossible = warnings.filter(isImpossibleRuleWarning);
   if (impossible.length === 0) return [];
   const checked = cedar.validate({
     schema: policySchemaWithoutRepository(selectorLabels),
-    policies: { staticPolicies: text },
+    policies: { staticPolicies },
     validationSettings: { mode: "strict" },
   });
   if (checked.type === "failure") return [];
@@ -142,9 +171,7 @@ function inertRules(
       ...checked.validationWarnings.filter(isImpossibleRuleWarning),
     ].map(({ policyId }) => policyId),
   );
-  const inert = impossible.filter(({ policyId }) => inertWithout.has(policyId));
-  const lines = inert.map(({ error }) => cedarMessage([error], text));
-  return [...new Set(lines)].slice(0, maxWarnings);
+  return impossible.filter(({ policyId }) => inertWithout.has(policyId));
 }
 
 export function isImpossibleRuleWarning({ error }: ValidationError): boolean {

@@ -3,7 +3,10 @@ import { beforeAll, describe, expect, it } from "vitest";
 import { type Cedar, loadCedar } from "../../../src/admission/cedar/cedar.js";
 import { createEvaluator } from "../../../src/admission/cedar/evaluator.js";
 import type { PolicyJob } from "../../../src/admission/cedar/worker/messages.js";
-import type { AuthorizationRequest } from "../../../src/admission/cedar/actions.js";
+import type {
+  AuthorizationRequest,
+  PolicyLayer,
+} from "../../../src/admission/cedar/actions.js";
 
 const PULL = { action: "pullModule", location: "ghcr.io/example/a" } as const;
 const PERMIT_ALL = "permit (principal, action, resource);";
@@ -16,8 +19,11 @@ beforeAll(async () => {
 describe("admission/cedar/evaluator", () => {
   it("reports the rules, scoped actions and address ranges of a compiled policy", () => {
     const reply = createEvaluator(cedar)(
-      compileJob(`@id("a") permit (principal, action == Action::"pullModule", resource);
-        forbid (principal, action == Action::"dialAddress", resource) when { context.ip.isInRange(ip("10.0.0.0/8")) };`),
+      compileJob(
+        `@id("a") permit (principal, action == Action::"pullModule", resource);
+        forbid (principal, action == Action::"dialAddress", resource) when { context.ip.isInRange(ip("10.0.0.0/8")) };`,
+        "operator",
+      ),
     );
 
     expect(reply).toEqual({
@@ -199,8 +205,11 @@ describe("admission/cedar/evaluator", () => {
 });
 
 /** Builds a compile job that uses the policy text as its hash. */
-function compileJob(text: string): PolicyJob {
-  return { kind: "compile", hash: text, text, layer: "composition" };
+function compileJob(
+  text: string,
+  layer: PolicyLayer = "composition",
+): PolicyJob {
+  return { kind: "compile", hash: text, text, layer };
 }
 
 function decideJob(

@@ -879,6 +879,21 @@ ${name}:
       );
     });
 
+    it("refuses a forbid for every action only in a step that never evaluates it", async () => {
+      const forbid =
+        'forbid (principal, action, resource) when { principal.namespace == "a" };';
+      const codeOf = async (fields: object) =>
+        (await warningsOf([step(ociInput({ ref: pinned }, fields))])).code;
+      const permit =
+        'permit (principal, action == Action::"grantEgress", resource);';
+
+      expect(await codeOf({ compositionPolicy: forbid })).toBe(1);
+      expect(await codeOf({ compositionPolicy: forbid + permit })).toBe(0);
+      expect(
+        await codeOf({ compositionPolicy: forbid, profile: "restricted" }),
+      ).toBe(0);
+    });
+
     it("warns once about the operator policy and a public --own-repository", async () => {
       const root = dirOf({
         "p.cedar": "forbid (principal, action, resource);",

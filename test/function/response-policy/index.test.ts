@@ -235,7 +235,8 @@ describe("function/response-policy composeResource", () => {
     },
     {
       name: "a rule with an unconstrained action and resource does not enable the check",
-      composition: "forbid (principal, action, resource);",
+      composition:
+        'forbid (principal, action, resource); permit (principal, action == Action::"setEnv", resource);',
       after: { resources: { deployment } },
       want: "",
     },

@@ -130,7 +130,7 @@ describe.each(["composition", "operator"])(
       ],
       [
         "is followed by a forbid on the principal",
-        'forbid (principal, action, resource == Kind::"core/Secret"); forbid (principal, action, resource) when { principal.namespace == "team-a" };',
+        'forbid (principal, action, resource == Kind::"core/Secret"); forbid (principal, action, resource) when { principal.namespace == "team-a" }; permit (principal, action == Action::"setEnv", resource);',
       ],
       [
         "is followed by a composeResource permit",

@@ -1,4 +1,4 @@
-import { readdirSync, renameSync, writeFileSync } from "node:fs";
+import { readdirSync, renameSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import {
@@ -8,6 +8,7 @@ import {
   expect,
   it,
   onTestFinished,
+  vi,
 } from "vitest";
 
 import { inputOf } from "../../support/buckets.js";
@@ -132,6 +133,47 @@ describe.skipIf(!haveDockerRegistry())("loader/signatures", () => {
         `^FATAL: .* ${module.oci.ref}: .*requireSignature.* neither --cosign-key nor --cosign-trusted-root`,
       ),
     ]);
+  });
+
+  it("follows a policy that gains and loses its permit, and keeps it if a reload is refused", async () => {
+    const policy = join(programs.dir(), "policy.cedar");
+    const permit = (resource: string) =>
+      `permit (principal, action == Action::"requireSignature", resource ${resource});`;
+    const grant =
+      'permit (principal, action == Action::"usePrivateTmp", resource);';
+    const replacePolicy = (text: string) => {
+      writeFileSync(`${policy}.new`, text);
+      renameSync(`${policy}.new`, policy);
+    };
+    replacePolicy(grant);
+    const program = await programs.start([
+      `--sandbox-policy-file=${policy}`,
+      `--cosign-key=${keyFile(keyOf("p256"))}`,
+    ]);
+    const unsigned = async () =>
+      (await program.call(moduleOf("unsigned"))).messages[0];
+
+    expect(await unsigned()).toContain("it carries no cosign signature");
+    expect((await program.call(moduleOf("p256"))).messages).toEqual([GREETING]);
+
+    replacePolicy(permit(`== Repository::"${registry.authority}"`));
+    expect(
+      await program.logged(
+        "cannot reload the operator policy; keeping the last valid one",
+      ),
+    ).toMatchObject({
+      reason: expect.stringContaining("write in instead of =="),
+    });
+    expect(await unsigned()).toContain("it carries no cosign signature");
+
+    replacePolicy(permit(`in Repository::"${registry.authority}/p256"`));
+    await program.logged("operator policy reloaded");
+    expect(await unsigned()).toBe(GREETING);
+
+    replacePolicy(grant);
+    await vi.waitFor(async () => {
+      expect(await unsigned()).toContain("it carries no cosign signature");
+    }, 30_000);
   });
 
   it("finds the signature in the upstream registry when the mirror has only the module", async () => {

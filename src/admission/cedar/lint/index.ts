@@ -10,6 +10,7 @@ import {
   maxWarnings,
   type ValidPolicy,
 } from "../validation.js";
+import { termsOf } from "./terms.js";
 import { unmatchableLiterals } from "./unmatchable.js";
 
 /** Warns about literals that never match, and about each `permit` for every action. */
@@ -24,8 +25,9 @@ export function ruleWarnings(
       warnings.add(
         `${name} permits every action, pullModule and spendCredential included`,
       );
-    for (const warning of unmatchableLiterals(rule))
-      warnings.add(`${name}: ${warning}`);
+    for (const term of termsOf(rule))
+      for (const warning of unmatchableLiterals(term))
+        warnings.add(`${name}: ${warning}`);
   }
   return [...warnings].slice(0, maxWarnings);
 }

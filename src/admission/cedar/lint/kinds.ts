@@ -11,17 +11,29 @@ const UNQUALIFIED_GROUPS = [
   "policy",
 ];
 
-/** The built-in kinds that policies name most often. Others get only the general checks. */
+/**
+ * The kinds of the unqualified groups, and other built-in kinds that policies often name. Others get
+ * only the general checks.
+ */
 const COMMON_KINDS = [
+  "core/Binding",
+  "core/ComponentStatus",
   "core/ConfigMap",
   "core/Endpoints",
+  "core/Event",
+  "core/LimitRange",
   "core/Namespace",
+  "core/Node",
   "core/PersistentVolume",
   "core/PersistentVolumeClaim",
   "core/Pod",
+  "core/PodTemplate",
+  "core/ReplicationController",
+  "core/ResourceQuota",
   "core/Secret",
   "core/Service",
   "core/ServiceAccount",
+  "apps/ControllerRevision",
   "apps/DaemonSet",
   "apps/Deployment",
   "apps/ReplicaSet",
@@ -39,7 +51,7 @@ const COMMON_KINDS = [
 ];
 
 const EXPECTED_KIND =
-  'expected a kind as in an object\'s "kind" field, not a plural or short name as in RBAC or kubectl';
+  'expected a kind as in an object\'s "kind" field, with a capital letter, not a plural or short name as in RBAC or kubectl';
 
 /** Returns the remedy for a `Group` that cannot exist; otherwise null. */
 export function groupRemedy(group: string): string | null {
@@ -53,7 +65,7 @@ export function groupRemedy(group: string): string | null {
 
 /**
  * Returns the remedy for a `Kind` that cannot exist; otherwise null.
- * @param ignoresCase true for a `forbid`, which matches every spelling of its kind
+ * @param ignoresCase true for a restriction, which matches every spelling of its kind
  */
 export function kindRemedy(id: string, ignoresCase: boolean): string | null {
   const [group = "", kind = ""] = id.split("/");
@@ -69,8 +81,9 @@ export function kindRemedy(id: string, ignoresCase: boolean): string | null {
   }
 
   if (/^[A-Z]/u.test(kind)) return groupRemedy(group);
+  // "redis" and "prometheus" are singular.
   const isPluralOrShort =
-    /[^s]s$/u.test(kind) || UNQUALIFIED_GROUPS.includes(group);
+    /(?:[^isu]|api)s$/u.test(kind) || UNQUALIFIED_GROUPS.includes(group);
   return isPluralOrShort || !ignoresCase ? EXPECTED_KIND : groupRemedy(group);
 }
 

@@ -1,6 +1,6 @@
 /**
- * Finds literals that no request can have. Unlike those of `../literals.ts`, they are warnings,
- * because released versions loaded such policies.
+ * Finds literals that no request can have. Unlike those of `../literals.ts`, they are refused only in
+ * a restriction.
  */
 import type { PolicyJson } from "@cedar-policy/cedar-wasm";
 
@@ -9,6 +9,7 @@ import { egressMethods } from "../../manifest/manifest.js";
 import { type Entity, entitiesIn, hostProblem } from "../literals.js";
 import { objectsIn } from "../rules/rule-parts.js";
 import { groupRemedy, kindRemedy } from "./kinds.js";
+import type { Term } from "./terms.js";
 
 /** The parts of an expression in Cedar's JSON format that the checks read. */
 interface Expression {
@@ -64,24 +65,27 @@ const ATTRIBUTE_CHECKS = new Map<string, Check>([
   ["context.target", oneOf(["composed", "composite", "compositeAndClaim"])],
 ]);
 
-/** Yields a warning, with its remedy, for each literal of a rule that cannot match as intended. */
-export function* unmatchableLiterals(rule: PolicyJson): Generator<string> {
+/** Yields a message, with its remedy, for each literal of a term that cannot match as intended. */
+export function* unmatchableLiterals({
+  rule,
+  restricts,
+}: Term): Generator<string> {
   for (const entity of entitiesIn(rule)) {
-    const remedy = entityRemedy(entity, rule);
+    const remedy = entityRemedy(entity, restricts);
     if (remedy !== null)
       yield `${entity.type}::${quoted(entity.id)} never matches: ${remedy}`;
   }
   for (const entity of entitiesComparedExactly(rule))
-    if (isAncestor(entity, rule))
+    if (isAncestor(entity, restricts))
       yield `== ${entity.type}::${quoted(entity.id)} matches nothing below it: write in instead of ==`;
   for (const part of objectsIn(rule.conditions)) {
-    yield* comparisonWarnings(part);
-    yield* patternWarnings(part);
+    yield* unmatchableComparisons(part);
+    yield* unmatchablePatterns(part);
   }
 }
 
-function entityRemedy({ type, id }: Entity, rule: PolicyJson): string | null {
-  if (type === "Kind") return kindRemedy(id, rule.effect === "forbid");
+function entityRemedy({ type, id }: Entity, restricts: boolean): string | null {
+  if (type === "Kind") return kindRemedy(id, restricts);
   if (type === "Group") return groupRemedy(id);
   const remedy = WILDCARD_REMEDIES[type];
   return remedy && id.includes("*") ? `${NO_WILDCARD}: ${remedy}` : null;
@@ -96,14 +100,15 @@ function entitiesComparedExactly(rule: PolicyJson): Entity[] {
   return [...entitiesIn({ ...rule, conditions: [] }), ...conditions];
 }
 
-/** A `permit` may be for exactly the host pattern that a module manifest requests. */
-function isAncestor({ type, id }: Entity, { effect }: PolicyJson): boolean {
-  if (type === "HostPattern") return effect === "forbid" && id.startsWith("*");
+/** A grant may be for exactly the host pattern that a module manifest requests. */
+function isAncestor({ type, id }: Entity, restricts: boolean): boolean {
+  if (type === "HostPattern") return restricts && id.startsWith("*");
+  if (type === "Group") return true;
   if (type !== "Repository") return false;
   return !id.replace("://", "").includes("/") || id.endsWith("/");
 }
 
-function* comparisonWarnings(part: object): Generator<string> {
+function* unmatchableComparisons(part: object): Generator<string> {
   for (const { left, right } of exactOperands(part)) {
     const attribute = attributeOf(left) ?? attributeOf(right);
     if (attribute === null) continue;
@@ -124,7 +129,7 @@ function valueRemedy(attribute: string, value: string): string | null {
 }
 
 /** Finds a regular expression, such as `team-.*`, in a pattern for a namespace. */
-function* patternWarnings({ like }: Expression): Generator<string> {
+function* unmatchablePatterns({ like }: Expression): Generator<string> {
   // A record may have a field with the name of an operator.
   if (like?.left === undefined || !Array.isArray(like.pattern)) return;
   const attribute = attributeOf(like.left) ?? "";

@@ -1,6 +1,9 @@
 import { afterAll, describe, expect, it } from "vitest";
 
-import { policyWarnings } from "../../../../src/admission/policy/warnings.js";
+import {
+  operatorPolicyWarnings,
+  policyWarnings,
+} from "../../../../src/admission/policy/warnings.js";
 import { createTestPolicyEngine } from "../../../support/policy-engine.js";
 
 const engine = createTestPolicyEngine();
@@ -12,6 +15,19 @@ async function warningsOf(text, isDefaultDeny = false) {
   return policyWarnings(result.policy, "composition", isDefaultDeny);
 }
 
+async function errorOf(text, layer = "composition") {
+  const result = await engine.compile(text, layer);
+  return result.kind === "error" ? result.message : null;
+}
+
+const rule = (effect, action, conditions, scope = "") =>
+  `${effect} (principal, action == Action::"${action}", resource ${scope}) ${conditions};`;
+const compose = (effect, conditions) =>
+  rule(effect, "composeResource", conditions);
+const signature = (effect, conditions, scope) =>
+  rule(effect, "requireSignature", conditions, scope);
+const NEVER = 'principal.namespace == "team-*"';
+const REGISTRY = '== Repository::"ghcr.io"';
 const on = (scope) => `forbid (principal, action, resource ${scope});`;
 const when = (condition, action = "composeResource") =>
   `forbid (principal, action == Action::"${action}", resource) when { ${condition} };`;
@@ -36,7 +52,7 @@ describe("admission/cedar/lint", () => {
     [on('== Repository::"ghcr.io"'), "write in instead of =="],
     [when('resource == HostPattern::"*.example.com"', "grantEgress"), "write in instead of =="],
     [when('principal.namespace == "team-*"'), /"team-\*" never matches principal.namespace.*like/u],
-    [when('"X*" != principal.xrKind'), '"X*" never matches principal.xrKind'],
+    [when('"X*" == principal.xrKind'), '"X*" never matches principal.xrKind'],
     [when('["a", "b-*"].contains(context.name)'), '"b-*" never matches context.name'],
     [when('context.keys.containsAny(["AWS_*"])', "setEnv"), "list the keys"],
     [when('context has labels.team && context.labels.team == "*"', "requireResource"), "context.labels.team"],
@@ -46,6 +62,79 @@ describe("admission/cedar/lint", () => {
     [when('context.change == "delete"'), "add, modify, remove"],
     [when('context.method == "post"', "grantEgress"), "GET, HEAD, POST"],
     [when('resource.host == "https://example.com"', "grantEgress"), "without scheme"],
+    [on('== Group::"core"'), "write in instead of =="],
+    [when('context.nameGenerated || resource == Group::"apps"'), "write in instead of =="],
+    [when('context has objectNamespce'), "it never matches: check that its action has"],
+    [rule("forbid", "setEnv", "", 'in Repository::"ghcr.io/a"'), "it never matches"],
+    [compose("permit", 'unless { resource == Kind::"core/secrets" }'), 'write Kind::"core/Secret"'],
+    [compose("permit", 'unless { resource == Group::"core" }'), "write in instead of =="],
+    [compose("permit", 'when { resource != Group::"core" }'), "write in instead of =="],
+    [compose("permit", `when { context.nameGenerated && !(${NEVER}) }`), "like operator"],
+    [compose("permit", `when { (${NEVER}) == false }`), "like operator"],
+    [compose("permit", `when { if ${NEVER} then false else true }`), "like operator"],
+    [compose("forbid", `unless { !(${NEVER}) }`), "like operator"],
+    [compose("permit", 'unless { context has namespace && context.namespace == "a" }'), "its unless condition never matches"],
+    [compose("permit", 'when { context.name != "}" } // {\n unless { resource is Credential }'), "its unless condition never matches"],
+    [rule("permit", "grantEgress", 'unless { resource == HostPattern::"*.example.com" }'), "write in instead of =="],
+    [signature("permit", ""), "evaluates requireSignature: move the rule there"],
+    [rule("forbid", "trustSigner", ""), "evaluates trustSigner: move the rule there"],
+    [rule("forbid", "dialAddress", ""), "evaluates dialAddress: move the rule there"],
+    [general('when { action == Action::"trustSigner" }'), "evaluates trustSigner: move the rule there"],
+  ])("refuses %s", async (policy, want) => {
+    const error = await errorOf(policy);
+
+    expect(error).toMatch(/^rule "policy0": /u);
+    expect(error).toMatch(want);
+  });
+
+  // prettier-ignore
+  it.each([
+    [signature("permit", "", REGISTRY), "write in instead of =="],
+    [signature("permit", "", "is Kind"), "it never matches"],
+    [signature("forbid", `unless { resource ${REGISTRY} }`), "write in instead of =="],
+    [rule("forbid", "pullModule", "", REGISTRY), "write in instead of =="],
+    [rule("permit", "pullModule", 'unless { resource in Repository::"ghcr.io" }'), "write a forbid"],
+    [rule("permit", "trustSigner", 'unless { context.identity == "*@example.com" }'), "like operator"],
+    ['permit (principal, action, resource) when { action == Action::"requireSignature" };', "in the rule's scope"],
+    [general('when { action == Action::"dialAddress" && context.ip.isLoopback() }'), "in the rule's scope"],
+  ])("refuses %s in the operator policy", async (policy, want) => {
+    expect(await errorOf(policy, "operator")).toMatch(want);
+  });
+
+  it("names a refused rule that follows more warnings than are reported", async () => {
+    const policy =
+      compose("permit", "when { false }").repeat(40) +
+      `@id("last") ${when("false")}`;
+
+    expect(await errorOf(policy)).toMatch(/^rule "last": it never matches/u);
+  });
+
+  // prettier-ignore
+  it.each([
+    [signature("forbid", "", REGISTRY), ["write in instead of =="]],
+    [signature("permit", `unless { resource ${REGISTRY} }`), ["write in instead of =="]],
+    [rule("permit", "pullModule", ""), ["a permit for pullModule"]],
+    [rule("forbid", "pullModule", "", 'in Repository::"ghcr.io"'), []],
+    [signature("permit", "unless { context has lacksKeys }"), []],
+    ['permit (principal, action, resource) unless { action == Action::"requireSignature" };', ["permits every action"]],
+  ])("loads %s as the operator policy", async (text, want) => {
+    const result = await engine.compile(text, "operator");
+    if (result.kind === "error") throw new Error(result.message);
+
+    expect(
+      operatorPolicyWarnings(result.policy, { hasKey: true, hasTrustedRoot: false }),
+    ).toEqual(want.map((part) => expect.stringContaining(part)));
+  });
+
+  // prettier-ignore
+  it.each([
+    [compose("permit", `when { ${NEVER} }`), "like operator"],
+    [compose("permit", `unless { !(${NEVER}) }`), "like operator"],
+    [compose("permit", "when { false }"), "policy is impossible"],
+    [compose("forbid", `unless { ${NEVER} }`), "like operator"],
+    [when('"X*" != principal.xrKind'), '"X*" never matches principal.xrKind'],
+    [signature("forbid", ""), "this layer never evaluates"],
+    [rule("permit", "trustSigner", ""), "this layer never evaluates"],
     ['permit (principal, action == Action::"composeResource", resource == Kind::"core/secret");', "core/Secret"],
     [TEAM, /"policy0" is a forbid for every action.*add a permit/u],
     [on('== Kind::"core/Secret"') + TEAM, '"policy1" is a forbid for every action'],
@@ -61,6 +150,26 @@ describe("admission/cedar/lint", () => {
   it.each([
     on('== Kind::"core/secret"'),
     on('== Kind::"core/Endpoints"'),
+    on('== Kind::"core/node"'),
+    on('== Kind::"cache.example.org/redis"'),
+    compose(
+      "permit",
+      'unless { resource == Kind::"acid.zalan.do/postgresql" }',
+    ),
+    compose("permit", 'unless { resource == Kind::"core/secret" }'),
+    compose(
+      "permit",
+      'when { context has objectName } unless { context.objectName == "a" }',
+    ),
+    compose(
+      "permit",
+      'unless { context.labelKeys.contains("a") } unless { context.nameGenerated }',
+    ),
+    rule("permit", "spendCredential", "unless { context has repository }"),
+    rule("permit", "spendCredential", "unless { !(context has repository) }"),
+    rule("forbid", "spendCredential", "unless { context has repository }"),
+    rule("permit", "requireResource", "unless { context has labels.team }"),
+    when('context.path like "/a\\*"', "grantEgress"),
     on('== Kind::"cache.example.org/Redis"'),
     on('== Kind::"secretsmanager.aws.upbound.io/Secret"'),
     on('== Credential::"prod"'),

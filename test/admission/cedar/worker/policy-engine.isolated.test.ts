@@ -66,7 +66,7 @@ describe("admission/cedar/worker/policy-engine", () => {
       const text = `permit (principal, action == Action::"pullModule", resource);
         forbid (principal, action == Action::"dialAddress", resource) when { context.ip.isInRange(ip("10.0.0.0/8")) };`;
 
-      const policy = await compiled(text);
+      const policy = await compiled(text, "operator");
 
       expect(policy).toEqual({
         text,
@@ -640,7 +640,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         "returns allowed=$want for $name",
         async ({ policy, principal, request, want }) => {
           const { allowed } = await engine.decide(
-            await compiled(policy),
+            await compiled(policy, "operator"),
             principal ?? NO_PRINCIPAL,
             request,
           );
@@ -821,8 +821,11 @@ describe("admission/cedar/worker/policy-engine", () => {
       });
     });
 
-    async function compiled(text: string): Promise<CompiledPolicy> {
-      const result = await engine.compile(text);
+    async function compiled(
+      text: string,
+      layer?: "operator",
+    ): Promise<CompiledPolicy> {
+      const result = await engine.compile(text, layer);
       if (result.kind === "error") throw new Error(result.message);
       return result.policy;
     }

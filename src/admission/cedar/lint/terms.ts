@@ -1,0 +1,99 @@
+/** Splits a rule into terms, and finds out whether each one allows less or more when it matches. */
+import type { Expr, PolicyJson } from "@cedar-policy/cedar-wasm";
+
+import { objectsIn } from "../rules/rule-parts.js";
+import { actionsNamedBy, isForEveryAction } from "../rules/structure.js";
+
+/** A rule's scope, or one test in its conditions. */
+export interface Term {
+  /** The rule, reduced to this term. */
+  readonly rule: PolicyJson;
+  readonly polarity: Polarity;
+  /** Whether a match can allow less. Such a term fails open if it never matches. */
+  readonly restricts: boolean;
+}
+
+/** 1 = a match makes the rule apply; -1 = a match is an exception; 0 = it can be either. */
+type Polarity = -1 | 0 | 1;
+
+/** The operators that combine tests, in Cedar's JSON format. */
+interface Connectives {
+  readonly "&&"?: Readonly<Record<"left" | "right", Expr>>;
+  readonly "||"?: Readonly<Record<"left" | "right", Expr>>;
+  readonly "!"?: { readonly arg: Expr };
+  readonly "if-then-else"?: Readonly<Record<"if" | "then" | "else", Expr>>;
+}
+
+const TEST = /^(?:[=!]=|in|is|like|contains(?:All|Any)?)$/u;
+const UNCONSTRAINED = { op: "All" } as const;
+
+/** Whether a rule allows less of an action. For `requireSignature`, a `permit` does that. */
+export function restrictsAction(
+  { effect }: PolicyJson,
+  action: string,
+): boolean {
+  return (effect === "permit") === (action === "requireSignature");
+}
+
+/** Whether a term of this polarity can allow less, for any of the rule's actions. */
+export function restrictsWith(rule: PolicyJson, polarity: Polarity): boolean {
+  if (polarity === 0) return true;
+  const applies = polarity === 1;
+  // A rule for every action does not apply to `requireSignature`.
+  if (isForEveryAction(rule)) return (rule.effect === "forbid") === applies;
+  return actionsNamedBy(rule).some(
+    (action) => restrictsAction(rule, action) === applies,
+  );
+}
+
+/** Yields a rule's terms in text order. */
+export function* termsOf(rule: PolicyJson): Generator<Term> {
+  const restricts = restrictsWith(rule, 1);
+  const exceptionRestricts = restrictsWith(rule, -1);
+  yield { rule: { ...rule, conditions: [] }, polarity: 1, restricts };
+  const unscoped = {
+    ...rule,
+    principal: UNCONSTRAINED,
+    resource: UNCONSTRAINED,
+  };
+  for (const { kind, body } of rule.conditions)
+    for (const [test, polarity] of testsIn(body, kind === "when" ? 1 : -1))
+      yield {
+        rule: { ...unscoped, conditions: [{ kind: "when", body: test }] },
+        polarity,
+        restricts:
+          polarity === 0 || (polarity === 1 ? restricts : exceptionRestricts),
+      };
+}
+
+/** Iterative, because a long `||` chain is a deep tree. */
+function* testsIn(body: Expr, outer: Polarity): Generator<[Expr, Polarity]> {
+  const unread: [Expr, Polarity][] = [[body, outer]];
+  for (let next = unread.pop(); next; next = unread.pop()) {
+    const [expr, polarity] = next;
+    const negated = -polarity as Polarity;
+    const operators = expr as Connectives;
+    const { "!": not, "if-then-else": choice } = operators;
+    const pair = operators["&&"] ?? operators["||"];
+    if (pair) unread.push([pair.right, polarity], [pair.left, polarity]);
+    else if (not) unread.push([not.arg, negated]);
+    else if (choice)
+      unread.push(
+        [choice.else, polarity],
+        [choice.then, polarity],
+        [choice.if, 0],
+      );
+    else if (hasNestedTest(expr)) yield [expr, 0];
+    else yield [expr, "!=" in expr ? negated : polarity];
+  }
+}
+
+/** Whether a test has another as an operand, as in `(a == b) == false`. */
+function hasNestedTest(test: Expr): boolean {
+  for (const part of objectsIn(Object.values(test))) {
+    // An expression has one key. The operands of `is … in` have several.
+    const [key = "", ...others] = Object.keys(part);
+    if (others.length === 0 && TEST.test(key)) return true;
+  }
+  return false;
+}
