@@ -6,7 +6,8 @@
  * address (except the operator's proxy), stores cookies, or logs headers, bodies or query strings.
  *
  * Rules arrive already granted: the module manifest requests them, and the Composition and operator
- * policies grant them (src/admission).
+ * policies grant them (src/admission). The policies also decide whether a `forbid` applies to a
+ * request.
  */
 export { createEgress, type Egress, type EgressOptions } from "./egress.js";
 export { missingRule } from "./rules.js";

@@ -3,21 +3,26 @@ import type { EgressRequest, EgressRule } from "../common/ports.js";
 import { type EgressFailure, refused } from "./failure.js";
 import { aboutHost, hostText, parseTarget, type Target } from "./target.js";
 
-/** @throws EgressFailure when no rule admits the request */
+/**
+ * Returns the rule that admits the request, preferring one for exactly its host.
+ * @throws EgressFailure when there is none
+ */
 export function admitByRules(
   rules: readonly EgressRule[],
   method: string,
   target: Target,
-): void {
+): EgressRule {
   const hostRules = rules.filter(({ host }) => matchesHost(host, target));
   const originRules = hostRules.filter(
     ({ port, scheme }) => port === target.port && scheme === target.scheme,
   );
-  const isAdmitted = originRules.some(
+  const admitting = originRules.filter(
     ({ methods, pathPrefix }) =>
       methods.includes(method) && matchesPathPrefix(target, pathPrefix),
   );
-  if (isAdmitted) return;
+  const rule =
+    admitting.find(({ host }) => host === target.host) ?? admitting[0];
+  if (rule !== undefined) return rule;
   if (hostRules.length === 0)
     throw refused(aboutHost(target, (host) => `no rule for ${host}`));
   if (originRules.length === 0)

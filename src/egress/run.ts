@@ -10,6 +10,7 @@ import type {
   EgressRequest,
   EgressRule,
   EnvVariable,
+  FindEgressForbid,
   LogFields,
   Logger,
   Metrics,
@@ -31,6 +32,7 @@ import {
   overBudget,
   RedirectFailure,
 } from "./failure.js";
+import { createForbidCheck, type ForbidCheck } from "./forbids.js";
 import { checkHeaderLimits, isManual, withoutHeaders } from "./headers.js";
 import type { RateLimit } from "./rate-limit.js";
 import { type Hop, nextHop } from "./redirect.js";
@@ -49,6 +51,8 @@ export interface EgressRun {
   /** The granted rules. */
   readonly rules: readonly EgressRule[];
   readonly dial: DialRules;
+  /** Absent if no policy has a `forbid` for egress. */
+  readonly findForbid?: FindEgressForbid | undefined;
   /** The module's digest. All runs of a module share one rate limit. */
   readonly digest: Digest;
   /** Runs with equal keys have one share of the DNS lookups. */
@@ -103,26 +107,39 @@ const SAFE_METHODS = ["GET", "HEAD", "OPTIONS"];
 /** Creates the HTTP client for one run. Its requests share one budget. */
 export function openRun(
   shared: SharedEgress,
-  { logger, ...run }: EgressRun,
+  { findForbid, logger, ...run }: EgressRun,
   addressFilter: AddressFilter,
 ): RunEgress {
   const send = createSender(shared, run, addressFilter);
+  const checkForbids = findForbid && createForbidCheck(findForbid);
   return {
-    send: (request, signal, charge) => send(request, signal, charge, logger),
+    send: (request, signal, charge) =>
+      send(request, signal, charge, logger, checkForbids),
   };
 }
 
 type Sender = (
-  ...args: [...Parameters<RunEgress["send"]>, logger: Logger]
+  ...args: [
+    ...Parameters<RunEgress["send"]>,
+    logger: Logger,
+    checkForbids: ForbidCheck | undefined,
+  ]
 ) => Promise<EgressResult>;
 
 /**
  * A pooled connection keeps this function's closures after the run. None of them may refer to the
- * logger, which holds the run's request in order to redact its secrets.
+ * logger, which holds the run's request in order to redact its secrets, or to the policy check, which
+ * holds the request's scope.
  */
 function createSender(
   shared: SharedEgress,
-  { digest, dnsKey, env = [], isTenant, rules }: Omit<EgressRun, "logger">,
+  {
+    digest,
+    dnsKey,
+    env = [],
+    isTenant,
+    rules,
+  }: Omit<EgressRun, "findForbid" | "logger">,
   addressFilter: AddressFilter,
 ): Sender {
   const { calls, clock, connections, metrics, takeToken } = shared;
@@ -150,16 +167,17 @@ function createSender(
     request: EgressRequest,
     trace: Trace,
     charge: ChargeMemory,
-  ): Promise<Hop> {
+  ): Promise<{ readonly hop: Hop; readonly rule: EgressRule }> {
     const { body, headers, timeouts, url } = request;
     spendRequest();
     const { method } = trace;
     const target = parseTarget(url);
     trace.target = target;
     checkHeaderLimits(headers, "the request");
-    admitByRules(rules, method, target);
+    const rule = admitByRules(rules, method, target);
     if (charge(queuedBytes(request)) === false) throw outOfMemory();
-    return { target, method, headers, timeouts, body: await readBody(body) };
+    const bytes = await readBody(body);
+    return { hop: { target, method, headers, timeouts, body: bytes }, rule };
   }
 
   async function send(
@@ -233,6 +251,7 @@ function createSender(
     body: ResponseBody,
     trace: Trace,
     signal: AbortSignal,
+    checkForbids: ForbidCheck | undefined,
   ): Promise<HttpResponse> {
     // A module that leaves redirects to the runtime may have no decompressor either.
     const headers = withoutHeaders(first.headers, ["accept-encoding"]);
@@ -247,7 +266,8 @@ function createSender(
         spendRequest();
         trace.redirectedTo = next.target;
         trace.dialled = null;
-        admitByRules(rules, next.method, next.target);
+        const rule = admitByRules(rules, next.method, next.target);
+        if (checkForbids) await checkForbids(rule, next, signal);
         response = await send(next, body, trace, signal);
         hop = next;
       }
@@ -269,7 +289,7 @@ function createSender(
     return `; ${proxy} has no effect in a module: the operator can set --egress-proxy`;
   }
 
-  return async (request, signal, charge, logger) => {
+  return async (request, signal, charge, logger, checkForbids) => {
     const startedAtMs = clock.monotonicMs();
     const trace: Trace = {
       method: request.method.toUpperCase(),
@@ -287,10 +307,9 @@ function createSender(
     };
     const body = new ResponseBody(charge);
     try {
-      const hop = await admit(request, trace, charge);
+      const { hop, rule } = await admit(request, trace, charge);
       const follows =
         request.followRedirects !== false && !isManual(hop.headers);
-      const perform = follows ? sendAndFollow : send;
       const start = async (
         signal: AbortSignal,
         pauseTimeout: PauseTimeout,
@@ -298,7 +317,10 @@ function createSender(
         body.onWait = pauseTimeout;
         if (charge(REQUEST_OVERHEAD_BYTES - queuedBytes(request)) === false)
           throw outOfMemory();
-        return await perform(hop, body, trace, signal);
+        if (checkForbids) await checkForbids(rule, hop, signal);
+        return await (follows
+          ? sendAndFollow(hop, body, trace, signal, checkForbids)
+          : send(hop, body, trace, signal));
       };
       // A request is queued with its body, so it never waits for one that the module has not
       // finished. Its timeout starts when it leaves the queue, and stops while it waits for memory.

@@ -212,6 +212,7 @@ function grantAllPolicy(): CompiledPolicy {
     readsLacksKeys: false,
     responseRules: {
       denyLists: {},
+      forbidsEgressByPath: false,
       permitted: [],
       mayForbidUrls: false,
       pullNeedsXr: false,

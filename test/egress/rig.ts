@@ -12,6 +12,7 @@ import type {
   EgressOutcome,
   EgressRequest,
   EgressRule,
+  FindEgressForbid,
 } from "../../src/common/ports.js";
 import {
   recordingLogger,
@@ -28,6 +29,7 @@ export interface Rig {
   open(run?: {
     rules?: readonly EgressRule[];
     dial?: DialRules;
+    findForbid?: FindEgressForbid | undefined;
     digest?: Digest;
     isTenant?: boolean;
     env?: readonly { name: string; value: string }[];
@@ -160,6 +162,7 @@ function createRig(options: RigOptions): Rig {
     const opened = egress.open({
       rules: run?.rules ?? options.rules ?? [rule()],
       dial: run?.dial ?? dial,
+      findForbid: run?.findForbid,
       digest: run?.digest ?? DIGEST,
       env: run?.env,
       isTenant: run?.isTenant ?? false,

@@ -4,6 +4,7 @@ import { errorText } from "../../common/errors.js";
 import type { Cedar } from "./cedar.js";
 import { cedarMessage } from "./cedar-message.js";
 import { compileDialAddress } from "./rules/dial-address.js";
+import { sentRequestRules } from "./rules/egress-rules.js";
 import { foldedProblem } from "./folded.js";
 import { ruleWarnings, skippedForbidWarnings } from "./lint/index.js";
 import { restrictionProblem } from "./lint/restrictions.js";
@@ -90,9 +91,11 @@ export function createEvaluator(cedar: Cedar): Evaluator {
   ) {
     const { action } = request;
     const isSignatureRequest = isSignatureAction(action);
-    const key = isSignatureRequest ? `${hash} ${action}` : hash;
+    const isSent = "sent" in request;
+    const key = isSignatureRequest || isSent ? `${hash} ${action}` : hash;
     const known = preparsed.idOf(key);
     if (known !== undefined || text === null) return known;
+    if (isSent) return preparsed.keep(key, sentRequestRules(cedar, text));
     return preparsed.keep(
       key,
       isSignatureRequest ? signatureRules(cedar, text, action) : text,

@@ -1,5 +1,9 @@
 import { quoted } from "../../common/errors.js";
-import type { DialRules, EgressRule } from "../../common/ports.js";
+import type {
+  DialRules,
+  EgressRule,
+  FindEgressForbid,
+} from "../../common/ports.js";
 import { AdmissionError } from "../error.js";
 import type { AuthorizationRequest } from "../cedar/actions.js";
 import {
@@ -8,6 +12,7 @@ import {
   type ModuleManifest,
   type Requirements,
 } from "../manifest/manifest.js";
+import { egressForbidsOf } from "./egress-forbids.js";
 import { type Layer, modeOf } from "./layer.js";
 import {
   requirementsOf,
@@ -35,6 +40,7 @@ export interface Grants {
   readonly egress: {
     readonly rules: readonly EgressRule[];
     readonly dial: DialRules;
+    readonly findForbid: FindEgressForbid | undefined;
   } | null;
   /** Whether the module gets a private /tmp. */
   readonly privateTmp: boolean;
@@ -91,7 +97,11 @@ export async function grantRequirements(
     egress:
       layers.operator === null || requires.egress.length === 0
         ? null
-        : { rules: requires.egress, dial: layers.operator.dialAddress },
+        : {
+            rules: requires.egress,
+            dial: layers.operator.dialAddress,
+            findForbid: egressForbidsOf(layers.composition, layers.operator),
+          },
     privateTmp: requires.privateTmp,
   };
 }

@@ -42,7 +42,10 @@ export function createLayer(
         scope,
         mode,
       );
-      const decision = { layer: name, request, allowed, rules };
+      // The target of a module's HTTP request may contain a secret.
+      const shown =
+        "sent" in request ? { ...request, sent: undefined } : request;
+      const decision = { layer: name, request: shown, allowed, rules };
       logger.debug(decision, "policy decision");
       scope?.observer?.policyEvaluated(decision);
       return allowed;

@@ -14,6 +14,15 @@ export interface EgressRule {
   readonly port: number;
 }
 
+/**
+ * Evaluates the policies' `forbid` rules for a request that a granted rule admits. Resolves to the
+ * description of the policy that forbids it, or to null. Rejects if there is no decision.
+ */
+export type FindEgressForbid = (
+  rule: EgressRule,
+  request: Readonly<Record<"host" | "method" | "path", string>>,
+) => Promise<string | null>;
+
 /** An IP address range from a `dialAddress` rule. */
 export interface AddressPrefix {
   /** CIDR notation, for example `10.0.0.0/8`. */

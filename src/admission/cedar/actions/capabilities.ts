@@ -1,5 +1,6 @@
 import { quoted } from "../../../common/errors.js";
 import { bareEntity, hostEntity, repositoryEntity } from "../entities.js";
+import { sentRequestEntity } from "../sent-request.js";
 import {
   type ActionTable,
   exampleLocation,
@@ -77,14 +78,21 @@ export const capabilityActionTable = {
     resource: "HostPattern",
     context: "method: String, path: String, scheme: String, port: Long",
     layers: ["composition", "operator"],
-    toCedar: ({ host, method, path, scheme, port }) =>
-      withContext(hostEntity(host), { method, path, scheme, port }),
-    keyFields: ({ host, method, path, scheme, port }) => ({
+    toCedar(request) {
+      const { method, scheme, port, sent } = request;
+      const { host, path } = sent ?? request;
+      const context = { method, path, scheme, port };
+      const parts = withContext(hostEntity(host), context);
+      if (sent) parts?.entities.push(sentRequestEntity(request, sent));
+      return parts;
+    },
+    keyFields: ({ host, method, path, scheme, port, sent }) => ({
       host,
       method,
       path,
       scheme,
       port,
+      ...(sent && { sent }),
     }),
     sampleRequests: [
       {

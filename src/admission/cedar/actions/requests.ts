@@ -38,6 +38,11 @@ interface GrantEgressRequest {
   readonly path: string;
   readonly scheme: string;
   readonly port: number;
+  /**
+   * The target of an HTTP request that the granted rule admits. If it is set, only `forbid` rules
+   * decide. The module chooses it, so it may contain a secret.
+   */
+  readonly sent?: { readonly host: string; readonly path: string } | undefined;
 }
 
 /** `<group>/<Kind>` without version, for example `apps/Deployment`; the core group is `core`. */

@@ -7,6 +7,7 @@ import {
   identityAttributes,
 } from "../actions.js";
 import { entitiesIn } from "../literals.js";
+import { forbidsByPath } from "./egress-rules.js";
 import { objectsIn } from "./rule-parts.js";
 import { ignoresPrincipal } from "./signature-rules.js";
 import { actionsNamedBy, isForEveryAction } from "./structure.js";
@@ -67,6 +68,8 @@ export interface ResponseRules {
    * is allowed by default, only these rules can deny it.
    */
   readonly denyLists: Readonly<Partial<Record<ActionName, readonly number[]>>>;
+  /** Whether a `forbid` may depend on the path of a module's HTTP request. */
+  readonly forbidsEgressByPath: boolean;
   /** The actions that a `permit` names in its scope. */
   readonly permitted: readonly ActionName[];
   /** Whether a `pullModule` deny-list rule can match a URL, as opposed to only OCI repositories. */
@@ -119,6 +122,7 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   );
   return {
     denyLists,
+    forbidsEgressByPath: rules.some(forbidsByPath),
     permitted: actionNames.filter((action) =>
       rules.some(
         (rule) => rule.effect === "permit" && namesAction(rule, action),

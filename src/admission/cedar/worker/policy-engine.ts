@@ -63,6 +63,8 @@ const maxWaitingDecisions = 1024;
  * too small never hits.
  */
 const maxCachedDecisions = 100_000;
+/** Modules choose the targets of HTTP requests, so those decisions must not evict the others. */
+const maxCachedSentRequests = 10_000;
 
 /** The rank that puts a job at the front of the queue. */
 const urgentRank = -1;
@@ -97,14 +99,13 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
     { maxKeys: 1024, maxChars: 32 * mebibyte, charsOf: charsOfResult },
     monotonicMs,
   );
-  const decisions = createResultCache<DecisionResult>(
-    {
-      maxKeys: maxCachedDecisions,
-      maxChars: 5 * mebibyte,
-      charsOf: charsOfDecision,
-    },
-    monotonicMs,
-  );
+  const openDecisionCache = (maxKeys: number) =>
+    createResultCache<DecisionResult>(
+      { maxKeys, maxChars: 5 * mebibyte, charsOf: charsOfDecision },
+      monotonicMs,
+    );
+  const decisions = openDecisionCache(maxCachedDecisions);
+  const sentRequests = openDecisionCache(maxCachedSentRequests);
   const rulesOf = new WeakMap<CompiledPolicy, readonly PolicyRule[]>();
   const texts = new LRUCache<string, PolicyText>({
     max: 1024,
@@ -197,7 +198,8 @@ export function createPolicyEngine(options: PolicyEngineOptions): PolicyEngine {
       waiter = null,
       mode = "allow-list",
     ) {
-      const result = await decisions.getOrCompute(
+      const cache = "sent" in request ? sentRequests : decisions;
+      const result = await cache.getOrCompute(
         decisionKey(policy, principal, request, mode),
         () => beginDecision(policy, principal, request, mode),
         waiter,

@@ -1,0 +1,41 @@
+import pLimit from "p-limit";
+
+import type { EgressRule, FindEgressForbid } from "../common/ports.js";
+import { asDenial, EgressFailure, refused } from "./failure.js";
+import type { Hop } from "./redirect.js";
+import { aboutHost } from "./target.js";
+
+/**
+ * Checks a request that `rule` admits against the policies' `forbid` rules.
+ * @throws EgressFailure if one applies, if there is no decision, or if `signal` is aborted
+ */
+export type ForbidCheck = (
+  rule: EgressRule,
+  hop: Hop,
+  signal: AbortSignal,
+) => Promise<void>;
+
+/**
+ * Creates the check for one run. It evaluates one request at a time, so that a run has at most one
+ * job in the policy engine's queue, which all tenants share.
+ */
+export function createForbidCheck(findForbid: FindEgressForbid): ForbidCheck {
+  const enqueue = pLimit(1);
+  return async (rule, { method, target }, signal) => {
+    const { host, url } = target;
+    const policy = await enqueue(async () => {
+      signal.throwIfAborted();
+      return await findForbid(rule, { host, method, path: url.pathname }).catch(
+        (thrown: unknown) => {
+          const message = "the policy engine could not evaluate the request";
+          throw asDenial(new EgressFailure("error", message, thrown));
+        },
+      );
+    });
+    signal.throwIfAborted();
+    if (policy === null) return;
+    throw refused(
+      aboutHost(target, (name) => `${policy} forbids this request to ${name}`),
+    );
+  };
+}
