@@ -1,9 +1,13 @@
 import pLimit from "p-limit";
 
 import type { EgressRule, FindEgressForbid } from "../common/ports.js";
-import { asDenial, EgressFailure, refused } from "./failure.js";
+import { asDenial, asInPod, EgressFailure, refused } from "./failure.js";
 import type { Hop } from "./redirect.js";
 import { aboutHost } from "./target.js";
+
+/** Cedar's time grows with the length of both. No DNS name is longer. */
+const MAX_HOST_CHARS = 253;
+const MAX_PATH_CHARS = 8 * 1024;
 
 /**
  * Checks a request that `rule` admits against the policies' `forbid` rules.
@@ -23,6 +27,14 @@ export function createForbidCheck(findForbid: FindEgressForbid): ForbidCheck {
   const enqueue = pLimit(1);
   return async (rule, { method, target }, signal) => {
     const { host, url } = target;
+    if (host.length > MAX_HOST_CHARS)
+      throw asInPod(
+        refused(`the host is longer than ${MAX_HOST_CHARS} characters`),
+      );
+    if (url.pathname.length > MAX_PATH_CHARS)
+      throw refused(
+        `the encoded path is longer than ${MAX_PATH_CHARS} characters`,
+      );
     const policy = await enqueue(async () => {
       signal.throwIfAborted();
       return await findForbid(rule, { host, method, path: url.pathname }).catch(
@@ -35,7 +47,11 @@ export function createForbidCheck(findForbid: FindEgressForbid): ForbidCheck {
     signal.throwIfAborted();
     if (policy === null) return;
     throw refused(
-      aboutHost(target, (name) => `${policy} forbids this request to ${name}`),
+      aboutHost(
+        target,
+        (name) =>
+          `${policy} forbids this request to ${name}: to allow it, narrow that policy's forbid rule for grantEgress`,
+      ),
     );
   };
 }

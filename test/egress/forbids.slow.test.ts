@@ -81,11 +81,20 @@ const hostRows = [
   `${FORBID} when { [${ADMIN}].contains(resource) };`,
   `${FORBID} when { ["a.test", "admin.example.com"].contains(resource.host) };`,
   `${FORBID} unless { resource != ${ADMIN} };`,
+  `${FORBID} unless { (if resource == ${ADMIN} then ["HEAD"] else ["GET"]).contains(context.method) };`,
+  `${FORBID} unless { (resource == ${ADMIN}) == false };`,
+  `${FORBID} when { [resource.host, "a"].containsAny(["admin.example.com", "b"]) };`,
   `${FORBID} when { principal.namespace == "team-a" && resource == ${ADMIN} };`,
   `${FORBID} when { ${chain((at) => `resource.host == "h${at}.test"`)} || resource == ${ADMIN} };`,
 ].map((forbid) => ({
   forbid,
-  denied: ["admin.example.com", "ADMIN.example.com", "admin.example.com."],
+  denied: [
+    "admin.example.com",
+    "ADMIN.example.com",
+    "admin.example.com.",
+    "admin.example.com:80",
+    "%61dmin.example.com",
+  ],
   allowed: ["api.example.com"],
 }));
 
@@ -93,6 +102,7 @@ const patternRows = [
   ...[
     `forbid (principal, action, resource in ${INTERNAL});`,
     `${FORBID} when { resource.host like "*.internal.example.com" };`,
+    `${FORBID} when { resource == ${INTERNAL} };`,
   ].map((forbid) => ({
     forbid,
     denied: ["db.internal.example.com", "a.b.internal.example.com"],
@@ -101,6 +111,9 @@ const patternRows = [
   ...[
     `${FORBID} unless { resource == HostPattern::"*.example.com" };`,
     `${FORBID} unless { ["*.example.com"].contains(resource.host) };`,
+    `${FORBID} unless { resource in HostPattern::"example.com" };`,
+    `${FORBID} unless { resource.host like "\\*.example.com" };`,
+    `${FORBID} unless { resource == (if context.port == 80 then HostPattern::"*.example.com" else ${ADMIN}) };`,
   ].map((forbid) => ({ forbid, denied: [], allowed: ["a.b.example.com"] })),
 ];
 
@@ -108,6 +121,7 @@ const ADMIN_PATHS = [
   ...["/admin", "/admin/", "/admin/users", "/admin?a", "/a/../admin"],
   ...["/%61dmin", "/Admin", "//admin", "/admin;x/users", "/%61dmin/%ff"],
   ...["/admin%2fusers", "/admin%5Cusers", "/%2fadmin", "/;x/admin"],
+  ...["/%2561dmin", "/a/%252e%252e/admin", "/./admin", "/a/%2E%2E/admin"],
   ...["/a/..%2fadmin", "/a/..;/admin", "/a/%2e%2e;/admin", "/a;x%2fb"],
 ];
 const OTHER_PATHS = ["/", "/v1/admin", "/projects/group%2Fproject", "/a;b"];
@@ -124,6 +138,8 @@ const pathRows: PathRow[] = [
     'when { context.path == "/admin" }',
     'when { "/admin" == context["path"] }',
     'when { ["/root", "/admin"].contains(context.path) }',
+    'when { ["/root", "/admin"].containsAll([context.path]) }',
+    'when { [context.path].containsAny(["/root", "/admin"]) }',
     'unless { context.path != "/admin" }',
     'when { if context.port == 80 then context.path == "/admin" else false }',
     `when { ${chain((at) => `context.path == "/p${at}"`)} || context.path == "/admin" }`,
@@ -164,6 +180,9 @@ const pathRows: PathRow[] = [
     'unless { context.path == "/v1" }',
     'unless { context.path like "/v1*" }',
     'unless { ["/v1", "/v2"].contains(context.path) }',
+    'unless { context.path == (if context.port == 80 then "/v1" else "/v2") }',
+    'unless { (if context.port == 80 then ["/v1"] else ["/v2"]).contains(context.path) }',
+    'unless { context == { method: "GET", path: "/v1", scheme: "http", port: 80 } }',
     'when { context.path != "/v1" }',
     'when { context.path == "" || context.path == "/" }',
   ].map((condition) => ({
@@ -258,13 +277,13 @@ describe("egress/forbids", () => {
     const composition = `forbid (principal, action, resource is HostPattern) when { action == Action::"grantEgress" && context.path == "/admin" };`;
     const { decisions, get, rules } = await open({ composition });
     const target = "api.example.com/admin/secret";
+    const remedy =
+      "to allow it, narrow that policy's forbid rule for grantEgress";
 
     expect(await get(target)).toEqual({
       kind: "refused",
-      error:
-        'sandbox.egress: the compositionPolicy forbids this request to host "api.example.com"',
-      summary:
-        "sandbox.egress: the compositionPolicy forbids this request to the host",
+      error: `sandbox.egress: the compositionPolicy forbids this request to host "api.example.com": ${remedy}`,
+      summary: `sandbox.egress: the compositionPolicy forbids this request to the host: ${remedy}`,
       afterRedirect: false,
       isDenial: true,
     });
@@ -317,6 +336,24 @@ describe("egress/forbids", () => {
 
     expect(textOf(await run.get("api.example.com/a"))).toBe("ok");
     expect(run.decisions).toEqual([]);
+  });
+
+  it("refuses an oversized host or path without a decision", async () => {
+    const { decisions, get } = await open({ composition: forbidAdmin });
+
+    const host = await get(`${"a.".repeat(122)}example.com`);
+    const path = await get(`a.example.com/${"€".repeat(1000)}`);
+
+    expect(textOf(host)).toContain("the host is longer than 253");
+    expect(textOf(path)).toContain("the encoded path is longer than 8192");
+    expect(decisions).toEqual([]);
+  });
+
+  it("refuses a policy whose forbid is too deep to apply to requests", async () => {
+    const branches = 'if context.path == "/a" then true else '.repeat(70);
+    const operator = `${PERMIT}\n${FORBID} when { ${branches} false };`;
+
+    await expect(open({ operator })).rejects.toThrow("too complex");
   });
 
   describe("while the policy engine does not decide", () => {

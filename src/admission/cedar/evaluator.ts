@@ -19,7 +19,7 @@ import {
 import type { Principal } from "./policy.js";
 import { createPreparsedPolicies } from "./preparsed.js";
 import { cedarRequest, type CedarRequest } from "./request.js";
-import { readResponseRules } from "./rules/response-rules.js";
+import { forbidsEgress, readResponseRules } from "./rules/response-rules.js";
 import {
   isSignatureAction,
   readsLacksKeys,
@@ -64,6 +64,10 @@ export function createEvaluator(cedar: Cedar): Evaluator {
       ...ruleWarnings(rules, structure),
     ];
     const responseRules = readResponseRules(rules);
+    if (forbidsEgress(responseRules)) {
+      const id = idFor(hash, text, sampleSentRequest);
+      decideBy(id, samplePrincipal, sampleSentRequest);
+    }
     const report = {
       ...structure,
       warnings,
@@ -136,6 +140,16 @@ function sampleRequests(layer: PolicyLayer): readonly AuthorizationRequest[] {
     .filter(({ layers }) => layers.includes(layer))
     .flatMap(({ sampleRequests: trials }) => trials);
 }
+
+const sampleSentRequest: AuthorizationRequest = {
+  action: "grantEgress",
+  host: "*.example.com",
+  method: "GET",
+  path: "",
+  scheme: "https",
+  port: 443,
+  sent: { host: "api.example.com", path: "/" },
+};
 
 const samplePrincipal: Principal = {
   namespace: "team",

@@ -7,25 +7,24 @@ import {
   hasDotSegment,
   hasEncodedSeparator,
 } from "../../util/formats/ambiguous-path.js";
+import type { AuthorizationRequest } from "./actions/requests.js";
 import { hostAncestors } from "./entities.js";
 
 /** The schema does not declare this type, so no policy can refer to it. */
 export const sentRequestUid = { type: "SentRequest", id: "self" };
 
-interface HostAndPath {
-  readonly host: string;
-  readonly path: string;
-}
+type GrantRequest = Extract<AuthorizationRequest, { action: "grantEgress" }>;
 
 /**
  * The path attributes end with an added `/`, so that one pattern matches a path and those below it.
  * An ambiguous path has neither, so a `forbid` that tests it fails to evaluate, which denies.
- * @param granted the host or pattern, and the path prefix, of the egress rule that admits the request
+ * @param granted the egress rule that admits the request
  */
 export function sentRequestEntity(
-  granted: HostAndPath,
-  { host, path }: HostAndPath,
+  granted: GrantRequest,
+  { host, path }: NonNullable<GrantRequest["sent"]>,
 ): EntityJson {
+  const { method, port, scheme } = granted;
   const decoded = decodePath(path);
   const isAmbiguous =
     hasDotSegment(decoded) ||
@@ -34,6 +33,9 @@ export function sentRequestEntity(
   const attrs = {
     hostPatterns: patternsBetween(granted.host, host),
     pathPrefix: granted.path,
+    grantedHost: granted.host,
+    grantedResource: { __entity: { type: "HostPattern", id: granted.host } },
+    grantedContext: { method, path: granted.path, scheme, port },
     ...(!isAmbiguous && {
       path: `${path}/`,
       normalizedPath: `${normalizePath(path)}/`,
@@ -53,8 +55,10 @@ export function normalizePath(path: string): string {
     .replace(/\/{2,}/gu, "/");
 }
 
+/** Also decodes repeated escapes such as `%2561`, because a proxy and its server may each decode. */
 function decodePath(path: string): string {
-  return unescape(path).replaceAll("\\", "/");
+  const escapedOnce = path.replace(/%(?:25)+(?=[\da-f]{2})/giu, "%");
+  return unescape(escapedOnce).replaceAll("\\", "/");
 }
 
 /** Lists the patterns that match `host` and are no wider than the granted one. */

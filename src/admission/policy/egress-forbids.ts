@@ -1,4 +1,5 @@
 import type { FindEgressForbid } from "../../common/ports.js";
+import { forbidsEgress } from "../cedar/rules/response-rules.js";
 import { type Layer, modeOf } from "./layer.js";
 
 /**
@@ -21,7 +22,9 @@ export function egressForbidsOf(
       mode: "allow-list" as const,
     },
   ].flatMap(({ layer, mode, name }) =>
-    layer && mode && forbidsEgress(layer) ? [{ layer, mode, name }] : [],
+    layer && mode && forbidsEgress(layer.policy.responseRules)
+      ? [{ layer, mode, name }]
+      : [],
   );
   if (checks.length === 0) return undefined;
 
@@ -44,11 +47,4 @@ export function egressForbidsOf(
     }
     return null;
   };
-}
-
-function forbidsEgress({ policy: { responseRules } }: Layer): boolean {
-  return (
-    "grantEgress" in responseRules.denyLists ||
-    responseRules.forbidsEgressByPath
-  );
 }

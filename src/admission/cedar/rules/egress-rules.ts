@@ -4,8 +4,8 @@
  * A policy is written for egress rules, so `context.path == "/v1"` names a path prefix, and
  * `resource == HostPattern::"*.example.com"` a pattern. Compared exactly with a request, neither would
  * match: a `when` would forbid too little, and an `unless` too much. Each such test is therefore
- * replaced by one for the requests that the prefix or pattern covers. Cedar evaluates the rest as
- * written.
+ * replaced by one for the requests that the prefix or pattern covers. Any other comparison holds if it
+ * holds for the request or for the granted rule.
  */
 import assert from "node:assert";
 
@@ -28,6 +28,8 @@ interface Expression {
   readonly "=="?: Operands;
   readonly "!="?: Operands;
   readonly contains?: Operands;
+  readonly containsAll?: Operands;
+  readonly containsAny?: Operands;
   readonly like?: { readonly left: Expression; readonly pattern: Pattern };
   readonly "if-then-else"?: Readonly<
     Record<"if" | "then" | "else", Expression>
@@ -106,19 +108,20 @@ function adapt(test: Expression, isException: boolean): Expression {
       tests.map((one) => adapt(one, isException)),
     );
   }
-  const { "!": not, "==": same, "!=": differs, contains, like } = test;
+  const { "!": not, "==": same, "!=": differs, like } = test;
   if (not) return { "!": { arg: adapt(not.arg, !isException) } };
   if (same) return equals(same.left, same.right, isException);
   if (differs)
     return { "!": { arg: equals(differs.left, differs.right, !isException) } };
-  const members = contains?.left.Set ?? [];
-  if (contains && members.length > 0)
-    return join(
-      "||",
-      members.map((member) => equals(contains.right, member, isException)),
-    );
   if (like && isAttribute(like.left, "context", "path"))
     return pathMatches(like.pattern, isException);
+  if (like ?? test.contains ?? test.containsAll ?? test.containsAny)
+    return join("||", [
+      orForGrantedRule(test, isException),
+      ...alternativesOf(test).flatMap(
+        ({ left, right }) => coveredBy(left, right, isException) ?? [],
+      ),
+    ]);
   const branches = test["if-then-else"];
   if (branches === undefined) return test;
   return {
@@ -130,26 +133,85 @@ function adapt(test: Expression, isException: boolean): Expression {
   };
 }
 
+/** Splits a test for membership in a listed set into equalities, of which one must hold. */
+function alternativesOf({
+  contains,
+  containsAll,
+  containsAny,
+}: Expression): Operands[] {
+  const sets = containsAll ?? containsAny;
+  const members = (contains ?? sets)?.left.Set ?? [];
+  const wanted = contains ? [contains.right] : (sets?.right.Set ?? []);
+  const isOneMember =
+    wanted.length === 1 || (containsAny !== undefined && members.length === 1);
+  if (!isOneMember) return [];
+  return members.flatMap((left) => wanted.map((right) => ({ left, right })));
+}
+
 function equals(
   left: Expression,
   right: Expression,
   isException: boolean,
 ): Expression {
+  return (
+    coveredBy(left, right, isException) ??
+    orForGrantedRule({ "==": { left, right } }, isException)
+  );
+}
+
+/** Replaces an equality with a literal path prefix or host pattern; null for any other equality. */
+function coveredBy(
+  left: Expression,
+  right: Expression,
+  isException: boolean,
+): Expression | null {
   const [subject, { Value: value }] =
     left.Value === undefined ? [left, right] : [right, left];
   const text =
     typeof value === "string"
       ? value
       : (value as { __entity?: { id: string } } | undefined)?.__entity?.id;
-  if (text !== undefined && isAttribute(subject, "context", "path"))
+  if (text === undefined) return null;
+  if (isAttribute(subject, "context", "path"))
     return pathMatches([{ Literal: text }], isException);
   const isHost =
     subject.Var === "resource" || isAttribute(subject, "resource", "host");
-  if (isHost && text?.startsWith("*.") === true)
-    return { contains: { left: sent("hostPatterns"), right: { Value: text } } };
-  return {
-    "==": { left: adapt(left, isException), right: adapt(right, isException) },
-  };
+  if (!isHost || !text.startsWith("*.")) return null;
+  return { contains: { left: sent("hostPatterns"), right: { Value: text } } };
+}
+
+/**
+ * Also applies a comparison to the granted rule, so that an exception that admits the rule admits its
+ * requests. Only direct operands are replaced: a condition inside one must still see the request.
+ */
+function orForGrantedRule(test: Expression, isException: boolean): Expression {
+  const [[operator, operands]] = Object.entries(test) as [
+    [string, { left: Expression; right?: Expression }],
+  ];
+  const { left, right } = operands;
+  const compare = (valueOf: (operand: Expression) => Expression) => ({
+    [operator]: {
+      ...operands,
+      left: valueOf(left),
+      ...(right && { right: valueOf(right) }),
+    },
+  });
+  const forRequest = compare((one) => adapt(one, isException));
+  const both = right ? [left, right] : [left];
+  // `coveredBy` handles literals.
+  if (!both.some(grantedValueOf) || both.some(isLiteral)) return forRequest;
+  const forRule = compare(
+    (one) => grantedValueOf(one) ?? adapt(one, isException),
+  );
+  return join("||", [forRequest, forRule]);
+}
+
+/** Returns the granted rule's counterpart of a value that describes the request. */
+function grantedValueOf(value: Expression): Expression | undefined {
+  if (isAttribute(value, "resource", "host")) return sent("grantedHost");
+  if (isAttribute(value, "context", "path")) return sent("pathPrefix");
+  if (value.Var === "resource") return sent("grantedResource");
+  return value.Var === "context" ? sent("grantedContext") : undefined;
 }
 
 /**
@@ -201,6 +263,10 @@ function covers(path: Expression, texts: readonly string[]): Expression {
 
 function sent(attr: string): Expression {
   return { ".": { left: { Value: { __entity: sentRequestUid } }, attr } };
+}
+
+function isLiteral({ Set: members, Value: value }: Expression): boolean {
+  return members?.every(isLiteral) ?? value !== undefined;
 }
 
 function isAttribute(test: Expression, owner: string, attr: string): boolean {

@@ -145,6 +145,11 @@ export function readResponseRules(rules: readonly PolicyJson[]): ResponseRules {
   };
 }
 
+/** Whether a `forbid` may select some of the requests that a granted egress rule admits. */
+export function forbidsEgress(rules: ResponseRules): boolean {
+  return "grantEgress" in rules.denyLists || rules.forbidsEgressByPath;
+}
+
 function namesAction(rule: PolicyJson, action: ActionName): boolean {
   return actionsNamedBy(rule).includes(action);
 }
