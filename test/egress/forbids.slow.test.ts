@@ -81,6 +81,7 @@ const hostRows = [
   `${FORBID} when { [${ADMIN}].contains(resource) };`,
   `${FORBID} when { ["a.test", "admin.example.com"].contains(resource.host) };`,
   `${FORBID} unless { resource != ${ADMIN} };`,
+  `${FORBID} when { resource == ${ADMIN} && 9223372036854775807 + context.port < 0 };`,
   `${FORBID} unless { (if resource == ${ADMIN} then ["HEAD"] else ["GET"]).contains(context.method) };`,
   `${FORBID} unless { (resource == ${ADMIN}) == false };`,
   `${FORBID} when { [resource.host, "a"].containsAny(["admin.example.com", "b"]) };`,
@@ -118,11 +119,28 @@ const patternRows = [
 ];
 
 const ADMIN_PATHS = [
-  ...["/admin", "/admin/", "/admin/users", "/admin?a", "/a/../admin"],
-  ...["/%61dmin", "/Admin", "//admin", "/admin;x/users", "/%61dmin/%ff"],
-  ...["/admin%2fusers", "/admin%5Cusers", "/%2fadmin", "/;x/admin"],
-  ...["/%2561dmin", "/a/%252e%252e/admin", "/./admin", "/a/%2E%2E/admin"],
-  ...["/a/..%2fadmin", "/a/..;/admin", "/a/%2e%2e;/admin", "/a;x%2fb"],
+  "/admin",
+  "/admin/",
+  "/admin/users",
+  "/admin?a",
+  "/a/../admin",
+  "/%61dmin",
+  "/Admin",
+  "//admin",
+  "/admin;x/users",
+  "/%61dmin/%ff",
+  "/admin%2fusers",
+  "/admin%5Cusers",
+  "/%2fadmin",
+  "/;x/admin",
+  "/%2561dmin",
+  "/a/%252e%252e/admin",
+  "/./admin",
+  "/a/%2E%2E/admin",
+  "/a/..%2fadmin",
+  "/a/..;/admin",
+  "/a/%2e%2e;/admin",
+  "/a;x%2fb",
 ];
 const OTHER_PATHS = ["/", "/v1/admin", "/projects/group%2Fproject", "/a;b"];
 

@@ -56,7 +56,10 @@ export function sentRequestRules(
   for (const [position, ruleText] of inTextOrder(parts.policies).entries()) {
     if (!ruleText.includes("forbid")) continue;
     const rule = jsonOf(cedar, ruleText);
-    if (mayForbidEgress(rule)) rules[`policy${position}`] = adaptRule(rule);
+    if (!mayForbidEgress(rule)) continue;
+    // Cedar's JSON format cannot express every rule, such as one with a very large integer.
+    const needsAdapting = forbidsByPath(rule) || hasAsterisk(rule);
+    rules[`policy${position}`] = needsAdapting ? adaptRule(rule) : ruleText;
   }
   return rules;
 }
@@ -72,6 +75,13 @@ export function forbidsByPath(rule: PolicyJson): boolean {
       left?.Var === "context" && attr !== undefined && attr !== "path",
   );
   return contexts.length > otherReads.length;
+}
+
+/** Whether a rule has a literal `*`, with which it may name a host pattern. */
+function hasAsterisk(rule: PolicyJson): boolean {
+  return [...objectsIn([rule.resource, rule.conditions])]
+    .flatMap((part): unknown[] => Object.values(part))
+    .some((value) => typeof value === "string" && value.includes("*"));
 }
 
 function mayForbidEgress(rule: PolicyJson): boolean {
