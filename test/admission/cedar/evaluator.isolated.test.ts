@@ -38,6 +38,7 @@ describe("admission/cedar/evaluator", () => {
         scopedActions: ["pullModule", "dialAddress"],
         responseRules: {
           denyLists: {},
+          forbidsEgressByPath: false,
           permitted: ["pullModule"],
           mayForbidUrls: false,
           pullNeedsXr: false,

@@ -78,6 +78,7 @@ describe("admission/cedar/worker/policy-engine", () => {
         scopedActions: new Set(["pullModule", "dialAddress"]),
         responseRules: {
           denyLists: {},
+          forbidsEgressByPath: false,
           permitted: ["pullModule"],
           mayForbidUrls: false,
           pullNeedsXr: false,
@@ -1414,6 +1415,7 @@ const COMPILED: JobReply = {
     dialAddress: { permit: [], forbid: [] },
     responseRules: {
       denyLists: {},
+      forbidsEgressByPath: false,
       permitted: [],
       mayForbidUrls: false,
       pullNeedsXr: false,
