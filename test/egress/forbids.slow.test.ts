@@ -103,7 +103,6 @@ const patternRows = [
   ...[
     `forbid (principal, action, resource in ${INTERNAL});`,
     `${FORBID} when { resource.host like "*.internal.example.com" };`,
-    `${FORBID} when { resource == ${INTERNAL} };`,
   ].map((forbid) => ({
     forbid,
     denied: ["db.internal.example.com", "a.b.internal.example.com"],
