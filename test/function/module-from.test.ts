@@ -429,6 +429,23 @@ describe("function unrestricted module.from steps", () => {
     expect(logged(lines)).toEqual(want);
   });
 
+  it("omits the fields that the default for tenants restricts", async () => {
+    const { logger, lines } = recordingLogger();
+    const input = {
+      ...greeterInput,
+      module: { type: "OCI", from: "spec.module" },
+      compositionPolicy: rule("permit", "pullModule"),
+    };
+    const ref = `ghcr.io/teams/hook@sha256:${"a".repeat(64)}`;
+
+    await pipeline(
+      {},
+      { logger },
+    )({ input, spec: { module: { ref } }, metadata: { namespace: "team-a" } });
+
+    expect(logged(lines)).toEqual([[conditions, context]]);
+  });
+
   it("logs once per step, regardless of the Input's key order", async () => {
     const { logger, lines } = recordingLogger();
     const call = pipeline({}, { logger });

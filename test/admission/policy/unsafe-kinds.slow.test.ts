@@ -29,6 +29,7 @@ describe("unsafe-kind", () => {
     "http.m.crossplane.io/DisposableRequest",
     "kubernetes.m.crossplane.io/Object",
     "kubernetes.crossplane.io/Object",
+    "kubernetes.m.crossplane.io/ObservedObjectCollection",
     "helm.m.crossplane.io/Release",
     "aws.m.upbound.io/ProviderConfig",
     "sql.example.org/ClusterProviderConfig",
