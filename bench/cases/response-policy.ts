@@ -118,7 +118,12 @@ async function row(
   );
   const enforcer = createResponsePolicy(
     "Path a.wasm",
-    { composition: layer, operator: layer, isDefaultDeny: false },
+    {
+      composition: layer,
+      operator: layer,
+      isDefaultDeny: false,
+      confinement: null,
+    },
     { isTenantStep: false, profile: null, namespace: () => "team-a" },
   );
   const response = {
