@@ -86,7 +86,10 @@ function reasonOf(request: ConfinedRequest, isClaim: boolean): string | null {
 }
 
 /** A tenant can only choose among Path modules, but can write an OCI or HTTP module. */
-function isPulledForXr({ module, replacesFrom }: AdmittedInput): boolean {
+export function isPulledForXr({
+  module,
+  replacesFrom,
+}: AdmittedInput): boolean {
   const type = module.kind === "from" ? module.type : replacesFrom;
   return type !== undefined && type !== "Path";
 }

@@ -2,6 +2,7 @@ import type { ActionName } from "../cedar/actions.js";
 import type { CompiledPolicy } from "../cedar/policy.js";
 import { AdmissionError } from "../error.js";
 import type { AdmittedInput } from "../input.js";
+import { isPulledForXr } from "./confinement.js";
 import { modeOf } from "./layer.js";
 
 /** The actions that a `forbid` can apply to although it mentions no `Kind` or `Group`. */
@@ -21,13 +22,12 @@ const OTHER_ACTIONS: readonly ActionName[] = [
  */
 export function refuseUnevaluatedForbid(
   policy: CompiledPolicy,
-  { module, profile, replacesFrom }: AdmittedInput,
+  input: AdmittedInput,
 ): void {
   const [problem] = policy.defaultAllowWarnings;
-  if (problem === undefined || profile) return;
+  if (problem === undefined || input.profile) return;
   const isEvaluated =
-    replacesFrom !== undefined ||
-    (module.kind === "from" && module.type !== "Path") ||
+    isPulledForXr(input) ||
     policy.scopedActions.has("requireResource") ||
     OTHER_ACTIONS.some((action) => modeOf(policy, action) !== null);
   if (isEvaluated) return;

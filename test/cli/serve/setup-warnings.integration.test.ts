@@ -24,7 +24,8 @@ if (require("node:worker_threads").isMainThread) {
     if (require("node:inspector").url()) console.error('{"msg":"debugger open"}');
   }, 50).unref();
 }`;
-const POLICY = 'forbid (principal, action, resource == Kind::"core/secrets");';
+const POLICY =
+  'permit (principal, action == Action::"composeResource", resource == Kind::"core/secrets");';
 
 describe("cli/serve/setup-warnings", () => {
   const programs = usePrograms("suite");

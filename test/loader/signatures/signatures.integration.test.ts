@@ -1,4 +1,4 @@
-import { readdirSync, renameSync, renameSync, writeFileSync } from "node:fs";
+import { readdirSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 
 import {
