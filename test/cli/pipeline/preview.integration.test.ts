@@ -139,9 +139,12 @@ describe("module run", () => {
         text: "b",
       };
       const data = { password: btoa("**REDACTED**") };
-      const credentials = { db: { credentialData: { data } } };
+      const resource = { apiVersion: "v1", kind: "Secret", data };
+      const requiredResources = { db: { items: [{ resource }] } };
 
-      const output = await replay(line("REQUEST", { input, credentials }));
+      const output = await replay(
+        line("REQUEST", { input, requiredResources }),
+      );
 
       expect(output).toMatch(/config:\n +apiVersion: a.example.org\/v1/u);
       expect(output).toContain("the request has **REDACTED** in place of");

@@ -152,7 +152,7 @@ describe("render, module run and module compare", () => {
       run(`render xr.yaml with-db.yaml --module-dir . ${flags}`),
       run(`module run old.wasm --manifest db.yaml ${flags}`),
       run(
-        `module compare old.wasm small.wasm --old-manifest db.yaml --xrs xr.yaml --composition with-db.yaml ${flags}`,
+        `module compare old.wasm small.wasm --old-manifest db.yaml --new-manifest db.yaml --xrs xr.yaml --composition with-db.yaml ${flags}`,
       ),
     ]);
     const without = await run(

@@ -62,6 +62,7 @@ describe("module run --save-request", () => {
     const connectionDetails = { password: base64("detail-classified") };
     const { run, read } = await setUp({
       "request.json": {
+        input: { module: { type: "Path", from: "spec.module" } },
         observed: {
           composite: { resource: xr, connectionDetails },
           resources: resources("observed"),

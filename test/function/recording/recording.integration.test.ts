@@ -57,7 +57,11 @@ const WITH_SECRETS = {
               JSON.stringify(SECRET),
           },
         },
-        spec: { url: `https://${PASSWORD}@db`, config: { size: 3 } },
+        spec: {
+          url: `https://${PASSWORD}@db`,
+          module: "hello.wasm",
+          config: { size: 3 },
+        },
       },
     },
     resources: {
@@ -168,7 +172,10 @@ describe("function/recording", () => {
     const { client } = await start();
     await call(client, "a", { spec: { round: 1 } });
     await call(client, "b", {
-      input: { configFrom: "spec.config" },
+      input: {
+        module: { type: "Path", from: "spec.module" },
+        configFrom: "spec.config",
+      },
       request: WITH_SECRETS,
     });
     await call(client, "a", { spec: { round: 2 } });

@@ -19,6 +19,8 @@ import {
 } from "../../../support/buckets.js";
 
 const WITH_SECRETS = {
+  // A pinned step would be refused for a credential that its module does not require.
+  input: { module: { type: "Path", from: "spec.module" } },
   observed: { db: { connectionDetails: { password: REDACTED_BASE64 } } },
   request: {
     credentials: { db: { credentialData: { data: { key: REDACTED_BASE64 } } } },
@@ -436,7 +438,14 @@ describe.skipIf(missingTool("go"))("cli/module/compare compare", () => {
       recorded: WITH_SECRETS,
       args: "",
       code: 0,
-      want: "the old module has no manifest, so it ran without credentials.db",
+      want: "the old module has no manifest, so it does not get credentials.db",
+    },
+    {
+      name: "a pinned step is refused, because a module file has no manifest",
+      recorded: { ...WITH_SECRETS, input: {} },
+      args: "",
+      code: 2,
+      want: "if it has one in the cluster, give --old-manifest",
     },
     {
       name: "a credential lacks a required key",

@@ -29,6 +29,14 @@ const INVALID_NAME = {
   fields: { metadata: { name: "Owner" } },
 };
 const DNS = moduleStep("dns", [{ when: "context.vpcId", compose: "zone" }]);
+const CALLING_DNS = {
+  ...DNS,
+  input: {
+    ...DNS.input,
+    module: { type: "Path", path: "old.wasm", manifestPath: "dns.yaml" },
+    config: { rules: [{ call: "https://dns.example.org/" }] },
+  },
+};
 const READY = containerStep("auto-ready");
 const TEMPLATES = containerStep("go-templating");
 const ENVIRONMENT = containerStep("environment-configs");
@@ -159,12 +167,7 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         "--skip-function function-go-templating",
         "--skip-function",
       ],
-      [
-        "a module without its network",
-        moduleStep("dns", [{ call: "https://dns.example.org/" }]),
-        "",
-        "dns.example.org",
-      ],
+      ["a module without its network", CALLING_DNS, "", "dns.example.org"],
       [
         "a module without its credentials",
         { ...DNS, credentials: CREDENTIALS },
@@ -198,6 +201,12 @@ describe.skipIf(missingTool("go"))("module compare of whole pipelines", () => {
         ["no change", VPC, 0, "another step must compose[^]*1 of 1 the same"],
       ])("evaluates %s", async (_change, rules, code, text) => {
         writeExport({ resources: ["vpc", "zone"] });
+        write("dns.yaml", {
+          abi: 1,
+          requires: {
+            egress: { http: [{ host: "dns.example.org", methods: ["GET"] }] },
+          },
+        });
         writePipeline("base.yaml", [network(rules), later]);
 
         expectReport(

@@ -89,7 +89,7 @@ describe("module run --native", () => {
     );
   });
 
-  it("passes only granted credentials and variables", async () => {
+  it("passes granted credentials and variables, and refuses any other credential", async () => {
     const secret = (name: string) => ({
       apiVersion: "v1",
       kind: "Secret",
@@ -100,8 +100,9 @@ describe("module run --native", () => {
       "secrets.yaml": {
         apiVersion: "v1",
         kind: "List",
-        items: ["db", "api", "other"].map(secret),
+        items: ["db", "api"].map(secret),
       },
+      "other.yaml": secret("other"),
       "policy.cedar": "permit (principal, action, resource);",
       "wasmfn.yaml": {
         abi: 2,
@@ -118,7 +119,12 @@ describe("module run --native", () => {
 
     expect(output).toContain("URL is db.example.org");
     expect(request().credentials).toHaveProperty("api");
-    expect(request().credentials).not.toHaveProperty("other");
+    expect(
+      await run(
+        `${command} --function-credentials other.yaml --sandbox-policy-file policy.cedar`,
+        1,
+      ),
+    ).toContain('without the step\'s credential "other"');
   });
 
   it("passes the variables of --env, without a policy", async () => {

@@ -473,8 +473,14 @@ describe("cli/module/step", () => {
 
     it("admits a version that requires less", async () => {
       expect(
-        await upgrade({ ...base, ...tmp }, { credentials: ["cmdb"] }),
+        await upgrade({ ...base, ...tmp }, { credentials: ["cmdb", "db"] }),
       ).toMatchObject({ verdict: "admitted" });
+    });
+
+    it("refuses a version that no longer requires one of the step's credentials", async () => {
+      expect(await upgrade(base, { credentials: ["cmdb"] })).toMatchObject({
+        code: "credential-withheld",
+      });
     });
 
     it("restricts only the resource actions that the first version's manifest listed", async () => {

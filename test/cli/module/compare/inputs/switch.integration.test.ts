@@ -965,7 +965,7 @@ describe("a comparison before the switch", () => {
       [
         /median time per call: old [\d.]+ ms over gRPC, new [\d.]+ ms in the sandbox$/u,
         /step shop: --replace also switches the CronOperation "nightly"/u,
-        /step shop: the module will not get the step's credential "signer"/u,
+        /step shop: the runtime would refuse the step, .* credential "signer"/u,
         /--env API_TOKEN looks like a secret/u,
         /to publish the module/u,
         /^function-wasm module push/u,
@@ -1030,7 +1030,11 @@ describe("a comparison before the switch", () => {
     writePipeline("original.yaml", { ...ORIGINAL, credentials: CREDENTIALS });
     const args = `${url} files.wasm ${XRS} --function-credentials signer.yaml --new-manifest next.yaml`;
 
-    write("next.yaml", { abi: 1, composes: [{ kind: "core/Secret" }] });
+    write("next.yaml", {
+      abi: 1,
+      composes: [{ kind: "core/Secret" }],
+      requires: { credentials: ["signer"] },
+    });
     expectReport(await compare(args), 1, "compositionPolicy");
     write("next.yaml", { abi: 1, requires: { env } });
     expectReport(
@@ -1136,8 +1140,8 @@ describe("--allow-egress", () => {
 
     expectReport(
       await compare(`${url} ${args} --sandbox-policy-file public.cedar`),
-      2,
-      'denied the new module "http"',
+      1,
+      "an address that is blocked for modules",
     );
     expect([requests, calls.length]).toEqual([0, 1]);
     expectReport(

@@ -88,6 +88,7 @@ describe.skipIf(missingTool("go"))(
       await build("old.wasm", 1);
       write("xr.yaml", xr("a/b", { sizes: OWN_INPUT }));
       write("request.json", requestOf());
+      write("granted.yaml", { abi: 1, requires: { credentials: ["login"] } });
       write("login.yaml", {
         apiVersion: "v1",
         kind: "Secret",
@@ -304,7 +305,7 @@ describe.skipIf(missingTool("go"))(
         );
 
         const { stdout } = await compare(
-          `${server.url} old.wasm --xrs given.yaml --composition composition.yaml ${more}`,
+          `${server.url} old.wasm --xrs given.yaml --composition composition.yaml --new-manifest granted.yaml ${more}`,
         );
 
         const [rendered, ...compared] = server.requests;
@@ -449,7 +450,7 @@ describe.skipIf(missingTool("go"))(
 
         const without = await compare(`old.wasm ${server.url} ${XRS}`);
         const given = await compare(
-          `old.wasm ${server.url} ${XRS} --function-credentials login.yaml`,
+          `old.wasm ${server.url} ${XRS} --old-manifest granted.yaml --function-credentials login.yaml`,
         );
 
         expect(without.code).toBe(2);
@@ -484,9 +485,13 @@ describe.skipIf(missingTool("go"))(
         const steps = [[step, "theirs", fields]];
         if (step !== "own") steps.push(["own", "theirs"]);
         write("composition.yaml", unedited(...steps));
+        const manifest =
+          step === "own" && "credentials" in fields
+            ? "--new-manifest granted.yaml"
+            : "";
 
         const { stderr, stdout } = await compare(
-          `${url} old.wasm ${XRS} --step own -e login.yaml`,
+          `${url} old.wasm ${XRS} --step own -e login.yaml ${manifest}`,
         );
 
         expect(stdout).toMatch(/\((?:secret|redacted)\)/u);
