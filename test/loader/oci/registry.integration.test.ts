@@ -114,6 +114,12 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
       };
     }
 
+    /** A step whose only credential is the pull credential, for a module without a manifest. */
+    function pullOnly(ref: string): Step {
+      const { credentials, module } = step({ ref });
+      return { module, credentials: { pull: credentials?.["pull"] ?? {} } };
+    }
+
     /** A step without a pull credential. */
     function anonymous(ref: string): Step {
       return {
@@ -175,7 +181,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         const echo = await publisher.module("team/echo", { wasm });
         const ref = `${registry.authority}/team/echo@${echo.manifestDigest}`;
 
-        const { messages, response, bytes } = await program.call(step({ ref }));
+        const { messages, response, bytes } = await program.call(pullOnly(ref));
 
         // The module echoes its request as the response, where a credential would be an invalid
         // field.
@@ -183,11 +189,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
         expect(response.desired?.composite?.resource).toMatchObject({
           metadata: { name: "app" },
         });
-        for (const secret of [
-          ...SECRETS,
-          "dockerconfigjson",
-          "postgres://u:hunter2@db",
-        ])
+        for (const secret of [...SECRETS, "dockerconfigjson"])
           expect(bytes.toString("latin1")).not.toContain(secret);
       });
     });
@@ -260,9 +262,7 @@ describe.skipIf(!haveDockerRegistry() || missingTool("openssl"))(
 
       it("runs the new module after its tag moves", async () => {
         const program = await start(programs, "--allow-unpinned-tags");
-        const request = step({
-          ref: `${registry.authority}/team/moving:latest`,
-        });
+        const request = pullOnly(`${registry.authority}/team/moving:latest`);
         const publish = async (name: string) => {
           const wasm = await guest(name);
           await publisher.module("team/moving", { wasm, tag: "latest" });

@@ -79,7 +79,7 @@ describe("loader/sources/http", () => {
     const module = { type: "HTTP", http };
     const { messages } = await program.call({
       module,
-      credentials: CREDENTIALS,
+      credentials: "manifestURL" in http ? CREDENTIALS : {},
     });
     return messages.join();
   }

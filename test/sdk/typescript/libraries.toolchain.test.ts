@@ -93,7 +93,12 @@ function writeExports(): void {
   write("composition.yaml", stringify(composition));
   write("xrs.yaml", xrWith({ password: PASSWORD }));
   write("observed.yaml", { apiVersion: "v1", kind: "List", items: [] });
-  write("secrets.yaml", RECIPE_FILES["secrets.yaml"]);
+  // For `module run`, every Secret is a credential that the module must require.
+  const { items } = RECIPE_FILES["secrets.yaml"];
+  write(
+    "secrets.yaml",
+    items.find(({ metadata }) => metadata.name === "aws"),
+  );
 }
 
 beforeAll(async () => {
