@@ -1,67 +1,38 @@
-import { fromBinary } from "@bufbuild/protobuf";
-
+import type { Confinement } from "../../src/admission/policy/confinement.js";
+import { createResponsePolicy } from "../../src/admission/policy/response-policy.js";
+import { scanRequest } from "../../src/function/index.js";
 import { bytesField } from "../../src/function/protobuf/wire.js";
-import { RunFunctionResponseSchema } from "../../src/gen/run_function_pb.js";
-import { startFunction } from "../../test/support/harness/server.js";
-import type { Bench, Case } from "../bench.js";
-import { cpuPerCall, withSides } from "../cpu-per-call.js";
+import { enforceResponsePolicy } from "../../src/function/response-policy/index.js";
+import type { Case } from "../bench.js";
 import { realisticStates } from "../realistic-state.js";
-import { startRegistry } from "../registry.js";
-import { type RequestParts, smallState } from "../request.js";
+import { shuffleMaps } from "../shuffle-maps.js";
 import { checkTarget, formatUs, type Row } from "../table.js";
-import { moduleWithResponse } from "./restricted.js";
 
 const RESOURCES = 50;
+const CALLS = 2_000;
 
 /**
- * The CPU time of the default for tenants. The baseline pins the same module, so it also saves reading
- * `module.from` and the cached `pullModule` decision.
+ * The CPU time of the default for tenants, for a module that returns an earlier step's resources in
+ * another field order. It runs in this process, because two servers differ by more than it costs.
  */
 export const confinement: Case = {
   name: "confinement",
-  async run(bench) {
-    const { observed, desired } = realisticStates(RESOURCES);
-    const wasm = await moduleWithResponse(Buffer.from(bytesField(2, desired)));
-    const registry = await startRegistry(wasm, false);
-    try {
-      const ref = `${registry.authority}/${registry.repository}@${registry.digest}`;
-      const xr = Buffer.concat([observed, smallState({ module: { ref } })]);
-      return [
-        await measure(bench, "adds", ref, { observed: xr }),
-        await measure(bench, "copies", ref, { observed: xr, desired }),
-      ];
-    } finally {
-      await registry.close();
-    }
-  },
+  run: async () => [
+    await row("namespaced XR", false),
+    await row("claim", true),
+  ],
 };
 
-async function measure(
-  bench: Bench,
-  verb: string,
-  ref: string,
-  states: Pick<RequestParts, "observed" | "desired">,
-): Promise<Row> {
-  const compositionPolicy =
-    'permit (principal, action == Action::"pullModule", resource);';
-  const [pinned = NaN, chosen = NaN] = await withSides(async (sideOf) => {
-    const sides = [];
-    for (const choice of [{ oci: { ref } }, { from: "spec.module" }]) {
-      const server = await startFunction({
-        cacheDir: `${bench.workDir}/confinement-${sides.length}`,
-      });
-      const module = { type: "OCI", ...choice };
-      sides.push(sideOf(server, { modulePath: "", module, compositionPolicy }));
-    }
-    const workload = { states, check: requireResources };
-    return await cpuPerCall(sides, RESOURCES, bench.quick, workload);
-  });
+async function row(what: string, isClaim: boolean): Promise<Row> {
+  const actions = ["composeResource", "requireResource"] as const;
+  const without = await cpuUsPerCheck(null);
+  const confined = await cpuUsPerCheck({ isClaim, actions });
   return {
-    measurement: `tenant's module ${verb} ${RESOURCES} resources, CPU per call`,
-    result: formatUs(chosen),
-    baseline: `pinned ${formatUs(pinned)}`,
-    comparison: `+${formatUs(chosen - pinned)}`,
-    target: checkTarget((chosen - pinned) / 1_000, {
+    measurement: `default confinement, ${what}, ${RESOURCES} realistic resources, CPU`,
+    result: formatUs(confined),
+    baseline: `without ${formatUs(without)}`,
+    comparison: `+${formatUs(confined - without)}`,
+    target: checkTarget((confined - without) / 1_000, {
       kind: "at-most",
       limit: 0.5,
       unit: "ms more",
@@ -69,10 +40,26 @@ async function measure(
   };
 }
 
-function requireResources(response: Uint8Array, count: number): void {
-  const { desired, results } = fromBinary(RunFunctionResponseSchema, response);
-  const found = Object.keys(desired?.resources ?? {}).length;
-  if (found === count) return;
-  const messages = results.map(({ message }) => message).join("; ");
-  throw new Error(`expected ${count} resources, got ${found}: ${messages}`);
+async function cpuUsPerCheck(confinement: Confinement | null): Promise<number> {
+  const { observed, desired } = realisticStates(RESOURCES);
+  const request = shuffleMaps(
+    Buffer.concat([bytesField(2, observed), bytesField(3, desired)]),
+  );
+  const response = { bytes: bytesField(2, desired), isFatal: false };
+  const module = "OCI hook";
+  const layers = { composition: null, operator: null, isDefaultDeny: false };
+  const step = { isTenantStep: true, profile: null, namespace: () => "team-a" };
+  const checkAll = async () => {
+    for (let call = 0; call < CALLS; call++)
+      await enforceResponsePolicy(
+        { ...response, request: scanRequest(request), module },
+        createResponsePolicy(module, { ...layers, confinement }, step),
+      );
+  };
+
+  await checkAll();
+  const before = process.cpuUsage();
+  await checkAll();
+  const { system, user } = process.cpuUsage(before);
+  return (system + user) / CALLS;
 }

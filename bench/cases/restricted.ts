@@ -103,7 +103,7 @@ export async function prepareHook(bench: Bench): Promise<Hook> {
 }
 
 /** Builds an ABI v1 module with a fixed response. */
-export function moduleWithResponse(response: Buffer): Promise<Uint8Array> {
+function moduleWithResponse(response: Buffer): Promise<Uint8Array> {
   const data = response.toString("hex").replace(/../gu, "\\$&");
   return parse(`(module
     (memory (export "memory") 8)

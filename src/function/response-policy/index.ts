@@ -81,7 +81,6 @@ async function checkDesired(
   policy: ResponsePolicy,
 ): Promise<void> {
   const { request } = response;
-  const before = stateOf(request, "desired");
   const after = readResponse(response, (bytes) =>
     readState(fieldOf(bytes, "desired"), maxScannedFields),
   );
@@ -89,6 +88,7 @@ async function checkDesired(
     policy.evaluates("composeResource") &&
     readResponse(response, () => hasCheckedKind(after, policy))
   ) {
+    const before = stateOf(request, "desired");
     const identities = new IdentityResolver(request);
     const bodyIn = ({ composite, resources }: State, name: string | null) => {
       const resource = name === null ? composite : resources.get(name);
@@ -100,6 +100,7 @@ async function checkDesired(
     );
   }
   if (policy.evaluates("setCondition")) {
+    const before = stateOf(request, "desired");
     await policy.admitConditions(
       readResponse(response, () =>
         statusConditionChanges(before.composite, after.composite),
