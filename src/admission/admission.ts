@@ -360,7 +360,7 @@ export function createAdmission(options: AdmissionOptions): Admission {
     },
 
     admitPreload: (source, logger) =>
-      admitSource(source, null, NO_XR, { engine, logger, scope: null }),
+      admitSource(source, null, null, { engine, logger, scope: null }),
 
     async policyWarnings({ compositionPolicy: text, profile }) {
       if (text === null) return [];

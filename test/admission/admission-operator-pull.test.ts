@@ -105,6 +105,21 @@ describe("the operator's forbid for a location", () => {
     ).resolves.toMatchObject({ kind: "module" });
   });
 
+  it("leaves a rule about the XR to the calls that use a preloaded module", async () => {
+    const admission = await admissionUnder(
+      pull("forbid", 'resource) unless { principal.namespace == "a" }'),
+    );
+    const { source } = admission.readModuleOnly({
+      module: oci("ghcr.io/good/a"),
+    });
+
+    await expect(admission.admitPreload(source, logger)).resolves.toMatchObject(
+      {
+        redirectPolicy: null,
+      },
+    );
+  });
+
   it("refuses a preload", async () => {
     const admission = await admissionUnder(forbid("ghcr.io/bad"));
     const { source } = admission.readModuleOnly({

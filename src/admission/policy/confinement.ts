@@ -71,7 +71,7 @@ export function confinementRefusal(
   if (!confinement?.actions.includes(action)) return null;
   const reason = reasonOf(request, confinement.isClaim);
   if (reason === null) return null;
-  return `which no policy permits (${action}): ${reason}; to allow it, permit ${action} in the compositionPolicy or the operator policy`;
+  return `which no policy permits (${action}): ${reason}; to allow it, add a permit that names ${action} to the compositionPolicy or the operator policy`;
 }
 
 function reasonOf(request: ConfinedRequest, isClaim: boolean): string | null {

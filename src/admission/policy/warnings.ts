@@ -48,7 +48,7 @@ export function operatorPolicyWarnings(
   const { scopedActions } = policy;
   if (policy.responseRules.permitted.includes("pullModule"))
     warnings.push(
-      "it has a permit for pullModule, which neither grants nor restricts anything in this layer: to restrict sources, write a forbid",
+      "it has a permit for pullModule, which neither grants nor restricts anything in this layer: to allow only some sources, write a forbid with an unless condition for them",
     );
   if (waivesSignatures(policy, flags))
     warnings.push(

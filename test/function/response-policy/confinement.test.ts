@@ -66,7 +66,7 @@ const NO_WRITES = "which no policy permits (composeResource)";
 describe("a tenant's required resources", () => {
   it("are refused with the reason and the remedy", async () => {
     expect(await refusal(namespacedXr, requiring)).toBe(
-      'required core/Secret (requirements.resources["all"]), which no policy permits (requireResource): Crossplane would use its own permissions to read it for the tenant, in any namespace; to allow it, permit requireResource in the compositionPolicy or the operator policy',
+      'required core/Secret (requirements.resources["all"]), which no policy permits (requireResource): Crossplane would use its own permissions to read it for the tenant, in any namespace; to allow it, add a permit that names requireResource to the compositionPolicy or the operator policy',
     );
   });
 

@@ -54,9 +54,9 @@ function scopeProblem(rule: PolicyJson, layer: PolicyLayer): string | null {
     layer === "operator" &&
     rule.effect === "permit" &&
     actions.join() === "pullModule" &&
-    rule.conditions.some(({ kind }) => kind === "unless");
+    [...termsOf(rule)].some(({ polarity }) => polarity !== 1);
   return hasIgnoredException
-    ? "the operator policy ignores a permit for pullModule, so its unless condition restricts nothing: write a forbid"
+    ? "the operator policy ignores a permit for pullModule, so its exception restricts nothing: write a forbid"
     : null;
 }
 

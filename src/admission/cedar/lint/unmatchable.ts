@@ -65,6 +65,18 @@ const ATTRIBUTE_CHECKS = new Map<string, Check>([
   ["context.target", oneOf(["composed", "composite", "compositeAndClaim"])],
 ]);
 
+/** Text that is valid anywhere in an attribute's value, and so can stand for a wildcard. */
+const WILDCARD_FILLERS = new Map([
+  ["principal.namespace", ""],
+  ["principal.xrKind", "A"],
+  ["principal.claimKind", "A"],
+  ["principal.composition", ""],
+  ["resource.host", "a"],
+  ["context.namespace", ""],
+  ["context.objectNamespace", ""],
+  ["context.path", "/"],
+]);
+
 /** Yields a message, with its remedy, for each literal of a term that cannot match as intended. */
 export function* unmatchableLiterals({
   rule,
@@ -128,17 +140,16 @@ function valueRemedy(attribute: string, value: string): string | null {
   return `${NO_WILDCARD}: ${isSet ? "list the keys" : "use the like operator"}`;
 }
 
-/** Finds a regular expression, such as `team-.*`, in a pattern for a namespace. */
+/** Checks a pattern by the most plausible value that it matches. This finds `team-.*` and `admin*`. */
 function* unmatchablePatterns({ like }: Expression): Generator<string> {
   // A record may have a field with the name of an operator.
   if (like?.left === undefined || !Array.isArray(like.pattern)) return;
   const attribute = attributeOf(like.left) ?? "";
   const check = ATTRIBUTE_CHECKS.get(attribute);
   const pattern = patternText(like);
-  const checksEachCharacter =
-    check === checkNamespace || attribute === "principal.composition";
-  if (pattern.includes("*") && !checksEachCharacter) return;
-  const remedy = check?.(pattern.replaceAll("*", ""));
+  const filler = WILDCARD_FILLERS.get(attribute);
+  if (pattern.includes("*") && filler === undefined) return;
+  const remedy = check?.(pattern.replaceAll("*", filler ?? ""));
   if (remedy) yield `${quoted(pattern)} never matches ${attribute}: ${remedy}`;
 }
 
