@@ -18,6 +18,7 @@ from . import (
     local_files,
     native_library,
     server_code,
+    server_losses,
     server_setup,
     server_variables,
     sources,
@@ -35,8 +36,11 @@ def build(venv: Path, output: Path, layout: sources.Layout) -> None:
     """Builds the project in the working directory."""
     folders = extensions.provide()
     installed = environment.prepare(venv)
-    base = interpreter.provide(folders, installed)
     server = server_code.find(installed.local_modules())
+    # An embedded function has no server.
+    if layout.package is None:
+        server_losses.refuse(server, layout.entry)
+    base = interpreter.provide(folders, installed)
     variables = server_variables.find(server)
     with tempfile.TemporaryDirectory(prefix="wasmfn-") as temporary:
         work = Path(temporary)

@@ -6,7 +6,7 @@ A module does not run that code. The search follows names from the call of `serv
 import ast
 import functools
 import re
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -18,6 +18,9 @@ _IMPORTS_CLI = re.compile(
     r"crossplane\.function(?:\.cli\b| import (?:\([^)]*|.*)\bcli\b)"
 )
 _SKIPPED = re.compile(r"^wasmfn/|(?:^|/)(?:tests?/|test_)|_pb2(?:_grpc)?\.py$")
+_DEVELOPMENT = re.compile(
+    r"^(?:docs?|e2e|examples?|hack|scripts|tools)/|(?:_test|conftest)\.py$"
+)
 DEFINITIONS = (ast.AsyncFunctionDef, ast.ClassDef, ast.FunctionDef)
 
 # Top-level statements, by file and line.
@@ -38,6 +41,34 @@ class ServerCode:
         """Returns `main`, and the statements that only it uses."""
         of_function = _reachable(self.runners, self.sources, skipped=self.main)
         return _reachable(self.main, self.sources, skipped=of_function)
+
+    def main_files(self) -> set[Path]:
+        """Returns the files that start the server, without development scripts."""
+        files = {file for file, _ in self.main}
+        files.update(file for file in self.sources if file.stem in ("main", "__main__"))
+        return {file for file in files if not _DEVELOPMENT.search(str(file))}
+
+    def of_server(self) -> Statements:
+        """Returns what the server may run, without the classes of `runners`."""
+        files = self.main_files()
+        roots = _run_on_import(files, self.sources)
+        roots |= {key: each for key, each in self.main.items() if key[0] in files}
+        return _reachable(roots, self.sources, skipped=self.runners)
+
+    def of_module(self) -> Statements:
+        """Returns what the module may run."""
+        files = {file for file, _ in self.runners} | {Path("module.py")}
+        roots = {
+            key: each
+            for key, each in _run_on_import(files, self.sources).items()
+            if not (isinstance(each, ast.If) and "__name__" in words(each.test))
+        }
+        return _reachable(roots | self.runners, self.sources, skipped={})
+
+    def used_by(self, file: Path, statements: Iterable[ast.stmt]) -> Statements:
+        """Returns these statements of a file, and those that they use."""
+        roots = {(file, each.lineno): each for each in statements}
+        return _reachable(roots, self.sources, skipped=self.runners)
 
 
 def find(local_packages: list[Path]) -> ServerCode:
@@ -90,6 +121,25 @@ def _sources(local_packages: list[Path]) -> dict[Path, str]:
     }
 
 
+def _run_on_import(files: Iterable[Path], sources: dict[Path, str]) -> Statements:
+    """Returns the top-level code of these files, and of those that they import."""
+    pending, visited = list(files), set()
+    found: Statements = {}
+    while pending:
+        file = pending.pop()
+        if file in visited or file not in sources:
+            continue
+        visited.add(file)
+        tree = parse(sources[file])
+        for each in tree.body:
+            if not isinstance(each, DEFINITIONS):
+                found[file, each.lineno] = each
+        names = {_bound(each) for each in ast.walk(tree) if isinstance(each, ast.alias)}
+        pending += _imported_files(tree, names, sources)
+        pending += [folder / "__init__.py" for folder in file.parents]
+    return found
+
+
 def _reachable(
     roots: Statements, sources: dict[Path, str], skipped: Statements
 ) -> Statements:
@@ -107,7 +157,7 @@ def _reachable(
             pending += [
                 (other, each)
                 for each in parse(sources[other]).body
-                if names.intersection(_defined_names(each))
+                if names.intersection(defined_names(each))
             ]
     return found
 
@@ -120,7 +170,7 @@ def _imported_files(
     for node in ast.walk(tree):
         if isinstance(node, ast.Import | ast.ImportFrom):
             for alias in node.names:
-                if (alias.asname or alias.name).partition(".")[0] in names:
+                if _bound(alias) in names:
                     path = f"{getattr(node, 'module', '')}.{alias.name}"
                     modules.update(path.split(".")[-2:])
     return [
@@ -130,13 +180,17 @@ def _imported_files(
     ]
 
 
+def _bound(alias: ast.alias) -> str:
+    return (alias.asname or alias.name).partition(".")[0]
+
+
 def _is_runner(statement: ast.stmt) -> bool:
     return isinstance(statement, ast.ClassDef) and any(
-        "RunFunction" in _defined_names(each) for each in statement.body
+        "RunFunction" in defined_names(each) for each in statement.body
     )
 
 
-def _defined_names(statement: ast.stmt) -> list[str]:
+def defined_names(statement: ast.stmt) -> list[str]:
     match statement:
         case ast.FunctionDef() | ast.AsyncFunctionDef() | ast.ClassDef():
             return [statement.name]

@@ -12,7 +12,7 @@ _STARTS_WORK = frozenset(
     "run_in_executor submit".split()
 )
 # The runtime does this work for a module.
-_SERVER_WORK = re.compile(
+SERVER_WORK = re.compile(
     r"(?:^|_)(?:log|logger|logging|health\w*|metrics|serve\w*|shutdown|stop|close)(?:_|$)"
 )
 # Logging setup that can redact, or that the function's own setup builds on, as
@@ -29,7 +29,7 @@ _LOG_SETUP = re.compile(
 def denials(code: ServerCode) -> Iterator[tuple[str, str]]:
     """Yields the feature and a message for each thread or task of the function."""
     for location, node in _skipped_work(code):
-        if _starts_work(node):
+        if starts_work(node):
             message = (
                 f"{location}: the gRPC server starts background work for the function, "
                 "but the module does not run that code: do the work in RunFunction"
@@ -47,7 +47,7 @@ def warnings(code: ServerCode) -> Iterator[str]:
             "the function changes handlers or levels."
         )
     for location, node in _skipped_work(code):
-        if not _starts_work(node) and location not in log_setup:
+        if not starts_work(node) and location not in log_setup:
             yield (
                 f"{location}: the gRPC server prepares the function here, but the "
                 "module does not run that code. If the function needs it, repeat it in "
@@ -70,14 +70,14 @@ def _skipped_work(code: ServerCode) -> Iterator[tuple[str, ast.stmt]]:
     """Yields the statements that act on the project, unless module.py does the same."""
     repeated = words(parse(code.sources.get(Path("module.py"), "")))
     for (file, _), statement in sorted(code.main.items()):
-        own = _project_names(parse(code.sources[file]), code)
+        own = project_names(parse(code.sources[file]), code)
         for node in ast.walk(statement):
             if not isinstance(node, ast.Expr | ast.Assign):
                 continue
             if any(_creates_runner(each, code) for each in ast.walk(node)):
                 continue
             used = _used_names(node, own) - repeated
-            if used and not any(map(_SERVER_WORK.search, used | words(node))):
+            if used and not any(map(SERVER_WORK.search, used | words(node))):
                 yield f"{file}:{node.lineno}", node
 
 
@@ -115,7 +115,7 @@ def _log_setup(node: ast.AST) -> set[str]:
 
 def _used_names(statement: ast.Expr | ast.Assign, own: set[str]) -> set[str]:
     """Returns the project's functions and attributes that it runs or assigns."""
-    is_background = _starts_work(statement)
+    is_background = starts_work(statement)
     if isinstance(statement, ast.Assign) and not is_background:
         used = [each for each in statement.targets if not isinstance(each, ast.Name)]
     else:
@@ -127,7 +127,7 @@ def _used_names(statement: ast.Expr | ast.Assign, own: set[str]) -> set[str]:
     return {word for each in used if words(each) & own for word in words(each)}
 
 
-def _project_names(tree: ast.Module, code: ServerCode) -> set[str]:
+def project_names(tree: ast.Module, code: ServerCode) -> set[str]:
     """Returns the names that a file has for the runner and the project's imports."""
     packages = {
         part.removesuffix(".py") for file in code.sources for part in file.parts[:2]
@@ -137,6 +137,10 @@ def _project_names(tree: ast.Module, code: ServerCode) -> set[str]:
         match node:
             case ast.Assign([ast.Name(name)], value) if _creates_runner(value, code):
                 names.add(name)
+            case ast.Import(aliases):
+                for alias in aliases:
+                    if (package := alias.name.partition(".")[0]) in packages:
+                        names.add(alias.asname or package)
             case ast.ImportFrom(module, aliases, level):
                 if level or str(module).partition(".")[0] in packages:
                     names.update(alias.asname or alias.name for alias in aliases)
@@ -148,5 +152,5 @@ def _creates_runner(node: ast.AST, code: ServerCode) -> bool:
     return isinstance(node, ast.Call) and not words(node.func).isdisjoint(classes)
 
 
-def _starts_work(statement: ast.stmt) -> bool:
+def starts_work(statement: ast.stmt) -> bool:
     return not _STARTS_WORK.isdisjoint(words(statement))

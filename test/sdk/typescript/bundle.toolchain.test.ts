@@ -233,42 +233,6 @@ describe("TypeScript bundle: built-in modules", () => {
   });
 });
 
-describe("TypeScript bundle: the gRPC server's logger", () => {
-  it.each([
-    [
-      "warns about its filters, although the function's constructor gets it",
-      `import { logger } from "./log.js";
-      export const options = {};
-      export const run = component(new F(1, { logger }), options);`,
-      ["redact", "formatters"],
-    ],
-    [
-      "is accepted as an option of component",
-      "export const run = component(new F(')'), { logger: pino({}) });",
-      [],
-    ],
-    [
-      "is accepted through variables",
-      'const own = { "logger": log }; const run = component(f, own); export { run };',
-      [],
-    ],
-    ["is accepted in the options", "export const options = { logger };", []],
-  ])("%s", async (_, entry, options) => {
-    const { messages } = await bundled({
-      "fn/module.mjs": entry,
-      "fn/src/main.ts": "",
-      "fn/src/server.ts": `serve(compose, {
-        logger: pino({ redact, formatters: { level: () => ({}), log: hide } }) });`,
-    });
-
-    expect(messages).toEqual(
-      options.map((name) =>
-        expect.stringMatching(`^warning: src/server.ts:2: .*"${name}"`),
-      ),
-    );
-  });
-});
-
 describe("try block instrumentation", () => {
   let project: Awaited<ReturnType<typeof bundled>>;
   const text = "try {\n} catch {\ntry { a } finally {}\n} catch";

@@ -21,7 +21,12 @@ export const tsconfig = (options = {}) => ({
 /** Bundles `fn/src/main.ts` as for a module, but without the globals that need the module's engine. */
 export async function bundled(
   files: Record<string, unknown>,
-  { before = "true", exitCode = 0 } = {},
+  {
+    before = "true",
+    exitCode = 0,
+    entry = 'import "./src/main.ts";',
+    inferred = undefined as object | undefined,
+  } = {},
 ) {
   const { dir, run, write } = project({});
   cpSync(`${templateDir("typescript")}/wasmfn`, `${dir}/fn/wasmfn`, {
@@ -34,7 +39,7 @@ export async function bundled(
     "fn/wasmfn/globals.js": "globalThis.wasmfnCaught = (error) => error;",
     "fn/wasmfn/host.js": "export function log() {}",
     "fn/bundle.mjs": `import { bundle } from "./wasmfn/bundle.js";
-      await bundle("module.mjs", "out/function.mjs", 'import "./src/main.ts";')
+      await bundle("module.mjs", "out/function.mjs", ${JSON.stringify(entry)}, ${JSON.stringify(inferred)})
         .catch(({ message }) => { console.error(message); process.exit(1); });`,
     ...files,
   });

@@ -9,7 +9,8 @@ import {
   readText,
 } from "../project.js";
 import { buildInMemory } from "../resolve.js";
-import { nodesIn, parse, readEntryExports } from "../syntax.js";
+import { nodesIn, parse } from "../syntax.js";
+import { refuseLosses } from "./server-losses.js";
 
 const SOURCE = /(?<!\.(?:test|spec|d))\.[cm]?[jt]s$/;
 const STARTS_SERVER = /\b(?:serve|startServer|newGrpcServer)\(/;
@@ -34,14 +35,6 @@ const POSSIBLE_READS = [
 /** Settings of the server itself, which do not change a response. environment.js checks the NODE_ variables. */
 const SERVER_SETTING =
   /^(?:ADDRESS|PORT|INSECURE|DEBUG|TLS_(?:SERVER_)?CERTS_DIR|MAX_(?:RECV|SEND)_MESSAGE_SIZE|NODE_(?:ENV|OPTIONS)|LOG_(?:LEVEL|FORMAT)|(?:METRICS|HEALTH)_(?:ADDRESS|PORT)|(?:GRPC|OTEL)_\w+)$/;
-/** The options of pino that remove data from a line, as keys of an object. Only the formatter `log` sees the fields. */
-const LOG_FILTERS = [
-  /[{,]\s*["']?(redact|serializers|logMethod|streamWrite)["']?(?=\s*[:,(}])/g,
-  /\b(formatters): \{(?:[^{}]|\{(?:[^{}]|\{[^{}]*\})*\})*?\blog\s*[:,(}]/g,
-];
-const PASSES_LOGGER = /\blogger\b|\bFunctionRunner\(/;
-/** A call whose options are written out, so that none comes from another file. */
-const PLAIN_PINO_CALL = /\bpino\((?:\)|\{(?![^;]*\.\.\.))/;
 
 /**
  * Prints a warning for each variable that only the server reads, and a note for its setup code.
@@ -49,14 +42,16 @@ const PLAIN_PINO_CALL = /\bpino\((?:\)|\{(?![^;]*\.\.\.))/;
  * @param {string} entry of the module
  * @param {import("../data-files/locations.js").Section[]} sections of its bundle
  * @param {string[]} bundled its files
+ * @param {import("./server-losses.js").InferredEntry} [inferred]
  * @returns {Promise<[name: string, location: string][]>} the variables that only the server may read
+ * @throws {Error} if the module would lack the server's constructor arguments or log redaction
  */
-export async function checkServer(entry, sections, bundled) {
+export async function checkServer(entry, sections, bundled, inferred) {
   const mains = findMains(bundled);
   for (const main of mains) noteSetup(main, entry);
 
   const server = await bundleServer(mains);
-  warnAboutLogFilters(server.files, entry, bundled);
+  refuseLosses(server, bundled, entry, inferred);
   // The bundles have no unused code, such as a helper in the function's file that only the server calls.
   const moduleCode = codeOfFiles(sections, isOwnFile);
   const inModule = new Map(namesIn(moduleCode, POSSIBLE_READS));
@@ -74,27 +69,6 @@ export async function checkServer(entry, sections, bundled) {
     isServerOnly,
   );
   return [...new Map([...possibleReads, ...reads])];
-}
-
-/**
- * @param {string[]} files of the server
- * @param {string} entry
- * @param {string[]} bundled the module's files
- * @returns {void}
- */
-function warnAboutLogFilters(files, entry, bundled) {
-  for (const { key } of readEntryExports(entry).options?.properties ?? [])
-    if ((key?.name ?? key?.value) === "logger") return;
-  const serverOnly = files.filter((file) => !bundled.includes(file));
-  const serverCode = serverOnly.map(readCode).join("\n");
-  if (!PASSES_LOGGER.test(serverCode)) return;
-  // The function may import the file that creates the logger, and still use the one that it receives.
-  const isSelfContained = PLAIN_PINO_CALL.test(serverCode);
-  const candidates = isSelfContained ? serverOnly : files;
-  for (const [option, location] of locate(candidates, LOG_FILTERS))
-    console.warn(
-      `warning: ${location}: if the gRPC server's logger has this option "${option}", the module logs what it redacts, because the function receives another logger. Pass the same one in the options of ${entry}, as { logger }.`,
-    );
 }
 
 /**

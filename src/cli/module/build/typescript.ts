@@ -11,9 +11,8 @@ import {
   referenceTo,
 } from "../init/typescript-function.js";
 import { exists } from "../shared/project-files.js";
-import { type BuildJob, type BuildPlan, withEntrySource } from "./plan.js";
+import type { BuildJob, BuildPlan } from "./plan.js";
 import { runBuilder } from "./run-builder.js";
-import { warningText } from "../../common/diagnostics.js";
 
 /** @throws FileError */
 export async function planTypeScript(folder: string): Promise<BuildPlan> {
@@ -33,8 +32,8 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
     );
     // The builder writes its bundle beside the module, where the project's linter would find it.
     const staged = join(workDir, "module.wasm");
-    const source = found === null ? [] : [entryFor(found)];
-    await node(join(adapter, "wasmfn/build.js"), ENTRY, staged, ...source);
+    const inferred = found === null ? [] : inferredEntry(found);
+    await node(join(adapter, "wasmfn/build.js"), ENTRY, staged, ...inferred);
     await rename(staged, output);
   }
 
@@ -43,16 +42,14 @@ export async function planTypeScript(folder: string): Promise<BuildPlan> {
     abi: 2,
     root: folder,
     settings,
-    notes: found?.takesArguments ? missingArguments(found, folder) : [],
+    notes: [],
     run,
   };
 }
 
-function missingArguments(found: Candidate, folder: string): string[] {
+/** Returns the builder's arguments for an inferred entry point: its code, and its `InferredEntry`. */
+function inferredEntry(found: Candidate): string[] {
   const { statement, value } = referenceTo(found);
-  return withEntrySource(
-    [warningText(`the module passes no arguments to new ${found.name}()`)],
-    join(folder, ENTRY),
-    `${statement}\n\nexport default ${value};\n`,
-  );
+  const template = `${statement}\n\nexport default ${value};\n`;
+  return [entryFor(found), JSON.stringify({ ...found, template })];
 }

@@ -68,6 +68,8 @@ export interface PythonFunction {
   readonly entry: string | null;
   /** Where the inferred module.py may be wrong. */
   readonly notes: string[];
+  /** The calls that pass arguments to the runner. Only `module init` needs them: the builder has a more exact check. */
+  readonly argumentWarnings: readonly string[];
   /** The files of the classes that are equally likely to be the function. `entry` uses the first. */
   readonly runnerFiles: readonly string[];
 }
@@ -84,17 +86,20 @@ export async function readPythonFunction(
     name,
     isEmbedded: embedded !== undefined,
     notes,
+    argumentWarnings: [],
     runnerFiles: [],
   };
   if (await exists(join(folder, "module.py"))) return { ...found, entry: null };
   if (embedded !== undefined)
     return { ...found, entry: embeddedModule(embedded) };
-  const { runner, runnerFiles } = await findRunner(folder, notes);
-  return { ...found, entry: moduleSource(runner), runnerFiles };
+  const { runner, ...details } = await findRunner(folder, notes);
+  return { ...found, ...details, entry: moduleSource(runner) };
 }
 
 async function additions(folder: string): Promise<Additions> {
-  const { name, isEmbedded, entry, notes } = await readPythonFunction(folder);
+  const { name, isEmbedded, entry, notes, argumentWarnings } =
+    await readPythonFunction(folder);
+  notes.push(...argumentWarnings);
   const files: NewFile[] = [];
   const flags = `--venv .venv-module ${isEmbedded ? "--package function " : ""}`;
   const adapt = ({ path, text }: NewFile): string => {
@@ -177,7 +182,11 @@ async function findRunner(
   folder: string,
   notes: string[],
   followsLinks = false,
-): Promise<{ runner: Runner; runnerFiles: string[] }> {
+): Promise<{
+  runner: Runner;
+  runnerFiles: string[];
+  argumentWarnings: string[];
+}> {
   const runners: Runner[] = [];
   const sources = new Map<string, string>();
   for (const file of await sourceFiles(folder, "", MAX_DEPTH, followsLinks)) {
@@ -203,9 +212,13 @@ async function findRunner(
     notes.push(
       `${runners.length} classes have a RunFunction method; module.py uses ${runner.name} in ${runner.file}`,
     );
-  for (const [file, text] of sources)
-    notes.push(...droppedArguments(runner, file, text));
-  return { runner, runnerFiles: likely.map(({ file }) => file) };
+  return {
+    runner,
+    runnerFiles: likely.map(({ file }) => file),
+    argumentWarnings: [...sources].flatMap(([file, text]) =>
+      droppedArguments(runner, file, text),
+    ),
+  };
 }
 
 /** Returns a warning for each call that passes arguments to the runner's constructor. */

@@ -190,24 +190,6 @@ describe("cli/module/build", () => {
       files: { ...GO, "cmd/a/main.go": ownServer("v1") },
       want: "//go:build ignore",
     },
-    {
-      file: "module.py",
-      files: {
-        "requirements.txt": "",
-        "fn.py": RUNNER,
-        "main.py": "serve(Runner(region))\n",
-      },
-      want: "runner = Runner()",
-    },
-    {
-      file: "module.mjs",
-      files: {
-        "package.json": PACKAGE,
-        "fn.ts":
-          "export class Fn {\n  constructor(region) {}\n  RunFunction() {}\n}\n",
-      },
-      want: "export default new Fn();",
-    },
   ])(
     "warns and prints a $file if the inferred one lacks arguments",
     async ({ file, files, want }) => {

@@ -55,6 +55,26 @@ describe("module build: TypeScript", () => {
     expect(module.includes("function-wasm/adapters")).toBe(false);
   });
 
+  it("fails if it would drop the server's setup, and builds with the printed file", async () => {
+    const { run, write } = await minimal({
+      "src/function.ts": `export class Fn {
+        RunFunction(_, logger) { logger.info({ token: "hunter2" }, "logged in"); return {}; }\n}`,
+      "src/main.ts": `import { Fn } from "./function.ts";
+        serve(new Fn({ backups: true }), { logger: pino({ redact: ["token"] }) });`,
+    });
+
+    const [errors, printed] = (await run(BUILD, 1)).split("module.mjs:\n");
+    write({ "module.mjs": printed });
+    await run(BUILD);
+
+    expect(errors).toMatch(
+      /main\.ts:2: .* settings.*\n.*main\.ts:2: .*"redact"/u,
+    );
+    const output = await run(RUN);
+    expect(output).toContain("logged in");
+    expect(output).not.toContain("hunter2");
+  });
+
   it("fails a call after a caught denial in the function's own code", async () => {
     const { run } = await minimal({
       "src/function.ts": `export const compose: ComposeFunction = (_, response) => {
@@ -172,6 +192,13 @@ describe.skipIf(missingPythonTools())("module build: Python", () => {
         `${CLI} module run functions/compose-app/out/compose-app.wasm --xr xr.yaml`,
       ),
     ).toContain("retentionDays: 30");
+
+    write({
+      "functions/compose-app/serve.py": "serve(FunctionRunner(backups=True))",
+    });
+    expect(await run(`${BUILD} functions/compose-app`, 1)).toMatch(
+      /serve\.py:1: .* other settings.*\n.* save it as \S+compose-app\/module\.py:\n[^]*runner = FunctionRunner\(\)/u,
+    );
 
     // The recipes reuse this project, because installing its dependencies takes most of the time.
     const composition = recipeComposition("compose-app.wasm");

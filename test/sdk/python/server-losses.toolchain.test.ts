@@ -1,0 +1,150 @@
+import { describe, expect, it } from "vitest";
+
+import { project } from "../../support/harness/workspace.js";
+import { templateDir } from "../../support/templates.js";
+import { missingTool } from "../../support/tools.js";
+
+const ENTRY = "from function.fn import Runner\nrunner = Runner()\n";
+const FILES = {
+  "function/fn.py": `from function import config
+class Runner:
+    def __init__(self, log=None, backups=False, *, debug=False):
+        config.warm_cache()
+    def RunFunction(self):
+        return config.SETTINGS, os.getenv("MODE")
+    def enable(self):
+        self.backups = True`,
+  "function/config.py": `SETTINGS = {}
+def load(log=None): SETTINGS.update(read())
+def load_tier():
+    global TIER
+    TIER = "gold"
+def warm_cache(): SETTINGS["cache"] = 1
+def banner(): print("starting")
+def parse():
+    parser = Parser()
+    parser.add_argument("--address")
+    return parser.parse_args()
+def create(): return Runner(backups=True)
+def prepare_process(): signal.signal(15, stop); structlog.configure(processors=[])`,
+  "function/logs.py": `class Clean(logging.Filter):
+    def filter(self, record): record.msg = record.msg.replace("hunter2", "")
+class Json(logging.Formatter):
+    """Prints no token of colour."""
+    def format(self, record): return dumps(now().replace("+00:00", "Z"))
+def drop(_, __, event): event.pop("token")
+def add_service(_, __, event): event["service"] = "fn"
+def setup():
+    clean = Clean()
+    handler.addFilter(clean)`,
+  "check.py": `from pathlib import Path
+from wasmfn.builder import errors, server_code, server_losses
+entry = Path("module.py") if Path("module.py").exists() else Path("inferred.txt")
+try:
+    server_losses.refuse(server_code.find([]), entry)
+except errors.BuildError as error:
+    print(error)`,
+  "inferred.txt": ENTRY,
+};
+
+/** Returns the build's error for a server that runs this statement in line 4. */
+async function failure(statement: string, files: Record<string, string> = {}) {
+  const main = `from function import config, fn, logs, tracing
+from function.fn import Runner as Aliased
+def main():
+    ${statement}
+    serve(runner)
+def helper(): config.SETTINGS["a"] = 1
+main()`;
+  const { run } = project(
+    { ...FILES, "function/main.py": main, ...files },
+    { PYTHONPATH: templateDir("python") },
+  );
+  return await run("python3 -B check.py");
+}
+
+describe.skipIf(missingTool("python3"))(
+  "Python build: the server's setup",
+  () => {
+    it.each([
+      ['fn.Runner(backups="hunter2")', "main.py:4"],
+      ["Aliased(None, True)", "main.py:4"],
+      ["fn.Runner(**options)", "main.py:4"],
+      ["fn.Runner.from_env()", "main.py:4"],
+      ["class Own(fn.Runner): ...", "main.py:4"],
+      ["config.create()", "config.py:12"],
+      ["config.load(log=log)", "main.py:4"],
+      ["tier = config.load_tier()", "main.py:4"],
+      ["config.SETTINGS.update(backups=True)", "main.py:4"],
+      ["runner = fn.Runner(); runner.backups = True", "main.py:4"],
+      ["runner = fn.Runner(); runner.enable()", "main.py:4"],
+      ['os.environ["MODE"] = "strict"', "main.py:4"],
+      ["import function.config as c; c.load()", "main.py:4"],
+      ["helper()", "main.py:6"],
+    ])(
+      "fails for `%s` until the printed file is saved",
+      async (statement, location) => {
+        const [message, printed = ""] = (await failure(statement)).split(
+          /save it as \S+module\.py:\n/u,
+        );
+
+        expect(message).toMatch(`function/${location}: the gRPC server`);
+        expect(message).not.toContain("hunter2");
+        expect(printed).toContain(ENTRY);
+        expect(await failure(statement, { "module.py": printed })).toBe("");
+      },
+    );
+
+    it.each([
+      "handler.addFilter(logs.Clean())",
+      "logs.setup()",
+      "structlog.configure(processors=[logs.drop])",
+      "handler.setFormatter(library.RedactingFormatter())",
+      'dictConfig({"filters": {"a": {"()": logs.Clean}}})',
+      "fn.Runner(MaskingAdapter(get_logger()))",
+    ])("fails for `%s` until module.py repeats it", async (statement) => {
+      const imports = `${ENTRY}from function import logs\n`;
+
+      for (const files of [{}, { "module.py": imports }])
+        expect(await failure(statement, files)).toMatch(
+          /^function\/\w+\.py:\d+: .* redacts its log/u,
+        );
+      expect(
+        await failure(statement, { "module.py": imports + statement }),
+      ).toBe("");
+    });
+
+    it("fails if module.py repeats the redaction of only one library", async () => {
+      const statement =
+        "logs.setup(); structlog.configure(processors=[logs.drop])";
+      const module = `${ENTRY}from function import logs\nlogs.setup()`;
+
+      expect(await failure(statement, { "module.py": module })).toMatch(
+        /^function\/main\.py:4: .*\n$/u,
+      );
+    });
+
+    it.each([
+      "fn.Runner(logging.get_logger(), debug=args.debug)",
+      "fn.Runner(backups=False)",
+      'logging.basicConfig(level=10); getLogger("secrets").addHandler(StreamHandler())',
+      "handler.setFormatter(logs.Json())",
+      "structlog.configure(processors=[logs.add_service, JSONRenderer()])",
+      "config.banner(); args = config.parse(); tracing.start()",
+      "config.warm_cache()",
+      "config.prepare_process()",
+      'os.environ["GRPC_VERBOSITY"] = "none"',
+    ])("accepts `%s`", async (statement) => {
+      expect(await failure(statement)).toBe("");
+    });
+
+    it("accepts redaction that the function's imports set up, and a development server", async () => {
+      const files = {
+        "function/__init__.py": "from function import logs\nlogs.setup()",
+        "scripts/dev.py": "serve(Runner(backups=True))",
+      };
+
+      expect(await failure("logs.setup()", files)).toBe("");
+    });
+  },
+);
