@@ -1,5 +1,5 @@
 /** Guesses which plain-text values are secrets. Finding none does not prove that there is none. */
-import type { JsonValue } from "@bufbuild/protobuf";
+import type { JsonObject, JsonValue } from "@bufbuild/protobuf";
 
 import {
   REDACTED_MARKER,
@@ -11,55 +11,121 @@ import {
 } from "../../util/formats/field-path.js";
 import type { Pair } from "./options.js";
 
-const SECRET_NAME =
-  /token|secret|passw(?:or)?d|passphrase|credential|(?:api|access|private)key|(?:^|_)(?:auth|dsn|key|pass|pat)$|_pwd$/iu;
-/** Such a variable only refers to a secret, or describes it. */
-const REFERENCE_NAME = /_(?:dir|file|name|namespace|path|ttl|url)$/iu;
-/** The fields of such an object are secrets, whatever their names. */
-const COLLECTION_NAME = /(?:secret|password|token|credential)s$/iu;
-const URL_WITH_PASSWORD = /^[a-z][\w+.:-]*\/\/[^/@:\s]*:[^/@\s]+@/iu;
-
-export function looksSecret([name, value]: Pair): boolean {
-  if (URL_WITH_PASSWORD.test(value)) return true;
-  return value !== "" && SECRET_NAME.test(name) && !REFERENCE_NAME.test(name);
+/** A field that looks secret. */
+export interface LikelySecret {
+  readonly path: string;
+  /** The name that describes the value. */
+  readonly name: string;
+  readonly value: string | number;
+  /** Changes the field in place. */
+  readonly replace: (value: JsonValue) => void;
 }
 
-/**
- * Returns the paths of the fields that look secret, and are not redacted.
- * @param name the name that describes `value`
- */
-export function likelySecretFields(
-  value: JsonValue,
-  path = "",
-  name = "",
-): string[] {
+/** The last words of a name that leave little doubt, unlike those of TOKEN_ENDPOINT or CACHE_KEY. */
+const SECRET_ENDINGS = [
+  /token|secret|passw(?:or)?d|passphrase/u,
+  /(?:^|_)(?:pass|pat)|_pwd?/u,
+  /(?:access|account|admin|api|app|auth|client|deploy|encryption|hmac|jwt|license|master|private|secret|session|signing|ssh|tls)_?key/u,
+  /secret_key_base/u,
+];
+const CLEAR_SECRET_NAME = new RegExp(
+  String.raw`(?:${SECRET_ENDINGS.map(({ source }) => source).join("|")})(?:_?\d+|_(?:b64|base64|hex|json|pem|value))?$`,
+  "iu",
+);
+const SECRET_NAME =
+  /token|secret|passw(?:or)?d|passphrase|credential|(?:api|access|private)_?keys?$|(?:api|access|private)key|(?:^|_)(?:auth|dsn|key)$/iu;
+/** Such a variable only refers to a secret, or describes it. */
+const REFERENCE_NAME =
+  /^(?:max|min)_|_(?:count|days|dir|file|hours|length|minutes|name|namespace|path|seconds|size|timeout|ttl|url)$/iu;
+/** The fields of such an object are secrets, whatever their names. */
+const COLLECTION_NAME = /(?:secret|password|token|credential)s$/iu;
+
+/** Each pattern finds a secret within a value, whatever its name. */
+const EMBEDDED_SECRETS = [
+  // A URL, unless the colon starts a port or an image's tag.
+  /:\/\/[^/:\s]*:(?!\d+[?#])(?<secret>[^/@\s]+)@(?!sha256:)/gu,
+  // A DSN of Go's MySQL driver.
+  /^[\w.-]+:(?<secret>\S+)@(?:tcp\(|unix\(|\/)/gu,
+  // A setting in a connection string, a query or a command line.
+  /(?:passw(?:or)?d|\bpwd|(?:access|account|api)_?key|client_?secret|(?:[?&]|access_?|auth_?)token)=["']?(?<secret>[^\s"';&]+)/giu,
+  /(?<secret>-----BEGIN [A-Z ]{0,20}PRIVATE KEY)/gu,
+];
+/** An empty value or a boolean, as in REQUIRE_TOKEN=true. */
+const NO_SECRET = /^(?:true|false|yes|no|on|off|0|1)?$/iu;
+/** Where a template has its secret. */
+const PLACEHOLDER = /^(?:\$?\{|\$\(|<.*>$|%[sv]$)/u;
+
+/** Whether a variable's name or value leaves little doubt that it is a secret. */
+export function isClearlySecret([name, value]: Pair): boolean {
+  if (NO_SECRET.test(value)) return false;
+  return CLEAR_SECRET_NAME.test(asVariableName(name)) || hasSecretInside(value);
+}
+
+/** Whether a variable may be a secret. */
+export function looksSecret([name, value]: Pair): boolean {
+  if (NO_SECRET.test(value)) return false;
+  if (isClearlySecret([name, value])) return true;
+  const words = asVariableName(name);
+  return SECRET_NAME.test(words) && !REFERENCE_NAME.test(words);
+}
+
+/** Returns the fields that look secret, and are not redacted. */
+export function likelySecretFields(value: JsonValue): LikelySecret[] {
+  return secretsIn(value, { name: "", path: "", replace: () => undefined });
+}
+
+type Field = Omit<LikelySecret, "value">;
+
+function secretsIn(value: JsonValue, field: Field): LikelySecret[] {
   if (value === null || typeof value === "boolean") return [];
   if (value === REDACTED_MARKER || value === REDACTED_MARKER_BASE64) return [];
   if (typeof value !== "object")
-    return looksSecret([asVariableName(name), String(value)]) ? [path] : [];
-  if (Array.isArray(value))
-    return value.flatMap((item, index) =>
-      likelySecretFields(item, appendFieldPath(path, index), name),
-    );
+    return looksSecret([field.name, String(value)])
+      ? [{ ...field, value }]
+      : [];
+  if (!Array.isArray(value)) return secretsInObject(value, field);
+  return value.flatMap((item, index) =>
+    secretsIn(item, {
+      name: field.name,
+      path: appendFieldPath(field.path, index),
+      replace: (next) => (value[index] = next),
+    }),
+  );
+}
 
-  const label = value["name"] ?? value["key"];
+function secretsInObject(
+  object: JsonObject,
+  { name, path }: Field,
+): LikelySecret[] {
+  const label = object["name"] ?? object["key"];
   // In a reference, a selector or a tag, `key` is the name of something else.
   const isKeyAName =
-    name.endsWith("Ref") || "operator" in value || "value" in value;
+    name.endsWith("Ref") || "operator" in object || "value" in object;
   const prefix = COLLECTION_NAME.test(name) ? `${name}_` : "";
-  return Object.entries(value).flatMap(([field, member]) => {
-    const memberPath = appendFieldPath(path, field);
-    if (field === "key" && isKeyAName) return [];
-    if (field !== "value")
-      return likelySecretFields(member, memberPath, prefix + field);
-    if (typeof label !== "string")
-      return likelySecretFields(member, memberPath, name);
+  return Object.entries(object).flatMap(([key, member]) => {
+    // A resource that is named "credentials" has an enum in `ready`.
+    if (key === "ready" || (key === "key" && isKeyAName)) return [];
+    const find = (memberName: string): LikelySecret[] =>
+      secretsIn(member, {
+        name: memberName,
+        path: appendFieldPath(path, key),
+        replace: (next) => (object[key] = next),
+      });
+    if (key !== "value") return find(prefix + key);
+    if (typeof label !== "string") return find(name);
     // A pair such as a container's environment variable.
     const suffix = isIdentifier(label) ? ` (${label})` : "";
-    return likelySecretFields(member, memberPath, label).map(
-      (found) => found + suffix,
-    );
+    return find(prefix + label).map((found) => ({
+      ...found,
+      path: found.path + suffix,
+    }));
   });
+}
+
+function hasSecretInside(value: string): boolean {
+  return EMBEDDED_SECRETS.flatMap((pattern) => [...value.matchAll(pattern)])
+    .map(({ groups }) => groups?.["secret"] ?? "")
+    .some((secret) => !NO_SECRET.test(secret) && !PLACEHOLDER.test(secret));
 }
 
 /** Separates the words of `secretName`, `api-key` or `tls.key` with underscores. */

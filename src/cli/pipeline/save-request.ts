@@ -9,6 +9,7 @@ import {
 
 import { errorText, escaped, printable, quoted } from "../../common/errors.js";
 import { isSecretKind, redactSecrets } from "../../function/index.js";
+import { REDACTED_MARKER } from "../../function/recording/index.js";
 import {
   type RunFunctionRequest,
   RunFunctionRequestSchema,
@@ -16,7 +17,10 @@ import {
 import { appendFieldPath } from "../../util/formats/field-path.js";
 import { warningText } from "../common/diagnostics.js";
 import type { Print } from "../common/exit-code.js";
-import { likelySecretFields } from "../common/likely-secrets.js";
+import {
+  isClearlySecret,
+  likelySecretFields,
+} from "../common/likely-secrets.js";
 import { FileError } from "../files/error.js";
 import { objectOrEmpty } from "../files/objects/fields.js";
 import {
@@ -77,7 +81,13 @@ export async function saveStepRequest(
   print(
     `saved the request of the step ${quoted(step)} to ${escaped(file.path, 1_000)}: replay it with module run --request`,
   );
-  reportContent(json, { removed: [], redacted }, print);
+  reportOmissions({ removed: [], redacted }, print);
+  for (const { path } of likelySecretFields(json))
+    print(
+      warningText(
+        `${pathText(path)} looks like a secret, and was saved as plain text`,
+      ),
+    );
 }
 
 /**
@@ -96,7 +106,7 @@ export async function saveWarmUpRequest(
   print(
     `saved the request to ${escaped(file.path, 1_000)}: read it before you publish it with a module`,
   );
-  reportContent(json, omissions, print);
+  reportOmissions(omissions, print);
   return toBinary(RunFunctionRequestSchema, requestOf(json, FLAG));
 }
 
@@ -110,12 +120,7 @@ async function write(request: JsonObject, file: OutputFile): Promise<void> {
 }
 
 /** Prints field paths, and never their values. */
-function reportContent(
-  saved: JsonObject,
-  { redacted, removed }: Omissions,
-  print: Print,
-): void {
-  const pathText = (path: string): string => printable(path, 1_000);
+function reportOmissions({ redacted, removed }: Omissions, print: Print): void {
   if (removed.length > 0)
     print(
       `removed from the saved request: ${removed.map(pathText).join(", ")}`,
@@ -124,18 +129,16 @@ function reportContent(
     print(
       `redacted in the saved request: ${redacted.map(pathText).join(", ")}`,
     );
-  for (const path of likelySecretFields(saved))
-    print(
-      warningText(
-        `${pathText(path)} looks like a secret, and was saved as plain text`,
-      ),
-    );
+}
+
+function pathText(path: string): string {
+  return printable(path, 1_000);
 }
 
 /** Returns the paths of the redacted fields. */
-function redact(request: JsonObject): string[] {
+function redact(request: JsonObject, others: readonly string[] = []): string[] {
   try {
-    return redactSecrets(request);
+    return redactSecrets(request, others);
   } catch (cause) {
     const message = `${FLAG}: cannot redact the request: ${errorText(cause)}`;
     throw new FileError("file-invalid", message);
@@ -167,7 +170,21 @@ function trimForWarmUp(request: JsonObject): Omissions {
       (parent) =>
         path.startsWith(`${parent}.`) || path.startsWith(`${parent}[`),
     );
-  return { removed, redacted: redacted.filter(isKept) };
+  const paths = [...redacted.filter(isKept), ...redactLikelySecrets(request)];
+  return { removed, redacted: [...new Set(paths)] };
+}
+
+/** Replaces the fields that look secret with placeholders, and returns their paths. */
+function redactLikelySecrets(request: JsonObject): string[] {
+  const fields = likelySecretFields(request);
+  // A placeholder keeps the field's type, so that the function can still decode the request.
+  for (const { replace, value } of fields)
+    replace(typeof value === "number" ? 0 : REDACTED_MARKER);
+  // A doubtful value, such as that of `secretStore`, may also be that of ordinary fields.
+  const secrets = fields
+    .filter(({ name, value }) => isClearlySecret([name, String(value)]))
+    .map(({ value }) => String(value));
+  return [...fields.map(({ path }) => path), ...redact(request, secrets)];
 }
 
 /** Removes the composed and required Secrets, and returns their paths. */

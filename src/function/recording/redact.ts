@@ -30,10 +30,16 @@ const maxPathChars = 1024 * 1024;
 /**
  * Redacts the secret fields of a protojson request in place, and every copy of their values
  * elsewhere in it. Returns the redacted field paths. If this throws, the request must be discarded.
+ * @param others further secret values whose copies are redacted
  * @throws Error when a size or work limit is exceeded
  */
-export function redactSecrets(request: JsonObject): string[] {
+export function redactSecrets(
+  request: JsonObject,
+  others: readonly string[] = [],
+): string[] {
   const secrets = createSecretMatcher();
+  for (const value of others)
+    secrets.add({ value, isBase64: false, kind: "secret", key: null });
   forEachSecret(request, (secret) => {
     if (secret.kind !== "public") secrets.add(secret);
   });

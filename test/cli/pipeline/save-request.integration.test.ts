@@ -109,7 +109,7 @@ describe("module run --save-request", () => {
       expect(a.items).toMatchObject([{ resource: { kind: "XApp" } }]);
   });
 
-  it("names the saved fields that look secret, but no reference to a secret", async () => {
+  it("redacts and lists the fields that look secret, but no reference to a secret", async () => {
     const spec = {
       env: [
         { name: "API_TOKEN", value: "hunter2" },
@@ -124,25 +124,64 @@ describe("module run --save-request", () => {
       passwordSecretRef: { name: "db", key: "password" },
       tolerations: [{ key: "spot", operator: "Exists" }],
       automountServiceAccountToken: true,
+      credentials: [{ name: "db", value: "hunter2" }],
+      pinPassword: 24681357,
+      passwordLength: 32,
+      adminPassword: "hunter2-admin",
+      command: "login admin hunter2-admin",
+      secretStore: "production",
+      stage: "production",
     };
-    const { run } = await setUp({ "xr.json": { ...xr, spec } });
+    const { read, run } = await setUp({ "xr.json": { ...xr, spec } });
 
     const output = await run(
-      "module run hello.wasm --xr xr.json --save-request saved.json",
+      "module run hello.wasm --xr xr.json --config '{apiToken: hunter2}' --save-request saved.json",
     );
 
+    const [, paths] = /redacted in the saved request: (.*)/u.exec(output);
     expect(
-      output.match(/(?<=resource\.spec\.).*(?= looks like a secret)/gu).sort(),
+      paths
+        .replaceAll("observed.composite.resource.spec.", "")
+        .split(", ")
+        .sort(),
     ).toEqual([
+      "adminPassword",
       "auth.api-key",
       "auth.password",
       "clientSecret.value",
+      "command",
+      "credentials[0].value (db)",
       "env[0].value (API_TOKEN)",
       "env[1].value (DATABASE_URL)",
+      "input.config.apiToken",
+      "pinPassword",
+      "secretStore",
       "secrets.db",
       "tokens[0]",
     ]);
-    expect(output).not.toContain("hunter2");
+    const text = read("saved.json");
+    expect(output + text).not.toContain("hunter2");
+    expect(JSON.parse(text).observed.composite.resource.spec).toMatchObject({
+      auth: { password: "(left out)", secretName: "db" },
+      passwordSecretRef: spec.passwordSecretRef,
+      pinPassword: 0,
+      passwordLength: 32,
+      stage: "production",
+    });
+    await run("module run hello.wasm --request saved.json");
+  });
+
+  it("saves a valid request if a resource's name looks secret", async () => {
+    const resources = { credentials: { resource: xr, ready: "READY_TRUE" } };
+    const { read, run } = await setUp({
+      "request.json": { desired: { resources } },
+    });
+
+    await run(
+      "module run hello.wasm --request request.json --save-request saved.json",
+    );
+
+    expect(JSON.parse(read("saved.json")).desired).toEqual({ resources });
   });
 
   it("saves nothing after a fatal result", async () => {

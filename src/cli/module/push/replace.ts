@@ -44,7 +44,11 @@ import {
   pullCredentialOf,
   type SecretReference,
 } from "../shared/pull-secret.js";
-import { switchWarnings, withheldProblem } from "../shared/switch-warnings.js";
+import {
+  secretEnvProblem,
+  switchWarnings,
+  withheldProblem,
+} from "../shared/switch-warnings.js";
 import {
   literalVariables,
   switchedInput,
@@ -133,7 +137,8 @@ export async function findReplacement(
 }
 
 /**
- * Checks, before anything is published, that the steps can be written and that the runtime accepts them.
+ * Checks, before anything is published, that the steps can be written without a secret and that the
+ * runtime accepts them.
  * @param admit throws for an invalid Input
  * @throws FileError file-invalid
  */
@@ -143,6 +148,8 @@ export function checkReplacement(
   admit: (input: JsonObject) => void,
 ): void {
   const { env = [], exports, files, functionName, ref, switched } = replacement;
+  const secretProblem = secretEnvProblem(env, manifest);
+  if (secretProblem !== null) throw refusal(secretProblem);
   const changeOf = changeFactory(replacement, manifest, ANY_DIGEST);
   for (const step of files.flatMap((file) => file.steps)) {
     try {

@@ -1,7 +1,7 @@
 /** What a switch does that a passing comparison does not show. `module compare` and `module push` both print it. */
 import type { ModuleManifest } from "../../../admission/index.js";
 import { escaped, listed, quoted } from "../../../common/errors.js";
-import { looksSecret } from "../../common/likely-secrets.js";
+import { isClearlySecret, looksSecret } from "../../common/likely-secrets.js";
 import type { Pair } from "../../common/options.js";
 import { receivesCredential } from "./grant-rules.js";
 import { literalVariables } from "./switched-input.js";
@@ -13,6 +13,9 @@ export interface SwitchedStep {
   /** The kind and name of its Operation, or null in a Composition. */
   readonly operation: string | null;
 }
+
+const DECLARE_SECRET =
+  "declare a secret in requires.env of wasmfn.yaml and build again (see docs/migration.md#secrets-and-http-apis)";
 
 /** @param env the variables of `--env` */
 export function switchWarnings(
@@ -30,11 +33,26 @@ export function switchWarnings(
     const problem = withheldProblem(step, manifest);
     if (problem !== null) warnings.push(problem);
   }
-  for (const [name] of literalVariables(env, manifest).filter(looksSecret))
-    warnings.push(
-      `--env ${escaped(name)} looks like a secret, and --replace writes it to the Composition as plain text: declare a secret in requires.env of wasmfn.yaml instead (see docs/migration.md#secrets-and-http-apis)`,
-    );
+  const problem = secretEnvProblem(env, manifest);
+  if (problem !== null) warnings.push(problem);
+  for (const variable of literalVariables(env, manifest))
+    if (looksSecret(variable) && !isClearlySecret(variable))
+      warnings.push(
+        `--env ${escaped(variable[0])} looks like a secret, and --replace writes it to the Composition as plain text: ${DECLARE_SECRET}`,
+      );
   return warnings;
+}
+
+/** Returns why `--replace` refuses the variables of `--env`, or null. */
+export function secretEnvProblem(
+  env: readonly Pair[],
+  manifest: ModuleManifest | null,
+): string | null {
+  const names = literalVariables(env, manifest)
+    .filter(isClearlySecret)
+    .map(([name]) => escaped(name));
+  if (names.length === 0) return null;
+  return `--env ${listed(names, 20)} ${names.length === 1 ? "looks like a secret" : "look like secrets"}, which module push refuses to write to a Composition: ${DECLARE_SECRET}. If a variable is not secret, omit it, and add it to the step's env afterwards`;
 }
 
 /** Returns why the runtime would refuse the switched step for its credentials, or null. */
