@@ -35,6 +35,7 @@ import type { PushRepository } from "./oci/push/push-repository.js";
 import {
   pushArtifact,
   type PushDependencies,
+  type PushedManifest,
   type PushProgress,
   pushRepository,
 } from "./oci/push/upload.js";
@@ -82,11 +83,11 @@ export interface Publication {
 export interface Publisher {
   /**
    * Pushes a module as an OCI artifact, skipping content that the registry already has.
-   * @returns the OCI manifest digest; if an earlier version of this program pushed the same
-   * content, the digest of that artifact
+   * @returns the OCI manifest; if an earlier version of this program pushed the same content, the
+   * manifest of that artifact
    * @throws LoaderError whose message begins with `cannot push`
    */
-  push(publication: Publication, scope: RequestScope): Promise<Digest>;
+  push(publication: Publication, scope: RequestScope): Promise<PushedManifest>;
   /**
    * Describes the artifact at a tag or digest, without returning the module's bytes.
    * @param maxModuleBytes size limit for a module inside a container image, whose layers must be
@@ -266,14 +267,13 @@ export function createPublisher(
         const { givenAnnotations, modulePath, onProgress, overwrite, ref } =
           publication;
         const credential = await credentialFor(ref, scope);
-        const { digest } = await pushArtifact(
+        return await pushArtifact(
           buildArtifact(publication),
           { modulePath },
           { ...ref, overwrite, givenAnnotations },
           { ...partsFor(ref, credential), onProgress },
           scope,
         );
-        return digest;
       }),
 
     inspect: (ref, maxModuleBytes, scope) =>
@@ -294,7 +294,12 @@ export function createPublisher(
       readMirrored(ref, scope, ({ puller: { at } }) => {
         const anonymous = { at, credential: null, identity: identityOf(null) };
         return registry.manifest(digest, anonymous, scope);
-      }).then(() => false, isRefusal),
+      }).then(
+        () => false,
+        // A login does not help against other refusals, such as that of an unsigned artifact.
+        (thrown: unknown) =>
+          isRefusal(thrown) && thrown.code !== "registry-refused",
+      ),
 
     missingCode: (ref, subject, wanted, keys, scope) =>
       withErrorPrefix(`cannot inspect ${ref.text}`, async () => {

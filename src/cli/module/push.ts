@@ -103,7 +103,7 @@ export function addPushCommand(group: Command, host: ModuleHost): void {
     .addOption(
       envOption(
         command,
-        "with --replace: variable to write to the steps' env as plain text, unless the manifest takes it from a credential",
+        "with --replace: variable to write to the steps' env as plain text, unless the manifest takes it from a credential; any other secret is refused",
       ),
     )
     .addOption(
@@ -130,7 +130,8 @@ Identical files produce the same digest; SOURCE_DATE_EPOCH sets the creation tim
 Nothing is published if wasmfn.yaml was edited after the build copied it to out/.
 With --pin, nothing is published if no step uses the reference or a file is not writable.
 --replace moves each step's input to config, and keeps the rest of the file, in YAML or JSON.
-It refuses a Helm template, and warns about each Kustomize overlay that it affects.
+It refuses a Helm template, and an --env variable that is clearly a secret, such as API_TOKEN or a
+URL with a password. It warns about each Kustomize overlay that it affects.
 Without --pull-secret, it prints a note if the module cannot be pulled anonymously.
 An export from kubectl loses resourceVersion and the other fields that the API server sets. Do not
 apply it: run the printed kubectl patch commands, which cannot overwrite a later change. Their files
@@ -234,16 +235,17 @@ async function push(
         overwrite: options.overwrite ?? false,
         onProgress: (event: PushProgress) => print(progressText(event)),
       };
-      const digest = await withShortRegistryErrors(ref, () =>
+      const pushed = await withShortRegistryErrors(ref, () =>
         publisher.push(publication, unboundedScope()),
       );
+      const { digest } = pushed;
       // Print the reference now: the module is published even if pushing its precompiled code
       // fails.
       process.stdout.write(report(ref, digest, local, options));
       if (replacement === null) await pinSteps(digest);
       await precompiler?.publishMissing(
         { ...ref, tag: null, digest },
-        local.file.digest,
+        { ...pushed, module: local.file.digest },
         compiled,
       );
       if (replacement !== null) {

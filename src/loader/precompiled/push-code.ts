@@ -12,7 +12,12 @@ import {
 } from "../oci/push/push-repository.js";
 import type { PushProgress } from "../oci/push/upload.js";
 import { uploadBlob } from "../oci/push/upload-blob.js";
-import { findTag, uploadManifest } from "../oci/push/upload-manifest.js";
+import {
+  findTag,
+  probeManifest,
+  uploadManifest,
+  WITHHELD,
+} from "../oci/push/upload-manifest.js";
 import {
   listReferrers,
   type RepositoryContext,
@@ -125,18 +130,16 @@ export async function pushCode(
     repository,
     scope,
   );
-  await uploadManifest(
+  const { isWithheld } = await uploadManifest(
     digest,
     { manifestBytes, imageDigest: digest },
     null,
     repository,
     scope,
   );
-  onProgress({
-    kind: "manifest-pushed",
-    digest,
-    sizeBytes: manifestBytes.length,
-  });
+  const pushed = { digest, sizeBytes: manifestBytes.length };
+  onProgress({ kind: "manifest-pushed", ...pushed });
+  if (isWithheld) onProgress({ kind: "manifest-withheld", ...pushed });
   if (!(await isListed(repo, subject.digest, digest)))
     await addToReferrersTag(
       subject.digest,
@@ -179,13 +182,14 @@ async function addToReferrersTag(
   { scope }: RepositoryContext,
 ): Promise<void> {
   const tag = referrersTag(subject);
-  const readEntries = async (): Promise<readonly JsonValue[]> => {
-    const found = await findTag(tag, repository, scope, MAX_REFERRERS_BYTES);
-    return found === null ? [] : entriesIn(found.bytes);
-  };
-  let wanted = [...(await readEntries())];
+  const first = await findTag(tag, repository, scope, MAX_REFERRERS_BYTES);
+  let wanted = first === null ? [] : entriesIn(first.bytes);
   for (let tries = 0; tries < MAX_TRIES; tries++) {
-    const existing = await readEntries();
+    // Only the read-back may be withheld: an index that cannot be read must not be overwritten.
+    const read = tries === 0 ? findTag : probeManifest;
+    const found = await read(tag, repository, scope, MAX_REFERRERS_BYTES);
+    if (found === WITHHELD) return;
+    const existing = found === null ? [] : entriesIn(found.bytes);
     wanted = uniqueByDigest([...existing, ...wanted, entry]);
     if (existing.length === wanted.length) return;
     const manifests = {

@@ -58,6 +58,8 @@ export class PushRegistry {
   override: (request: Received) => Reply | null = () => null;
   /** Called after a manifest is stored. */
   afterManifest: () => void = () => undefined;
+  /** If set, every other manifest is withheld, as by Harbor's signature policy. */
+  signed: Set<string> | null = null;
   readonly #store: Store;
   readonly #token: string | null;
   readonly #server: Server;
@@ -197,6 +199,8 @@ export class PushRegistry {
     const requiredType = KNOWN_MANIFEST.test(mediaType) ? mediaType : "*/*";
     if (manifest === undefined || !accepted.includes(requiredType))
       return errorResponse(404, "MANIFEST_UNKNOWN");
+    if (this.signed?.has(sha256(manifest.bytes)) === false)
+      return errorResponse(412, "PROJECTPOLICYVIOLATION");
     return {
       status: 200,
       headers: { "content-type": manifest.mediaType },

@@ -83,11 +83,10 @@ export interface Precompiler {
   /**
    * Publishes the code as an OCI referrer of a module, for the CPUs that have no published code yet.
    * @param ref a reference with a digest
-   * @param module the digest of the module's bytes
    */
   publishMissing(
     ref: OciReference,
-    module: Digest,
+    subject: CodeSubject,
     compiled: readonly PrecompiledVariant[],
   ): Promise<void>;
   close(): Promise<void>;
@@ -148,8 +147,7 @@ export async function openPrecompiler(
       return compiled;
     },
     publish,
-    async publishMissing(ref, module, compiled) {
-      const subject = await subjectAt(ref, module, { config, publisher });
+    async publishMissing(ref, subject, compiled) {
       const missing = await publisher.missingCode(
         ref,
         subject,

@@ -1,4 +1,5 @@
 import type { PushProgress } from "../../../loader/index.js";
+import { noteText } from "../../common/diagnostics.js";
 
 /** Formats a push progress event as one line. */
 export function progressText({
@@ -6,6 +7,10 @@ export function progressText({
   digest,
   sizeBytes,
 }: PushProgress): string {
+  if (kind === "manifest-withheld")
+    return noteText(
+      `the registry has ${digest}, but withholds it (HTTP 412), probably until it is signed, so the push could not verify it or its tag. Sign it before you use it`,
+    );
   const [what, done] = {
     "blob-exists": ["blob", "already exists"],
     "blob-pushed": ["blob", "pushed"],

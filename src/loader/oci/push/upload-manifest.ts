@@ -37,9 +37,28 @@ export async function findTag(
   maxBytes: number = MAX_IMAGE_MANIFEST_BYTES,
 ): Promise<FoundManifest | null> {
   const response = await getManifest(reference, repository, scope);
-  if (response.status !== 404) return readFound(response, repository, maxBytes);
+  return readFound(response, repository, maxBytes);
+}
+
+/** A manifest that exists, but that the registry's policy does not let anyone pull yet. */
+export const WITHHELD = "withheld";
+export type Withheld = typeof WITHHELD;
+
+/**
+ * Like {@link findTag}, but accepts HTTP 412, with which Harbor withholds a manifest until it is
+ * signed or scanned.
+ * @throws LoaderError
+ */
+export async function probeManifest(
+  reference: string,
+  repository: PushRepository,
+  scope: RequestScope,
+  maxBytes: number = MAX_IMAGE_MANIFEST_BYTES,
+): Promise<FoundManifest | Withheld | null> {
+  const response = await getManifest(reference, repository, scope);
+  if (response.status !== 412) return readFound(response, repository, maxBytes);
   await response.discard();
-  return null;
+  return WITHHELD;
 }
 
 /** How long a registry may take to index a blob that was just uploaded. */
@@ -52,7 +71,8 @@ const READ_BACK_DELAYS_MS = [500, 1_000, 2_000, 4_000, 8_000];
 /**
  * Uploads an artifact's manifest under a tag or its digest, then reads it back. The registry's 201
  * alone is not trusted, and a concurrent push may have replaced the manifest.
- * @param before the previous digest under `reference`; null if there was none
+ * @param before the previous digest under `reference`; null if there was none, or it is unknown
+ * @returns whether the registry withholds the manifest, so that it could not be read back
  * @throws LoaderError digest-mismatch if the manifest read back differs
  */
 export async function uploadManifest(
@@ -61,7 +81,7 @@ export async function uploadManifest(
   before: Digest | null,
   repository: PushRepository,
   scope: RequestScope,
-): Promise<void> {
+): Promise<{ readonly isWithheld: boolean }> {
   let response = await putManifest(reference, artifact, repository, scope);
   // Registries use either status for a blob that they have not indexed yet.
   if (response.status === 400 || response.status === 404) {
@@ -74,7 +94,8 @@ export async function uploadManifest(
 
   const pushed = artifact.imageDigest;
   const found = await findPushed(reference, before, repository, scope);
-  if (found === pushed) return;
+  if (found === pushed || found === WITHHELD)
+    return { isWithheld: found === WITHHELD };
   if (found === null)
     throw refuse(
       "registry-refused",
@@ -107,9 +128,11 @@ async function findPushed(
   before: Digest | null,
   repository: PushRepository,
   scope: RequestScope,
-): Promise<Digest | null> {
-  const find = async () =>
-    (await findTag(reference, repository, scope))?.digest ?? null;
+): Promise<Digest | Withheld | null> {
+  const find = async (): Promise<Digest | Withheld | null> => {
+    const manifest = await probeManifest(reference, repository, scope);
+    return manifest === WITHHELD ? manifest : (manifest?.digest ?? null);
+  };
   let found = await find();
   for (const lagMs of READ_BACK_DELAYS_MS) {
     if (found !== null && found !== before) break;
@@ -137,7 +160,11 @@ async function readFound(
   response: HttpResponse,
   repository: PushRepository,
   maxBytes: number,
-): Promise<FoundManifest> {
+): Promise<FoundManifest | null> {
+  if (response.status === 404) {
+    await response.discard();
+    return null;
+  }
   await expectStatus(response, 200, repository);
   const subject = `${repository.name}: the manifest`;
   const bytes = await readBounded(response, maxBytes, subject);

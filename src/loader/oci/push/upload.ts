@@ -1,7 +1,11 @@
 import type { Digest, RequestScope } from "../../../common/ports.js";
 import type { Send } from "../../transport/transport.js";
 import { LoaderError, refuse } from "../../error.js";
-import type { Artifact, ArtifactLayer } from "../images/artifact.js";
+import {
+  type Artifact,
+  type ArtifactLayer,
+  IMAGE_MANIFEST,
+} from "../images/artifact.js";
 import {
   type ImageManifest,
   readImageManifest,
@@ -9,9 +13,10 @@ import {
 import type { PushRepository } from "./push-repository.js";
 import { type PushedBlob, uploadBlob } from "./upload-blob.js";
 import {
-  findTag,
   type FoundManifest,
+  probeManifest,
   uploadManifest,
+  WITHHELD,
 } from "./upload-manifest.js";
 
 /** The destination of a push, from a parsed reference. */
@@ -28,11 +33,22 @@ export interface PushTarget {
   readonly givenAnnotations: ReadonlyMap<string, string>;
 }
 
-/** Reports that a blob or manifest already existed or was pushed. */
+/** Reports that a blob or manifest already existed or was pushed, or that the registry withholds it. */
 export interface PushProgress {
   readonly kind:
-    "blob-exists" | "blob-pushed" | "manifest-exists" | "manifest-pushed";
+    | "blob-exists"
+    | "blob-pushed"
+    | "manifest-exists"
+    | "manifest-pushed"
+    | "manifest-withheld";
   readonly digest: Digest;
+  readonly sizeBytes: number;
+}
+
+/** The OCI descriptor of the manifest that a push leaves in the registry. */
+export interface PushedManifest {
+  readonly digest: Digest;
+  readonly mediaType: string;
   readonly sizeBytes: number;
 }
 
@@ -70,18 +86,24 @@ export async function pushArtifact(
   target: PushTarget,
   parts: PushDependencies,
   scope: RequestScope,
-): Promise<{ readonly digest: Digest }> {
+): Promise<PushedManifest> {
   const repository = pushRepository(target, parts);
+  const { overwrite, tag } = target;
   const digest = artifact.imageDigest;
-  const before =
-    target.tag === null ? null : await findTag(target.tag, repository, scope);
-  const isTagged = before?.digest === digest;
-  if (before !== null && !isTagged && !target.overwrite) {
+  const found =
+    tag === null ? null : await probeManifest(tag, repository, scope);
+  let isWithheld = found === WITHHELD;
+  const before = found === WITHHELD ? null : found;
+  let isTagged = before?.digest === digest;
+  if (isWithheld && !overwrite) {
+    await requireWithheld(digest, repository, scope);
+    isTagged = true;
+  }
+  if (before !== null && !isTagged && !overwrite) {
     requireSameModule(before, artifact, target);
-    const { bytes, digest: earlier } = before;
-    const sizeBytes = bytes.length;
-    parts.onProgress({ kind: "manifest-exists", digest: earlier, sizeBytes });
-    return { digest: earlier };
+    const earlier = { digest: before.digest, sizeBytes: before.bytes.length };
+    parts.onProgress({ kind: "manifest-exists", ...earlier });
+    return { ...earlier, mediaType: IMAGE_MANIFEST };
   }
 
   for (const blob of blobsOf(artifact, files.modulePath)) {
@@ -89,15 +111,20 @@ export async function pushArtifact(
     const { digest, sizeBytes } = blob;
     parts.onProgress({ kind: `blob-${done}`, digest, sizeBytes });
   }
-  if (!isTagged) {
-    const reference = target.tag ?? digest;
-    const replaced = before?.digest ?? null;
-    await uploadManifest(reference, artifact, replaced, repository, scope);
-  }
+  if (!isTagged)
+    ({ isWithheld } = await uploadManifest(
+      tag ?? digest,
+      artifact,
+      before?.digest ?? null,
+      repository,
+      scope,
+    ));
   const kind = isTagged ? "manifest-exists" : "manifest-pushed";
   const sizeBytes = artifact.manifestBytes.length;
   parts.onProgress({ kind, digest, sizeBytes });
-  return { digest };
+  if (isWithheld)
+    parts.onProgress({ kind: "manifest-withheld", digest, sizeBytes });
+  return { digest, mediaType: IMAGE_MANIFEST, sizeBytes };
 }
 
 export function pushRepository(
@@ -115,6 +142,23 @@ export function pushRepository(
     retry,
     errorTextOf: parts.errorTextOf,
   };
+}
+
+/**
+ * The digest of a withheld tag is unknown. The tag can point to this artifact only if the registry
+ * withholds that too, as after an earlier push that has not been signed yet.
+ * @throws LoaderError registry-refused if the tag points to another artifact
+ */
+async function requireWithheld(
+  digest: Digest,
+  repository: PushRepository,
+  scope: RequestScope,
+): Promise<void> {
+  if ((await probeManifest(digest, repository, scope)) === WITHHELD) return;
+  throw refuse(
+    "registry-refused",
+    `the tag already points to another artifact, which the registry withholds (HTTP 412), and is not moved to ${digest}; --overwrite moves it`,
+  );
 }
 
 /** @throws LoaderError registry-refused if the existing tag points to a different module */

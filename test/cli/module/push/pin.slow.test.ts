@@ -461,7 +461,7 @@ describe("cli/module/push --replace", () => {
     const { read, replace } = setUp({ "wasmfn.yaml": { abi: 1 } });
     const before = await read("a.yaml");
 
-    const { code, stderr } = await replace(ARGS);
+    const { code, stderr } = await replace("--pin apis --replace hello");
 
     expect(code).not.toBe(0);
     expect(stderr).toMatch(
@@ -471,25 +471,34 @@ describe("cli/module/push --replace", () => {
     expect(store.manifests.size).toBe(0);
   });
 
-  it("warns about each variable that looks secret", async () => {
-    const { replace } = setUp();
-    const secret = [
-      "GITHUB_TOKEN",
-      "DB_PASS",
-      "apiKey",
-      "AWS_SECRET_ACCESS_KEY",
-    ];
-    const plain = ["TOKEN_URL", "SECRET_NAME", "KEYCLOAK_REALM", "PATH_PREFIX"];
-    const flags = [...secret, ...plain].map((name) => `--env ${name}=hunter2`);
+  it("writes doubtful variables with a warning, and ordinary ones without", async () => {
+    const { read, replace } = setUp();
 
-    const { stderr } = await replace(
-      `--pin apis --replace hello ${flags.join(" ")} --env DB_URL=postgres://app:hunter2@db`,
+    const { code, stderr } = await replace(
+      `${ARGS} --env TOKEN_ENDPOINT=sso --env SECRET_NAME=db`,
     );
 
+    expect(code).toBe(0);
     expect(stderr.match(/\w+(?= looks like a secret)/gu)).toEqual([
-      ...secret,
-      "DB_URL",
+      "TOKEN_ENDPOINT",
     ]);
+    expect(String(await read("a.yaml"))).toMatch(
+      /TOKEN_ENDPOINT.*SECRET_NAME/su,
+    );
+  });
+
+  it("switches the steps with a registry that serves only signed artifacts", async () => {
+    const { read, replace } = setUp();
+    registry.signed = new Set();
+
+    const { code, stderr, stdout } = await replace(ARGS);
+
+    const digest = sha256(store.manifests.get("v1").bytes);
+    expect(code).toBe(0);
+    expect(stdout).toContain(digest);
+    expect(String(await read("a.yaml"))).toContain(digest);
+    expect(stderr).toMatch(/note: .*HTTP 412.*could not verify/u);
+    expect(stderr).not.toContain("anonymously");
   });
 
   it("explains a repeated switch with another tag or manifest", async () => {
@@ -615,6 +624,13 @@ describe("cli/module/push --replace", () => {
     ["--pull-secret requires --replace", "--pull-secret a/b"],
     ["namespace and name of a Secret", `${ARGS} --pull-secret registry`],
     ["TOKEN", `${ARGS} --env TOKEN=hunter2`],
+    ["API_TOKEN looks like a secret", `${ARGS} --env API_TOKEN=hunter2`],
+    ["requires.env", `${ARGS} --env=DB=postgres://app:hunter2@db`],
+    [
+      "A_SECRET, DB_PASS look like secrets",
+      `${ARGS} --env A_SECRET=hunter2 --env DB_PASS=hunter2`,
+      { ...of(STEP), metadata: EXPORTED },
+    ],
     ["lacks a credential", ARGS, of({ ...STEP, credentials: [] })],
     [
       "add it in the cluster",

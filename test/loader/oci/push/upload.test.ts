@@ -39,6 +39,11 @@ const ARTIFACT = buildArtifact({
   created: new Date(0),
 });
 const DIGEST = ARTIFACT.imageDigest;
+const PUSHED = {
+  digest: DIGEST,
+  mediaType: "application/vnd.oci.image.manifest.v1+json",
+  sizeBytes: ARTIFACT.manifestBytes.length,
+};
 const BLOBS = [MODULE, MODULE_MANIFEST, Buffer.from(ARTIFACT.config.bytes)];
 const BASE = `/v2/${REPOSITORY}`;
 const OCI_INDEX = "application/vnd.oci.image.index.v1+json";
@@ -82,7 +87,7 @@ describe("loader/oci/push/upload", () => {
   it("pushes the blobs and the tagged manifest, then reads the manifest back", async () => {
     const pushed = await push({});
 
-    expect(pushed).toEqual({ digest: DIGEST });
+    expect(pushed).toEqual(PUSHED);
     expect([...store.blobs.keys()]).toEqual(BLOBS.map(sha256));
     expect(store.uploads.size).toBe(0);
     expect(store.manifests.get("v1")).toEqual({
@@ -116,7 +121,7 @@ describe("loader/oci/push/upload", () => {
   it("pushes by digest when there is no tag", async () => {
     const pushed = await push({ tag: null });
 
-    expect(pushed).toEqual({ digest: DIGEST });
+    expect(pushed).toEqual(PUSHED);
     expect([...store.manifests.keys()]).toEqual([DIGEST]);
     expect(
       registry.requestLines.filter((line) => line.includes("manifests")),
@@ -154,7 +159,7 @@ describe("loader/oci/push/upload", () => {
 
     const pushed = await push({});
 
-    expect(pushed).toEqual({ digest: DIGEST });
+    expect(pushed).toEqual(PUSHED);
     expect([...store.blobs.keys()]).toEqual(BLOBS.map(sha256));
     expect(puts(registry)).toEqual([]);
     expect(puts(elsewhere).map(authorization)).toEqual([null, null, null]);
@@ -211,7 +216,7 @@ describe("loader/oci/push/upload", () => {
           return { status: 502 };
         });
 
-        expect(await push({})).toEqual({ digest: DIGEST });
+        expect(await push({})).toEqual(PUSHED);
 
         const whole = ["HEAD", "POST", "PUT"];
         const broken = requestKind.startsWith("POST")
@@ -234,7 +239,7 @@ describe("loader/oci/push/upload", () => {
         return { status: 504 };
       };
 
-      expect(await push({})).toEqual({ digest: DIGEST });
+      expect(await push({})).toEqual(PUSHED);
 
       expect(puts(registry)).toHaveLength(3);
       expect(events[0]?.kind).toBe("blob-exists");
@@ -261,7 +266,7 @@ describe("loader/oci/push/upload", () => {
 
       const pushed = await push({});
 
-      expect(pushed).toEqual({ digest: DIGEST });
+      expect(pushed).toEqual(PUSHED);
       expect(events.map(({ kind }) => kind)).toEqual([
         "blob-exists",
         "blob-pushed",
@@ -306,7 +311,7 @@ describe("loader/oci/push/upload", () => {
 
       const pushed = await push({ overwrite: true });
 
-      expect(pushed).toEqual({ digest: DIGEST });
+      expect(pushed).toEqual(PUSHED);
       expect(sha256(store.manifests.get("v1")?.bytes ?? OTHER)).toBe(DIGEST);
     });
 
@@ -361,10 +366,65 @@ describe("loader/oci/push/upload", () => {
         );
       };
 
-      expect(await push({ overwrite: true })).toEqual({ digest: DIGEST });
+      expect(await push({ overwrite: true })).toEqual(PUSHED);
 
       expect(readBacks).toBe(4);
       expect(pausesMs).toEqual([500, 1_000, 2_000]);
+    });
+  });
+
+  describe("a registry that serves only signed artifacts", () => {
+    const tagged = () => sha256(store.manifests.get("v1").bytes);
+    const lastEvents = () => events.slice(-2).map(({ kind }) => kind);
+    beforeEach(() => {
+      registry.signed = new Set();
+    });
+
+    it.each(["v1", null])(
+      "accepts a push with the tag %s, and reports that it is unverified",
+      async (tag) => {
+        expect(await push({ tag })).toEqual(PUSHED);
+
+        expect(lastEvents()).toEqual(["manifest-pushed", "manifest-withheld"]);
+        expect(pausesMs).toEqual([]);
+      },
+    );
+
+    it("repeats a push without writing the tag, and verifies it after signing", async () => {
+      await push({});
+      registry.received.length = 0;
+
+      expect(await push({})).toEqual(PUSHED);
+      expect(lastEvents()).toEqual(["manifest-exists", "manifest-withheld"]);
+      registry.signed.add(DIGEST);
+      expect(await push({})).toEqual(PUSHED);
+      expect(lastEvents()).toEqual(["blob-exists", "manifest-exists"]);
+      expect(registry.requestLines.join()).not.toContain("PUT");
+    });
+
+    it.each([
+      { name: "is new", isStored: false },
+      { name: "is signed under another tag", isStored: true },
+    ])(
+      "moves an unsigned tag only with overwrite if the artifact $name",
+      async ({ isStored }) => {
+        store.manifests.set("v1", { bytes: OTHER, mediaType: OCI_INDEX });
+        if (isStored) {
+          await push({ tag: "v0" });
+          registry.signed.add(DIGEST);
+        }
+
+        await expect(push({})).rejects.toThrow(/HTTP 412.*--overwrite/u);
+        expect(tagged()).toBe(sha256(OTHER));
+        expect(await push({ overwrite: true })).toEqual(PUSHED);
+        expect(tagged()).toBe(DIGEST);
+      },
+    );
+
+    it("fails if the upload itself gets HTTP 412", async () => {
+      registry.override = respondingTo("PUT manifests", { status: 412 });
+
+      await expect(push({})).rejects.toThrow("HTTP 412");
     });
   });
 
@@ -376,7 +436,7 @@ describe("loader/oci/push/upload", () => {
         ++puts === 1 ? { status } : null,
       );
 
-      expect(await push({})).toEqual({ digest: DIGEST });
+      expect(await push({})).toEqual(PUSHED);
 
       expect(puts).toBe(2);
       expect(events.at(-1)?.kind).toBe("manifest-pushed");
