@@ -20,6 +20,10 @@ import {
   type Route,
 } from "./pipeline/functions.js";
 import { encodeSorted } from "./pipeline/key-order.js";
+import {
+  createOutputRedactor,
+  type OutputRedactor,
+} from "./pipeline/output-redactor.js";
 import { addPipelineOptions } from "./pipeline/pipeline-options.js";
 import { type PipelineOutcome, runPipeline } from "./pipeline/pipeline.js";
 import {
@@ -106,10 +110,19 @@ export function addRenderCommand(program: Command, host: RenderHost): void {
         functions: string | undefined,
         options: Options,
       ) => {
+        const redactor = createOutputRedactor(options);
+        const printError = stderrPrinter("render", redactor.text);
         try {
           const print: Print = options.quiet ? () => undefined : printError;
           const diagnostics = createDiagnostics(print);
-          const context = { command, diagnostics, host, options, print };
+          const context = {
+            command,
+            diagnostics,
+            host,
+            options,
+            print,
+            redactor,
+          };
           await render([xr, composition, functions], context);
           enforceFailOnWarning(diagnostics, options);
           process.exitCode = 0;
@@ -137,6 +150,7 @@ function-wasm steps run in this process with the serve flags above, unless the F
 --target sets a development target. Compiled code is cached in $XDG_CACHE_HOME/function-wasm.
 Any other function needs --skip-function or --function-module, or must be running with --insecure.
 With --observed-resources, a plan on stderr shows what Crossplane would create, keep and delete.
+The output has the data of Secrets, unless you pass --fail-on-delete.
 Nested XRs are not rendered. One file may be - for stdin.
 Directories are searched recursively, except those of resources and credentials.
 crossplane render's --verbose, --max-concurrency and --crossplane-* flags are accepted and ignored.
@@ -162,8 +176,6 @@ Exit codes:
   2  invalid file or flag, a function is unreachable or returned an invalid response, or
      --fail-on-delete cannot tell`;
 
-const printError = stderrPrinter("render");
-
 interface RenderContext {
   readonly options: Options;
   readonly command: Command;
@@ -171,6 +183,7 @@ interface RenderContext {
   readonly diagnostics: Diagnostics;
   /** Prints progress, module logs and the plan. */
   readonly print: Print;
+  readonly redactor: OutputRedactor;
 }
 
 /** Runs the pipeline and prints its output. */
@@ -178,7 +191,7 @@ async function render(
   files: RenderArguments,
   context: RenderContext,
 ): Promise<void> {
-  const { diagnostics, host, options, print } = context;
+  const { diagnostics, host, options, print, redactor } = context;
   const saved =
     options.saveRequest === undefined
       ? null
@@ -198,7 +211,7 @@ async function render(
       throw new FileError("file-invalid", route.reason);
   const idle = inputs.isOperation ? null : idleXr(inputs);
   if (idle !== null) {
-    process.stdout.write(formatStream([idle.object]));
+    process.stdout.write(formatStream([idle.object], redactor));
     print(`${idle.reason}: Crossplane runs no pipeline for it`);
     return;
   }
@@ -206,16 +219,20 @@ async function render(
   const client = createRoutedClient(routes, local, options.timeout, host.clock);
   try {
     const steps = inputs.steps.map((step) => local?.convert(step) ?? step);
-    const outcome = await runPipeline(inputs, steps, (step, request) =>
-      client.call(step.functionName, encodeSorted(request)),
-    );
+    const outcome = await runPipeline(inputs, steps, (step, request) => {
+      const bytes = encodeSorted(request);
+      redactor.addRequest(bytes);
+      return client.call(step.functionName, bytes);
+    });
     const last = outcome.requests.at(-1);
     if (saved !== null && last !== undefined)
       await saveStepRequest(last, saved, print);
     if (read.partialNotice !== null)
       diagnostics.warn({ code: "output-partial", message: read.partialNotice });
     if (outcome.failure !== null) {
-      process.stdout.write(formatResults(inputs, outcome.results, options));
+      process.stdout.write(
+        formatResults(inputs, outcome.results, options, redactor),
+      );
       throw outcome.failure;
     }
     report(read, outcome, context);
@@ -228,10 +245,10 @@ async function render(
 function report(
   { inputs, kinds, partialNotice }: RenderFiles,
   outcome: PipelineOutcome,
-  { diagnostics, options, print }: RenderContext,
+  { diagnostics, options, print, redactor }: RenderContext,
 ): void {
   const sent = sentResources(inputs, outcome.desired);
-  const stream = formatOutput(inputs, outcome, sent, options);
+  const stream = formatOutput(inputs, outcome, sent, options, redactor);
   process.stdout.write(
     partialNotice === null ? stream : withComment(stream, partialNotice),
   );

@@ -8,22 +8,30 @@ export type ExitCode = 0 | 1 | 2;
 /** Prints one line of progress or diagnostics to stderr. */
 export type Print = (line: string) => void;
 
-/** @param command the prefix of each line, such as `module push` */
-export function stderrPrinter(command: string): Print {
+/**
+ * @param command the prefix of each line, such as `module push`
+ * @param redact applied to each line
+ */
+export function stderrPrinter(
+  command: string,
+  redact = (line: string): string => line,
+): Print {
   return (line) => {
-    process.stderr.write(`${command}: ${line}\n`);
+    process.stderr.write(`${command}: ${redact(line)}\n`);
   };
 }
 
 /**
  * Runs a command's work and prints any error as one line on stderr. Never throws.
  * @param command the prefix of each line, such as `module push`
+ * @param redact applied to each line
  */
 export async function withExitCode(
   command: string,
   work: (print: Print) => Promise<void>,
+  redact?: (line: string) => string,
 ): Promise<ExitCode> {
-  const print = stderrPrinter(command);
+  const print = stderrPrinter(command, redact);
   try {
     await work(print);
     return 0;

@@ -27,6 +27,7 @@ import {
 import type { OutputFile } from "../files/output-file.js";
 import { refuseStdin } from "../files/stdin.js";
 import { envOption } from "../common/env-option.js";
+import { looksSecret } from "../common/likely-secrets.js";
 import { outputOption } from "../common/options.js";
 import { readSettings } from "../../runtime/settings.js";
 import { withSubstitutedModule } from "../../runtime/substitute-module.js";
@@ -68,6 +69,10 @@ import {
 } from "../pipeline/preview.js";
 import { runOnChange } from "./run/watch.js";
 import { type NotingEngine, withRunNotes } from "./run/run-notes.js";
+import {
+  createOutputRedactor,
+  type OutputRedactor,
+} from "../pipeline/output-redactor.js";
 import { redactFor } from "../pipeline/pipeline.js";
 import { fatalMessage, jsonReport, textReport } from "./run/report.js";
 
@@ -128,7 +133,7 @@ export function addRunCommand(group: Command, host: RuntimeHost): void {
     )
     .option(
       "--save-request <file>",
-      "after a successful run, write the request as JSON, such as for a module's warmup.json. Lists removed and secret-looking fields",
+      "after a successful run, write the request as JSON, such as for a module's warmup.json. Removes or redacts secrets and the fields that look secret, and lists them",
     );
   addPreviewOptions(command)
     .option("--watch", "rerun when the module or an input file changes")
@@ -150,8 +155,9 @@ The request is built as for render. Each Secret in --function-credentials become
 credential of the same name.
 Module logs, the run's time and memory, and render's warnings go to stderr, and so does a plan if
 the request has observed resources. Warnings and the plan assume that the module is the last step.
-The output is the whole response, except the values of connection details. A last document of kind
-Response has the conditions, readiness, output and TTL.
+The output is the whole response, except the values of connection details and, with
+--fail-on-delete, other secrets. A last document of kind Response has the conditions, readiness,
+output and TTL.
 For scripts, --output json prints fatal (null if the pipeline continues), results, composite,
 resources, requirements, context and log. If the response has them, it also prints connectionDetails
 (only the keys), conditions, ready, output and ttl.
@@ -191,7 +197,11 @@ async function runCommand(
   host: RuntimeHost,
 ): Promise<ExitCode> {
   const last = { hasEndedPipeline: false };
-  const code = await withExitCode("module run", async (print) => {
+  const redactor = createOutputRedactor(
+    options,
+    options.env?.filter(looksSecret),
+  );
+  const work = async (print: Print): Promise<void> => {
     const { native } = options;
     const wasmFile = chooseModuleFile(wasmArgument, native);
     if (options.request === undefined) requireObserved(options);
@@ -235,11 +245,15 @@ async function runCommand(
       failure = undefined;
       const round = await withProgress(
         print,
-        run(found.module, options, call, print),
+        run(found.module, options, call, redactor, print),
         describeWait,
       );
       last.hasEndedPipeline = fatalMessage(round.response) !== null;
-      await report(round, { engine, failure, log, options, saved }, print);
+      await report(
+        round,
+        { engine, failure, log, options, redactor, saved },
+        print,
+      );
     };
     try {
       if (native !== undefined) {
@@ -251,6 +265,7 @@ async function runCommand(
           { ...runtime, admission },
           host.env,
           onFailure,
+          options.failOnDelete ? { redact: redactor.text } : {},
         );
         await once(
           (request) => server.call(request),
@@ -270,7 +285,8 @@ async function runCommand(
     } finally {
       await runtime.close();
     }
-  });
+  };
+  const code = await withExitCode("module run", work, redactor.text);
   return code === 0 && last.hasEndedPipeline ? 1 : code;
 }
 
@@ -301,6 +317,7 @@ interface ReportContext {
   readonly failure: unknown;
   readonly log: readonly LoggedLine[];
   readonly options: Options;
+  readonly redactor: OutputRedactor;
   /** The file of `--save-request`. */
   readonly saved: OutputFile | null;
 }
@@ -308,14 +325,14 @@ interface ReportContext {
 /** Prints the response, and then either its fatal result, or its warnings and plan. */
 async function report(
   round: Round,
-  { engine, failure, log, options, saved }: ReportContext,
+  { engine, failure, log, options, redactor, saved }: ReportContext,
   print: Print,
 ): Promise<void> {
   const { pool, request, response } = round;
   process.stdout.write(
     options.output === "json"
-      ? jsonReport(response, log)
-      : textReport(response),
+      ? jsonReport(response, log, redactor)
+      : textReport(response, redactor),
   );
   const fatal = fatalMessage(response);
   if (fatal === null) {
@@ -349,12 +366,17 @@ async function run(
   module: JsonObject,
   options: Options,
   call: Call,
+  redactor: OutputRedactor,
   print: Print,
 ): Promise<Round> {
   const read = await readRequest(module, options, createDiagnostics(print));
   const first = { ...read.request };
   const response = await callUntilStable(
-    (next) => call(toBinary(RunFunctionRequestSchema, next)),
+    (next) => {
+      const bytes = toBinary(RunFunctionRequestSchema, next);
+      redactor.addRequest(bytes);
+      return call(bytes);
+    },
     read.request,
     read.pool,
   );

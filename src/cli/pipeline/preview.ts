@@ -65,7 +65,7 @@ export function addPreviewOptions(command: Command): Command {
     .addOption(crdsOption())
     .option(
       "--fail-on-delete",
-      "exit with 1 if Crossplane would delete an observed resource, and with 2 if the files cannot tell",
+      "exit with 1 if Crossplane would delete an observed resource, and with 2 if the files cannot tell; redacts secrets in the output",
     )
     .option("--fail-on-warning", "exit with 1 if there is a warning")
     .option(

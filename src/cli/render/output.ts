@@ -7,6 +7,7 @@ import { requireFinite } from "../crossplane/composed-resource.js";
 import type { RenderInputs } from "../pipeline/inputs.js";
 import { RENDER_API } from "../crossplane/ownership.js";
 import { completedOperation } from "./operation.js";
+import type { OutputRedactor } from "../pipeline/output-redactor.js";
 import type { PipelineOutcome } from "../pipeline/pipeline.js";
 import type { ResourcesByName, StepResult } from "../crossplane/reconcile.js";
 import { writeYaml } from "../files/yaml/write-yaml.js";
@@ -28,6 +29,7 @@ export function formatOutput(
   outcome: PipelineOutcome,
   sent: ResourcesByName,
   options: OutputOptions,
+  redactor: OutputRedactor,
 ): string {
   const { context } = outcome;
   const resources = [...sent.values()];
@@ -43,9 +45,9 @@ export function formatOutput(
       ? [{ apiVersion: RENDER_API, kind: "Context", fields: context }]
       : [];
   return (
-    formatStream(documents) +
-    formatResults(inputs, outcome.results, options) +
-    formatStream(contexts)
+    formatStream(documents, redactor) +
+    formatResults(inputs, outcome.results, options, redactor) +
+    formatStream(contexts, redactor)
   );
 }
 
@@ -70,6 +72,7 @@ export function formatResults(
   { isOperation }: RenderInputs,
   results: readonly StepResult[],
   options: OutputOptions,
+  redactor: OutputRedactor,
 ): string {
   if (!options.includeFunctionResults) return "";
   return formatStream(
@@ -86,15 +89,19 @@ export function formatResults(
         message: `Pipeline step ${JSON.stringify(step)}${isKnown ? "" : unknown}: ${message}`,
       };
     }),
+    redactor,
   );
 }
 
 /** Formats documents as a YAML stream. */
-export function formatStream(documents: readonly JsonObject[]): string {
+export function formatStream(
+  documents: readonly JsonObject[],
+  redactor: OutputRedactor,
+): string {
   return documents
     .map((document) => {
       requireFinite(document);
-      return `---\n${writeYaml(document)}`;
+      return `---\n${writeYaml(redactor.document(document))}`;
     })
     .join("");
 }

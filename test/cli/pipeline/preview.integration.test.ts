@@ -194,6 +194,148 @@ describe("module run", () => {
   });
 });
 
+describe("secrets under --fail-on-delete", () => {
+  /** YAML and JSON escape or indent this value. */
+  const KEPT = 'hunter2: "kept"\nand a second line';
+  const secret = (name: string, data: object) => ({
+    apiVersion: "v1",
+    kind: "Secret",
+    metadata: { ...LOGIN.metadata, name },
+    data,
+  });
+  const data = { password: btoa(KEPT), short: btoa("hunter2") };
+  const copies = {
+    kept: KEPT,
+    detail: "postgres://app:hunter2-detail@db",
+    required: btoa("hunter2-required"),
+    "hunter2-credential": "as a key",
+    region: "eu-west-1",
+  };
+  const FILES =
+    "-o observed.json --required-resources required.json --function-credentials api.json --sandbox-policy-file policy.cedar";
+  const RENDER = `render xr.json composition.json --module-dir . -r -c ${FILES}`;
+  const RUN = `module run a.wasm --xr xr.json ${FILES}`;
+
+  async function setUp(severity = "SEVERITY_NORMAL") {
+    const composition = compositionOf("a.wasm");
+    const secretRef = { name: "api", namespace: "team-a" };
+    Object.assign(composition.spec.pipeline[0], {
+      credentials: [{ name: "api", source: "Secret", secretRef }],
+    });
+    const plain = (name: string, text: string) => ({
+      ...secret(name, { password: btoa(text) }),
+      metadata: { name, namespace: "team-a" },
+    });
+    const db = {
+      apiVersion: "example.org/v1",
+      kind: "Database",
+      metadata: {
+        name: "db",
+        namespace: "team-a",
+        annotations: { "crossplane.io/composition-resource-name": "db" },
+      },
+      spec: {
+        writeConnectionSecretToRef: { name: "conn", namespace: "team-a" },
+      },
+    };
+    const selector = { apiVersion: "v1", kind: "Secret", namespace: "team-a" };
+    const items = [
+      secret("shop-login", data),
+      db,
+      plain("conn", "hunter2-detail"),
+    ];
+    const manifest = {
+      apiVersion: "v1",
+      kind: "Secret",
+      stringData: { a: "hunter2" },
+    };
+    return inProcessProject({
+      "a.wasm": await returning({
+        desired: {
+          composite: { resource: { status: copies } },
+          resources: {
+            login: { resource: secret("shop-login", data) },
+            db: { resource: { ...db, spec: { copies, manifest } } },
+            // The plan prints this name on stderr.
+            "hunter2-required": { resource: CONFIG_MAP },
+          },
+        },
+        context: copies,
+        results: [
+          { severity: "SEVERITY_NORMAL", message: `kept ${KEPT}` },
+          { severity, message: "hunter2-credential" },
+        ],
+        requirements: {
+          resources: { a: { ...selector, matchName: "shared" } },
+        },
+      }),
+      "policy.cedar":
+        'permit (principal, action == Action::"spendCredential", resource);',
+      "wasmfn.yaml": { abi: 1, requires: { credentials: ["api"] } },
+      "xr.json": XR,
+      "composition.json": {
+        ...composition,
+        spec: {
+          ...composition.spec,
+          pipeline: composition.spec.pipeline.map(withManifest),
+        },
+      },
+      "observed.json": { apiVersion: "v1", kind: "List", items },
+      "required.json": plain("shared", "hunter2-required"),
+      "api.json": plain("api", "hunter2-credential"),
+    });
+  }
+
+  function withManifest(step) {
+    const module = { ...step.input.module, manifestPath: "wasmfn.yaml" };
+    return { ...step, input: { ...step.input, module } };
+  }
+
+  it.each([RENDER, RUN, `${RUN} --output json`])(
+    "are redacted by %s",
+    async (args) => {
+      const { run, stdoutOf } = await setUp();
+
+      const output = await run(`${args} --fail-on-delete`);
+      const stdout = await stdoutOf(`${args} --fail-on-delete`);
+
+      // "aHVudGVy" is the start of each secret in base64.
+      expect(output).not.toMatch(/hunter2|aHVudGVy|second line/u);
+      expect(output).toContain('plan: keep "login"');
+      expect(stdout).toContain("eu-west-1");
+      expect(parseAllDocuments(stdout).flatMap(({ errors }) => errors)).toEqual(
+        [],
+      );
+    },
+  );
+
+  it.each([
+    "render xr.json composition.json --module-dir .",
+    "module run a.wasm --xr xr.json",
+  ])("are printed without the flag by %s", async (args) => {
+    const login = secret("shop-login", { password: btoa("sample-value") });
+    const { stdoutOf } = inProcessProject({
+      "a.wasm": await returning(composing(login)),
+      "xr.json": XR,
+      "composition.json": compositionOf("a.wasm"),
+      "observed.json": login,
+    });
+
+    expect(await stdoutOf(`${args} -o observed.json`)).toContain(
+      btoa("sample-value"),
+    );
+  });
+
+  it("are redacted in the results of a failed pipeline", async () => {
+    const { run } = await setUp("SEVERITY_FATAL");
+
+    const output = await run(`${RENDER} --fail-on-delete`, 1);
+
+    expect(output).toContain("kept (redacted)");
+    expect(output).not.toContain("hunter2");
+  });
+});
+
 describe("module compare", () => {
   async function compare(
     next: object,

@@ -59,13 +59,16 @@ export async function preview(
   flags.push(
     `--xrd=${definitionFile(`${KINDS[scope]}-xrd.yaml`)}`,
     `--observed-resources=${saveList("observed.yaml", observed)}`,
-    "--fail-on-delete",
   );
   const composition = definitionFile(`${KINDS[scope]}-composition.yaml`);
   const module = inWorkspace("replay-hook", "replay.wasm");
+  const renderArgs = [ownerFile, composition, ...registry, ...flags];
+  const check = "--fail-on-delete";
+  // The check redacts Secrets, so the documents come from a run without it.
+  const { documents } = await run("render", renderArgs);
   return [
-    await run("render", [ownerFile, composition, ...registry, ...flags]),
-    await run("module run", [module, `--xr=${ownerFile}`, ...flags]),
+    { ...(await run("render", [...renderArgs, check])), documents },
+    await run("module run", [module, `--xr=${ownerFile}`, ...flags, check]),
   ];
 }
 

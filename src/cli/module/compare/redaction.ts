@@ -10,6 +10,7 @@ import type { Pair } from "../../common/options.js";
 import type { KubernetesObject } from "../../files/objects/kubernetes-object.js";
 import { requestOf } from "../../files/requests/recorded-requests.js";
 import type { Selector } from "../../pipeline/composition.js";
+import { asCredential } from "../../pipeline/output-redactor.js";
 import type { CompareContext } from "./context.js";
 import type { Sample } from "./samples.js";
 
@@ -116,12 +117,4 @@ function parsed(
     // No side has received an invalid request.
     return [];
   }
-}
-
-function asCredential(variables: readonly Pair[]): RunFunctionRequest {
-  const data = Object.fromEntries(
-    variables.map(([name, value]) => [name, Buffer.from(value)]),
-  );
-  const source = { case: "credentialData", value: { data } } as const;
-  return create(RunFunctionRequestSchema, { credentials: { env: { source } } });
 }

@@ -23,7 +23,11 @@ import {
   callWithFallback,
   createGrpcClient,
 } from "../../pipeline/function-client.js";
-import { type NativeServer, startNativeServer } from "./native-server.js";
+import {
+  type NativeServer,
+  type NativeServerOptions,
+  startNativeServer,
+} from "./native-server.js";
 
 export interface NativeFunction {
   /**
@@ -49,6 +53,7 @@ export async function openNativeFunction(
   runtime: Runtime,
   env: Environment,
   onFailure: (thrown: unknown) => void,
+  output: Pick<NativeServerOptions, "redact">,
 ): Promise<NativeFunction> {
   const manifest =
     manifestFile === null ? null : await readManifestBytes(manifestFile);
@@ -77,7 +82,7 @@ export async function openNativeFunction(
         ...env,
         ...Object.fromEntries(variables),
       },
-      { onStart: (describe) => (describeWait = describe) },
+      { ...output, onStart: (describe) => (describeWait = describe) },
     );
     const { address } = await server;
     describeWait = () =>

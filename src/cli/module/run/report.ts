@@ -15,6 +15,7 @@ import {
   RENDER_API,
   RESOURCE_NAME_ANNOTATION,
 } from "../../crossplane/ownership.js";
+import type { OutputRedactor } from "../../pipeline/output-redactor.js";
 import { severityName } from "../../pipeline/pipeline.js";
 import { compare } from "../../common/compare-strings.js";
 import { writeYaml } from "../../files/yaml/write-yaml.js";
@@ -27,7 +28,10 @@ export function fatalMessage({ results }: RunFunctionResponse): string | null {
 }
 
 /** Formats a response as a YAML stream: results, desired state, requirements, context and the rest. */
-export function textReport(response: RunFunctionResponse): string {
+export function textReport(
+  response: RunFunctionResponse,
+  redactor: OutputRedactor,
+): string {
   const { results, resources, composite, requirements, context } =
     partsOf(response);
   const details = connectionDetailKeys(response);
@@ -57,25 +61,30 @@ export function textReport(response: RunFunctionResponse): string {
       ? []
       : [{ apiVersion: RENDER_API, kind: "Response", ...rest }]),
   ];
-  return documents.map((one) => `---\n${writeYaml(one)}`).join("");
+  return documents
+    .map((one) => `---\n${writeYaml(redactor.document(one))}`)
+    .join("");
 }
 
 /** Formats a response and the module's log as one JSON object. */
 export function jsonReport(
   response: RunFunctionResponse,
   log: readonly LoggedLine[],
+  redactor: OutputRedactor,
 ): string {
-  return jsonLine({
+  const connectionDetails = connectionDetailKeys(response);
+  const report = {
     fatal: fatalMessage(response),
     ...partsOf(response),
     ...restOf(response),
-    connectionDetails: connectionDetailKeys(response) ?? undefined,
+    ...(connectionDetails !== null && { connectionDetails }),
     log: log.map(({ fields, level, message }) => ({
       level,
       message,
       fields: { ...fields } as JsonObject,
     })),
-  });
+  };
+  return jsonLine(redactor.document(report));
 }
 
 function partsOf(response: RunFunctionResponse) {

@@ -80,6 +80,25 @@ describe("module run --native", () => {
     await expect.poll(isServerRunning).toBe(false);
   });
 
+  it("redacts the server's log under --fail-on-delete", async () => {
+    const xr = {
+      apiVersion: "example.org/v1",
+      kind: "XApp",
+      metadata: { name: "a" },
+      spec: { crossplane: { resourceRefs: [] } },
+    };
+    const { run } = setUp({
+      "xr.json": xr,
+      "none.json": { apiVersion: "v1", kind: "List", items: [] },
+    });
+
+    const output = await run(
+      `${RUN} ${native("respond")} --xr xr.json -o none.json --fail-on-delete --env URL=redis://:hunter2@cache`,
+    );
+
+    expect(output).toContain("URL is (redacted)");
+  });
+
   it("validates the config against the manifest before it starts the server", async () => {
     const schema = { properties: { a: { type: "string" } } };
     const { run } = setUp({ "wasmfn.yaml": { abi: 2, config: { schema } } });
