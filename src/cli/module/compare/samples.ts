@@ -87,9 +87,11 @@ export interface Unusable extends Pick<Sample, "isCreation" | "name" | "step"> {
 export interface StoppedXr {
   readonly name: string;
   readonly reason: string;
-  /** Why it does not fail, such as `are paused`, or null if it does. */
-  readonly exemption: string | null;
+  /** Why it does not fail, or null if it does. */
+  readonly exemption: Exemption | null;
 }
+
+export type Exemption = "paused" | "deleting" | "not-synced" | "manual";
 
 /** The requests selected for a comparison. */
 export interface Samples<T = Sample> {

@@ -143,8 +143,8 @@ export function createComparer(
     if (isLocalFailure) return alone;
     if (failure !== null) {
       const reason = `both versions fail in a later step: ${failure}`;
-      const unknown = asContradiction(notCompared(sample.name, reason));
-      return { finding: unknown, round: null, scope: "step" };
+      const unknown = incomparable(sample, reason);
+      return { ...unknown, finding: asContradiction(unknown.finding) };
     }
     const runs = mapSides(round, (run) => ({
       ...run,

@@ -34,11 +34,11 @@ const BOTH_SIDES =
 interface Rejections {
   /** The new side's rejections that the cluster does not have today. */
   readonly added: readonly Rejection[];
-  /** All rejections of the old side. */
-  readonly previous: readonly Rejection[];
+  /** Those of `added` that the old side has too. */
+  readonly shared: readonly Rejection[];
 }
 
-const NONE: Rejections = { added: [], previous: [] };
+const NONE: Rejections = { added: [], shared: [] };
 
 /** A field that is not rejected today fails the XR, unless a step that did not run may repair it. */
 export function checkRejections(
@@ -48,9 +48,7 @@ export function checkRejections(
 ): Finding {
   const rejections = findRejections(finding, evaluation, kinds);
   const decided = decideRejections(finding, rejections, evaluation);
-  const { added, previous } = rejections;
-  const isOnBothSides = added.some((one) => isAmong(one, previous));
-  return isOnBothSides ? asContradiction(decided) : decided;
+  return rejections.shared.length > 0 ? asContradiction(decided) : decided;
 }
 
 function findRejections(
@@ -76,12 +74,13 @@ function findRejections(
   const tolerated = worksToday
     ? previous.filter((one) => isRepaired(one, evaluation))
     : previous;
-  return { added: newRejections(current, tolerated), previous };
+  const added = newRejections(current, tolerated);
+  return { added, shared: added.filter((one) => isAmong(one, previous)) };
 }
 
 function decideRejections(
   finding: Finding,
-  { added, previous }: Rejections,
+  { added, shared }: Rejections,
   evaluation: Evaluation,
 ): Finding {
   const { sample } = evaluation;
@@ -103,7 +102,7 @@ function decideRejections(
   const effects = certain.some(({ isBeforeApply }) => isBeforeApply)
     ? []
     : (finding.effects ?? []);
-  const isShared = !sample.isPromoted && isAmong(cause, previous);
+  const isShared = !sample.isPromoted && shared.includes(cause);
   return withNotes(
     { ...finding, effects, verdict: "fails", reason: cause.message },
     isShared ? [BOTH_SIDES] : [],

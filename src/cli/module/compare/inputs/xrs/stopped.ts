@@ -5,7 +5,7 @@ import { hasTrueCondition } from "../../../../crossplane/observed.js";
 import { storedXrErrors } from "../../../../crossplane/xr/definition.js";
 import type { FoundXr } from "../../../../crossplane/xr/own-fields.js";
 import { idleState } from "../../../../crossplane/xr/stored-xr.js";
-import type { StoppedXr } from "../../samples.js";
+import type { Exemption, StoppedXr } from "../../samples.js";
 import { serverOf } from "../../versions.js";
 import type { SampleResult, Shared } from "./selection.js";
 import { findHold } from "./unaffected.js";
@@ -27,22 +27,30 @@ export function checkStoredXr(
 }
 
 /** Only an XR that works today, and that Crossplane will write to, fails. */
-function exemptionOf(found: FoundXr, isImmediate: boolean): string | null {
+function exemptionOf(found: FoundXr, isImmediate: boolean): Exemption | null {
   const { xr } = found;
   const state = idleState(xr.object, null, found);
-  if (state !== null)
-    return state === "paused" ? "are paused" : "are being deleted";
-  if (!hasTrueCondition(xr, "Synced")) return "are not Synced";
+  if (state !== null) return state;
+  if (!hasTrueCondition(xr, "Synced")) return "not-synced";
   const isManual = findHold(xr.object, {}, null, found)?.cause === "manual";
-  return isManual && !isImmediate ? "stay on their revision" : null;
+  return isManual && !isImmediate ? "manual" : null;
 }
 
 /** Names the exempt XRs, which fail once they are resumed, repaired or moved. */
 export function exemptionNotes(stopped: readonly StoppedXr[]): string[] {
+  const states: Record<Exemption, string> = {
+    paused: "are paused",
+    deleting: "are being deleted",
+    "not-synced": "are not Synced",
+    manual: "stay on their revision",
+  };
+  const exempt = stopped.flatMap(({ exemption, name, reason }) =>
+    exemption === null ? [] : [{ name, reason, state: states[exemption] }],
+  );
   const byText = groupBy(
-    stopped.filter(({ exemption }) => exemption !== null),
-    ({ exemption, reason }) =>
-      `${reason}. This does not fail the gate, because these XRs ${exemption ?? ""}`,
+    exempt,
+    ({ reason, state }) =>
+      `${reason}. This does not fail the gate, because these XRs ${state}`,
   );
   return [...byText].map(
     ([text, xrs]) =>
